@@ -35,8 +35,8 @@ pub enum Feature {
     Bundles,
     /// Shards are split: the steps in the logs, the slots in checkpoints, `splits` in requests.
     Splits,
-    /// Shards switch to strict rules for policies, dead letters and retention.
-    StrictRules,
+    /// Shards switch to stricter rules for policies, dead letters and retention.
+    RulesV10,
     /// A negative time is added to a lock only if some of its time to live is left.
     ShortenedLocks,
     /// Nodes try addresses for each other before a new node joins.
@@ -70,7 +70,7 @@ pub enum Feature {
     /// A node has a name, and asks the cluster for its id.
     Enrolment,
     /// Shards switch to the rules under which a removal keeps what a group waits for.
-    CarefulRules,
+    RulesV12,
     /// A leader refuses commands that need lost blocks, and an operator writes such blocks off.
     WriteOffs,
     /// A request id is also looked up under the former name of its producer.
@@ -82,7 +82,7 @@ pub enum Feature {
     /// A leader proposes the reads of blocked consumers, which have sessions of their own.
     StandingReads,
     /// Shards switch to the rules under which no limit cuts a request short.
-    WholeRules,
+    RulesV13,
     /// Nodes ask each other for the oldest entry that a group has not acknowledged.
     OldestEntries,
     /// Checkpoints have the last terms of their logs, and followers ask their leaders for them.
@@ -112,7 +112,7 @@ impl Feature {
             Self::SkippedIds
             | Self::Probes
             | Self::FullDiskYields
-            | Self::StrictRules
+            | Self::RulesV10
             | Self::ShortenedLocks
             | Self::Archive
             | Self::Console
@@ -126,13 +126,13 @@ impl Feature {
             | Self::Zones
             | Self::NewAddresses
             | Self::Enrolment
-            | Self::CarefulRules
+            | Self::RulesV12
             | Self::WriteOffs
             | Self::FormerProducers
             | Self::Collections
             | Self::SecondEdition
             | Self::StandingReads => const { Format::supported(12) },
-            Self::WholeRules
+            Self::RulesV13
             | Self::OldestEntries
             | Self::Lineages
             | Self::BackupRecords
@@ -196,8 +196,8 @@ mod tests {
         let released = Format::of(7u32);
         assert!(released.has(Feature::Streams));
         assert!(released.has(Feature::Splits));
-        assert!(!released.has(Feature::StrictRules));
-        assert!(Format::NEWEST.has(Feature::StrictRules));
+        assert!(!released.has(Feature::RulesV10));
+        assert!(Format::NEWEST.has(Feature::RulesV10));
     }
 
     #[test]

@@ -17,7 +17,6 @@ use futures::stream::{self, BoxStream, StreamExt};
 use port_common::failure::LazyStatus;
 use prost::Message;
 use shard_api::Member;
-use small_shard::SmallShard;
 use tonic::{Request, Status};
 use tonic_types::StatusExt;
 use weir_proto::v1::append_request::Id;
@@ -95,7 +94,7 @@ fn unary<M: Message + Default, T, F: Future<Output = Result<T, Status>>>(
 
 impl Checker {
     fn new() -> Self {
-        let shards: Arc<dyn Shards> = SmallShard::new();
+        let shards: Arc<dyn Shards> = fake_shards::sample::shard();
         let options = Options {
             entry_bytes_max: ENTRY_BYTES_MAX,
             connections_max: 10,

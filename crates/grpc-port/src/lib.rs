@@ -59,7 +59,7 @@ pub use groups::GroupsService;
 pub use lobby::NOT_ENROLLED;
 pub use lobby::serve_lobby;
 pub use options::Options;
-pub use port_common::members::{Members, NodeMembers, ReplaceError, ReplaceStatus, Roster};
+pub use port_common::members::{Members, NodeMembers, ReplaceError, ReplaceStatus};
 pub use streams::StreamsService;
 
 /// Why gRPC could not be served.

@@ -2,10 +2,10 @@
 
 mod append_all;
 mod authority;
+mod cluster_rig;
 mod codes;
 mod controls;
 mod deadlines;
-mod fake_shards;
 mod groups;
 mod known_bugs;
 mod limits;
@@ -32,6 +32,7 @@ use weir_proto::v1::cluster_client::ClusterClient;
 use weir_proto::v1::streams_client::StreamsClient;
 
 use super::{Error, NodeMembers, Options, serve};
+use cluster_rig::FakeRoster;
 use fake_shards::FakeShards;
 
 /// A test that waits longer for one step has hung.
@@ -40,6 +41,7 @@ const STEP_MAX: Duration = Duration::from_secs(300);
 /// A gRPC server on a free loopback port.
 struct TestServer {
     shards: Arc<FakeShards>,
+    roster: Arc<FakeRoster>,
     address: String,
     stopping: CancellationToken,
     served: JoinHandle<Result<(), Error>>,
@@ -63,12 +65,14 @@ impl TestServer {
     async fn with(options: Options) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let fake = FakeShards::new();
+        let fake = cluster_rig::shards();
+        let roster =
+            Arc::new(FakeRoster { shards: fake.clone(), replacements: Default::default() });
         let stopping = CancellationToken::new();
-        let members = Arc::new(NodeMembers(Arc::clone(&fake)));
+        let members = Arc::new(NodeMembers(roster.clone()));
         let shards: Arc<dyn shard_api::Shards> = fake.clone();
         let served = tokio::spawn(serve(listener, shards, members, options, stopping.clone()));
-        Self { shards: fake, address, stopping, served }
+        Self { shards: fake, roster, address, stopping, served }
     }
 
     async fn channel(&self) -> Channel {

@@ -8,7 +8,7 @@ use base::{Feature, Format, NodeId};
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
 use node_config::names_nobody;
-use shard_api::{AdminError, Management, Member, MemberChange, NodeStatus, Shards};
+use shard_api::{AdminError, ClusterView, Management, Member, MemberChange, NodeStatus};
 
 /// How often the progress of a replacement is checked.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -69,8 +69,11 @@ pub trait Members: Send + Sync + 'static {
     fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>>;
 }
 
-/// The operations of a node that [`NodeMembers`] needs.
-pub trait Roster: Shards {
+/// The part of [`Management`] that [`NodeMembers`] needs, so that a test can stand in for it.
+pub trait Roster: Send + Sync + 'static {
+    /// See [`shard_api::ClusterView::outline`].
+    fn outline(&self) -> NodeStatus;
+
     /// Commits the replacement in the meta group. Returns the new node's id.
     fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, AdminError>>;
 
@@ -82,6 +85,10 @@ pub trait Roster: Shards {
 }
 
 impl<M: Management + ?Sized> Roster for M {
+    fn outline(&self) -> NodeStatus {
+        ClusterView::outline(self)
+    }
+
     fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, AdminError>> {
         self.replace(old, member)
     }

@@ -11,7 +11,6 @@ use std::time::Duration;
 use futures::StreamExt;
 use streams::Need;
 use streams::query::Query;
-use tokio::sync::MutexGuard;
 
 use crate::cache::Reservation;
 use crate::machine::Broken;
@@ -50,44 +49,28 @@ pub enum Unanswered {
 
 /// Fetches for the operations of one reader, and holds the results until it is dropped.
 pub struct Fetcher<'a> {
-    replica: &'a Replica,
+    replica: &'a Replica<Data>,
     source: Source,
     held: Held,
     reservation: Reservation,
     /// How often it may still wait for a peer's copy of a lost part.
     waits_left: u32,
-    takes_turns: bool,
-    turn: Option<MutexGuard<'a, ()>>,
 }
 
 impl<'a> Fetcher<'a> {
-    /// For the replica of a data shard.
-    pub fn new(replica: &'a Replica) -> Self {
-        replica.with(|data: &mut Data| Self {
+    pub fn new(replica: &'a Replica<Data>) -> Self {
+        replica.with(|data| Self {
             replica,
             source: data.source(),
             held: Held::default(),
             reservation: data.reservation(),
             waits_left: REPAIRING_WAITS_MAX,
-            takes_turns: false,
-            turn: None,
         })
     }
 
     /// Fails at once at a part that the archive has lost.
     pub fn impatient(self) -> Self {
         Self { waits_left: 0, ..self }
-    }
-
-    /// After an operation has succeeded, no other such fetcher of the replica runs one until
-    /// [`Fetcher::end_turn`]. Hundreds of readers may wait for the same blocks, and would otherwise
-    /// all make their replies before any of those is counted.
-    pub fn in_turns(self) -> Self {
-        Self { takes_turns: true, ..self }
-    }
-
-    pub fn end_turn(&mut self) {
-        self.turn = None;
     }
 
     /// Repeats an operation until it lacks nothing. It must not change what replicas share.
@@ -98,14 +81,10 @@ impl<'a> Fetcher<'a> {
         mut operation: impl FnMut(&mut Data) -> Result<T, Broken>,
     ) -> Result<T, Unanswered> {
         for fetches in 0..FETCHES_MAX {
-            if self.takes_turns && self.turn.is_none() {
-                self.turn = Some(self.replica.cold_turn.lock().await);
-            }
             let lacked = match self.with_held(|data| data.without_store(&mut operation)) {
                 Ok(done) => return done.map_err(Unanswered::Broken),
                 Err(lacked) => lacked,
             };
-            self.end_turn();
             if let Some(broken) = self.held.take_failure(lacked) {
                 self.wait_for_repairing(broken).await?;
             }
@@ -136,7 +115,7 @@ impl<'a> Fetcher<'a> {
 
     /// Gives access to the machine, with what was fetched.
     pub(crate) fn with_held<T>(&mut self, run: impl FnOnce(&mut Data) -> T) -> T {
-        self.replica.with(|data: &mut Data| data.holding(&mut self.held, run))
+        self.replica.with(|data| data.holding(&mut self.held, run))
     }
 
     /// Fetches values, and holds the results. If the node's memory for that is short, it first

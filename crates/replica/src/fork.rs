@@ -12,6 +12,7 @@
 //! the new replica, are up to the caller.
 
 use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
 
 use base::ShardId;
 use bytes::Bytes;
@@ -40,6 +41,8 @@ const READY_CHECKPOINTS: u32 = 3;
 
 /// A copy that is under way. Dropping it fails the receiver that [`begin`] has returned.
 pub struct Fork {
+    /// The old shard.
+    replica: Weak<Replica<Data>>,
     status: ForkStatus,
     new: ShardId,
     /// The number under which parts are staged, and whether any are.
@@ -92,7 +95,7 @@ pub fn is_unfinished_fork(root: &Root) -> bool {
 
 /// Begins to copy for a split. The store must have nothing of the shard `new`. The receiver fails if
 /// the split ends first, or if the replica is replaced or closed.
-pub fn begin(replica: &Replica, number: u64, new: ShardId) -> oneshot::Receiver<Forked> {
+pub fn begin(replica: &Arc<Replica<Data>>, number: u64, new: ShardId) -> oneshot::Receiver<Forked> {
     let (done, forked) = oneshot::channel();
     let status = ForkStatus {
         number,
@@ -103,6 +106,7 @@ pub fn begin(replica: &Replica, number: u64, new: ShardId) -> oneshot::Receiver<
         waits_for_space: false,
     };
     let fork = Fork {
+        replica: Arc::downgrade(replica),
         status,
         new,
         checkpoint: CheckpointNumber(1),
@@ -121,7 +125,8 @@ pub fn begin(replica: &Replica, number: u64, new: ShardId) -> oneshot::Receiver<
 pub fn step(replica: &Replica, space: DiskSpace) -> Result<bool, Broken> {
     let mut writing = replica.writing.lock();
     let Some(mut fork) = writing.fork.take() else { return Ok(false) };
-    let worked = fork.step(replica, space)?;
+    let source = fork.replica.upgrade().expect("the caller has the replica that owns the fork");
+    let worked = fork.step(&source, space)?;
     let continues = fork.done.is_some();
     replica.set_fork(&mut writing, continues.then_some(fork));
     Ok(worked)
@@ -143,8 +148,8 @@ impl Fork {
         self.changes.push_back(Changes { put: put.into(), removed, dropped_prefixes });
     }
 
-    fn step(&mut self, replica: &Replica, space: DiskSpace) -> Result<bool, Broken> {
-        let (progress, is_cut_stored) = replica.with(|data: &mut Data| {
+    fn step(&mut self, replica: &Replica<Data>, space: DiskSpace) -> Result<bool, Broken> {
+        let (progress, is_cut_stored) = replica.with(|data| {
             (data.state().split_progress(self.status.number), data.state().can_fork())
         });
         self.status.is_awaited = progress == SplitProgress::Cut;
@@ -168,7 +173,7 @@ impl Fork {
     }
 
     /// Whether the disk has space for more of the copy. Logs when a wait for space begins.
-    fn may_grow(&mut self, replica: &Replica, space: DiskSpace) -> bool {
+    fn may_grow(&mut self, replica: &Replica<Data>, space: DiskSpace) -> bool {
         let may_grow = match space {
             DiskSpace::Enough => true,
             DiskSpace::Short => self.status.is_awaited,
@@ -182,7 +187,7 @@ impl Fork {
     }
 
     /// Has the old shard write one checkpoint after the other, so that the one with the cut is small.
-    fn request_checkpoints(&mut self, replica: &Replica) {
+    fn request_checkpoints(&mut self, replica: &Replica<Data>) {
         let unsaved = replica.dirty();
         self.status.is_ready |= self.followed >= READY_CHECKPOINTS
             || (unsaved.bytes < READY_BYTES && unsaved.parts < READY_PARTS);
@@ -192,7 +197,7 @@ impl Fork {
     }
 
     /// Copies the parts after `copied_upto` from the old shard's current checkpoint.
-    fn copy_next(&mut self, replica: &Replica) -> Result<(), Broken> {
+    fn copy_next(&mut self, replica: &Replica<Data>) -> Result<(), Broken> {
         let store = &replica.store;
         let shard = replica.shard;
         let keys = store.keys(shard, b"", self.copied_upto.as_deref(), PUT_PARTS_MAX)?;
@@ -240,13 +245,17 @@ impl Fork {
 
     /// Stages a part and some that follow it without copying them, if they are archived. Returns the
     /// key of the last one.
-    fn share(&self, replica: &Replica, key: &[u8]) -> Result<Option<Bytes>, Broken> {
+    fn share(&self, replica: &Replica<Data>, key: &[u8]) -> Result<Option<Bytes>, Broken> {
         let Some(last) = last_fetched_key(key) else { return Ok(None) };
         Ok(replica.store.share(replica.shard, self.new, self.checkpoint, key..=&last[..])?)
     }
 
     /// Copies some of a checkpoint's changes. Those of parts that are not copied yet are left out.
-    fn copy_changes(&mut self, replica: &Replica, mut changes: Changes) -> Result<(), Broken> {
+    fn copy_changes(
+        &mut self,
+        replica: &Replica<Data>,
+        mut changes: Changes,
+    ) -> Result<(), Broken> {
         self.switch_staged(replica)?;
         let upto = self.copied_upto.as_ref();
         let is_copied = |key: &Bytes| self.has_copied_all || Some(key) <= upto;
@@ -273,14 +282,14 @@ impl Fork {
 
     /// Reads the old shard's state. `None` if the split has begun to end meanwhile: the state then no
     /// longer knows all departed keys.
-    fn with_state<T>(&self, replica: &Replica, read: impl FnOnce(&State) -> T) -> Option<T> {
-        replica.with(|data: &mut Data| {
+    fn with_state<T>(&self, replica: &Replica<Data>, read: impl FnOnce(&State) -> T) -> Option<T> {
+        replica.with(|data| {
             let progress = data.state().split_progress(self.status.number);
             progress.can_copy().then(|| read(data.state()))
         })
     }
 
-    fn put(&mut self, replica: &Replica, parts: &[Part]) -> Result<(), Broken> {
+    fn put(&mut self, replica: &Replica<Data>, parts: &[Part]) -> Result<(), Broken> {
         if !parts.is_empty() {
             replica.store.put(self.new, self.checkpoint, parts)?;
         }
@@ -288,13 +297,13 @@ impl Fork {
         Ok(())
     }
 
-    fn switch_staged(&mut self, replica: &Replica) -> Result<(), Broken> {
+    fn switch_staged(&mut self, replica: &Replica<Data>) -> Result<(), Broken> {
         if self.has_staged { self.switch(replica, Vec::new(), Vec::new()) } else { Ok(()) }
     }
 
     fn switch(
         &mut self,
-        replica: &Replica,
+        replica: &Replica<Data>,
         removed: Vec<Bytes>,
         dropped_prefixes: Vec<Bytes>,
     ) -> Result<(), Broken> {
@@ -306,7 +315,7 @@ impl Fork {
         Ok(())
     }
 
-    fn finish(&mut self, replica: &Replica) {
+    fn finish(&mut self, replica: &Replica<Data>) {
         let state = self.with_state(replica, State::fork).flatten();
         if let (Some(done), Some(state)) = (self.done.take(), state) {
             drop(done.send(Forked { checkpoint: self.checkpoint, state }));

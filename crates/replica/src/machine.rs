@@ -4,7 +4,6 @@
 
 pub mod data;
 
-use std::any::Any;
 use std::io;
 
 use base::{NodeId, ShardId};
@@ -18,7 +17,7 @@ use crate::runtime::types::{DecodeError, Outcomes};
 
 /// A state machine. Calls are never concurrent. Data that a machine needs to apply a log entry
 /// (sealed blocks) it reads itself, from the store that it was created with.
-pub trait Machine: Any + Send {
+pub trait Machine: Send + 'static {
     /// Applies one log entry. `answer` says whether a caller waits for the outcome; if not, replies
     /// may be left out. A refused command is an outcome; an error means that this node can't be
     /// trusted.
@@ -122,4 +121,4 @@ pub enum JournalFault {
 pub type OnBroken = std::sync::Arc<dyn Fn(ShardId, &Broken) + Send + Sync>;
 
 #[cfg(any(test, feature = "doubles"))]
-pub(crate) mod cells;
+pub mod cells;

@@ -7,6 +7,7 @@ use store::Unwanted;
 use topology::meta::Malformed;
 use topology::{Meta, MetaCommand};
 
+use crate::machine::data::ReplicaMachine;
 use crate::machine::{Broken, Contents, Dirty, Machine, Parts};
 use crate::runtime::types::{DecodeError, Outcomes};
 use crate::state::Replica;
@@ -32,6 +33,8 @@ impl From<Malformed> for Broken {
         Self::Decode(DecodeError { what: "meta group", detail: malformed.0 })
     }
 }
+
+impl ReplicaMachine for MetaMachine {}
 
 impl Machine for MetaMachine {
     fn apply(&mut self, proposal: &Bytes, _answer: bool) -> Result<Outcomes, Broken> {
@@ -70,6 +73,6 @@ impl Machine for MetaMachine {
 }
 
 /// The cluster's state as this node's replica of the meta group has applied it.
-pub fn view(replica: &Replica) -> Arc<Meta> {
-    replica.with::<MetaMachine, _>(|machine| machine.meta.clone())
+pub fn view(replica: &Replica<MetaMachine>) -> Arc<Meta> {
+    replica.with(|machine| machine.meta.clone())
 }

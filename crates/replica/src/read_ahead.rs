@@ -17,8 +17,8 @@ const RENEWALS_MAX: usize = 4;
 const FETCHES_MAX: usize = 3;
 
 /// Runs until the replica is dropped.
-pub async fn run(replica: Weak<Replica>) {
-    let due = replica.upgrade().map(|it| it.with(|data: &mut Data| data.cursors_due()));
+pub async fn run(replica: Weak<Replica<Data>>) {
+    let due = replica.upgrade().map(|it| it.with(|data| data.cursors_due()));
     let Some(due) = due else { return };
     loop {
         due.notified().await;
@@ -28,7 +28,7 @@ pub async fn run(replica: Weak<Replica>) {
 }
 
 /// Renews the windows of the cursors that are due now.
-pub(super) async fn renew_due(replica: &Replica) {
+pub(super) async fn renew_due(replica: &Replica<Data>) {
     for key in replica.with(Data::take_streams_to_load) {
         drop(Fetcher::new(replica).run(&[], |data| data.load_ahead(&key)).await);
     }
@@ -42,7 +42,11 @@ pub(super) async fn renew_due(replica: &Replica) {
     }
 }
 
-async fn renew(replica: &Replica, name: CursorName, read_bytes: u64) -> Result<(), Unanswered> {
+async fn renew(
+    replica: &Replica<Data>,
+    name: CursorName,
+    read_bytes: u64,
+) -> Result<(), Unanswered> {
     if replica.is_closed() {
         return Err(Unanswered::Closed);
     }

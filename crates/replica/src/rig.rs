@@ -44,7 +44,7 @@ pub struct NodeStorage {
 pub struct Process {
     pub journal: Journal,
     pub committer: Committer,
-    pub replica: Arc<Replica>,
+    pub replica: Arc<Replica<Cells>>,
     pub checkpointer: Checkpointer,
     pub clock: Arc<ManualClock>,
     pub broken: Arc<Mutex<Vec<String>>>,
@@ -67,7 +67,7 @@ pub fn hash_at(index: u64) -> u64 {
     cells.hash()
 }
 
-pub fn apply(replica: &Arc<Replica>, entries: Vec<Entry>) -> std::io::Result<()> {
+pub fn apply(replica: &Arc<Replica<Cells>>, entries: Vec<Entry>) -> std::io::Result<()> {
     let mut machine = StateMachine(replica.clone());
     let entries = futures::stream::iter(entries.into_iter().map(|entry| Ok((entry, None))));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
@@ -121,7 +121,7 @@ impl NodeStorage {
         let replica = self.open(journal.clone(), move |_, broken| record(broken))?;
         let clock = Arc::new(ManualClock::default());
         let options = Options { dirty_parts: 5, journal_bytes: 8192, ..Options::default() };
-        let watched = [replica.clone()];
+        let watched = [replica.untyped()];
         let checkpointer = Checkpointer::new(journal.clone(), clock.clone(), options, watched);
         Ok(Process { journal, committer, replica, checkpointer, clock, broken })
     }
@@ -130,14 +130,14 @@ impl NodeStorage {
         &self,
         journal: Journal,
         fatal: impl Fn(ShardId, &Broken) + Send + Sync + 'static,
-    ) -> Result<Arc<Replica>, Broken> {
+    ) -> Result<Arc<Replica<Cells>>, Broken> {
         Replica::open(Setup {
             format: Default::default(),
             shard: SHARD,
             journal,
             store: Arc::new(self.store.clone()),
             offload: Offload::inline(),
-            machine: Box::new(Cells::default()),
+            machine: Cells::default(),
             fatal: Arc::new(fatal),
             dirty: Box::new(|_| {}),
         })
@@ -257,7 +257,7 @@ pub fn checkpoint(process: &mut Process) {
 }
 
 pub fn reader(process: &Process) -> (SnapshotReader, SnapshotMeta) {
-    let snapshot = pin_checkpoint(&process.replica).unwrap().unwrap();
+    let snapshot = pin_checkpoint(&process.replica.untyped()).unwrap().unwrap();
     (snapshot.snapshot.reader().unwrap(), snapshot.meta)
 }
 
@@ -268,7 +268,7 @@ pub fn chunks(process: &Process) -> (Vec<Bytes>, SnapshotMeta) {
 }
 
 pub fn receive(process: &Process, chunks: &[Bytes]) -> Result<Staged, SnapshotError> {
-    let mut writer = SnapshotWriter::new(&process.replica);
+    let mut writer = SnapshotWriter::new(&process.replica.untyped());
     for chunk in chunks {
         writer.accept(chunk)?;
     }

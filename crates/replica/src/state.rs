@@ -7,8 +7,8 @@
 //! and never across an `await`. Code that needs both locks takes the store's lock (`writing`)
 //! first.
 
-use std::any::Any;
 use std::io;
+use std::ops::Deref;
 use std::sync::{Arc, Once};
 
 use base::{Feature, NodeId, ShardId};
@@ -27,8 +27,8 @@ use crate::fork::{Fork, ForkStatus};
 use crate::holds::Holds;
 use crate::lineage::Lineage;
 use crate::log::to_journal;
-use crate::machine::data::{Source, data_of, load_state};
-use crate::machine::{Broken, Contents, Dirty, Machine, OnBroken};
+use crate::machine::data::{ReplicaMachine, Source, load_state};
+use crate::machine::{Broken, Contents, Dirty, OnBroken};
 use crate::parts::with_all_parts;
 use crate::root_meta::RootMeta;
 use crate::runtime::offload::Offload;
@@ -43,12 +43,12 @@ pub use write_offs::{blocks_of, ranges_of};
 const STAGING_GAP: u64 = 1 << 32;
 
 /// The components of a replica.
-pub struct Setup {
+pub struct Setup<M> {
     pub shard: ShardId,
     pub journal: Journal,
     pub store: Arc<dyn Store>,
     pub offload: Offload,
-    pub machine: Box<dyn Machine>,
+    pub machine: M,
     pub format: InUse,
     /// Ends the process.
     pub fatal: OnBroken,
@@ -56,21 +56,19 @@ pub struct Setup {
     pub dirty: Box<dyn Fn(usize) + Send + Sync>,
 }
 
-/// One replica's applied state.
-pub struct Replica {
+/// One replica's applied state. Code that reads the machine names its type `M`. All other code takes
+/// a plain `Replica`, to which any other converts.
+pub struct Replica<M: ?Sized = dyn ReplicaMachine> {
     pub shard: ShardId,
     pub journal: Journal,
     pub store: Arc<dyn Store>,
     /// Runs calls of the store, so that they don't block the shard's thread.
     pub offload: Offload,
     pub holds: Holds,
-    /// See [`Fetcher::in_turns`](crate::fetch::Fetcher::in_turns).
-    pub(super) cold_turn: tokio::sync::Mutex<()>,
     /// Held during every change to the shard's state in the store.
     pub writing: Mutex<Writing>,
     /// The status of the fork in `writing`, which can be read without waiting for the disk.
     fork_status: Mutex<Option<ForkStatus>>,
-    state: Mutex<ReplicaState>,
     /// Changed under the lock of `state`. It has its own, so that no heartbeat waits for that one.
     lineage: Mutex<Lineage>,
     format: InUse,
@@ -78,6 +76,7 @@ pub struct Replica {
     broken: Once,
     report_dirty: Box<dyn Fn(usize) + Send + Sync>,
     positions: watch::Sender<Positions>,
+    state: Mutex<ReplicaState<M>>,
 }
 
 /// Guarded by the store's lock, because a fork reads the checkpoint and follows each switch.
@@ -86,8 +85,7 @@ pub struct Writing {
     pub(super) fork: Option<Fork>,
 }
 
-struct ReplicaState {
-    machine: Box<dyn Machine>,
+struct ReplicaState<M: ?Sized = dyn ReplicaMachine> {
     applied: Option<LogId>,
     membership: StoredMembership,
     checkpoint: Option<Checkpoint>,
@@ -109,6 +107,7 @@ struct ReplicaState {
     write_offs: Vec<WriteOff>,
     /// The applied index has gone from `start` to `end` entry by entry, without a snapshot.
     replayed: std::ops::Range<u64>,
+    machine: M,
 }
 
 /// A replica's current checkpoint.
@@ -136,10 +135,18 @@ pub struct FrozenCheckpoint {
     pub contents: Contents,
 }
 
-impl Replica {
+impl<M: ReplicaMachine> Deref for Replica<M> {
+    type Target = Replica;
+
+    fn deref(&self) -> &Replica {
+        self
+    }
+}
+
+impl<M: ReplicaMachine> Replica<M> {
     /// Loads the shard's last checkpoint. An incomplete store is an error: see
     /// [`crate::repair`].
-    pub fn open(setup: Setup) -> Result<Arc<Self>, Broken> {
+    pub fn open(setup: Setup<M>) -> Result<Arc<Self>, Broken> {
         let state = ReplicaState {
             machine: setup.machine,
             applied: None,
@@ -162,7 +169,6 @@ impl Replica {
             store: setup.store,
             offload: setup.offload,
             holds: Holds::default(),
-            cold_turn: tokio::sync::Mutex::default(),
             writing: Mutex::default(),
             fork_status: Mutex::default(),
             state: Mutex::new(state),
@@ -173,10 +179,28 @@ impl Replica {
             report_dirty: setup.dirty,
             positions: watch::Sender::new(Positions::default()),
         };
-        replica.load(&mut replica.state.lock())?;
+        replica.load(&mut *replica.state.lock())?;
         Ok(Arc::new(replica))
     }
 
+    /// The replica for code that doesn't read the machine.
+    pub fn untyped(self: &Arc<Self>) -> Arc<Replica> {
+        self.clone()
+    }
+
+    /// Gives access to the machine between two log entries.
+    pub fn with<T>(&self, read: impl FnOnce(&mut M) -> T) -> T {
+        read(&mut self.state.lock().machine)
+    }
+
+    /// As [`Replica::with`], but `None` if a log entry has failed halfway: what is read may be wrong.
+    pub fn unless_torn<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {
+        let mut state = self.state.lock();
+        (!state.is_torn).then(|| read(&mut state.machine))
+    }
+}
+
+impl Replica {
     /// The shard that the replica belongs to.
     pub fn shard(&self) -> ShardId {
         self.shard
@@ -216,12 +240,12 @@ impl Replica {
         Dirty { bytes: dirty.bytes + state.in_progress_bytes, ..dirty }
     }
 
-    /// See [`Machine::is_filling`].
+    /// See [`crate::machine::Machine::is_filling`].
     pub(crate) fn is_filling(&self) -> bool {
         self.state.lock().machine.is_filling()
     }
 
-    /// See [`Machine::is_pressed`].
+    /// See [`crate::machine::Machine::is_pressed`].
     pub fn is_pressed(&self) -> bool {
         self.state.lock().machine.is_pressed()
     }
@@ -285,17 +309,6 @@ impl Replica {
     /// Whether a log entry has failed halfway. What was read from the machine may then be wrong.
     pub fn is_torn(&self) -> bool {
         self.state.lock().is_torn
-    }
-
-    /// Gives access to the machine, which is of type `M`, between two log entries.
-    ///
-    /// # Panics
-    ///
-    /// If the machine is of another type: the shard determines it.
-    pub fn with<M: Machine, T>(&self, read: impl FnOnce(&mut M) -> T) -> T {
-        let mut state = self.state.lock();
-        let machine: &mut dyn Any = &mut *state.machine;
-        read(machine.downcast_mut().expect("the shard was set up with this machine"))
     }
 
     /// Follows the checkpoint and purge positions.
@@ -468,7 +481,7 @@ impl Replica {
             return Ok(false);
         }
         state.in_progress = None;
-        if let Some(source) = data_of(&mut *state.machine).map(|data| data.source()) {
+        if let Some(source) = state.machine.as_data().map(|data| data.source()) {
             drop(state);
             self.replace_data(&source, number, meta)?;
         } else {
@@ -493,9 +506,8 @@ impl Replica {
             load_state(&root.header, parts)
         })?;
         let mut state = self.state.lock();
-        let old = data_of(&mut *state.machine)
-            .expect("a replica keeps its machine")
-            .replace_state(loaded);
+        let old =
+            state.machine.as_data().expect("a replica keeps its machine").replace_state(loaded);
         self.note_loaded(&mut state, number, root);
         // Freeing a large state takes long, too.
         drop(state);
@@ -539,10 +551,10 @@ impl ReplicaState {
     /// Changes the machine in a way that may fail halfway.
     fn change<T>(
         &mut self,
-        change: impl FnOnce(&mut dyn Machine) -> Result<T, Broken>,
+        change: impl FnOnce(&mut dyn ReplicaMachine) -> Result<T, Broken>,
     ) -> Result<T, Broken> {
         let was_torn = std::mem::replace(&mut self.is_torn, true);
-        let result = change(&mut *self.machine)?;
+        let result = change(&mut self.machine)?;
         self.is_torn = was_torn;
         Ok(result)
     }

@@ -19,3 +19,4 @@ pub mod snapshot_receive;
 pub(crate) mod snapshot_send;
 pub(crate) mod spares;
 pub mod transfer;
+pub mod typed;

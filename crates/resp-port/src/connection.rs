@@ -16,6 +16,7 @@ use futures::future::join_all;
 use port_common::linger::Linger;
 use resp::RequestParser;
 use shard_api::Pipeline;
+use shard_api::memory::MemoryShare;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -23,7 +24,6 @@ use crate::dispatch::blocking_read::Unblock;
 use crate::limits;
 use crate::session::ClientState;
 use crate::shared::inbox::CloseReason;
-use crate::shared::output_memory::MemoryShare;
 use crate::shared::port::PortState;
 use crate::table::Row;
 
@@ -112,14 +112,14 @@ struct Connection<S> {
     output_stalled_since: Option<Instant>,
     /// The bytes that the client has sent since all its replies had left.
     pipelined_bytes: usize,
-    /// The connection's part of [`PortState::reply_memory`].
+    /// The connection's part of [`shard_api::ReplyMemory`].
     reply_memory: MemoryShare,
 }
 
 impl<S: Socket> Connection<S> {
     fn new(port: Arc<PortState>, stream: S, session: ClientState) -> Self {
         Self {
-            reply_memory: MemoryShare::of(&port.reply_memory),
+            reply_memory: MemoryShare::of(&port.shards.reply_memory().total),
             replies: ReplyQueue::new(&port),
             pipeline: Pipeline::default(),
             share: Share::of(&port.held_back_count),
@@ -150,7 +150,6 @@ impl<S: Socket> Connection<S> {
             self.follow_users();
             self.end_blocking();
             self.advance().await?;
-            self.replies.reduce_read(&self.port);
             self.check_client().await?;
             if self.is_caught_up() {
                 // Before the replies leave: what arrives afterwards may be a retry.
@@ -278,7 +277,7 @@ impl<S: Socket> Connection<S> {
         let takes_replies = self.takes_replies();
         tokio::select! {
             biased;
-            () = self.replies.front_ready(&self.port, takes_replies), if !self.replies.is_empty() => {}
+            () = self.replies.front_ready(), if takes_replies && !self.replies.is_empty() => {}
             ready = self.stream.writable(), if !self.output.is_empty() => ready?,
             ready = self.stream.readable(), if reads_input => {
                 ready?;
@@ -330,7 +329,6 @@ impl<S: Socket> Connection<S> {
             ),
             (stalled(self.port.output_stalled_max()), Some(Ended::OutputStalled)),
             (self.output_stalled_since.map(|_| now + limits::OUTPUT_CHECK_EVERY), None),
-            (self.replies.has_reducible_read().then(|| now + limits::REDUCE_CHECK_EVERY), None),
             (checks_disconnect.then(|| now + limits::DISCONNECT_CHECK_EVERY), None),
             (
                 self.unauthenticated_since.map(|since| since + limits::AUTHENTICATE_WITHIN),

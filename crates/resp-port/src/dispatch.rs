@@ -64,7 +64,7 @@ impl PendingAnswer {
 
     #[deny(clippy::wildcard_enum_match_arm)]
     fn read_once(shards: &Arc<dyn Shards>, query: Query) -> Self {
-        let send = |shard, query| shards.read(shard, query);
+        let send = |shard, query| shards.read_reserving(shard, query);
         match query {
             Query::Read { count, limits, streams } => {
                 let (parts, merge) = split_streams(&**shards, streams, limits);
@@ -123,7 +123,7 @@ impl PendingAnswer {
     /// Sends the same query to every shard.
     fn read_all(shards: &Arc<dyn Shards>, merge: Merge, query: &Query) -> Self {
         let parts = shards.shards().into_iter().map(|shard| (shard, ())).collect();
-        Self::of(parts, merge, false, |shard, ()| shards.read(shard, query.clone()))
+        Self::of(parts, merge, false, |shard, ()| shards.read_reserving(shard, query.clone()))
     }
 
     /// Reads the keys of one slot.

@@ -56,22 +56,10 @@ pub(crate) const AUTHENTICATE_WITHIN: Duration = Duration::from_secs(5);
 /// How long a client may read none of its pending output.
 pub(crate) const OUTPUT_STALLED_MAX: Duration = Duration::from_secs(60);
 
-/// The part of `limits.memory` that unsent replies of all clients may take. Above it, reads with
-/// large replies get `-BUSY`, and clients that don't read are closed after
-/// [`OUTPUT_STALLED_FULL_MAX`]: a thousand of them could otherwise take all memory.
-pub(crate) const OUTPUT_PART: u64 = 8;
-
-/// A reply of this size is sent even when unsent replies exceed [`OUTPUT_PART`].
-pub(crate) const REPLY_BYTES_SMALL: usize = 16 << 10;
-
-/// How often a read that may have a large reply checks, while it waits, whether unsent replies exceed
-/// [`OUTPUT_PART`] by now. A shard makes only a few large replies in this time.
-pub(crate) const REDUCE_CHECK_EVERY: Duration = Duration::from_millis(50);
-
-/// Replaces [`OUTPUT_BYTES_SOFT`] when unsent replies exceed [`OUTPUT_PART`].
+/// Replaces [`OUTPUT_BYTES_SOFT`] when the memory for replies is full.
 pub(crate) const OUTPUT_BYTES_SOFT_FULL: usize = 32 << 10;
 
-/// Replaces [`OUTPUT_STALLED_MAX`] when unsent replies exceed [`OUTPUT_PART`], or when one client's
+/// Replaces [`OUTPUT_STALLED_MAX`] when the memory for replies is full, or when one client's
 /// exceed its own limit.
 pub(crate) const OUTPUT_STALLED_FULL_MAX: Duration = Duration::from_secs(1);
 

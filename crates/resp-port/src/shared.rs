@@ -9,7 +9,6 @@ pub(crate) mod inbox;
 pub(crate) mod keyspace;
 pub(crate) mod latency;
 pub(crate) mod options;
-pub(crate) mod output_memory;
 pub(crate) mod pause;
 pub(crate) mod port;
 pub(crate) mod redact;

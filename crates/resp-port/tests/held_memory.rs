@@ -5,8 +5,6 @@
 
 #[path = "resp/client.rs"]
 mod client;
-#[path = "resp/in_process_shards.rs"]
-mod in_process_shards;
 #[path = "resp/test_server.rs"]
 mod test_server;
 

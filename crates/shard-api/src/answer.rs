@@ -2,14 +2,17 @@
 
 use std::fmt::{Debug, Display};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use base::{Format, NodeId, ShardId};
+use parking_lot::Mutex;
 use streams::reply::{Entry, Reply};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use crate::memory::MemoryShare;
 use crate::send_state::SendState;
 
 /// The reply to a command or query, or the reason there is none.
@@ -21,6 +24,8 @@ pub struct Pending {
     answer: oneshot::Receiver<Outcome>,
     send_state: Option<SendState>,
     observer: Option<(Instant, Observer)>,
+    /// Counts the reply until it is written.
+    _memory: Option<Arc<Mutex<MemoryShare>>>,
 }
 
 /// Called once, with the time that the reply took and its outcome.
@@ -30,7 +35,7 @@ impl Pending {
     /// A pending reply and the sender that completes it.
     pub fn new() -> (oneshot::Sender<Outcome>, Self) {
         let (sender, receiver) = oneshot::channel();
-        (sender, Self { answer: receiver, send_state: None, observer: None })
+        (sender, Self { answer: receiver, send_state: None, observer: None, _memory: None })
     }
 
     /// A reply that is already complete.
@@ -38,6 +43,10 @@ impl Pending {
         let (sender, pending) = Self::new();
         drop(sender.send(outcome));
         pending
+    }
+
+    pub(crate) fn holding(self, memory: Arc<Mutex<MemoryShare>>) -> Self {
+        Self { _memory: Some(memory), ..self }
     }
 
     /// Lets the caller withdraw the command until it is sent.

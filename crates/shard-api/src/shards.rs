@@ -16,6 +16,7 @@ use crate::bus::Bus;
 use crate::defaults::{DefaultsChange, PendingDefaults};
 use crate::pipeline::Pipeline;
 use crate::problem::Diagnosis;
+use crate::reply_memory::ReplyMemory;
 use crate::settings::Settings;
 use crate::status::NodeStatus;
 use crate::subscription::{Subscription, Wait};
@@ -74,7 +75,15 @@ pub trait Shards: ClusterView {
     /// in the order of the calls. One that waits for the disk may be overtaken by other tasks' queries.
     fn read(&self, shard: ShardId, query: Query) -> Pending;
 
-    /// Runs a query on this node's own replica, without a barrier: the result may be stale.
+    /// As [`Shards::read`], but the reply counts in [`Shards::reply_memory`] until the result is
+    /// dropped. While that is full, a large one is refused.
+    fn read_reserving(&self, shard: ShardId, query: Query) -> Pending;
+
+    /// The memory for the unsent replies of Redis clients.
+    fn reply_memory(&self) -> &ReplyMemory;
+
+    /// As [`Shards::read_reserving`] on this node's own replica, without a barrier: the result may be
+    /// stale.
     fn read_here(&self, shard: ShardId, query: Query) -> Pending;
 
     /// Wakes the caller when its read is worth repeating, or with the outcome of its standing read.

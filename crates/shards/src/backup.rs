@@ -50,10 +50,7 @@ impl PinnedShard {
     ) -> Result<Self, BackupError> {
         let CommonParts { options, gauge, router, .. } = parts;
         let node = parts.me;
-        let group = match groups.get(shard) {
-            Some(group) if !shard.is_meta() => group,
-            Some(_) | None => return Err(BackupError::NoReplica { node, shard }),
-        };
+        let group = groups.data(shard).ok_or(BackupError::NoReplica { node, shard })?;
         let caught_up = timeout(options.request_timeout, replica_acks::catch_up(router, &group));
         caught_up.await.map_err(|_| BackupError::Behind { node, shard })??;
 
@@ -147,9 +144,9 @@ impl StoredParts for Pinned<'_> {
 
 /// How often a shard has been split. Fails in the middle of a split, when a checkpoint would have
 /// the keys of two shards.
-fn finished_splits(replica: &Replica) -> Result<u16, BackupError> {
+fn finished_splits(replica: &Replica<Data>) -> Result<u16, BackupError> {
     let shard = replica.shard();
-    replica.with(|data: &mut Data| {
+    replica.with(|data| {
         if data.state().is_splitting() {
             Err(BackupError::Splitting(shard))
         } else {

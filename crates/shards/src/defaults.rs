@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::Feature;
-use replica::machine::data::Data;
 use replication::requests::routing::Routing;
 use shard_api::defaults::{self, DefaultsChange, DefaultsError};
 use shard_api::{AdminError, ProposeError};
@@ -122,8 +121,8 @@ impl DefaultsSync {
         if chosen.revision == 0 {
             return;
         }
-        for group in self.groups.all().iter().filter(|it| !it.shard.is_meta() && it.leads()) {
-            let revision = group.replica.with::<Data, _>(|data| data.state().defaults_revision());
+        for group in self.groups.led_data() {
+            let revision = group.replica.with(|data| data.state().defaults_revision());
             if revision < chosen.revision {
                 // No reply is needed: the next call checks the result.
                 drop(self.intake.propose(group.shard, Command::SetDefaults(defaults::of(chosen))));

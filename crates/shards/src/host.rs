@@ -17,7 +17,7 @@ use replication::requests::gateway::codec::{
 use replication::requests::queued::{Asker, QueuedRun, ReadRequest, RequestError};
 use replication::requests::shard::Shard;
 use replication::requests::waits::message::decode_message;
-use replication::requests::waits::serve::{ReplyTo, WaitRequest};
+use replication::requests::waits::server::{ReplyTo, WaitRequest};
 use replication::requests::{barrier, newcomer, replica_acks};
 use shard_api::{Bus, Notice};
 use streams::Batch;
@@ -219,9 +219,6 @@ impl PeerRequests {
 
     /// The shard, if its group runs here. `None` for the meta group, which has no clients.
     fn data_shard(&self, shard: ShardId) -> Option<Arc<Shard>> {
-        if shard.is_meta() {
-            return None;
-        }
         self.groups.shards()?.shard(shard)
     }
 

@@ -9,9 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Format, ShardId};
-use replica::machine::data::Data;
-use replica::meta::{MetaMachine, view};
+use base::Format;
+use replica::meta::view;
 use replication::peers::router::Router;
 use replication::requests::meta;
 use replication::requests::routing::Routing;
@@ -52,10 +51,7 @@ impl SettingsSync {
 
     /// The chosen settings, as far as this node has applied them.
     pub(crate) fn applied(&self) -> Option<Settings> {
-        let group = self.groups.get(ShardId::META)?;
-        Some(
-            group.replica.with::<MetaMachine, _>(|machine| Settings::of(machine.meta().settings())),
-        )
+        Some(Settings::of(self.groups.meta()?.settings()))
     }
 
     /// Changes settings of the whole cluster. Returns once every shard follows them and this node
@@ -124,8 +120,8 @@ impl SettingsSync {
         let Some(meta) = self.groups.meta() else { return Ok(()) };
         self.router.follow_format(&meta)?;
         let chosen = Settings::of(meta.settings()).shards;
-        for group in self.groups.all().iter().filter(|it| !it.shard.is_meta() && it.leads()) {
-            let revision = group.replica.with::<Data, _>(|data| data.state().settings().revision);
+        for group in self.groups.led_data() {
+            let revision = group.replica.with(|data| data.state().settings().revision);
             if revision < chosen.revision {
                 // No reply is needed: the next call checks the result.
                 drop(self.intake.propose(group.shard, Command::SetSettings(chosen)));

@@ -7,11 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::NodeId;
-use replica::machine::data::Data;
 use replication::group::leadership::LeaseWarnings;
 use replication::group::refills::Refills;
-use replication::group::shard::RaftGroup;
 use replication::group::snapshot_receive::IncomingSnapshots;
+use replication::group::typed::DataGroup;
 use replication::peers::clock::LeaderClock;
 use replication::peers::router::Router;
 use tokio::time::{Instant, sleep};
@@ -129,7 +128,7 @@ impl Supervisor {
         let expired = groups.iter().filter_map(|group| Some((group.shard, group.expired_lease()?)));
         self.lease_warnings.log(expired);
         self.observe_leaders();
-        self.clock.follow(members, || latest_clock_ms(&groups));
+        self.clock.follow(members, || latest_clock_ms(&shards.data_groups()));
         if !self.clock.may_lead() {
             self.leader_transfers.give_up_one_for_clock(shards).await;
         } else if self.settled_since.elapsed() >= BALANCE_PAUSE {
@@ -187,9 +186,8 @@ fn log_leaders(before: &Leaders, now: &Leaders) {
     }
 }
 
-/// The latest clock of the data shards among `groups`.
-fn latest_clock_ms(groups: &[RaftGroup]) -> u64 {
-    let clock_ms =
-        |group: &RaftGroup| group.replica.with(|data: &mut Data| data.state().clock().now_ms);
-    groups.iter().filter(|group| !group.shard.is_meta()).map(clock_ms).max().unwrap_or(0)
+/// The latest clock of these shards.
+fn latest_clock_ms(groups: &[DataGroup]) -> u64 {
+    let clock_ms = |group: &DataGroup| group.replica.with(|data| data.state().clock().now_ms);
+    groups.iter().map(clock_ms).max().unwrap_or(0)
 }

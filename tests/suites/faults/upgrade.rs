@@ -44,7 +44,7 @@ fn data_and_backup_of_the_second_release_are_read_completely() {
     stored.check(&cluster);
     assert!(!has_strict_rules(&cluster));
     assert!(printed(&cluster, &["group", "ls"], "").contains("workers"));
-    // The lenient rules keep this entry, because its block has a young one.
+    // Rules V1 keep this entry, because its block has a young one.
     let mut client = cluster.client(0);
     client.ask("XADD idle 1700000000000-0 f old");
     client.ask("XADD idle * f young");
@@ -111,7 +111,7 @@ fn data_backup_and_repository_of_the_fourth_release_are_read_completely() {
     assert!(!has_whole_rules());
     let (done, said) = finish(&cluster);
     assert!(done, "{said}");
-    tests::wait::until_true("the whole rules", HANG_LIMIT, has_whole_rules).unwrap();
+    tests::wait::until_true("rules V13", HANG_LIMIT, has_whole_rules).unwrap();
     cluster.restart(0).unwrap();
     stored.check(&cluster);
     cluster.wait_equal(HANG_LIMIT).unwrap();
@@ -130,7 +130,7 @@ fn has_strict_rules(cluster: &Cluster) -> bool {
 
 fn wait_for_strict_rules(cluster: &Cluster) {
     let are_strict = || has_strict_rules(cluster);
-    tests::wait::until_true("the strict rules", HANG_LIMIT, are_strict).unwrap();
+    tests::wait::until_true("rules V10", HANG_LIMIT, are_strict).unwrap();
 }
 
 /// Requests that nodes of the first release couldn't apply, in an order in which they succeed.

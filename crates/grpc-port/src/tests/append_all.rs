@@ -18,5 +18,5 @@ async fn nothing_is_proposed_unless_all_entries_are_valid() {
         let status = in_time(streams.append_all(request)).await.unwrap_err();
         assert!(status.message().contains(cause), "{status:?}");
     }
-    assert_eq!(server.shards.writes_count(), 0);
+    assert_eq!(server.shards.counts().writes, 0);
 }

@@ -181,7 +181,7 @@ async fn an_invalid_request_reaches_no_shard_and_gets_its_own_reason() {
         assert_eq!((status.code(), info(&status).reason.as_str()), (Code::InvalidArgument, reason));
         assert_eq!(info(&status).metadata["outcome"], "NONE", "{reason}");
     }
-    assert_eq!(server.shards.writes_count(), 0);
+    assert_eq!(server.shards.counts().writes, 0);
 }
 
 #[tokio::test]

@@ -11,6 +11,7 @@ use weir_proto::v1;
 use weir_proto::v1::groups_client::GroupsClient;
 use weir_proto::v1::update_group_request::Change;
 
+use super::cluster_rig::last_command;
 use super::{TestServer, group_page, in_time, info};
 
 /// What an empty policy of a request stands for, with a control.
@@ -29,13 +30,13 @@ async fn update(server: &TestServer, controls: Option<v1::Controls>) -> Command 
         ..Default::default()
     };
     in_time(GroupsClient::new(server.channel().await).update_group(request)).await.unwrap();
-    server.shards.last_command()
+    last_command(&server.shards)
 }
 
 #[tokio::test]
 async fn only_an_update_that_names_the_controls_replaces_them() {
     let server = TestServer::start().await;
-    server.shards.change_status(|status| status.format = Format::NEWEST);
+    server.shards.update_status(|status| status.format = Format::NEWEST);
     assert!(matches!(update(&server, None).await, Command::SetPolicyKeepingControls { .. }));
     let removing = update(&server, Some(v1::Controls::default())).await;
     assert!(

@@ -28,7 +28,7 @@ fn assert_deadline_exceeded(status: &Status, outcome: &str) {
 async fn an_unanswered_call_fails_with_deadline_exceeded_before_its_deadline() {
     let server = TestServer::start().await;
     let streams = server.streams().await;
-    server.shards.delay_writes();
+    server.shards.hold();
     for time in [Duration::from_millis(20), Duration::from_millis(500), TIME] {
         let began = Instant::now();
         let calls = (0..60).map(|_| {
@@ -46,11 +46,11 @@ async fn an_unanswered_call_fails_with_deadline_exceeded_before_its_deadline() {
 async fn a_write_that_never_happened_has_the_outcome_none_at_the_callers_deadline() {
     let server = TestServer::start().await;
     let mut streams = server.streams().await;
-    server.shards.delay_writes();
+    server.shards.hold();
     server.shards.script(Err(ProposeError::Expired));
     let shards = server.shards.clone();
     let released = tokio::spawn(async move {
-        shards.wait_for_writes(1).await;
+        shards.wait_for(|counts| counts.writes >= 1).await;
         tokio::time::sleep(TIME * 19 / 20).await;
         shards.release();
     });
@@ -64,7 +64,7 @@ async fn a_write_that_never_happened_has_the_outcome_none_at_the_callers_deadlin
 async fn each_of_many_appends_is_answered_before_the_calls_deadline() {
     let server = TestServer::start().await;
     let mut streams = server.streams().await;
-    server.shards.delay_writes();
+    server.shards.hold();
     let message = v1::AppendManyRequest { appends: vec![append("s", "a"), append("s", "b")] };
     let began = Instant::now();
     let messages = tokio_stream::once(message.clone());
@@ -86,12 +86,12 @@ async fn the_errors_of_one_message_read_the_clusters_status_once() {
     let server = TestServer::start().await;
     (0..APPENDS).for_each(|_| server.shards.script(Err(ProposeError::Expired)));
     let message = v1::AppendManyRequest { appends: vec![append("s", "a"); APPENDS] };
-    let before = server.shards.status_reads();
+    let before = server.shards.counts().status_reads;
     let mut streams = server.streams().await;
     let responses = streams.append_many(tokio_stream::once(message)).await;
     let response = in_time(responses.unwrap().into_inner().message()).await.unwrap().unwrap();
     assert_eq!(response.results.len(), APPENDS);
-    assert_eq!(server.shards.status_reads(), before + 1);
+    assert_eq!(server.shards.counts().status_reads, before + 1);
 }
 
 /// A node that pauses finds every call that was cancelled meanwhile. With h2's default limit it

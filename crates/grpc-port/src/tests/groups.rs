@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use base::EntryId;
+use streams::command::{Command, GroupStart};
 use streams::delivery::{Action, Fetched, Token};
 use streams::reply::{Entry, Reply};
 use tonic::{Code, Request};
@@ -11,6 +12,7 @@ use weir_proto::v1;
 use weir_proto::v1::groups_client::GroupsClient;
 use weir_proto::v1::groups_server::Groups;
 
+use super::cluster_rig::last_command;
 use super::{TestServer, in_time, info};
 use crate::GroupsService;
 
@@ -23,6 +25,19 @@ fn fetch() -> v1::FetchRequest {
     }
 }
 
+async fn with_idle_group() -> TestServer {
+    let server = TestServer::start().await;
+    let create = Command::GroupCreate {
+        key: "s".into(),
+        group: "g".into(),
+        start: GroupStart::Last,
+        make_stream: true,
+        entries_read: None,
+    };
+    assert_eq!(server.shards.apply(&create), Ok(Reply::Ok));
+    server
+}
+
 #[tokio::test]
 async fn entries_fetched_for_a_cancelled_call_are_released() {
     let server = TestServer::start().await;
@@ -31,20 +46,20 @@ async fn entries_fetched_for_a_cancelled_call_are_released() {
     let entry = Entry { id: token.id, fields: Some(streams::Texts::of(["n", "v"])) };
     let entries = vec![Fetched { entry, number: token.number, deliveries: 1 }];
     server.shards.script(Ok(Reply::Fetched { entries, ack_wait_ms: None, is_last: false }));
-    server.shards.delay_writes();
+    server.shards.hold();
     tokio::select! {
         _ = groups.fetch(Request::new(fetch())) => panic!("its reply is delayed"),
-        () = server.shards.wait_for_writes(1) => {}
+        () = server.shards.wait_for(|counts| counts.writes >= 1) => {}
     }
     server.shards.release();
-    in_time(server.shards.wait_for_writes(2)).await;
-    assert_eq!(server.shards.settled(), [[(token, Action::Release)]]);
+    in_time(server.shards.wait_for(|counts| counts.writes >= 2)).await;
+    let Command::Settle { settlements, .. } = last_command(&server.shards) else { panic!() };
+    assert_eq!(settlements, [(token, Action::Release)]);
 }
 
 #[tokio::test]
 async fn a_wait_ends_without_an_error_before_the_deadline() {
-    let server = TestServer::start().await;
-    server.shards.script(Ok(Reply::Nil));
+    let server = with_idle_group().await;
     let mut request = Request::new(fetch());
     request.set_timeout(Duration::from_secs(5));
     let response = GroupsClient::new(server.channel().await).fetch(request).await;
@@ -53,11 +68,10 @@ async fn a_wait_ends_without_an_error_before_the_deadline() {
 
 #[tokio::test]
 async fn a_wait_ends_when_the_node_stops() {
-    let server = TestServer::start().await;
+    let server = with_idle_group().await;
     let mut groups = GroupsClient::new(server.channel().await);
-    server.shards.script(Ok(Reply::Nil));
     let call = tokio::spawn(async move { groups.fetch(fetch()).await });
-    let _subscription = in_time(server.shards.subscription()).await;
+    in_time(server.shards.wait_for(|counts| counts.subscriptions == 1)).await;
     server.stopping.cancel();
     let status = in_time(call).await.unwrap().unwrap_err();
     assert_eq!((status.code(), info(&status).reason.as_str()), (Code::Unavailable, "STOPPING"));
@@ -65,23 +79,21 @@ async fn a_wait_ends_when_the_node_stops() {
 
 #[tokio::test]
 async fn waiting_calls_end_when_the_node_loses_the_majority() {
-    let server = TestServer::start().await;
+    let server = with_idle_group().await;
     let mut groups = GroupsClient::new(server.channel().await);
-    server.shards.script(Ok(Reply::Nil));
     let fetching = tokio::spawn(async move { groups.fetch(fetch()).await });
-    let _fetch_subscription = in_time(server.shards.subscription()).await;
-    server.shards.script(Ok(Reply::Ids(Vec::new())));
+    in_time(server.shards.wait_for(|counts| counts.subscriptions == 1)).await;
     let request = v1::TailRequest { stream: "s".into(), ..Default::default() };
     let mut tail = in_time(server.streams().await.tail(request)).await.unwrap().into_inner();
     in_time(tail.message()).await.unwrap();
     // The node must first have seen the majority.
     in_time(async {
-        while server.shards.status_reads() == 0 {
+        while server.shards.counts().status_reads == 0 {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     })
     .await;
-    server.shards.change_status(|status| {
+    server.shards.update_status(|status| {
         status.peers[1..].iter_mut().for_each(|peer| peer.connected = false);
     });
     let ended = in_time(tail.message()).await.unwrap_err();
@@ -115,7 +127,7 @@ async fn one_invalid_settlement_refuses_its_whole_request() {
         let info = info(&in_time(groups.settle(request)).await.unwrap_err());
         assert_eq!((info.reason.as_str(), info.metadata["outcome"].as_str()), (reason, "NONE"));
     }
-    assert_eq!(server.shards.writes_count(), 0);
+    assert_eq!(server.shards.counts().writes, 0);
 }
 
 #[tokio::test]

@@ -26,7 +26,7 @@ async fn an_entry_above_the_limit_is_refused_and_one_at_the_limit_is_appended() 
         (status.code(), info(&status).reason.as_str()),
         (Code::InvalidArgument, "ENTRY_TOO_BIG")
     );
-    assert_eq!(server.shards.writes_count(), 1);
+    assert_eq!(server.shards.counts().writes, 1);
 }
 
 #[tokio::test]
@@ -56,7 +56,7 @@ async fn messages_before_one_that_is_too_big_are_answered_first() {
         (status.code(), info(&status).reason.as_str()),
         (Code::InvalidArgument, "MESSAGE_TOO_BIG")
     );
-    assert_eq!(server.shards.writes_count(), 1);
+    assert_eq!(server.shards.counts().writes, 1);
 }
 
 #[tokio::test]
@@ -79,14 +79,14 @@ async fn a_malformed_message_is_an_invalid_argument() {
 async fn a_call_whose_deadline_passes_ends_and_the_connection_stays_open() {
     let server = TestServer::start().await;
     let mut streams = server.streams().await;
-    server.shards.delay_writes();
+    server.shards.hold();
     let mut request = Request::new(append("s", "v"));
     request.set_timeout(Duration::from_millis(50));
     let status = in_time(streams.append(request)).await.unwrap_err();
     assert!(matches!(status.code(), Code::Cancelled | Code::DeadlineExceeded), "{status:?}");
     server.shards.release();
     in_time(streams.append(append("s", "v"))).await.unwrap();
-    assert_eq!(server.shards.entries("s").len(), 2);
+    assert_eq!(super::cluster_rig::entries(&server.shards, "s").len(), 2);
 }
 
 #[tokio::test]

@@ -39,25 +39,24 @@ async fn next(
 async fn responses_come_in_the_order_of_the_requests_even_when_shards_answer_in_another() {
     let server = TestServer::start().await;
     let mut streams = server.streams().await;
-    server.shards.delay_writes();
+    server.shards.hold();
     let messages: Vec<_> = (0..100).map(|at| message(10 * at..10 * at + at % 10)).collect();
     let sizes: Vec<_> = messages.iter().map(|message| message.appends.len()).collect();
     let total: usize = sizes.iter().sum();
     let responses = streams.append_many(tokio_stream::iter(messages)).await.unwrap();
     let mut responses = responses.into_inner();
-    in_time(server.shards.wait_for_writes(total)).await;
-    // The newest write is answered first.
-    server.shards.release();
+    in_time(server.shards.wait_for(|counts| counts.writes >= total)).await;
+    server.shards.release_newest_first();
     let mut seen = 0;
     for size in sizes {
         let results = next(&mut responses).await.unwrap();
-        let expected: Vec<_> = (seen + 1..=seen + size as u64).map(Ok).collect();
+        let expected: Vec<_> = (seen..seen + size as u64).map(Ok).collect();
         assert_eq!(results, expected);
         seen += size as u64;
     }
     assert_eq!(next(&mut responses).await, None);
     let sent: Vec<u64> = (0..100).flat_map(|at| 10 * at..10 * at + at % 10).collect();
-    let values = server.shards.entries("s").into_iter().map(|entry| {
+    let values = super::cluster_rig::entries(&server.shards, "s").into_iter().map(|entry| {
         str::from_utf8(entry.fields.unwrap().iter().nth(1).unwrap())
             .unwrap()
             .parse::<u64>()
@@ -77,7 +76,7 @@ async fn a_refused_append_does_not_stop_those_after_it() {
     let request = v1::AppendManyRequest { appends };
     let responses = streams.append_many(tokio_stream::once(request)).await.unwrap();
     let results = next(&mut responses.into_inner()).await.unwrap();
-    assert_eq!(results, [Err("ID_NOT_ABOVE".to_owned()), Err("NO_FIELDS".to_owned()), Ok(1)]);
+    assert_eq!(results, [Err("ID_NOT_ABOVE".to_owned()), Err("NO_FIELDS".to_owned()), Ok(0)]);
 }
 
 /// With all details, the errors of 40,000 appends take 5 MB, and gRPC clients refuse such a
@@ -112,7 +111,7 @@ async fn a_call_with_too_many_unanswered_bytes_is_not_read() {
     const MESSAGES: usize = 400;
     let server = TestServer::start().await;
     let mut streams = server.streams().await;
-    server.shards.delay_writes();
+    server.shards.hold();
     let pulled = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&pulled);
     let messages = tokio_stream::iter(0..MESSAGES).map(move |_| {
@@ -123,18 +122,18 @@ async fn a_call_with_too_many_unanswered_bytes_is_not_read() {
     let mut responses = responses.into_inner();
     let one = VALUE_BYTES + 2 + APPEND_ROOM_BYTES + size_of::<v1::Field>();
     let waiting_max = WAITING_BYTES_MAX / one;
-    in_time(server.shards.wait_for_writes(waiting_max)).await;
+    in_time(server.shards.wait_for(|counts| counts.writes >= waiting_max)).await;
     // Other calls on the same connection are served, and no more appends of this one are read.
     for _ in 0..100 {
         let request = v1::RangeRequest { stream: "none".into(), ..v1::RangeRequest::default() };
         in_time(streams.range(request)).await.unwrap();
     }
-    assert_eq!(server.shards.writes_count(), waiting_max);
+    assert_eq!(server.shards.counts().writes, waiting_max);
     assert!(pulled.load(Ordering::SeqCst) < MESSAGES / 2, "the client was not stopped");
     // One response makes room for one more append.
-    server.shards.release_one();
+    server.shards.answer_first_held();
     in_time(next(&mut responses)).await.unwrap();
-    in_time(server.shards.wait_for_writes(waiting_max + 1)).await;
+    in_time(server.shards.wait_for(|counts| counts.writes > waiting_max)).await;
     server.shards.release();
     let mut answered = 1;
     while let Some(results) = next(&mut responses).await {
@@ -147,17 +146,17 @@ async fn a_call_with_too_many_unanswered_bytes_is_not_read() {
 async fn a_stopping_node_answers_what_it_has_read_and_reports_no_effect_of_the_rest() {
     let server = TestServer::start().await;
     let mut streams = server.streams().await;
-    server.shards.delay_writes();
+    server.shards.hold();
     let (requests, receiver) = mpsc::channel(8);
     let responses = streams.append_many(ReceiverStream::new(receiver)).await.unwrap();
     let mut responses = responses.into_inner();
     requests.send(message(0..2)).await.unwrap();
     requests.send(message(2..3)).await.unwrap();
-    in_time(server.shards.wait_for_writes(3)).await;
+    in_time(server.shards.wait_for(|counts| counts.writes >= 3)).await;
     server.stopping.cancel();
     server.shards.release();
-    assert_eq!(next(&mut responses).await.unwrap(), [Ok(1), Ok(2)]);
-    assert_eq!(next(&mut responses).await.unwrap(), [Ok(3)]);
+    assert_eq!(next(&mut responses).await.unwrap(), [Ok(0), Ok(1)]);
+    assert_eq!(next(&mut responses).await.unwrap(), [Ok(2)]);
     let status = in_time(responses.message()).await.unwrap_err();
     let info = info(&status);
     assert_eq!((status.code(), info.reason.as_str()), (Code::Unavailable, "STOPPING"));
@@ -170,13 +169,13 @@ async fn a_stopping_node_answers_what_it_has_read_and_reports_no_effect_of_the_r
 async fn a_call_that_the_client_cancels_releases_its_permits() {
     let server = TestServer::start().await;
     let mut streams = server.streams().await;
-    server.shards.delay_writes();
+    server.shards.hold();
     for round in 1..=3 {
         let value = vec![0; WAITING_BYTES_MAX / 8];
         let request = v1::AppendManyRequest { appends: vec![append("s", value)] };
         let messages = tokio_stream::once(request).chain(tokio_stream::pending());
         let responses = streams.append_many(messages).await.unwrap();
-        in_time(server.shards.wait_for_writes(round)).await;
+        in_time(server.shards.wait_for(|counts| counts.writes >= round)).await;
         drop(responses);
     }
     server.shards.release();

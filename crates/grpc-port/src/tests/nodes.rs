@@ -36,7 +36,7 @@ async fn health_follows_readiness() {
         (false, ServingStatus::NotServing),
         (true, ServingStatus::Serving),
     ] {
-        server.shards.set_ready(ready);
+        server.shards.update_status(|status| status.ready = ready);
         let checked = in_time(health.check(HealthCheckRequest::default())).await.unwrap();
         assert_eq!(checked.into_inner().status(), serving);
         assert_eq!(in_time(watched.message()).await.unwrap().unwrap().status(), serving);
@@ -129,7 +129,7 @@ async fn a_repeated_replacement_is_begun_only_once() {
         let last = seen.last().unwrap();
         assert_eq!((last.shards_done, last.shards_total), (1, 1));
     }
-    let begun = server.shards.replacements();
+    let begun = server.roster.replacements.lock().unwrap().clone();
     assert_eq!(begun.len(), 1);
     assert_eq!((begun[0].0, begun[0].1.peer.as_str()), (NodeId(3), "10.0.0.4:6382"));
 }
@@ -152,13 +152,13 @@ async fn an_impossible_replacement_is_refused_before_anything_changes() {
         let status = steps(&server, request).await.unwrap_err();
         assert_eq!((status.code(), info(&status).reason.as_str()), (code, reason));
     }
-    assert!(server.shards.replacements().is_empty());
+    assert!(server.roster.replacements.lock().unwrap().clone().is_empty());
 }
 
 #[tokio::test]
 async fn a_replacement_watched_at_a_stopping_node_has_an_unknown_outcome() {
     let server = TestServer::start().await;
-    server.shards.change_status(|status| {
+    server.shards.update_status(|status| {
         let mut new = status.peers[0].clone();
         (new.node, new.connected) = (NodeId(4), false);
         status.peers[2].replaced_by = Some(NodeId(4));

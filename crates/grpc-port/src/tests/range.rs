@@ -1,12 +1,15 @@
 //! `Range` and `Describe`.
 
 use base::EntryId;
+use fake_shards::Request;
 use streams::error::Refusal;
+use streams::query::Query;
 use streams::reply::{Entry, GroupInfo, Reply, StreamInfo, StreamSummary};
 use tonic::{Code, Streaming};
 use weir_proto::v1;
 
 use super::super::limits::{CLIENT_MESSAGE_BYTES, PAGE_BYTES, PAGE_ENTRIES_FIRST};
+use super::cluster_rig::fill;
 use super::{TestServer, in_time, info};
 
 fn entries(count: u64, bytes: usize) -> Vec<Entry> {
@@ -33,7 +36,7 @@ async fn pages(server: &TestServer, request: v1::RangeRequest) -> Vec<Vec<u64>> 
 #[tokio::test]
 async fn every_entry_is_read_once_in_both_directions() {
     let server = TestServer::start().await;
-    server.shards.fill("s", entries(5000, 100));
+    fill(&server.shards, "s", entries(5000, 100));
     let forward: Vec<u64> = pages(&server, all()).await.concat();
     assert_eq!(forward, (1..=5000).collect::<Vec<_>>());
     let request = v1::RangeRequest { reverse: true, ..all() };
@@ -44,7 +47,7 @@ async fn every_entry_is_read_once_in_both_directions() {
 #[tokio::test]
 async fn start_end_and_limit_are_honoured() {
     let server = TestServer::start().await;
-    server.shards.fill("s", entries(100, 10));
+    fill(&server.shards, "s", entries(100, 10));
     let id = |seq| Some(v1::EntryId { ms: 1, seq });
     let between = v1::RangeRequest { start: id(20), end: id(90), ..all() };
     let read = async |request| pages(&server, request).await.concat();
@@ -62,10 +65,14 @@ async fn start_end_and_limit_are_honoured() {
 #[tokio::test]
 async fn pages_are_bounded_in_bytes_and_the_next_query_adapts_to_the_size_of_entries() {
     let server = TestServer::start().await;
-    server.shards.fill("s", entries(40, PAGE_BYTES * 2 / 3));
+    fill(&server.shards, "s", entries(40, PAGE_BYTES * 2 / 3));
     let pages = pages(&server, all()).await;
     assert!(pages.iter().all(|page| page.len() == 1), "{pages:?}");
-    let counts = server.shards.range_counts();
+    let count = |request| match request {
+        Request::Read(Query::Range { count, .. }) => count,
+        _ => None,
+    };
+    let counts = Vec::from_iter(server.shards.recorded().into_iter().filter_map(count));
     assert_eq!(counts[0], PAGE_ENTRIES_FIRST);
     assert!(counts[1..].iter().all(|count| *count <= 3), "{counts:?}");
 }
@@ -79,7 +86,7 @@ async fn a_client_with_default_limits_reads_entries_of_3_mib() {
     for (seq, entry) in (1..).zip(&mut large) {
         entry.id.seq = seq;
     }
-    server.shards.fill("s", large);
+    fill(&server.shards, "s", large);
     let mut streams = super::StreamsClient::new(server.channel().await);
     let mut pages = in_time(streams.range(all())).await.unwrap().into_inner();
     let mut seen = 0;
@@ -94,7 +101,7 @@ async fn an_entry_too_large_for_the_client_ends_the_call_after_the_entries_befor
     let server = TestServer::start().await;
     let mut all_entries = entries(4, 10);
     all_entries[2] = Entry { id: EntryId::new(1, 3), ..entries(1, CLIENT_MESSAGE_BYTES).remove(0) };
-    server.shards.fill("s", all_entries);
+    fill(&server.shards, "s", all_entries);
     let mut streams = server.streams().await;
     let mut pages = in_time(streams.range(all())).await.unwrap().into_inner();
     let page = in_time(pages.message()).await.unwrap().unwrap();
@@ -119,11 +126,9 @@ async fn an_entry_too_large_for_the_client_ends_the_call_after_the_entries_befor
 #[tokio::test]
 async fn a_page_of_deleted_entries_does_not_end_the_read() {
     let server = TestServer::start().await;
-    let mut all_entries = entries(200, 10);
-    for entry in &mut all_entries[..100] {
-        entry.fields = None;
-    }
-    server.shards.fill("s", all_entries);
+    fill(&server.shards, "s", entries(200, 10));
+    let deleted = entries(100, 10).into_iter().map(|entry| Entry { fields: None, ..entry });
+    server.shards.script(Ok(Reply::Entries(deleted.collect())));
     assert_eq!(pages(&server, all()).await.concat(), (101..=200).collect::<Vec<_>>());
 }
 
@@ -185,16 +190,14 @@ async fn next(pages: &mut Streaming<v1::TailResponse>) -> (Vec<u64>, u64) {
 #[tokio::test]
 async fn a_tail_returns_what_is_appended_after_it_began() {
     let server = TestServer::start().await;
-    server.shards.fill("s", entries(3, 10));
-    server.shards.script(Ok(Reply::Ids(vec![EntryId::new(1, 3)])));
+    fill(&server.shards, "s", entries(3, 10));
     let request = v1::TailRequest { stream: "s".into(), ..v1::TailRequest::default() };
     let mut streams = server.streams().await;
     let mut pages = in_time(streams.tail(request)).await.unwrap().into_inner();
     assert_eq!(next(&mut pages).await, (vec![], 3));
     for (count, added) in [(5, vec![4, 5]), (6, vec![6])] {
-        let (_, woken) = in_time(server.shards.subscription()).await;
-        server.shards.fill("s", entries(count, 10));
-        woken.send(shard_api::Wake::Hint).unwrap();
+        in_time(server.shards.wait_for(|counts| counts.subscriptions > 0)).await;
+        fill(&server.shards, "s", entries(count, 10));
         assert_eq!(next(&mut pages).await, (added, count));
     }
 }
@@ -202,15 +205,14 @@ async fn a_tail_returns_what_is_appended_after_it_began() {
 #[tokio::test]
 async fn a_tail_reads_from_its_id_and_ends_when_the_node_stops() {
     let server = TestServer::start().await;
-    server.shards.fill("s", entries(3, 10));
-    server.shards.script(Ok(Reply::Ids(vec![EntryId::new(1, 3)])));
+    fill(&server.shards, "s", entries(3, 10));
     let after = Some(v1::EntryId { ms: 1, seq: 1 });
     let request = v1::TailRequest { stream_bytes: "s".into(), after, ..Default::default() };
     let mut streams = server.streams().await;
     let mut pages = in_time(streams.tail(request)).await.unwrap().into_inner();
     assert_eq!(next(&mut pages).await, (vec![], 1));
     assert_eq!(next(&mut pages).await, (vec![2, 3], 3));
-    in_time(server.shards.subscription()).await;
+    in_time(server.shards.wait_for(|counts| counts.subscriptions > 0)).await;
     server.stopping.cancel();
     let status = in_time(pages.message()).await.unwrap_err();
     assert_eq!((status.code(), info(&status).reason.as_str()), (Code::Unavailable, "STOPPING"));
@@ -219,7 +221,7 @@ async fn a_tail_reads_from_its_id_and_ends_when_the_node_stops() {
 #[tokio::test]
 async fn a_response_of_tail_is_never_larger_than_the_client_accepts() {
     let server = TestServer::start().await;
-    server.shards.fill("s", entries(1, 1000));
+    fill(&server.shards, "s", entries(1, 1000));
     let tail = async |message_bytes_max: usize| {
         server.shards.script(Ok(Reply::Ids(Vec::new())));
         let request = v1::TailRequest {

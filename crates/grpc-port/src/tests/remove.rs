@@ -36,7 +36,7 @@ async fn a_stream_is_named_once_and_a_trim_says_what_to_keep() {
     let request = v1::TrimStreamRequest { stream: "s".into(), ..Default::default() };
     let status = in_time(streams.trim_stream(request)).await.unwrap_err();
     assert_eq!(info(&status).reason, "NO_KEEP");
-    assert_eq!(server.shards.writes_count(), 0);
+    assert_eq!(server.shards.counts().writes, 0);
 }
 
 #[tokio::test]

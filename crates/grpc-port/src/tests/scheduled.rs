@@ -29,7 +29,7 @@ async fn a_schedule_needs_fields_a_due_time_and_a_name_to_replace() {
     ] {
         assert_eq!(info(&in_time(streams.schedule(request)).await.unwrap_err()).reason, reason);
     }
-    assert_eq!(server.shards.writes_count(), 0);
+    assert_eq!(server.shards.counts().writes, 0);
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use base::EntryId;
 use futures::channel::mpsc::{UnboundedSender, unbounded};
 use futures::{FutureExt, StreamExt};
-use streams::delivery::Fetched;
+use streams::delivery::{Fetched, Settled};
 use streams::reply::{Entry, Reply};
 use weir_proto::v1;
 
@@ -17,7 +17,7 @@ struct Call {
 }
 
 impl Call {
-    /// Opens a call with credit. Its first fetch has been proposed, and will get `reply`.
+    /// Opens a call with credit. Its first fetch has been proposed, and gets `reply` when it is released.
     async fn fetching(server: &TestServer, reply: Reply<Entry>) -> Self {
         server.shards.script(Ok(group_page(None)));
         server.shards.script(Ok(reply));
@@ -31,10 +31,11 @@ impl Call {
         requests.unbounded_send(first).unwrap();
         let groups = GroupsService::new(server.shards.clone(), server.stopping.clone());
         let responses = in_time(groups.consume_from(receiver.map(Ok).boxed())).await.unwrap();
+        server.shards.hold();
         let mut call = Self { requests, responses };
         assert!(call.response().await.can_stop);
         assert!(call.responses.next().now_or_never().is_none());
-        in_time(server.shards.wait_for_writes(1)).await;
+        in_time(server.shards.wait_for(|counts| counts.writes >= 1)).await;
         call
     }
 
@@ -55,6 +56,8 @@ fn stop() -> v1::ConsumeRequest {
 async fn a_stopped_call_takes_settlements_but_no_credit() {
     let server = TestServer::start().await;
     let mut call = Call::fetching(&server, Reply::Nil).await;
+    server.shards.release();
+    server.shards.script(Ok(Reply::Settled(vec![Settled::Done])));
     call.send(stop());
     assert!(call.response().await.stopped);
     let action = v1::Action::Ack.into();
@@ -64,13 +67,12 @@ async fn a_stopped_call_takes_settlements_but_no_credit() {
     assert!(call.responses.next().now_or_never().is_none());
     // A further fetch would be proposed by a task of its own.
     tokio::task::yield_now().await;
-    assert_eq!(server.shards.writes_count(), 2);
+    assert_eq!(server.shards.counts().writes, 2);
 }
 
 #[tokio::test]
 async fn a_fetch_that_is_under_way_delivers_before_the_call_has_stopped() {
     let server = TestServer::start().await;
-    server.shards.delay_writes();
     let entry = Entry { id: EntryId::new(1, 2), fields: Some(streams::Texts::of(["n", "v"])) };
     let entries = vec![Fetched { entry, number: 3, deliveries: 1 }];
     let fetched = Reply::Fetched { entries, ack_wait_ms: None, is_last: false };
@@ -80,5 +82,5 @@ async fn a_fetch_that_is_under_way_delivers_before_the_call_has_stopped() {
     server.shards.release();
     assert_eq!(call.response().await.deliveries.len(), 1);
     assert!(call.response().await.stopped);
-    assert_eq!(server.shards.writes_count(), 1);
+    assert_eq!(server.shards.counts().writes, 1);
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use bytes::Bytes;
+use shard_api::ShardStatus;
 use shard_api::{Pending, ProposeError};
 use streams::command::{AddAll, Command};
 use streams::reply::Reply;
@@ -63,11 +64,8 @@ fn counters_and_histograms_are_there_from_the_start() {
 
 #[test]
 fn every_metric_has_one_type_line_and_a_proper_name() {
-    let shard = |id| shard_api::ShardStatus {
-        shard: ShardId(id),
-        lag: vec![(NodeId(2), 5)],
-        ..Default::default()
-    };
+    let shard =
+        |id| ShardStatus { shard: ShardId(id), lag: vec![(NodeId(2), 5)], ..Default::default() };
     let status = shard_api::NodeStatus { shards: vec![shard(0), shard(1)], ..Default::default() };
     let text = render(Some(&Facts { status, ..Facts::default() }), &Groups::default());
     let heads: Vec<&str> = text
@@ -112,11 +110,17 @@ async fn an_added_entry_is_counted_and_a_lost_answer_is_not() {
 
 #[tokio::test]
 async fn every_group_is_shown_by_the_leader_of_its_shard_alone() {
-    let shards = small_shard::SmallShard::new();
+    let shards = fake_shards::sample::shard();
+    let led_by = |node| ShardStatus {
+        shard: ShardId(0),
+        leader: Some(NodeId(node)),
+        ..ShardStatus::default()
+    };
+    shards.update_status(|status| status.shards = vec![led_by(1)]);
     let groups = Groups::default();
     groups.refresh(&*shards, |_, _| None, 5_000).await;
     assert_eq!(
-        shards.reads_count(),
+        shards.counts().reads,
         5,
         "one question for the streams, two for their groups, two for their oldest entries"
     );
@@ -127,7 +131,7 @@ async fn every_group_is_shown_by_the_leader_of_its_shard_alone() {
     let oldest = "weir_group_oldest_unacknowledged_milliseconds{stream=\"s\",group=";
     assert!(text.contains(&format!("{oldest}\"g\"}} 4999\n")), "a pending entry: {text}");
     assert!(text.contains(&format!("{oldest}\"h\"}} 4998\n")), "an undelivered entry: {text}");
-    shards.set_leader(NodeId(2));
+    shards.update_status(|status| status.shards = vec![led_by(2)]);
     groups.note(&Bytes::from_static(b"s"));
     groups.refresh(&*shards, |_, _| None, 5_000).await;
     assert!(!render(None, &groups).contains("weir_group_lag_entries{"), "two nodes show it");

@@ -6,7 +6,6 @@ use openraft::EntryPayload;
 use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Store, Switch, SwitchFault};
 
 use super::*;
-use crate::machine::cells::Cells;
 use crate::rig::{NodeStorage, Process, SHARD, apply, entry};
 use crate::runtime::types::{Entry, Proposal};
 
@@ -85,7 +84,7 @@ fn the_journal_stays_small_but_keeps_what_a_follower_needs() {
     let usage = process.journal.usage();
     assert!(usage.bytes < 12 * 4096, "{usage:?}");
 
-    let snapshot = crate::snapshot::pin_checkpoint(&process.replica).unwrap().unwrap();
+    let snapshot = crate::snapshot::pin_checkpoint(&process.replica.untyped()).unwrap().unwrap();
     let held = snapshot.meta.last_log_id.unwrap().index;
     work(&storage, &mut process, 2_000);
     assert!(process.journal.log_state(SHARD).first_index.unwrap() <= held + 1, "it is held");
@@ -121,7 +120,7 @@ fn a_long_disk_shortage_cancels_snapshot_transfers() {
     let storage = NodeStorage::new(1);
     let mut process = storage.start();
     work(&storage, &mut process, 500);
-    let snapshot = crate::snapshot::pin_checkpoint(&process.replica).unwrap().unwrap();
+    let snapshot = crate::snapshot::pin_checkpoint(&process.replica.untyped()).unwrap().unwrap();
     let reader = snapshot.snapshot.reader().unwrap();
     process.checkpointer.handle().set_disk_space(DiskSpace::Short);
     let mut wait = |time| {
@@ -132,7 +131,7 @@ fn a_long_disk_shortage_cancels_snapshot_transfers() {
     assert!(wait(PURGE_EVERY));
     assert!(wait(SHORT_TIMEOUT / 2), "it has some time");
     assert!(!wait(SHORT_TIMEOUT));
-    let later = crate::snapshot::pin_checkpoint(&process.replica).unwrap().unwrap();
+    let later = crate::snapshot::pin_checkpoint(&process.replica.untyped()).unwrap().unwrap();
     let later = later.snapshot.reader().unwrap();
     process.clock.advance(SHORT_TIMEOUT / 2);
     process.settle();
@@ -171,7 +170,7 @@ fn a_large_deletion_is_checkpointed_at_once() {
     for (freed_bytes, is_due) in
         [(CHECKPOINT_DIRTY_BYTES - 1, false), (CHECKPOINT_DIRTY_BYTES, true)]
     {
-        process.replica.with(|cells: &mut Cells| cells.freed_bytes = freed_bytes as u64);
+        process.replica.with(|cells| cells.freed_bytes = freed_bytes as u64);
         process.settle();
         assert_eq!(process.replica.checkpoint().is_some(), is_due);
     }
@@ -216,7 +215,7 @@ fn when_all_shards_together_hold_too_much_one_is_checkpointed_though_it_holds_li
     process.apply_some(1);
     process.settle();
     assert_eq!(process.replica.checkpoint(), None);
-    process.replica.with(|cells: &mut Cells| cells.filling = true);
+    process.replica.with(|cells| cells.filling = true);
     process.settle();
     assert_eq!(process.replica.checkpoint().unwrap().meta.last_log_id, process.replica.applied());
 }

@@ -125,24 +125,6 @@ async fn a_range_of_any_length_takes_few_attempts_without_a_cache() {
     }
 }
 
-/// Hundreds of large replies at once took a node 330 MiB beyond its limit.
-#[tokio::test]
-async fn readers_that_take_turns_make_one_reply_at_a_time_but_fetch_side_by_side() {
-    let history = History::new(SIZES[0], CACHE_BYTES, Offload::inline());
-    let queries = [range(600, 2)];
-    let answer = |data: &mut Data| data.answer(&queries[0], Stamp::default());
-    let mut first = Fetcher::new(&history.replica).in_turns();
-    let mut second = Fetcher::new(&history.replica).in_turns();
-    let mut later = pin!(second.run(&queries, answer));
-    fetch_once(&history, later.as_mut()).await;
-    first.run(&queries, answer).await.unwrap();
-    for _ in 0..10 {
-        assert!(step(later.as_mut()).await.is_none());
-    }
-    first.end_turn();
-    assert_eq!(numbers(&later.await.unwrap()), [600, 601]);
-}
-
 #[tokio::test]
 async fn the_cold_queries_of_a_batch_share_their_fetches() {
     let history = History::new(SIZES[0], 0, Offload::threads());
@@ -221,7 +203,7 @@ async fn a_stream_that_is_changed_and_evicted_after_its_fetch_is_fetched_again()
     fetch_once(&history, answering.as_mut()).await;
     history.append(1);
     history.checkpoint();
-    assert_eq!(history.replica.with(|data: &mut Data| data.state().evicted_count()), 1);
+    assert_eq!(history.replica.with(|data| data.state().evicted_count()), 1);
     assert_eq!(numbers(&answering.await.unwrap()), [0, 1]);
 }
 

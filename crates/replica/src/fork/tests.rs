@@ -43,28 +43,32 @@ struct SplittingShard {
     store: Arc<dyn Store>,
     journal: Journal,
     committer: Committer,
-    replica: Arc<Replica>,
+    replica: Arc<Replica<Data>>,
     checkpointer: Checkpointer,
     log: Vec<Bytes>,
     whole: Data,
     splits: u16,
 }
 
-fn open(store: &Arc<dyn Store>, journal: &Journal, memory: usize) -> (Arc<Replica>, Checkpointer) {
+fn open(
+    store: &Arc<dyn Store>,
+    journal: &Journal,
+    memory: usize,
+) -> (Arc<Replica<Data>>, Checkpointer) {
     let replica = Replica::open(Setup {
         format: Default::default(),
         shard: OLD,
         journal: journal.clone(),
         store: store.clone(),
         offload: Offload::inline(),
-        machine: Box::new(data(store, OLD, memory)),
+        machine: data(store, OLD, memory),
         fatal: Arc::new(|_, broken| panic!("{broken}")),
         dirty: Box::new(|_| {}),
     });
     let replica = replica.unwrap();
     let clock = Arc::new(SystemClock);
     let options = Options { dirty_bytes: 40_000, ..Options::default() };
-    (replica.clone(), Checkpointer::new(journal.clone(), clock, options, [replica]))
+    (replica.clone(), Checkpointer::new(journal.clone(), clock, options, [replica.untyped()]))
 }
 
 impl SplittingShard {
@@ -265,7 +269,7 @@ fn split_and_compare(seed: u64) {
     before_end.retain(|key, _| !after_end.contains_key(key));
     assert!(before_end == shards.parts(NEW), "the old shard deletes exactly what was copied");
     shards.restart();
-    shards.replica.with(|old: &mut Data| assert_same(old, &mut shards.whole, &keys(false)));
+    shards.replica.with(|old| assert_same(old, &mut shards.whole, &keys(false)));
 }
 
 #[test]

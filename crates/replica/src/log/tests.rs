@@ -56,7 +56,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, CommitterGuard> for Builde
             journal: journal.clone(),
             store: Arc::new(Memory::new()),
             offload: Offload::inline(),
-            machine: Box::new(Cells::default()),
+            machine: Cells::default(),
             fatal: fatal(),
             dirty: Box::new(|_| {}),
         });

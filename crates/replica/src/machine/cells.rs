@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
 
+use crate::machine::data::ReplicaMachine;
+
 /// The cells, and which of them changed.
 #[derive(Default)]
-pub(crate) struct Cells {
+pub struct Cells {
     pub(crate) cells: BTreeMap<Bytes, Bytes>,
     count: u64,
     changed: BTreeSet<Bytes>,
@@ -16,6 +18,8 @@ pub(crate) struct Cells {
     pub switched: u64,
     pub filling: bool,
 }
+
+impl ReplicaMachine for Cells {}
 
 impl Machine for Cells {
     fn apply(&mut self, proposal: &Bytes, answer: bool) -> Result<Outcomes, Broken> {

@@ -2,7 +2,6 @@
 //! and evicted streams from cache and store, and applies each gateway's commands exactly once. What
 //! a command does is up to `streams`.
 
-use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -285,7 +284,7 @@ impl Data {
         }
         for (sequence, command) in (run.first..).zip(&run.commands) {
             let must_wait = *entry_cost_bytes >= LOG_ENTRY_COST_BYTES_MAX
-                && self.state.rules().are_whole()
+                && self.state.rules() >= Rules::V13
                 && matches!(command, Command::Transaction(_) | Command::Script(_));
             if must_wait || cost_bytes >= RUN_REPLY_BYTES_MAX {
                 break;
@@ -387,9 +386,19 @@ pub(crate) fn load_state(header: &[u8], parts: &mut Parts<'_>) -> Result<State, 
     Ok(loader.finish()?)
 }
 
-/// The machine, if it is that of a data shard. [`Machine`] knows none of its kinds.
-pub fn data_of(machine: &mut dyn Machine) -> Option<&mut Data> {
-    (machine as &mut dyn Any).downcast_mut()
+/// The machine of a replica, for the few steps that only data shards have: write-offs, and loading
+/// without the lock.
+pub trait ReplicaMachine: Machine {
+    /// `None` for the meta group.
+    fn as_data(&mut self) -> Option<&mut Data> {
+        None
+    }
+}
+
+impl ReplicaMachine for Data {
+    fn as_data(&mut self) -> Option<&mut Data> {
+        Some(self)
+    }
 }
 
 impl Machine for Data {

@@ -21,7 +21,7 @@ fn at(storage: &NodeStorage, index: u64) -> Process {
 
 /// Stages the state of `source` for the damaged shard of `target`.
 fn stage(source: &Process, target: &NodeStorage) -> Staged {
-    let snapshot = crate::snapshot::pin_checkpoint(&source.replica).unwrap().unwrap();
+    let snapshot = crate::snapshot::pin_checkpoint(&source.replica.untyped()).unwrap().unwrap();
     let mut reader = snapshot.snapshot.reader().unwrap();
     let mut writer = begin(Arc::new(target.store.clone()), SHARD, Offload::inline()).unwrap();
     while let Some(chunk) = reader.next_chunk().unwrap() {

@@ -42,7 +42,7 @@ struct Node {
     storage: NodeStorage,
     budget_bytes: Option<u64>,
     store: Arc<Archive>,
-    replica: Arc<Replica>,
+    replica: Arc<Replica<Cells>>,
     inbox: Arc<tokio::sync::Mutex<Inbox>>,
 }
 
@@ -90,7 +90,7 @@ impl Node {
             journal: storage.journal().0,
             store: store.clone(),
             offload: Offload::inline(),
-            machine: Box::new(Cells::default()),
+            machine: Cells::default(),
             fatal: Arc::new(|_, broken| panic!("{broken}")),
             dirty: Box::new(|_| {}),
         });
@@ -120,10 +120,10 @@ impl Node {
     fn begin(&self, from: &Self) -> (SnapshotReader, SnapshotWriter) {
         let mut inbox = self.inbox.clone().try_lock_owned().unwrap();
         inbox.open(&*self.store, 0).unwrap();
-        let writer = SnapshotWriter::new(&self.replica).with_inbox(inbox);
+        let writer = SnapshotWriter::new(&self.replica.untyped()).with_inbox(inbox);
         let writer = writer.keeping(blocks_of(&self.replica).unwrap()).unwrap();
         let known = BlockRanges::decode(&writer.known_blocks().encode()).unwrap();
-        let snapshot = pin_checkpoint(&from.replica).unwrap().unwrap();
+        let snapshot = pin_checkpoint(&from.replica.untyped()).unwrap().unwrap();
         (snapshot.snapshot.reader().unwrap().keeping(known), writer)
     }
 

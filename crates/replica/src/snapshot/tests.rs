@@ -70,7 +70,7 @@ fn a_snapshot_in_transfer_is_unchanged_by_later_checkpoints() {
     let mut source = at(&from, 50);
     let mut target = at(&to, 1);
     let (mut reader, meta) = reader(&source);
-    let mut writer = SnapshotWriter::new(&target.replica);
+    let mut writer = SnapshotWriter::new(&target.replica.untyped());
     grow(&from, &mut source, 150);
     grow(&to, &mut target, 20);
     while let Some(chunk) = reader.next_chunk().unwrap() {
@@ -156,7 +156,8 @@ fn a_chunk_that_is_too_long_is_refused_before_it_is_read() {
     let storage = NodeStorage::new(1);
     let process = storage.start();
     let of = |bytes| Bytes::from(vec![0; bytes]);
-    let error = |bytes| SnapshotWriter::new(&process.replica).accept(&of(bytes)).unwrap_err();
+    let error =
+        |bytes| SnapshotWriter::new(&process.replica.untyped()).accept(&of(bytes)).unwrap_err();
     assert!(error(CHUNK_BYTES_MAX + 1).to_string().contains("too long"));
     assert!(error(CHUNK_BYTES).to_string().contains("checksum"));
     assert!(process.broken.lock().is_empty(), "a peer's mistake breaks nothing here");
@@ -167,7 +168,7 @@ fn chunks_are_bounded_whatever_the_parts_are() {
     let storage = NodeStorage::new(1);
     let mut process = storage.start();
     let value = "x".repeat(CHUNK_BYTES / 3);
-    process.replica.with(|cells: &mut crate::machine::cells::Cells| {
+    process.replica.with(|cells| {
         for cell in 0..10 {
             let proposal = Bytes::from(format!("{cell}={value}"));
             crate::machine::Machine::apply(cells, &proposal, false).unwrap();

@@ -30,7 +30,7 @@ const SHARD: ShardId = ShardId(2);
 struct Process {
     journal: Journal,
     committer: Committer,
-    replica: Arc<Replica>,
+    replica: Arc<Replica<Data>>,
     checkpointer: Checkpointer,
     cache: Arc<BlockCache>,
 }
@@ -57,14 +57,14 @@ fn open_with(store: Arc<dyn Store>, dir: &Path, cache_bytes: usize) -> Process {
         journal: journal.clone(),
         store: store.clone(),
         offload: Offload::inline(),
-        machine: Box::new(Data::new(SHARD, store, cache.clone(), StreamsMemory::new(0))),
+        machine: Data::new(SHARD, store, cache.clone(), StreamsMemory::new(0)),
         fatal: Arc::new(|shard, broken| panic!("shard {shard}: {broken}")),
         dirty: Box::new(move |bytes| dirty.set_dirty(SHARD, bytes)),
     });
     let replica = replica.unwrap();
     let when = Options { dirty_bytes: 200_000, journal_bytes: 512 * 1024, ..Options::default() };
     let clock = Arc::new(SystemClock);
-    let checkpointer = Checkpointer::new(journal.clone(), clock, when, [replica.clone()]);
+    let checkpointer = Checkpointer::new(journal.clone(), clock, when, [replica.untyped()]);
     Process { journal, committer, replica, checkpointer, cache }
 }
 
@@ -89,8 +89,7 @@ impl Process {
     }
 
     fn propose(&mut self, commands: Vec<Command>) {
-        let first =
-            self.replica.with(|data: &mut Data| data.last_applied(&origin()).unwrap_or(0)) + 1;
+        let first = self.replica.with(|data| data.last_applied(&origin()).unwrap_or(0)) + 1;
         let run = run(first, commands);
         let index = self.last() + 1;
         let batch =
@@ -124,7 +123,7 @@ impl Process {
     }
 }
 
-fn range(replica: &Replica, key: &str) -> Vec<StreamEntry> {
+fn range(replica: &Replica<Data>, key: &str) -> Vec<StreamEntry> {
     let query = Query::Range {
         key: Bytes::copy_from_slice(key.as_bytes()),
         start: EntryId::MIN,
@@ -132,7 +131,7 @@ fn range(replica: &Replica, key: &str) -> Vec<StreamEntry> {
         count: None,
         reverse: false,
     };
-    let reply = replica.with(|data: &mut Data| data.answer(&query, Stamp::default()));
+    let reply = replica.with(|data| data.answer(&query, Stamp::default()));
     let Reply::Entries(entries) = reply.unwrap() else { panic!("no entries") };
     entries
 }
@@ -192,11 +191,11 @@ fn a_shard_on_sled_is_the_same_after_reopening_and_after_a_transfer() {
 fn send(process: &mut Process, to: &Path) {
     process.propose(vec![add("c", 200_000), add("c", 200_000)]);
     process.settle();
-    let snapshot = pin_checkpoint(&process.replica).unwrap().unwrap();
+    let snapshot = pin_checkpoint(&process.replica.untyped()).unwrap().unwrap();
     assert_eq!(snapshot.meta.last_log_id, process.replica.applied());
     let mut reader = snapshot.snapshot.reader().unwrap();
     let target = open(to, 0);
-    let mut writer = SnapshotWriter::new(&target.replica);
+    let mut writer = SnapshotWriter::new(&target.replica.untyped());
     while let Some(chunk) = reader.next_chunk().unwrap() {
         writer.accept(&chunk).unwrap();
     }
@@ -223,8 +222,9 @@ fn while_a_snapshot_is_loaded_the_old_state_answers_and_its_lock_is_free() {
     leader.propose(vec![Command::DeleteKeys { keys: vec![Bytes::from_static(b"a")] }]);
     leader.replica.request_checkpoint();
     leader.settle();
-    let mut reader = pin_checkpoint(&leader.replica).unwrap().unwrap().snapshot.reader().unwrap();
-    let mut writer = SnapshotWriter::new(&follower.replica);
+    let mut reader =
+        pin_checkpoint(&leader.replica.untyped()).unwrap().unwrap().snapshot.reader().unwrap();
+    let mut writer = SnapshotWriter::new(&follower.replica.untyped());
     while let Some(chunk) = reader.next_chunk().unwrap() {
         writer.accept(&chunk).unwrap();
     }
@@ -256,7 +256,7 @@ fn a_late_read_of_an_evicted_stream_or_of_a_block_does_not_end_the_process() {
     process.replica.store.forget(SHARD).unwrap();
     for key in ["a", "b"] {
         let query = Query::Stream { key: key.into() };
-        let reply = process.replica.with(|data: &mut Data| data.answer(&query, Stamp::default()));
+        let reply = process.replica.with(|data| data.answer(&query, Stamp::default()));
         drop(process.replica.break_with(&reply.unwrap_err()));
     }
 }
@@ -270,8 +270,7 @@ fn apply_costs() {
     let process = open(dir.path(), 64 << 20);
     for per_entry in [1, 16, 64] {
         let entries = 200_000 / per_entry;
-        let mut first =
-            process.replica.with(|data: &mut Data| data.last_applied(&origin()).unwrap_or(0)) + 1;
+        let mut first = process.replica.with(|data| data.last_applied(&origin()).unwrap_or(0)) + 1;
         let proposals: Vec<Bytes> = (0..entries)
             .map(|index| {
                 let commands: Vec<_> = (0..per_entry).map(|_| add("k", 100)).collect();

@@ -115,7 +115,7 @@ struct Node {
 
 struct RunningNode {
     raft: Group,
-    replica: Arc<Replica>,
+    replica: Arc<Replica<Cells>>,
     tasks: Vec<JoinHandle<()>>,
 }
 
@@ -158,14 +158,14 @@ impl Node {
             journal: journal.clone(),
             store: Arc::new(self.store.clone()),
             offload: Offload::inline(),
-            machine: Box::new(Cells::default()),
+            machine: Cells::default(),
             fatal: fatal.clone(),
             dirty: Box::new(|_| {}),
         });
         let replica = replica.unwrap();
         let clock = Arc::new(PausedClock(Instant::now()));
         let when = Options { dirty_parts: 20, journal_bytes: 64 * 1024, ..Options::default() };
-        let mut checkpointer = Checkpointer::new(journal.clone(), clock, when, [replica.clone()]);
+        let mut checkpointer = Checkpointer::new(journal.clone(), clock, when, [replica.untyped()]);
         let committing = tokio::spawn(async move {
             loop {
                 while committer.step().unwrap() {}
@@ -226,7 +226,7 @@ impl RunningNode {
 
     fn value(&self, cell: u64) -> Option<u64> {
         let cell = Bytes::from((cell % 50).to_string());
-        let value = self.replica.with(|cells: &mut Cells| cells.cells.get(&cell).cloned());
+        let value = self.replica.with(|cells| cells.cells.get(&cell).cloned());
         value.map(|value| std::str::from_utf8(&value).unwrap().parse().unwrap())
     }
 }

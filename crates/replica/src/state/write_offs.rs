@@ -9,7 +9,7 @@ use streams::lost::LostBlocks;
 use topology::{BlockRange, Meta, WriteOff};
 
 use super::{Replica, ReplicaState};
-use crate::machine::data::{Data, data_of};
+use crate::machine::data::Data;
 use crate::machine::{Broken, JournalFault};
 use crate::runtime::types::decode_entry;
 
@@ -86,7 +86,7 @@ impl ReplicaState {
         let blocks: Vec<LostBlocks> = due.flat_map(blocks_of).collect();
         if !blocks.is_empty() {
             let write_off = |data: &mut Data| data.write_off(&blocks);
-            let lost = self.change(|machine| data_of(machine).map(write_off).transpose())?;
+            let lost = self.change(|machine| machine.as_data().map(write_off).transpose())?;
             // Replicas that can't get this far wait for a checkpoint without the blocks.
             self.is_forced |= lost.is_some_and(|entries| !entries.is_empty());
         }
@@ -102,7 +102,7 @@ impl ReplicaState {
         }
         // A checkpoint may have been made with the write-off, or without it.
         let has_passed = self.applied.is_some_and(|it| it.index > write_off.after_index);
-        let Some(data) = data_of(&mut *self.machine).filter(|_| has_passed) else {
+        let Some(data) = self.machine.as_data().filter(|_| has_passed) else {
             return Ok(false);
         };
         match data.lost_entries(&blocks_of(write_off)) {

@@ -232,7 +232,8 @@ mod tests {
     #[test]
     fn a_checkpoint_that_its_peer_no_longer_requests_is_released() {
         with_checkpoint(async |process, refills| {
-            let request = async |content| refills.answer(&process.replica, PEER, content).await;
+            let request =
+                async |content| refills.answer(&process.replica.untyped(), PEER, content).await;
             assert_eq!(request(chunk(0)).await.unwrap().len(), 1);
             for _ in 0..5 {
                 sleep(ABANDONED_AFTER / 2).await;
@@ -251,7 +252,8 @@ mod tests {
     #[test]
     fn the_log_after_a_refill_is_kept_for_as_long_as_the_peer_catches_up() {
         with_checkpoint(async |process, refills| {
-            let request = async |content| refills.answer(&process.replica, PEER, content).await;
+            let request =
+                async |content| refills.answer(&process.replica.untyped(), PEER, content).await;
             let mut number = 0;
             while !request(chunk(number)).await.unwrap().is_empty() {
                 number += 1;

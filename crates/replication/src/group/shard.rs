@@ -13,7 +13,6 @@ use openraft::{Config, ServerState, SnapshotPolicy};
 use openraft_rt::Instant as _;
 use replica::log::LogStore;
 use replica::machine::OnBroken;
-use replica::machine::data::Data;
 use replica::runtime::types::{Metrics, TypeConfig, decode_vote, is_quorum};
 use replica::state::Replica;
 use replica::state_machine::StateMachine;
@@ -267,11 +266,6 @@ impl RaftGroup {
         let synced = self.raft.watch_log_progress().get().and_then(|point| point.last_log_id);
         let voted = self.raft.watch_vote_progress().get();
         let checkpoint = self.replica.checkpoint();
-        let counts = if self.shard.is_meta() {
-            ShardStatus::default()
-        } else {
-            self.replica.with(counts_of)
-        };
         let (leader, leaderless) = self.leadership.observe(&metrics);
         ShardStatus {
             shard: self.shard,
@@ -292,24 +286,7 @@ impl RaftGroup {
             voters: metrics.membership_config.voter_ids().map(NodeId).collect(),
             lag: lag.unwrap_or_default(),
             state_hash,
-            ..counts
+            ..ShardStatus::default()
         }
-    }
-}
-
-/// The figures of a data shard's state. Those that depend on the time are up to the node.
-fn counts_of(data: &mut Data) -> ShardStatus {
-    ShardStatus {
-        keys: data.keys_count(),
-        expiring_keys: data.expiring_count(),
-        expired_keys: data.expired_count(),
-        strings_bytes: data.state().strings_bytes(),
-        collections_bytes: data.state().collections_bytes(),
-        idle_deleted_count: data.state().idle_deleted_count(),
-        interrupted_count: data.state().interrupted_count(),
-        scheduled_expired_count: data.state().expired_scheduled().count,
-        scheduled_count: data.state().scheduled_count(),
-        activity: data.state().activity(),
-        ..ShardStatus::default()
     }
 }

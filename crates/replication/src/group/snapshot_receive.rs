@@ -413,7 +413,7 @@ mod tests {
     async fn a_snapshot_that_receives_no_more_chunks_is_dropped() {
         let process = NodeStorage::new(1).start();
         let transfers = IncomingSnapshots::default();
-        transfers.begin(&process.replica, PEER, &begin_call(1, PEER)).await.unwrap();
+        transfers.begin(&process.replica.untyped(), PEER, &begin_call(1, PEER)).await.unwrap();
         tokio::time::advance(ABANDONED_AFTER / 2).await;
         transfers.drop_abandoned();
         assert!(transfers.inbox(SHARD).try_lock().is_err(), "more may come");
@@ -428,7 +428,7 @@ mod tests {
         let process = NodeStorage::new(1).start();
         let transfers = IncomingSnapshots::default();
         let begin = async |term, from| {
-            transfers.begin(&process.replica, from, &begin_call(term, from)).await
+            transfers.begin(&process.replica.untyped(), from, &begin_call(term, from)).await
         };
         let other = NodeId(3);
         begin(2, PEER).await.unwrap();
@@ -445,7 +445,8 @@ mod tests {
     async fn a_call_that_waits_for_long_work_is_to_be_repeated() {
         let process = NodeStorage::new(1).start();
         let transfers = IncomingSnapshots::default();
-        let begin = async || transfers.begin(&process.replica, PEER, &begin_call(1, PEER)).await;
+        let begin =
+            async || transfers.begin(&process.replica.untyped(), PEER, &begin_call(1, PEER)).await;
         let inbox = transfers.take_inbox(SHARD).await;
         assert_eq!(begin().await.unwrap().head, BUSY);
         drop(inbox);
@@ -462,7 +463,7 @@ mod tests {
     async fn a_chunk_that_cannot_be_written_fails_the_next_call() {
         let process = NodeStorage::new(1).start();
         let transfers = IncomingSnapshots::default();
-        transfers.begin(&process.replica, PEER, &begin_call(1, PEER)).await.unwrap();
+        transfers.begin(&process.replica.untyped(), PEER, &begin_call(1, PEER)).await.unwrap();
         let damaged = vec![Bytes::from_static(b"no chunk")];
         transfers.accept(SHARD, PEER, chunk_call(0, damaged)).await.unwrap();
         let next = transfers.accept(SHARD, PEER, chunk_call(1, Vec::new())).await;

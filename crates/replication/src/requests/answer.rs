@@ -14,7 +14,7 @@ use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 
-use crate::group::shard::RaftGroup;
+use crate::group::typed::DataGroup;
 use crate::requests::queued::{Caller, RequestError};
 
 /// After this many bytes of replies other tasks get a turn, so that large reads don't delay
@@ -32,7 +32,7 @@ const REPLY_BYTES_MAX: usize = 192 << 20;
 /// Answers queries from the state applied on one replica.
 #[derive(Clone, Copy)]
 pub struct Answerer<'a> {
-    pub group: &'a RaftGroup,
+    pub group: &'a DataGroup,
     /// The time as of which keys expire and entries are idle.
     pub stamp: Stamp,
     /// How often the shard had been split by the map of the queries' sender.
@@ -40,7 +40,7 @@ pub struct Answerer<'a> {
 }
 
 /// The size of the replies to one request.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct Replied {
     bytes: usize,
     /// The bytes since other tasks had a turn, which may include those of earlier requests.
@@ -57,11 +57,15 @@ impl Replied {
         self.bytes >= ANSWER_BYTES
     }
 
-    /// Limits and counts a reply, and yields to other tasks if it is their turn.
-    async fn add(&mut self, reply: &mut Reply<Entry>) {
-        let bytes = limit_size(reply);
+    /// Limits and counts a reply.
+    fn add(&mut self, mut reply: Reply<Entry>) -> Reply<Entry> {
+        let bytes = limit_size(&mut reply);
         self.bytes += bytes;
         self.since_turn += bytes;
+        reply
+    }
+
+    async fn yield_if_due(&mut self) {
         if self.since_turn >= TURN_BYTES {
             self.since_turn = 0;
             tokio::task::yield_now().await;
@@ -72,21 +76,22 @@ impl Replied {
 impl<'a> Answerer<'a> {
     /// For a replica that may not lead. It uses the time of the last applied log entry, because only
     /// the leader's clock counts.
-    pub fn unconfirmed(group: &'a RaftGroup) -> Self {
+    pub fn unconfirmed(group: &'a DataGroup) -> Self {
         Self { group, stamp: Stamp { now_ms: 0 }, splits: u16::MAX }
     }
 
     /// Answers a query, and reads the store on this thread if it is cold.
     pub(crate) fn blocking(self, query: &Query) -> Result<Reply<Entry>, RequestError> {
-        let answered = self.group.replica.with(|data: &mut Data| self.answer(data, query));
-        self.unless_torn(answered.map_err(|broken| self.break_with(&broken))?)
+        let answered = self.group.replica.unless_torn(|data| self.answer(data, query));
+        answered.ok_or(RequestError::OutcomeUnknown)?.map_err(|broken| self.break_with(&broken))
     }
 
     /// Answers a query; `None` if it is cold.
     pub fn cached(self, query: &Query) -> Result<Option<Reply<Entry>>, RequestError> {
         let attempt = |data: &mut Data| data.without_store(|data| self.answer(data, query));
-        let answered = self.group.replica.with(attempt).ok();
-        self.unless_torn(answered.transpose().map_err(|broken| self.break_with(&broken))?)
+        let answered =
+            self.group.replica.unless_torn(attempt).ok_or(RequestError::OutcomeUnknown)?;
+        answered.ok().transpose().map_err(|broken| self.break_with(&broken))
     }
 
     /// Answers a query, and waits for the store if it is cold.
@@ -107,12 +112,12 @@ impl<'a> Answerer<'a> {
         let mut replied = Replied::default();
         let mut cold_callers = BTreeSet::new();
         for (query, caller) in queries.iter().zip(callers) {
-            let mut reply = if cold_callers.contains(caller) { None } else { self.cached(query)? };
-            match &mut reply {
-                Some(reply) => replied.add(reply).await,
-                None => drop(cold_callers.insert(*caller)),
+            let reply = if cold_callers.contains(caller) { None } else { self.cached(query)? };
+            if reply.is_none() {
+                cold_callers.insert(*caller);
             }
-            replies.push(reply);
+            replies.push(reply.map(|reply| replied.add(reply)));
+            replied.yield_if_due().await;
             if replied.is_full() {
                 break;
             }
@@ -129,9 +134,9 @@ impl<'a> Answerer<'a> {
         replied: &mut Replied,
     ) -> Result<bool, RequestError> {
         for query in queries {
-            let Some(mut reply) = self.cached(query)? else { return Ok(true) };
-            replied.add(&mut reply).await;
-            replies.push(reply);
+            let Some(reply) = self.cached(query)? else { return Ok(true) };
+            replies.push(replied.add(reply));
+            replied.yield_if_due().await;
             if replied.is_full() {
                 break;
             }
@@ -139,22 +144,22 @@ impl<'a> Answerer<'a> {
         Ok(false)
     }
 
-    /// Answers the first queries in their order, up to [`ANSWER_BYTES`] of replies. What the cold
-    /// ones need is fetched together. `replies` has those that are answered already, and gets the
-    /// others.
+    /// Answers the first queries in their order, until `replied` is full. What the cold ones need is
+    /// fetched together. `take` gets each reply before another task of this thread can make one.
     pub(crate) async fn some_fetching(
         self,
         queries: &[Query],
-        replies: &mut Vec<Reply<Entry>>,
+        mut replied: Replied,
+        mut take: impl FnMut(Reply<Entry>),
     ) -> Result<(), RequestError> {
-        let bytes = replies.iter().map(Reply::approximate_bytes).sum();
-        let mut replied = Replied { bytes, since_turn: 0 };
-        let mut fetcher = Fetcher::new(&self.group.replica).in_turns();
-        while replies.len() < queries.len() && !replied.is_full() {
-            let mut reply = self.first_of(&queries[replies.len()..], &mut fetcher).await?;
-            replied.add(&mut reply).await;
-            fetcher.end_turn();
-            replies.push(reply);
+        let mut fetcher = Fetcher::new(&self.group.replica);
+        for first in 0..queries.len() {
+            if replied.is_full() {
+                break;
+            }
+            let reply = self.first_of(&queries[first..], &mut fetcher).await?;
+            take(replied.add(reply));
+            replied.yield_if_due().await;
         }
         Ok(())
     }
@@ -166,7 +171,9 @@ impl<'a> Answerer<'a> {
         fetcher: &mut Fetcher<'_>,
     ) -> Result<Reply<Entry>, RequestError> {
         match fetcher.run(queries, |data| self.answer(data, &queries[0])).await {
-            Ok(reply) => self.unless_torn(reply),
+            // A torn replica stays so, which is why asking after the read is enough.
+            Ok(_) if self.group.replica.is_torn() => Err(RequestError::OutcomeUnknown),
+            Ok(reply) => Ok(reply),
             Err(Unanswered::Closed) => Err(RequestError::OutcomeUnknown),
             Err(Unanswered::Broken(Broken::Store(store::Error::ArchiveDamaged { .. }))) => {
                 Ok(Reply::Refused(Refusal::ArchiveDamaged))
@@ -186,11 +193,6 @@ impl<'a> Answerer<'a> {
             data.note_seen(read, self.stamp);
         }
         data.answer(query, self.stamp)
-    }
-
-    /// A torn replica stays so, which is why asking after the read is enough.
-    fn unless_torn<T>(self, read: T) -> Result<T, RequestError> {
-        if self.group.replica.is_torn() { Err(RequestError::OutcomeUnknown) } else { Ok(read) }
     }
 
     fn break_with(self, broken: &Broken) -> RequestError {

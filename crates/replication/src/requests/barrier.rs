@@ -20,6 +20,7 @@ use openraft::raft::linearizable_read::LinearizerOption;
 use parking_lot::Mutex;
 
 use crate::group::shard::RaftGroup;
+use crate::group::typed::DataGroup;
 use crate::peers::router::Router;
 use crate::peers::router::call::{Method, Responder};
 use crate::requests::queued::{Follower, RequestError};
@@ -52,7 +53,7 @@ pub struct Position {
 
 /// The barrier of one shard.
 pub struct Barrier {
-    pub group: RaftGroup,
+    pub group: DataGroup,
     router: Arc<Router>,
     reads: Reads,
     /// The voters whose replies completed the last round.
@@ -60,7 +61,7 @@ pub struct Barrier {
 }
 
 impl Barrier {
-    pub fn new(group: RaftGroup, router: Arc<Router>, reads: Reads) -> Self {
+    pub fn new(group: DataGroup, router: Arc<Router>, reads: Reads) -> Self {
         Self { group, router, reads, fastest: Mutex::default() }
     }
 
@@ -120,7 +121,7 @@ impl Barrier {
 
     /// Returns the voter if it replies that it knows no later term than `term`.
     async fn ask(&self, voter: NodeId, term: u64) -> Option<NodeId> {
-        let RaftGroup { shard, lease, .. } = self.group;
+        let RaftGroup { shard, lease, .. } = *self.group;
         let reply = self.router.call(voter, shard, Method::Term, Bytes::new(), lease).await.ok()?;
         let its_term = u64::from_le_bytes(reply.head[..].try_into().ok()?);
         (its_term <= term).then_some(voter)

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use archive::Archive;
 use base::Feature;
-use replica::machine::data::{Data, Proposing};
+use replica::machine::data::Proposing;
 use shard_api::format::InUse;
 use streams::command::Command;
 use streams::id::StreamNumber;
 use streams::{Batch, Unapplied, lost_with_part};
 use tokio::time::{Instant, sleep};
 
-use crate::group::shard::RaftGroup;
+use crate::group::typed::DataGroup;
 
 /// How long the shard's commands wait for a peer's copy when damage is first met. A repair takes less
 /// than a second.
@@ -25,7 +25,7 @@ const RETRY: Duration = Duration::from_millis(100);
 
 /// Checks the log entries of one shard at its leader.
 pub struct BlockCheck {
-    group: RaftGroup,
+    group: DataGroup,
     archive: Arc<Archive>,
     format: InUse,
     /// What each log entry in flight does, the oldest first.
@@ -35,7 +35,7 @@ pub struct BlockCheck {
 }
 
 impl BlockCheck {
-    pub fn new(group: RaftGroup, archive: Arc<Archive>, format: InUse) -> Self {
+    pub fn new(group: DataGroup, archive: Arc<Archive>, format: InUse) -> Self {
         Self { group, archive, format, in_flight: VecDeque::new(), patient_until: None }
     }
 
@@ -83,7 +83,7 @@ impl BlockCheck {
         for (run, commands) in batch.runs.iter().map(|run| &run.commands).enumerate() {
             for (at, command) in commands.iter().enumerate().filter(|(_, it)| it.may_read_blocks())
             {
-                match replica.with(|data: &mut Data| data.can_read_for(&mut proposing, command)) {
+                match replica.with(|data| data.can_read_for(&mut proposing, command)) {
                     Ok(true) => {}
                     Ok(false) => refused.push((run, at)),
                     // The node ends. Its peers may well be able to apply the command.

@@ -10,7 +10,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use base::{Feature, NodeId};
-use replica::machine::data::Data;
 use shard_api::format::InUse;
 use streams::command::{Command, ReadGroup};
 use streams::error::Refusal;
@@ -18,7 +17,7 @@ use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::{CommandRun, Origin};
 
-use crate::group::shard::RaftGroup;
+use crate::group::typed::DataGroup;
 use crate::peers::clock::LeaderClock;
 use crate::requests::answer::Answerer;
 use crate::requests::barrier::Barrier;
@@ -30,7 +29,7 @@ type Round = Pin<Box<dyn Future<Output = Result<(), RequestError>> + Send>>;
 /// Runs of group reads that found nothing in the state applied here, and wait until that is
 /// confirmed.
 pub struct EmptyReads {
-    group: RaftGroup,
+    group: DataGroup,
     clock: Arc<LeaderClock>,
     barrier: Arc<Barrier>,
     format: InUse,
@@ -47,7 +46,7 @@ pub struct EmptyReads {
 
 impl EmptyReads {
     pub fn new(
-        group: RaftGroup,
+        group: DataGroup,
         clock: Arc<LeaderClock>,
         barrier: Arc<Barrier>,
         format: InUse,
@@ -173,7 +172,7 @@ impl EmptyReads {
 
     /// The highest applied sequence number of the run's gateway.
     fn last_applied(&self, run: &CommandRun) -> u64 {
-        self.group.replica.with::<Data, _>(|data| data.last_applied(&run.origin)).unwrap_or(0)
+        self.group.replica.with(|data| data.last_applied(&run.origin)).unwrap_or(0)
     }
 }
 

@@ -11,7 +11,7 @@ use replica::runtime::types::Proposal;
 use shard_api::{AdminError, Unavailable, Unreached, format};
 use topology::{MemberChange, MetaCommand, MetaReply, NoMajority, NodeState};
 
-use crate::group::shard::RaftGroup;
+use crate::group::typed::MetaGroup;
 use crate::peers::router::Router;
 use crate::peers::router::call::Method;
 use crate::requests::barrier::confirm_by_heartbeat;
@@ -53,7 +53,7 @@ pub enum Harm {
 /// be applied twice.
 pub async fn propose(
     router: &Router,
-    group: &RaftGroup,
+    group: &MetaGroup,
     command: &MetaCommand,
     deadline: Duration,
 ) -> Result<MetaReply, AdminError> {
@@ -68,7 +68,7 @@ pub async fn propose(
 /// As [`propose`], with `here` for the case that this node leads. `None` if the outcome is unknown.
 pub async fn propose_with<F: Future<Output = Result<Bytes, Unavailable>>>(
     router: &Router,
-    group: &RaftGroup,
+    group: &MetaGroup,
     command: &MetaCommand,
     deadline: Duration,
     here: impl Fn(Bytes) -> F,
@@ -88,7 +88,7 @@ pub async fn propose_with<F: Future<Output = Result<Bytes, Unavailable>>>(
 
 async fn attempt<F: Future<Output = Result<Bytes, Unavailable>>>(
     router: &Router,
-    group: &RaftGroup,
+    group: &MetaGroup,
     command: Bytes,
     here: &impl Fn(Bytes) -> F,
 ) -> Result<MetaReply, Unavailable> {
@@ -119,7 +119,7 @@ pub fn check_lost(router: &Router, node: NodeId) -> Result<(), Harm> {
 }
 
 /// The node that a command would replace, unless it is already declared lost.
-fn node_to_replace(group: &RaftGroup, command: &MetaCommand) -> Option<NodeId> {
+fn node_to_replace(group: &MetaGroup, command: &MetaCommand) -> Option<NodeId> {
     let (MetaCommand::Replace { lost, .. } | MetaCommand::Members(MemberChange::Renew(lost))) =
         command
     else {
@@ -133,7 +133,7 @@ fn node_to_replace(group: &RaftGroup, command: &MetaCommand) -> Option<NodeId> {
 /// Refuses to drain or remove a node that a majority depends on.
 fn check_majority(
     router: &Router,
-    group: &RaftGroup,
+    group: &MetaGroup,
     command: &MetaCommand,
 ) -> Result<(), NoMajority> {
     let meta = view(&group.replica);
@@ -155,7 +155,7 @@ fn check_majority(
 /// Refuses to let a node join, and so to give it votes, unless it and the members reach each other.
 async fn check_joining(
     router: &Router,
-    group: &RaftGroup,
+    group: &MetaGroup,
     command: &MetaCommand,
 ) -> Result<(), Unreached> {
     let MetaCommand::Members(MemberChange::Joined(id)) = command else { return Ok(()) };
@@ -168,7 +168,7 @@ async fn check_joining(
 /// Refuses new addresses that do not lead to their node.
 async fn check_relocation(
     router: &Router,
-    group: &RaftGroup,
+    group: &MetaGroup,
     command: &MetaCommand,
 ) -> Result<(), Unreached> {
     let MetaCommand::Members(MemberChange::SetAddresses { node, addresses }) = command else {
@@ -181,7 +181,7 @@ async fn check_relocation(
 /// `lost` is the node that the command would replace.
 async fn check_harmless(
     router: &Router,
-    group: &RaftGroup,
+    group: &MetaGroup,
     command: &MetaCommand,
     lost: Option<NodeId>,
 ) -> Result<(), Harm> {
@@ -201,7 +201,7 @@ async fn check_harmless(
 /// Proposes a command to the group, if this node leads it.
 pub async fn propose_here(
     router: &Router,
-    group: &RaftGroup,
+    group: &MetaGroup,
     command: Bytes,
 ) -> Result<Bytes, Unavailable> {
     let change = decode(&command)?;

@@ -14,20 +14,19 @@ use futures::stream::FuturesOrdered;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader};
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
-use replica::machine::data::Data;
 use replica::runtime::types::{Proposal, TypeConfig};
 use shard_api::format::InUse;
 use streams::reply::{Entry, Reply};
 use streams::{Batch, Rules, SessionId};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::group::shard::RaftGroup;
+use crate::group::typed::DataGroup;
 use crate::peers::clock::LeaderClock;
 use crate::requests::block_check::BlockCheck;
 use crate::requests::empty_reads::EmptyReads;
 use crate::requests::pace::{Pace, Waiting};
 use crate::requests::queued::{QueuedRun, RequestError};
-use crate::requests::waits::serve::StandingReads;
+use crate::requests::waits::server::WaitServer;
 
 /// The most log entries of a shard in flight at once. With one, the disk would be idle while the
 /// next entry is built; with many, entries would be small.
@@ -45,7 +44,7 @@ const ATTEMPTS: u32 = 25;
 
 /// Proposes the commands of one shard.
 pub struct Proposer {
-    group: RaftGroup,
+    group: DataGroup,
     clock: Arc<LeaderClock>,
     arriving: mpsc::UnboundedReceiver<QueuedRun>,
     waiting: VecDeque<QueuedRun>,
@@ -53,7 +52,7 @@ pub struct Proposer {
     /// How many runs of each session are queued or in flight.
     unapplied: BTreeMap<SessionId, usize>,
     empty_reads: EmptyReads,
-    standing_reads: StandingReads,
+    waits: WaitServer,
     block_check: BlockCheck,
     format: InUse,
     /// The rules that the shard is known to have applied.
@@ -65,11 +64,11 @@ type Written = Result<ClientWriteResult<TypeConfig>, oneshot::error::RecvError>;
 
 impl Proposer {
     pub fn new(
-        group: RaftGroup,
+        group: DataGroup,
         clock: Arc<LeaderClock>,
         arriving: mpsc::UnboundedReceiver<QueuedRun>,
         empty_reads: EmptyReads,
-        standing_reads: StandingReads,
+        waits: WaitServer,
         block_check: BlockCheck,
         format: InUse,
     ) -> Self {
@@ -81,7 +80,7 @@ impl Proposer {
             pace: Pace::default(),
             unapplied: BTreeMap::new(),
             empty_reads,
-            standing_reads,
+            waits,
             block_check,
             format,
             rules: Rules::default(),
@@ -89,7 +88,7 @@ impl Proposer {
         }
     }
 
-    /// Runs until all senders of `arriving` are dropped.
+    /// Runs until the shard's group ends on this node.
     pub async fn run(mut self) {
         let mut in_flight = FuturesOrdered::new();
         let mut refused: Vec<QueuedRun> = Vec::new();
@@ -113,6 +112,10 @@ impl Proposer {
                     refused.extend(self.finish(runs, written));
                 }
                 () = tokio::time::sleep(RETRY), if pressed => {}
+                reads = self.waits.next() => {
+                    let Some(reads) = reads else { return };
+                    reads.into_iter().for_each(|read| self.take(read));
+                }
                 run = self.arriving.recv() => {
                     let Some(run) = run else { return };
                     self.take(run);
@@ -177,7 +180,7 @@ impl Proposer {
     fn new_rules(&mut self) -> Rules {
         let allowed = Rules::of(self.format.get());
         if self.rules < allowed {
-            self.rules = self.group.replica.with(|data: &mut Data| data.state().rules());
+            self.rules = self.group.replica.with(|data| data.state().rules());
         }
         if self.rules < allowed { allowed } else { Rules::default() }
     }
@@ -192,7 +195,7 @@ impl Proposer {
             runs.push(waiting);
         }
         self.pace.sent(runs.iter().map(|one| one.run.commands.len()).sum());
-        for read in self.standing_reads.behind(&runs) {
+        for read in self.waits.reads_behind(&runs) {
             *self.unapplied.entry(read.run.origin.session()).or_default() += 1;
             runs.push(read);
         }
@@ -202,7 +205,7 @@ impl Proposer {
         batch.runs.iter_mut().for_each(|run| self.group.slots.check(&mut run.commands));
         self.block_check.refuse_lost(&mut batch).await;
         if is_planted(Bug::TrimBeforeCommit) {
-            self.group.replica.with(|data: &mut Data| data.trim_early(&batch));
+            self.group.replica.with(|data| data.trim_early(&batch));
         }
         let proposal = Proposal(batch.encode());
         runs.iter_mut().zip(batch.runs).for_each(|(one, run)| one.run = run);

@@ -8,7 +8,7 @@ use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio::sync::mpsc;
 
-use crate::group::shard::RaftGroup;
+use crate::group::typed::DataGroup;
 use crate::peers::clock::LeaderClock;
 use crate::requests::answer::{Answerer, Replied};
 use crate::requests::barrier::{Barrier, Position};
@@ -89,7 +89,7 @@ impl Reader {
         let mut replies = Vec::with_capacity(one.queries.list.len());
         replied.restart();
         match answerer.until_cold(&one.queries.list, &mut replies, replied).await {
-            Ok(true) => self.reply_later(one, stamp, replies),
+            Ok(true) => self.reply_later(one, stamp, replies, *replied),
             Ok(false) => drop(one.answer.send(Ok(ReadReply::Replies(replies)))),
             Err(failed) => drop(one.answer.send(Err(failed))),
         }
@@ -97,12 +97,19 @@ impl Reader {
 
     /// Answers the rest of a request with a cold query in a task of its own, so that other nodes'
     /// requests don't wait for the store.
-    fn reply_later(&self, one: ReadRequest, stamp: Stamp, mut replies: Vec<Reply<Entry>>) {
+    fn reply_later(
+        &self,
+        one: ReadRequest,
+        stamp: Stamp,
+        mut replies: Vec<Reply<Entry>>,
+        replied: Replied,
+    ) {
         let barrier = self.barrier.clone();
         let ReadRequest { queries, answer, .. } = one;
         shard_api::tasks::spawn(async move {
             let answerer = Answerer { group: &barrier.group, stamp, splits: queries.splits };
-            let outcome = answerer.some_fetching(&queries.list, &mut replies).await;
+            let rest = &queries.list[replies.len()..];
+            let outcome = answerer.some_fetching(rest, replied, |reply| replies.push(reply)).await;
             drop(answer.send(outcome.map(|()| ReadReply::Replies(replies))));
         });
     }
@@ -111,7 +118,7 @@ impl Reader {
 /// Answers a request without the barrier if it only asks whether group reads are worth proposing,
 /// and this replica has something for each of them. The log then decides what is delivered, if
 /// anything. Returns all other requests: the reply that there is nothing needs the barrier.
-fn answer_hint(group: &RaftGroup, clock: &LeaderClock, one: ReadRequest) -> Option<ReadRequest> {
+fn answer_hint(group: &DataGroup, clock: &LeaderClock, one: ReadRequest) -> Option<ReadRequest> {
     let is_hint = |query: &Query| matches!(query, Query::WouldDeliver(_));
     if !one.queries.list.iter().all(is_hint) || !group.leads() {
         return Some(one);

@@ -98,7 +98,8 @@ impl Route {
                 self.pause();
             }
         }
-        let known = RaftGroup::leader_or(self.here.as_ref().map(|here| &here.group), self.reported);
+        let known =
+            RaftGroup::leader_or(self.here.as_ref().map(|here| &*here.group), self.reported);
         if known.is_some() && known != self.known {
             // The refusals before an election say nothing about its winner.
             self.paused_until = None;

@@ -62,13 +62,13 @@ impl Timer {
 
     fn next(&self, shard: &Shard) -> Next {
         let group = &shard.group;
-        let next_ms = group.replica.with(|data: &mut Data| data.state().scheduled_next_ms());
+        let next_ms = group.replica.with(|data| data.state().scheduled_next_ms());
         let Some(next_ms) = next_ms else { return Next::Wait(REST) };
         if !group.leads() {
             return Next::Wait(CHECK);
         }
         let stamp = self.clock.stamp();
-        let commands = group.replica.with(|data: &mut Data| data.state().search_scheduled(stamp));
+        let commands = group.replica.with(|data| data.state().search_scheduled(stamp));
         if commands.is_empty() {
             let until_due = Duration::from_millis(next_ms.saturating_sub(stamp.now_ms));
             return Next::Wait(until_due.min(CHECK));

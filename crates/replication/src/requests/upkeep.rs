@@ -100,7 +100,7 @@ async fn search(
         }
     };
     // Outside of the fetcher, which would repeat it: this search moves on through its index.
-    let by_defaults = replica.with(|data: &mut Data| data.search_defaults(|| clock.stamp()));
+    let by_defaults = replica.with(|data| data.search_defaults(|| clock.stamp()));
     due.commands.extend(by_defaults.commands);
     if by_defaults.has_more {
         due.pause = BREATH;

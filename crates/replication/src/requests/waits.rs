@@ -1,12 +1,19 @@
-//! Wake-ups for blocked readers: which ones to wake, in which order, and how a node's waits follow
-//! a shard's leader.
+//! Wake-ups for blocked readers. One state machine without I/O decides them. It has two halves:
+//! [`node`] on each node with blocked clients, and [`leader`] at the shard's leader.
 //!
 //! ```text
-//! subscriptions   on each node, for each shard: sends the waits of its clients to the leader
-//! seats           the numbers of that node's standing reads; pure
-//! serve           at the leader: keeps the waits, and checks them when commands are applied
-//! registry        the order of the waits; pure
-//! message         the messages between a node and the leader, and their encoding
+//! client ── subscriptions ── node ══ message ══ leader ── server ── proposer
+//!           task, timers     seats              registry  replica, timers
+//! ```
+//!
+//! A wait, as its node sees it:
+//!
+//! ```text
+//!            add          the leader gets its read
+//!  Awake ◄────────► Waiting ──────────────────────► Standing ─────────► Withdrawing
+//!    ▲       hint                                      │     timeout         │
+//!    └─────────────────────────────────────────────────┴─────────────────────┘
+//!              the leader reports on the read, or the node has voided it
 //! ```
 //!
 //! Readers of a group are woken in the order in which they arrived, and no more of them than there
@@ -15,11 +22,17 @@
 //! * A *hint* says that a read is worth repeating. The client then reads like any other, so a lost or
 //!   repeated hint neither loses nor duplicates stream entries.
 //! * A *standing read* is a group read that the node has handed to the leader in advance, under a
-//!   sequence number. The leader proposes it, if possible in the log entry of the append. The number
-//!   makes it take effect at most once, and keeps its reply for a node that has missed it.
+//!   sequence number of a [seat](seats). The leader proposes it, if possible in the log entry of the
+//!   append. The number makes it take effect at most once, and keeps its reply for a node that has
+//!   missed it.
+//!
+//! Waits are not in the log. The leader keeps those of a node under an *epoch*. When it is lost or has
+//! forgotten them, the node sends them again under the next epoch, and voids its standing reads.
 
+mod leader;
 pub mod message;
+mod node;
 mod registry;
 mod seats;
-pub mod serve;
+pub mod server;
 pub mod subscriptions;

@@ -146,7 +146,7 @@ fn used_memory(port: &PortState) -> u64 {
     let unsaved = |it: &ShardStatus| it.applied_index.saturating_sub(it.checkpoint_index);
     let entries: u64 = status.shards.iter().map(unsaved).sum();
     let changed = status.unsaved_bytes + entries * APPLIED_ENTRY_BYTES;
-    port.reply_memory.bytes() + port.request_memory.bytes() + changed
+    port.shards.reply_memory().total.bytes() + port.request_memory.bytes() + changed
 }
 
 fn memory(text: &mut String, port: &PortState) -> std::fmt::Result {
@@ -158,7 +158,7 @@ fn memory(text: &mut String, port: &PortState) -> std::fmt::Result {
         write!(text, "total_system_memory:{bytes}\r\n")?;
     }
     write!(text, "maxmemory:{limit}\r\nmaxmemory_human:{}\r\n", human(limit))?;
-    let of_clients = port.reply_memory.bytes() + port.request_memory.bytes();
+    let of_clients = port.shards.reply_memory().total.bytes() + port.request_memory.bytes();
     write!(text, "maxmemory_policy:noeviction\r\nmem_clients_normal:{of_clients}\r\n")
 }
 

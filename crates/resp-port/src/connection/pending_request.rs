@@ -11,14 +11,12 @@ use bytes::{Bytes, BytesMut};
 use dialect::protocol::reply::{self, ReplyForm};
 use dialect::spec::Spec;
 use resp::{Protocol, Writer};
-use shard_api::{Outcome, ProposeError};
-use streams::query::Query;
+use shard_api::Outcome;
 use streams::reply::{Entry, Reply};
 
 use super::long_range::LongRange;
 use super::publishing;
 use crate::dispatch::PendingAnswer;
-use crate::limits;
 use crate::no_reply::{RequestKind, propose_error_text};
 use crate::session::transaction::ExecReply;
 use crate::shared::clients::Client;
@@ -39,7 +37,6 @@ pub(super) struct PendingRequest {
     pub(super) has_local: bool,
     /// Whether the answer counts towards `rdb_changes_since_last_save`. A history read doesn't.
     pub(super) counts_as_change: bool,
-    pub(super) size: ReplySize,
     /// CLIENT REPLY: the client wants no reply.
     pub(super) is_silent: bool,
     /// The protocol at the time of the request: HELLO may follow in the same pipeline.
@@ -50,36 +47,6 @@ pub(super) struct PendingRequest {
     /// By the monotonic clock.
     pub(super) started_at: Duration,
     pub(super) outcome: Option<Outcome>,
-    /// Memory of an outcome that was collected before its turn.
-    pub(super) early_bytes: usize,
-}
-
-/// How large the reply to a request may get. One for which the node has no memory is not even made:
-/// that work would be taken from the requests that can succeed.
-pub(super) enum ReplySize {
-    Any,
-    /// It may be large. This query takes its place if the memory for replies fills up meanwhile.
-    Reducible(Box<Query>),
-    /// The read ends early, so a reply above [`limits::REPLY_BYTES_SMALL`] lacks entries.
-    SmallOnly,
-}
-
-impl ReplySize {
-    /// Reduces a query if the memory for replies is full.
-    pub(super) fn reduce_if_full(query: &mut Query, port: &PortState) -> Self {
-        if !matches!(query, Query::Range { .. } | Query::Read { .. }) {
-            return Self::Any;
-        }
-        let mut reduced = query.clone();
-        if !reduced.limit_reply_to(limits::REPLY_BYTES_SMALL) {
-            return Self::Any;
-        }
-        if !port.is_reply_memory_full() {
-            return Self::Reducible(Box::new(reduced));
-        }
-        *query = reduced;
-        Self::SmallOnly
-    }
 }
 
 /// Redis's error for CLIENT UNBLOCK with ERROR.
@@ -98,29 +65,6 @@ impl PendingRequest {
             self.outcome = Some(ready!(Pin::new(&mut answer).poll(context)));
         }
         Poll::Ready(())
-    }
-
-    /// The approximate size of the answer; 0 for an error.
-    pub(super) fn answer_bytes(&self) -> usize {
-        self.outcome
-            .as_ref()
-            .and_then(|outcome| outcome.as_ref().ok())
-            .map_or(0, Reply::approximate_bytes)
-    }
-
-    /// Replaces a large answer to a read by an error if the node has no memory for it.
-    pub(super) fn refuse_if_full(&mut self, port: &PortState) {
-        // An answer that was collected early has its memory already.
-        if self.early_bytes > 0 {
-            return;
-        }
-        let is_read = self.kind == RequestKind::Read;
-        let is_small_only = matches!(self.size, ReplySize::SmallOnly);
-        let lacks_memory = is_small_only || (is_read && port.is_reply_memory_full());
-        if lacks_memory && self.answer_bytes() > limits::REPLY_BYTES_SMALL {
-            self.outcome =
-                Some(Err(ProposeError::Overloaded("memory for replies is exhausted on this node")));
-        }
     }
 
     /// What must follow [`PendingRequest::write`], if the answer has only the first entries of a range.

@@ -8,17 +8,16 @@ use std::task::{Context, Poll};
 
 use bytes::{BufMut, BytesMut};
 use shard_api::Shards;
+use shard_api::memory::MemoryShare;
 
 use super::long_range::{LongRange, RangeBroken};
-use super::pending_request::{PendingRequest, ReplySize};
+use super::pending_request::PendingRequest;
 use super::publishing;
 use super::share::PendingWrites;
-use crate::dispatch::PendingAnswer;
 use crate::dispatch::blocking_read::{StreamRead, Unblock};
 use crate::limits;
 use crate::no_reply::RequestKind;
 use crate::shared::clients::Client;
-use crate::shared::output_memory::MemoryShare;
 use crate::shared::port::PortState;
 use crate::table::{Control, Handler, Row};
 
@@ -77,8 +76,6 @@ pub(super) struct ReplyQueue {
     written_bytes: usize,
     /// Reads that may be pending at once; it depends on the size of earlier replies.
     reads_max: usize,
-    /// Memory of outcomes that were collected before their turn.
-    early_memory: MemoryShare,
     /// `request_bytes`, as part of the node's total.
     request_memory: MemoryShare,
     shards: Arc<dyn Shards>,
@@ -102,7 +99,6 @@ impl ReplyQueue {
             exclusive: 0,
             written_bytes: 0,
             reads_max: 1,
-            early_memory: MemoryShare::of(&port.reply_memory),
             request_memory: MemoryShare::of(&port.request_memory),
             shards: Arc::clone(&port.shards),
         }
@@ -183,7 +179,7 @@ impl ReplyQueue {
 
     /// Whether the order of the connection allows a request to start: a read sees all earlier
     /// writes and no later one. A group read counts as both read and write, unless it is proposed
-    /// `at_once`, without a probe: see [`PendingAnswer::read_group`].
+    /// `at_once`, without a probe: see [`crate::dispatch::PendingAnswer::read_group`].
     pub(super) fn may_start(&self, row: &Row, at_once: bool) -> bool {
         let is_idle = self.reads == 0 && self.writes == 0;
         let may_write = || self.reads == 0 && !self.is_probing();
@@ -204,27 +200,6 @@ impl ReplyQueue {
             Handler::ReadGroup(_) | Handler::Transaction(Control::Exec) => is_idle,
             Handler::Transaction(Control::Watch) => may_write(),
             Handler::Transaction(_) => true,
-        }
-    }
-
-    /// Whether the only pending request is a read that [`ReplyQueue::reduce_read`] may replace.
-    pub(super) fn has_reducible_read(&self) -> bool {
-        let front = self.replies.front().and_then(PendingReply::request);
-        let unanswered = front.filter(|request| self.reads == 1 && request.outcome.is_none());
-        unanswered.is_some_and(|request| matches!(request.size, ReplySize::Reducible(_)))
-    }
-
-    /// Sends a read again in its small form if the memory for replies has filled up while it waited.
-    /// The shard skips a read that nobody waits for. With later reads pending, it would see a newer
-    /// state than they do.
-    pub(super) fn reduce_read(&mut self, port: &PortState) {
-        if self.has_reducible_read()
-            && port.is_reply_memory_full()
-            && let Some(PendingReply::Request(request)) = self.replies.front_mut()
-            && let ReplySize::Reducible(query) =
-                std::mem::replace(&mut request.size, ReplySize::SmallOnly)
-        {
-            request.answer = PendingAnswer::read(&port.shards, *query);
         }
     }
 
@@ -323,7 +298,7 @@ impl ReplyQueue {
     /// Writes the reply to a request that was taken from the front.
     pub(super) fn write_answered(
         &mut self,
-        mut request: PendingRequest,
+        request: PendingRequest,
         output: &mut BytesMut,
         port: &PortState,
         client: &Client,
@@ -331,10 +306,6 @@ impl ReplyQueue {
         self.request_bytes -= request.request_bytes;
         self.request_memory.set(self.request_bytes);
         self.exclusive -= usize::from(request.is_exclusive());
-        if request.early_bytes > 0 {
-            self.early_memory.set(self.early_memory.bytes() - request.early_bytes);
-        }
-        request.refuse_if_full(port);
         self.continue_with(request.long_range(port));
         let kind = request.kind;
         let before = output.len();
@@ -350,41 +321,14 @@ impl ReplyQueue {
     }
 
     /// Waits until the oldest reply is ready, or until a request starts or stops blocking.
-    ///
-    /// If the client has too much unread output (not `takes_replies`), it never returns: the caller
-    /// waits for the socket instead. Answers that arrive meanwhile are collected.
-    pub(super) async fn front_ready(&mut self, port: &PortState, takes_replies: bool) {
+    pub(super) async fn front_ready(&mut self) {
         let was_blocked = self.blocked_read().is_some();
         poll_fn(|context| {
-            self.collect_early(usize::from(takes_replies), context, port);
-            let ready = match self.replies.front_mut() {
-                _ if !takes_replies => return Poll::Pending,
-                Some(front) => front.poll(context),
-                None => Poll::Ready(()),
-            };
+            let ready =
+                self.replies.front_mut().map_or(Poll::Ready(()), |front| front.poll(context));
             if self.blocked_read().is_some() == was_blocked { ready } else { Poll::Ready(()) }
         })
         .await;
-    }
-
-    /// Takes answers to reads before their turn, except for the first `skipped` replies. While an
-    /// answer is still in its channel, its memory isn't counted.
-    fn collect_early(&mut self, skipped: usize, context: &mut Context<'_>, port: &PortState) {
-        if self.reads <= skipped {
-            return;
-        }
-        for reply in self.replies.iter_mut().skip(skipped) {
-            if let PendingReply::Request(request) = reply
-                && request.kind == RequestKind::Read
-                && request.outcome.is_none()
-                && request.poll(context).is_ready()
-            {
-                request.refuse_if_full(port);
-                request.early_bytes = request.answer_bytes();
-                // Counted at once, since the next answer is refused if the total is too large.
-                self.early_memory.set(self.early_memory.bytes() + request.early_bytes);
-            }
-        }
     }
 }
 

@@ -20,7 +20,7 @@ use streams::query::Query;
 use tokio::io::{AsyncReadExt, ReadBuf};
 use tokio::time::Instant;
 
-use super::pending_request::{PendingRequest, ReplySize};
+use super::pending_request::PendingRequest;
 use super::route::{Route, check_command, route};
 use super::socket::Socket;
 use super::{Connection, Phase, WaitingRequest};
@@ -43,19 +43,11 @@ pub(super) struct ShardRequest {
     pub(super) form: ReplyForm,
     pub(super) counts_as_change: bool,
     pub(super) exec: Option<ExecReply>,
-    pub(super) size: ReplySize,
 }
 
 impl ShardRequest {
     pub(super) fn read(answer: PendingAnswer, form: ReplyForm) -> Self {
-        Self {
-            answer,
-            kind: RequestKind::Read,
-            form,
-            counts_as_change: false,
-            exec: None,
-            size: ReplySize::Any,
-        }
+        Self { answer, kind: RequestKind::Read, form, counts_as_change: false, exec: None }
     }
 
     pub(super) fn write(answer: PendingAnswer, form: ReplyForm, counts_as_change: bool) -> Self {
@@ -339,20 +331,13 @@ impl<S: Socket> Connection<S> {
         }))
     }
 
-    fn read(&self, mut query: Query, route: Route) -> ShardRequest {
+    fn read(&self, query: Query, route: Route) -> ShardRequest {
         let shards = &self.port.shards;
-        let size = ReplySize::reduce_if_full(&mut query, &self.port);
-        let (answer, size) = match (route, size) {
-            (Route::Leaders, size) => (PendingAnswer::read(shards, query), size),
-            // A local replica answers at once, so the memory for replies cannot fill up meanwhile.
-            (Route::LocalReplica(shard), ReplySize::Reducible(_)) => {
-                (PendingAnswer::One(shards.read_here(shard, query)), ReplySize::Any)
-            }
-            (Route::LocalReplica(shard), size) => {
-                (PendingAnswer::One(shards.read_here(shard, query)), size)
-            }
+        let answer = match route {
+            Route::Leaders => PendingAnswer::read(shards, query),
+            Route::LocalReplica(shard) => PendingAnswer::One(shards.read_here(shard, query)),
         };
-        ShardRequest { size, ..ShardRequest::read(answer, ReplyForm::NullArray) }
+        ShardRequest::read(answer, ReplyForm::NullArray)
     }
 
     fn propose(&self, command: Command) -> Result<ShardRequest, SyntaxError> {
@@ -370,7 +355,7 @@ impl<S: Socket> Connection<S> {
     /// Queues a request that the shards have received until its answer arrives. Its arguments are
     /// in `args`.
     pub(super) fn send(&mut self, spec: &'static Spec, request: ShardRequest) {
-        let ShardRequest { answer, kind, form, counts_as_change, exec, size } = request;
+        let ShardRequest { answer, kind, form, counts_as_change, exec } = request;
         self.session.client.audit(spec, &self.args, audit::STARTED);
         if kind == RequestKind::Write {
             let shards = &self.port.shards;
@@ -388,14 +373,12 @@ impl<S: Socket> Connection<S> {
             has_local: exec.as_ref().is_some_and(ExecReply::has_local),
             exec,
             counts_as_change,
-            size,
             is_silent: !self.session.take_wants_reply(),
             protocol: self.session.protocol,
             request_bytes: memory_of(&self.args),
             args: std::mem::take(&mut self.args),
             started_at: self.port.clock.monotonic(),
             outcome: None,
-            early_bytes: 0,
         });
     }
 

@@ -64,7 +64,7 @@ impl GroupReadProbe {
         }
         let has_entries = shards_to_read(&prospects);
         let shares_count = has_entries.iter().filter(|has| **has).count() as u64;
-        let defers_last = shares_count > 1 && self.shards.format().has(Feature::StrictRules);
+        let defers_last = shares_count > 1 && self.shards.format().has(Feature::RulesV10);
         let reads = std::mem::take(&mut self.reads).into_iter().zip(has_entries);
         let mut share = 0;
         let answer = |((shard, read), has_entries): ((ShardId, ReadGroup), bool)| {

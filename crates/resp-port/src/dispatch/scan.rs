@@ -33,7 +33,9 @@ impl Scan {
         let position = cursor & ((1 << SCAN_POSITION_BITS) - 1);
         let shard = usize::try_from(shard_index).ok().and_then(|index| all.get(index));
         let pending = match shard {
-            Some(shard) => shards.read(*shard, Query::Scan { position, count, pattern, only }),
+            Some(shard) => {
+                shards.read_reserving(*shard, Query::Scan { position, count, pattern, only })
+            }
             None => Pending::ready(Ok(Reply::Scanned { next: 0, keys: Vec::new() })),
         };
         Self { pending, shard_index, shards_count: all.len() as u64 }

@@ -30,7 +30,8 @@ pub(crate) struct SlotKeys {
 impl SlotKeys {
     pub(super) fn read(shards: &Arc<dyn Shards>, query: SlotQuery) -> Self {
         let map = shards.map();
-        let keys = shards.read(map.shard_of_slot(query.slot), Query::Keys { pattern: "*".into() });
+        let keys = shards
+            .read_reserving(map.shard_of_slot(query.slot), Query::Keys { pattern: "*".into() });
         Self { shards: Arc::clone(shards), shards_count: map.len(), query, keys }
     }
 

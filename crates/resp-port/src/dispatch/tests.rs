@@ -1,144 +1,44 @@
 //! Requests to several shards that answer what each test tells them to.
 
-use std::sync::Mutex;
-
-use base::{EntryId, Format, NodeId};
-use shard_api::defaults::{DefaultsChange, PendingDefaults};
-use shard_api::problem::Diagnosis;
-use shard_api::{
-    Bus, ClusterView, NodeStatus, Pipeline, ProposeError, ReplicaCount, Subscription, Wait,
-};
+use base::{EntryId, Format};
+use fake_shards::{FakeShards, Request};
+use shard_api::{ClusterView, ProposeError};
 use streams::SCAN_POSITION_BITS;
 use streams::command::{Prospect, ReadFrom, ReadLimits};
-use streams::defaults::PrefixDefaults;
 use streams::error::Refusal;
 use streams::query::After;
 use streams::reply::{Delivery, PreviousDelivery};
-use tokio::sync::oneshot;
-use tokio::time::Instant;
-use topology::ShardMap;
 
 use super::*;
 
-type Answer = (oneshot::Sender<Outcome>, String);
+/// Three shards that answer each request when the test says so. The first letter of a key names its
+/// shard.
+struct Script(Arc<FakeShards>);
 
-/// Three shards that record each request and answer it when the test says so. The first letter of a
-/// key names its shard.
-#[derive(Default)]
-struct ScriptedShards {
-    format: Format,
-    pending: Mutex<BTreeMap<ShardId, Answer>>,
-}
-
-impl ScriptedShards {
-    fn record(&self, shard: ShardId, request: String) -> Pending {
-        let (sender, pending) = Pending::new();
-        let before = self.pending.lock().unwrap().insert(shard, (sender, request));
-        assert!(before.is_none(), "a shard has two pending requests");
-        pending
-    }
-
+impl Script {
     /// Answers the pending request of a shard, and returns what the request was.
     fn answer(&self, key: &str, outcome: Outcome) -> String {
-        let shard = self.shard_of(key.as_bytes());
-        let pending = self.pending.lock().unwrap().remove(&shard);
-        let (sender, request) = pending.expect("the shard has a pending request");
-        sender.send(outcome).unwrap();
-        request
+        match self.0.answer_held_with(self.0.shard_of(key.as_bytes()), outcome) {
+            Request::Write(command) => format!("{command:?}"),
+            Request::Read(query) => format!("{query:?}"),
+        }
     }
 
     fn is_idle(&self) -> bool {
-        self.pending.lock().unwrap().is_empty()
+        self.0.held_count() == 0
     }
 }
 
-impl ClusterView for ScriptedShards {
-    fn shard_of(&self, key: &[u8]) -> ShardId {
-        ShardId(u16::from(key[0] - b'a'))
-    }
-
-    fn shards(&self) -> Vec<ShardId> {
-        (0..3).map(ShardId).collect()
-    }
-
-    fn map(&self) -> ShardMap {
-        ShardMap::new(3).unwrap()
-    }
-
-    fn leader(&self, _: ShardId) -> Option<NodeId> {
-        None
-    }
-
-    fn settings(&self) -> shard_api::settings::Settings {
-        shard_api::settings::Settings::default()
-    }
-
-    fn format(&self) -> Format {
-        self.format
-    }
-
-    fn status(&self) -> NodeStatus {
-        NodeStatus { node: NodeId(1), ..NodeStatus::default() }
-    }
-
-    fn outline(&self) -> NodeStatus {
-        self.status()
-    }
-
-    fn diagnosis(&self) -> Diagnosis {
-        Diagnosis::default()
-    }
-
-    fn missing(&self) -> Option<String> {
-        self.status().waits_for()
-    }
+fn scripted() -> (Script, Arc<dyn Shards>) {
+    scripted_in(Format::default())
 }
 
-impl Shards for ScriptedShards {
-    fn write(&self, shard: ShardId, command: Command) -> Pending {
-        self.record(shard, format!("{command:?}"))
-    }
-
-    fn write_next(&self, _: &Pipeline, shard: ShardId, command: Command) -> Pending {
-        self.write(shard, command)
-    }
-
-    fn read(&self, shard: ShardId, query: Query) -> Pending {
-        self.record(shard, format!("{query:?}"))
-    }
-
-    fn read_here(&self, shard: ShardId, query: Query) -> Pending {
-        self.read(shard, query)
-    }
-
-    fn notify_when(&self, _: ShardId, _: Wait) -> Subscription {
-        Subscription::never()
-    }
-
-    fn replicas_synced(&self, _: ShardId, _: usize, _: Option<Instant>) -> ReplicaCount {
-        Box::pin(std::future::ready(0))
-    }
-
-    fn configure(&self, _: BTreeMap<String, u64>) -> Pending {
-        Pending::ready(Err(ProposeError::Stopped))
-    }
-
-    fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>> {
-        Box::pin(std::future::ready(Ok(Vec::new())))
-    }
-
-    fn change_defaults(&self, _: DefaultsChange) -> PendingDefaults<bool> {
-        Box::pin(std::future::ready(Err(ProposeError::Stopped.into())))
-    }
-
-    fn bus(&self) -> Option<&Bus> {
-        None
-    }
-}
-
-fn scripted() -> (Arc<ScriptedShards>, Arc<dyn Shards>) {
-    let script = Arc::new(ScriptedShards::default());
-    (Arc::clone(&script), script)
+fn scripted_in(format: Format) -> (Script, Arc<dyn Shards>) {
+    let by_letter = |key: &[u8]| ShardId(u16::from(key[0] - b'a'));
+    let shards = Arc::new(FakeShards::new(3, Arc::default()).with_placement(by_letter));
+    shards.update_status(|status| status.format = format);
+    shards.hold();
+    (Script(shards.clone()), shards)
 }
 
 fn poll(answer: &mut PendingAnswer) -> Poll<Outcome> {
@@ -165,11 +65,7 @@ fn group_read(streams: &[(&'static str, ReadFrom)]) -> ReadGroup {
 
 #[test]
 fn a_group_read_of_one_shard_is_proposed_without_a_probe() {
-    let script = Arc::new(ScriptedShards {
-        format: Feature::SkippedNumbers.since(),
-        ..ScriptedShards::default()
-    });
-    let shards: Arc<dyn Shards> = script.clone();
+    let (script, shards) = scripted_in(Feature::SkippedNumbers.since());
     let streams = |names: [&'static str; 2]| group_read(&names.map(|name| (name, ReadFrom::New)));
     let mut answer = PendingAnswer::read_group(&shards, streams(["a1", "a2"]));
     assert!(!answer.is_probing());
@@ -280,8 +176,7 @@ fn a_group_read_is_proposed_only_to_shards_with_something_to_deliver() {
 
 #[test]
 fn a_last_delivery_shares_its_reply_with_no_other_shard() {
-    let script = Arc::new(ScriptedShards { format: Format::NEWEST, ..ScriptedShards::default() });
-    let shards: Arc<dyn Shards> = script.clone();
+    let (script, shards) = scripted_in(Format::NEWEST);
     let probe = |first: Prospect, second: Prospect| {
         let read = group_read(&[("a1", ReadFrom::New), ("b1", ReadFrom::New)]);
         let mut answer = PendingAnswer::read_group(&shards, read);

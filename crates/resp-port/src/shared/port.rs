@@ -14,6 +14,7 @@ use dialect::spec::Spec;
 use port_common::access::audit;
 use port_common::metrics::{self, Port};
 use shard_api::Shards;
+use shard_api::memory::MemoryTotal;
 use shard_api::settings::Compatibility;
 use streams::reply::{Entry, Reply};
 use tokio_util::sync::CancellationToken;
@@ -24,7 +25,6 @@ use super::counters::{Counters, Stats};
 use super::keyspace::Classes;
 use super::latency::Latency;
 use super::options::Options;
-use super::output_memory::MemoryTotal;
 use super::pause::Pause;
 use super::scripts::Scripts;
 use super::settings::Settings;
@@ -49,8 +49,6 @@ pub(crate) struct PortState {
     pub(crate) latency: Arc<Latency>,
     pub(crate) pause: Arc<Pause>,
     pub(crate) scripts: Arc<Scripts>,
-    /// Replies that clients have yet to read.
-    pub(crate) reply_memory: Arc<MemoryTotal>,
     /// Requests that the shards have yet to answer.
     pub(crate) request_memory: Arc<MemoryTotal>,
     /// The connections that wait because they have their share of pending writes.
@@ -119,7 +117,6 @@ impl PortState {
             latency,
             pause,
             scripts: Arc::default(),
-            reply_memory: Arc::default(),
             request_memory: Arc::default(),
             held_back_count: Arc::default(),
             shutdown: CancellationToken::new(),
@@ -141,7 +138,7 @@ impl PortState {
 
     /// Whether unread replies exceed their part of the node's memory. Stricter limits apply then.
     pub(crate) fn is_reply_memory_full(&self) -> bool {
-        self.reply_memory.bytes() > self.options.memory_bytes / limits::OUTPUT_PART
+        self.shards.reply_memory().is_full()
     }
 
     /// Unsent bytes above which a connection's next requests wait.

@@ -14,9 +14,10 @@ use base::{ManualClock, NodeId};
 use bytes::BytesMut;
 use dialect::protocol::reply;
 use dialect::protocol::reply::ReplyForm;
+use fake_shards::check_encoding;
+use fake_shards::sample::{self, NOW};
 use resp::{Protocol, ReplyParser, RequestParser, Value, Writer};
 use shard_api::{Outcome, Shards};
-use small_shard::{NOW, SmallShard, check_encoding};
 use streams::command::{self, Step};
 
 use super::*;
@@ -66,7 +67,7 @@ impl<'a> Checker<'a> {
             output_bytes_max: 1 << 20,
             sentinel_names: Vec::new(),
         };
-        let shards: Arc<dyn Shards> = SmallShard::with_dialect(Some(&dialect::RedisDialect));
+        let shards: Arc<dyn Shards> = sample::shard();
         let clock = Arc::new(ManualClock::at(NOW.now_ms));
         let address = "127.0.0.1:6379".parse().unwrap();
         let port = Arc::new(PortState::new(

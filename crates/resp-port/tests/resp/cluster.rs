@@ -173,12 +173,12 @@ async fn after_readonly_a_node_answers_reads_from_its_own_replica() {
     let key = key_of(1);
     assert_eq!(client.call("READONLY").await, "+OK");
     assert_eq!(client.call(&format!("XLEN {key}")).await, ":0");
-    assert_eq!(server.shards.local_reads_count(), 1);
+    assert_eq!(server.shards.counts().local_reads, 1);
     assert_eq!(client.call(&format!("XREAD STREAMS {key} 0")).await, "nil-array");
     // Writes, and reads of shards that this node leads, are routed as before.
     assert!(client.call(&format!("XADD {key} * f v")).await.starts_with("-MOVED "));
     assert_eq!(client.call(&format!("XLEN {}", key_of(0))).await, ":0");
-    assert_eq!(server.shards.local_reads_count(), 1);
+    assert_eq!(server.shards.counts().local_reads, 1);
     for back in ["READWRITE", "RESET"] {
         client.call("READONLY").await;
         client.call(back).await;

@@ -240,27 +240,23 @@ async fn a_read_without_memory_for_its_reply_ends_early_and_is_never_answered_in
     }
 }
 
+/// Hundreds of large replies that were made before any was counted took a node 330 MiB beyond its limit.
 #[tokio::test(start_paused = true)]
-async fn a_read_that_waits_while_the_memory_for_replies_fills_up_is_sent_again_in_its_small_form() {
+async fn a_reply_counts_from_the_moment_at_which_it_is_made() {
     let server = TestServer::open_with(|options| options.memory_bytes = 8 << 20);
-    let mut client = server.client().await;
-    for _ in 0..100 {
-        client.call(&format!("XADD s * f {}", "x".repeat(60_000))).await;
+    let mut first = server.client().await;
+    let mut second = server.client().await;
+    for _ in 0..20 {
+        first.call(&format!("XADD s * f {}", "x".repeat(60_000))).await;
     }
-    let mut deaf = server.client().await;
     server.shards.hold();
-    deaf.send(request("XRANGE s - + COUNT 100")).await;
-    server.wait_for_held(1).await;
-    client.send(request("XRANGE none - +")).await;
-    server.wait_for_held(2).await;
-    server.shards.answer_first_held();
-    let began = Instant::now();
-    while server.shards.held_count() < 2 {
-        assert!(began.elapsed() < Duration::from_secs(5), "the read is not sent again");
-        tokio::time::sleep(Duration::from_millis(10)).await;
+    for (count, client) in [(1, &mut first), (2, &mut second)] {
+        client.send(request("XRANGE s - + COUNT 100")).await;
+        server.wait_for_held(count).await;
     }
     server.shards.release();
-    assert_eq!(client.reply_text().await, "*0[]");
+    assert!(is_busy(&second.reply_text().await));
+    assert!(first.reply_text().await.starts_with("*20["));
 }
 
 /// Answers that arrive before their turn take memory as well. Without them, a node under overload
@@ -277,7 +273,13 @@ async fn answers_that_wait_for_their_turn_count_with_what_lies_unread() {
     for _ in 0..5 {
         assert_eq!(deaf.call("XLEN s").await, ":40");
     }
+    server.shards.hold();
     deaf.send(request("XRANGE s - +").repeat(32)).await;
+    server.wait_for_held(32).await;
+    // These fill the socket. The paused clock moves on once the connection is idle.
+    (0..3).for_each(|_| server.shards.answer_first_held());
+    tokio::time::sleep(Duration::from_millis(10)).await;
+    server.shards.release();
     let began = Instant::now();
     while !is_busy(&client.call("XRANGE s - + COUNT 2").await) {
         assert!(began.elapsed() < Duration::from_secs(5), "no read is refused");

@@ -9,7 +9,6 @@ mod cluster;
 mod commands;
 mod connection;
 mod hostile;
-mod in_process_shards;
 mod info;
 mod known_bugs;
 mod limits;

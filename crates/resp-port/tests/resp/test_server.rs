@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use base::{ManualClock, NodeId};
+use fake_shards::FakeShards;
 use node_config::Password;
 use port_common::access::Access;
 use resp_port::{Handle, Options, PortMode, Service};
@@ -11,7 +12,9 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::client::Client;
-use crate::in_process_shards::InProcessShards;
+
+/// Enough for keys of different shards.
+const SHARDS_COUNT: u16 = 4;
 
 /// `limits.entry_bytes_max` in these tests.
 pub(crate) const ENTRY_BYTES_MAX: usize = 64 << 10;
@@ -21,7 +24,7 @@ pub(crate) const START_MS: u64 = 1_700_000_000_000;
 
 pub(crate) struct TestServer {
     pub(crate) address: SocketAddr,
-    pub(crate) shards: Arc<InProcessShards>,
+    pub(crate) shards: Arc<FakeShards>,
     pub(crate) clock: Arc<ManualClock>,
     pub(crate) handle: Handle,
     pub(crate) stop: CancellationToken,
@@ -40,7 +43,9 @@ impl TestServer {
     pub(crate) fn open_with(change: impl FnOnce(&mut Options)) -> Self {
         let options = options(change);
         let clock = Arc::new(ManualClock::at(START_MS));
-        let shards = Arc::new(InProcessShards::new(Arc::clone(&clock)));
+        let shards = Arc::new(
+            FakeShards::new(SHARDS_COUNT, Arc::clone(&clock)).with_memory(options.memory_bytes),
+        );
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let service = Service::new(
             listener,

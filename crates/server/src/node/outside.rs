@@ -11,7 +11,8 @@ use shard_api::defaults::{DefaultsChange, PendingDefaults};
 use shard_api::problem::Diagnosis;
 use shard_api::settings::Settings;
 use shard_api::{
-    Bus, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, Shards, Subscription, Wait,
+    Bus, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, ReplyMemory, Shards,
+    Subscription, Wait,
 };
 use streams::command::Command;
 use streams::defaults::PrefixDefaults;
@@ -101,6 +102,14 @@ impl Shards for OutsideAddresses {
 
     fn read(&self, shard: ShardId, query: Query) -> Pending {
         self.shards.read(shard, query)
+    }
+
+    fn read_reserving(&self, shard: ShardId, query: Query) -> Pending {
+        self.shards.read_reserving(shard, query)
+    }
+
+    fn reply_memory(&self) -> &ReplyMemory {
+        self.shards.reply_memory()
     }
 
     fn read_here(&self, shard: ShardId, query: Query) -> Pending {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use base::{Feature, Format, ShardId};
 use replica::meta::view;
 use replication::group::shard::RaftGroup;
+use replication::group::typed::{DataGroup, MetaGroup};
 use replication::peers::router::Router;
 use replication::requests::barrier::Reads;
 use replication::requests::routing::Routing;
@@ -63,14 +64,24 @@ impl Groups {
         self.shards()?.group(shard)
     }
 
+    /// A data shard's group, if it runs on this node.
+    pub(crate) fn data(&self, shard: ShardId) -> Option<DataGroup> {
+        self.shards()?.data_group(shard)
+    }
+
+    /// The groups of the data shards that this node leads.
+    pub(crate) fn led_data(&self) -> impl Iterator<Item = DataGroup> {
+        self.shards().into_iter().flat_map(LocalShards::data_groups).filter(|group| group.leads())
+    }
+
     /// All running groups, ordered by shard.
     pub(crate) fn all(&self) -> Vec<RaftGroup> {
         self.shards().map(LocalShards::groups).unwrap_or_default()
     }
 
-    pub(crate) fn meta_group(&self) -> Result<RaftGroup, Unavailable> {
+    pub(crate) fn meta_group(&self) -> Result<MetaGroup, Unavailable> {
         let shards = self.shards().ok_or(Unavailable::NoCluster)?;
-        shards.group(ShardId::META).ok_or(Unavailable::NoMetaGroup)
+        shards.meta_group().ok_or(Unavailable::NoMetaGroup)
     }
 
     /// The cluster's state, as applied on this node. It may be outdated.

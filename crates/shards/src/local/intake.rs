@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{Feature, Format, NodeId, ShardId};
-use replication::group::shard::RaftGroup;
+use replication::group::typed::DataGroup;
 use replication::peers::router::Router;
 use replication::requests::answer::Answerer;
 use replication::requests::gateway::handle::Request;
 use replication::requests::queued::Caller;
 use replication::requests::routing::{Routing, Table};
-use shard_api::{Outcome, Pending, ProposeError, SendState, Turn, format};
+use shard_api::{Outcome, Pending, ProposeError, ReadAnswer, ReplyMemory, SendState, Turn, format};
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::query::Query;
@@ -41,6 +41,7 @@ pub(crate) struct Intake {
     /// The number of shards in `cluster.toml`.
     configured_shards: u16,
     request_timeout: Duration,
+    pub(crate) reply_memory: ReplyMemory,
 }
 
 impl Intake {
@@ -55,6 +56,7 @@ impl Intake {
             router: parts.router.clone(),
             configured_shards: parts.first_map.len(),
             request_timeout: options.request_timeout,
+            reply_memory: ReplyMemory::new(options.memory_bytes),
         }
     }
 
@@ -75,48 +77,56 @@ impl Intake {
         pending.withdrawable(send_state)
     }
 
-    pub(crate) fn read(&self, shard: ShardId, mut query: Query) -> Pending {
-        if let Err(error) = self.fit_format(&mut query, Query::feature, format::fit_scan) {
-            return Pending::ready(Err(error));
-        }
-        let (answer, pending) = Pending::new();
-        self.send(shard, Request::Read { query, caller: Caller::current(), answer });
+    pub(crate) fn read(
+        &self,
+        shard: ShardId,
+        query: Query,
+        memory: Option<&ReplyMemory>,
+    ) -> Pending {
+        let (answer, pending) = ReadAnswer::new(memory);
+        self.ask_leader(shard, query, answer);
         pending
     }
 
-    /// Answers from this node's replica if it can, and asks the leader otherwise.
-    pub(crate) fn read_here(self: &Arc<Self>, shard: ShardId, query: Query) -> Pending {
-        let Some(group) = self.groups.get(shard) else { return self.read(shard, query) };
-        match Answerer::unconfirmed(&group).cached(&query) {
-            Ok(Some(reply)) => self.reply_here(shard, query, reply),
-            Ok(None) => {
-                let (answer, pending) = Pending::new();
-                let intake = self.clone();
-                group.thread.clone().spawn(async move {
-                    drop(answer.send(intake.fetch_here(&group, query).await));
-                });
-                pending
-            }
-            Err(_) => Pending::ready(Err(ProposeError::Stopped)),
+    fn ask_leader(&self, shard: ShardId, mut query: Query, answer: ReadAnswer) {
+        match self.fit_format(&mut query, Query::feature, format::fit_scan) {
+            Ok(()) => self.send(shard, Request::Read { query, caller: Caller::current(), answer }),
+            Err(error) => answer.send(Err(error)),
         }
+    }
+
+    /// Answers from this node's replica if it can, and asks the leader otherwise.
+    pub(crate) fn read_here(self: &Arc<Self>, shard: ShardId, mut query: Query) -> Pending {
+        let memory = Some(&self.reply_memory);
+        let Some(group) = self.groups.data(shard) else { return self.read(shard, query, memory) };
+        let (mut answer, pending) = ReadAnswer::new(memory);
+        answer.cut_if_full(&mut query);
+        match Answerer::unconfirmed(&group).cached(&query) {
+            Ok(Some(reply)) => self.reply_here(shard, query, reply, answer),
+            Ok(None) => {
+                group.thread.clone().spawn(self.clone().fetch_here(group, query, answer));
+            }
+            Err(_) => answer.send(Err(ProposeError::Stopped)),
+        }
+        pending
     }
 
     /// Answers a cold query from this node's replica.
-    async fn fetch_here(&self, group: &RaftGroup, query: Query) -> Outcome {
-        let answering = Answerer::unconfirmed(group).fetching(&query);
+    async fn fetch_here(self: Arc<Self>, group: DataGroup, query: Query, answer: ReadAnswer) {
+        let answering = Answerer::unconfirmed(&group).fetching(&query);
         match timeout(self.request_timeout, answering).await {
-            Ok(Ok(reply)) => self.reply_here(group.shard, query, reply).await,
+            Ok(Ok(reply)) => self.reply_here(group.shard, query, reply, answer),
             // The replica was closed meanwhile.
-            Ok(Err(_)) => self.read(group.shard, query).await,
-            Err(_) => Err(ProposeError::Expired),
+            Ok(Err(_)) => self.ask_leader(group.shard, query, answer),
+            Err(_) => answer.send(Err(ProposeError::Expired)),
         }
     }
 
-    fn reply_here(&self, shard: ShardId, query: Query, reply: Reply<Entry>) -> Pending {
+    fn reply_here(&self, shard: ShardId, query: Query, reply: Reply<Entry>, answer: ReadAnswer) {
         match reply {
             // The replica may have applied a split that the node's map lacks.
-            Reply::Refused(Refusal::Misplaced) => self.read(shard, query),
-            reply => Pending::ready(Ok(reply)),
+            Reply::Refused(Refusal::Misplaced) => self.ask_leader(shard, query, answer),
+            reply => answer.send(Ok(reply)),
         }
     }
 

@@ -12,11 +12,13 @@ use journal::Witness;
 use journal::guard::{DamagedPart, Identity};
 use parking_lot::{Mutex, RwLock};
 use replica::machine::Broken;
+use replica::machine::data::{Data, ReplicaMachine};
 use replica::meta::view;
 use replica::repair::archived;
 use replica::state::Replica;
 use replica::{log, repair};
 use replication::group::shard::RaftGroup;
+use replication::group::typed::{DataGroup, GroupOf, MetaGroup};
 use replication::peers::router::Router;
 use replication::requests::gateway::handle::Handle;
 use replication::requests::shard::Shard;
@@ -31,7 +33,7 @@ use crate::disk::data_dir::DataDir;
 use crate::environment::ShardThreads;
 use crate::fatal::FatalCause;
 use crate::local::starters::{GatewayStarter, GroupStarter};
-use crate::local::storage::Storage;
+use crate::local::storage::{OpenReplica, Storage};
 use crate::tasks::Tasks;
 
 /// How long the remains of a panicked group may take to end.
@@ -44,6 +46,8 @@ const ENDS_WITHIN: Duration = Duration::from_secs(7);
 pub(crate) struct LocalShards {
     me: NodeId,
     by_id: RwLock<BTreeMap<ShardId, Arc<LocalShard>>>,
+    /// The meta group, while it runs.
+    meta_group: RwLock<Option<MetaGroup>>,
     storage: Storage,
     data_dir: Arc<DataDir>,
     router: Arc<Router>,
@@ -58,7 +62,7 @@ pub(crate) struct LocalShards {
 
 /// A shard of this node, whether its group runs or not.
 pub(crate) struct LocalShard {
-    /// The shard, while its group runs.
+    /// A data shard, while its group runs.
     running: watch::Sender<Option<Arc<Shard>>>,
     /// None for the meta group.
     gateway: Option<Handle>,
@@ -102,6 +106,7 @@ impl LocalShards {
         let shards = Self {
             me: identity.node,
             by_id: RwLock::default(),
+            meta_group: RwLock::default(),
             data_dir: parts.data_dir.clone(),
             router: parts.router.clone(),
             first_map: parts.first_map.clone(),
@@ -207,14 +212,18 @@ impl LocalShards {
         }
     }
 
-    /// Opens the replica of a shard whose group does not run, and starts none.
-    pub(crate) async fn load_stopped(&self, shard: ShardId) -> Result<Arc<Replica>, Broken> {
+    /// Opens the replica of a data shard whose group does not run, and starts none.
+    pub(crate) async fn load_stopped(&self, shard: ShardId) -> Result<Arc<Replica<Data>>, Broken> {
         self.storage.load_replica(shard).await
     }
 
     /// Starts the group of a shard whose data is intact again.
     pub(crate) async fn restart(&self, shard: ShardId) -> Result<(), FatalCause> {
-        let loaded = self.storage.load_replica(shard).await;
+        let loaded = if shard.is_meta() {
+            self.storage.open_replica(shard, None)
+        } else {
+            self.storage.load_replica(shard).await.map(OpenReplica::Data)
+        };
         let replica = loaded.map_err(|broken| self.data_dir.record_damage(shard, &broken))?;
         self.start_group(replica, true).await
     }
@@ -231,7 +240,30 @@ impl LocalShards {
         self.start_group(replica, has_voted).await
     }
 
-    async fn start_group(&self, replica: Arc<Replica>, restarted: bool) -> Result<(), FatalCause> {
+    async fn start_group(&self, replica: OpenReplica, restarted: bool) -> Result<(), FatalCause> {
+        match replica {
+            OpenReplica::Meta(replica) => {
+                self.start_raft(replica, restarted, |group| *self.meta_group.write() = Some(group))
+                    .await
+            }
+            OpenReplica::Data(replica) => {
+                let shard = replica.shard();
+                let serve = |group| {
+                    let started = self.group_starter.serve(group, self.gateway(shard), &self.tasks);
+                    self.local_shard(shard).running.send_replace(Some(started));
+                };
+                self.start_raft(replica, restarted, serve).await
+            }
+        }
+    }
+
+    /// Starts the Raft group of a replica, and passes it to `publish` on the shard's thread.
+    async fn start_raft<M: ReplicaMachine>(
+        &self,
+        replica: Arc<Replica<M>>,
+        restarted: bool,
+        publish: impl FnOnce(GroupOf<M>),
+    ) -> Result<(), FatalCause> {
         let shard = replica.shard();
         let meta = self.meta().unwrap_or_default();
         let followed = replica.follow_write_offs(&meta);
@@ -239,12 +271,7 @@ impl LocalShards {
         let start = async {
             self.storage.watch(replica.clone());
             let map = self.map_with(shard);
-            let started = self.group_starter.start(replica, map, restarted, &self.tasks).await?;
-            let local = self.local_shard(shard);
-            if let Some(gateway) = &local.gateway {
-                self.group_starter.start_data_tasks(&started, gateway.clone(), &self.tasks);
-            }
-            local.running.send_replace(Some(started));
+            publish(self.group_starter.start(replica, map, restarted, &self.tasks).await?);
             self.set_presence(shard, Presence::Started);
             Ok(())
         };
@@ -286,10 +313,12 @@ impl LocalShards {
     /// Ends a shard's group, and syncs everything that its log has received. Returns false if none
     /// runs.
     pub(crate) async fn close_group(&self, shard: ShardId) -> Result<bool, FatalCause> {
-        let Some(old) = self.local_shard(shard).running.send_replace(None) else {
+        // A data shard's tasks end with `running`, and answer their requests until then.
+        let running = self.local_shard(shard).running.send_replace(None);
+        let meta = self.meta_group.write().take_if(|_| shard.is_meta());
+        let Some(group) = running.as_ref().map(|it| &*it.group).or(meta.as_deref()) else {
             return Ok(false);
         };
-        let group = &old.group;
         drop(group.raft.shutdown().await);
         let remains = group.feed.stop();
         drop(timeout(REMAINS_TIMEOUT, remains.drained()).await);
@@ -371,24 +400,43 @@ impl LocalShards {
         damaged.map(|(shard, _)| *shard).collect()
     }
 
-    /// The shard, if its group runs.
+    /// A data shard, if its group runs.
     pub(crate) fn shard(&self, shard: ShardId) -> Option<Arc<Shard>> {
         self.by_id.read().get(&shard)?.running.borrow().clone()
     }
 
-    pub(crate) fn group(&self, shard: ShardId) -> Option<RaftGroup> {
+    pub(crate) fn data_group(&self, shard: ShardId) -> Option<DataGroup> {
         self.shard(shard).map(|shard| shard.group.clone())
     }
 
-    /// All running groups, ordered by shard.
-    pub(crate) fn groups(&self) -> Vec<RaftGroup> {
+    pub(crate) fn meta_group(&self) -> Option<MetaGroup> {
+        self.meta_group.read().clone()
+    }
+
+    /// The group of a data shard, or the meta group.
+    pub(crate) fn group(&self, shard: ShardId) -> Option<RaftGroup> {
+        if shard.is_meta() {
+            self.meta_group().map(|meta| meta.group)
+        } else {
+            self.shard(shard).map(|shard| shard.group.group.clone())
+        }
+    }
+
+    /// The running groups of data shards, ordered by shard.
+    pub(crate) fn data_groups(&self) -> Vec<DataGroup> {
         let group = |local: &Arc<LocalShard>| Some(local.running.borrow().as_ref()?.group.clone());
         self.by_id.read().values().filter_map(group).collect()
     }
 
+    /// All running groups, ordered by shard: the meta group is the last.
+    pub(crate) fn groups(&self) -> Vec<RaftGroup> {
+        let data = self.data_groups().into_iter().map(|data| data.group);
+        data.chain(self.group(ShardId::META)).collect()
+    }
+
     /// The cluster's state, as applied on this node.
     pub(crate) fn meta(&self) -> Option<Arc<Meta>> {
-        self.group(ShardId::META).map(|group| view(&group.replica))
+        self.meta_group().map(|group| view(&group.replica))
     }
 
     /// The cluster's map, as applied on this node.

@@ -1,5 +1,5 @@
-//! Starts the tasks of one shard: those that serve this node's clients, and those of its group. When
-//! to start them is up to `shards`.
+//! Starts the tasks of one shard: those that serve this node's clients, and those of its group.
+//! `LocalShards` decides when.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -9,10 +9,11 @@ use base::{NodeId, ShardId};
 use journal::Journal;
 use journal::guard::Identity;
 use replica::machine::OnBroken;
-use replica::machine::data::{Data, EventReceiver};
+use replica::machine::data::{EventReceiver, ReplicaMachine};
 use replica::state::Replica;
 use replica::{read_ahead, state_machine};
 use replication::group::shard::{GroupSetup, RaftGroup, Times};
+use replication::group::typed::{DataGroup, GroupOf};
 use replication::peers::clock::LeaderClock;
 use replication::peers::router::Router;
 use replication::requests::barrier::Barrier;
@@ -24,7 +25,7 @@ use replication::requests::propose::Proposer;
 use replication::requests::route::Route;
 use replication::requests::routing::Routing;
 use replication::requests::shard::Shard;
-use replication::requests::waits::serve::WaitServer;
+use replication::requests::waits::server::WaitServer;
 use replication::requests::waits::subscriptions::{Subscriptions, SubscriptionsSetup};
 use replication::requests::{read, scheduled, upkeep};
 use shard_api::{Bus, NodeError, Subscriber};
@@ -131,18 +132,18 @@ impl GroupStarter {
 
     /// `map` is a map that has the shard, if this node knows one. A group that is `restarted` doesn't
     /// vote until old leases have expired.
-    pub(super) async fn start(
+    pub(super) async fn start<M: ReplicaMachine>(
         &self,
-        replica: Arc<Replica>,
+        replica: Arc<Replica<M>>,
         map: Option<ShardMap>,
         restarted: bool,
         tasks: &Tasks,
-    ) -> Result<Arc<Shard>, FatalCause> {
-        let Self { options, router, clock, .. } = self;
+    ) -> Result<GroupOf<M>, FatalCause> {
+        let Self { options, router, .. } = self;
         let setup = GroupSetup {
             node: options.node,
             map,
-            replica,
+            replica: replica.clone(),
             journal: self.journal.clone(),
             router: router.clone(),
             times: Times { heartbeat: options.heartbeat, election: options.election },
@@ -154,36 +155,46 @@ impl GroupStarter {
             .map_err(|error| FatalCause::unlocated(NodeError::Untrusted(error.to_string())))?;
         tasks.spawn(state_machine::follow(group.raft.clone(), group.replica.positions()));
         tasks.spawn(group.elector.clone().run(group.clone()));
+        Ok(GroupOf { group, replica })
+    }
 
+    /// Starts the tasks that answer the requests to a data shard, and those that work without one.
+    pub(super) fn serve(&self, group: DataGroup, gateway: Handle, tasks: &Tasks) -> Arc<Shard> {
+        let Self { options, router, clock, .. } = self;
         let (proposer, runs) = mpsc::unbounded_channel();
         let barrier = Arc::new(Barrier::new(group.clone(), router.clone(), options.reads));
         let format = router.format.clone();
         let empty_reads =
             EmptyReads::new(group.clone(), clock.clone(), barrier.clone(), format.clone());
         let check = BlockCheck::new(group.clone(), self.archive.clone(), format.clone());
-        let wait_server = WaitServer::new(group.clone(), clock.clone(), router.clone());
-        let standing = wait_server.standing_reads();
-        let proposing =
-            Proposer::new(group.clone(), clock.clone(), runs, empty_reads, standing, check, format);
+        let (waits, wait_requests) = mpsc::unbounded_channel();
+        let wait_server =
+            WaitServer::new(group.clone(), clock.clone(), router.clone(), wait_requests);
+        let proposing = Proposer::new(
+            group.clone(),
+            clock.clone(),
+            runs,
+            empty_reads,
+            wait_server,
+            check,
+            format,
+        );
         tasks.spawn(proposing.run());
 
         let (reader, reads) = mpsc::unbounded_channel();
         tasks.spawn(read::serve(barrier, clock.clone(), reads));
 
-        let (waits, wait_requests) = mpsc::unbounded_channel();
-        if !group.shard.is_meta() {
-            tasks.spawn(wait_server.run(wait_requests, proposer.clone()));
-        }
-        Ok(Arc::new(Shard { group, proposer, reader, waits }))
+        let shard = Arc::new(Shard { group, proposer, reader, waits });
+        self.start_background_tasks(&shard, gateway, tasks);
+        shard
     }
 
-    /// Starts the tasks that only a data shard has: for reading ahead, its events, its scheduled
-    /// entries and its upkeep.
-    pub(super) fn start_data_tasks(&self, shard: &Arc<Shard>, gateway: Handle, tasks: &Tasks) {
+    /// Starts the tasks for reading ahead, for events, for scheduled entries and for upkeep.
+    fn start_background_tasks(&self, shard: &Arc<Shard>, gateway: Handle, tasks: &Tasks) {
         let Self { router, routing, clock, bus, .. } = self;
         tasks.spawn(read_ahead::run(Arc::downgrade(&shard.group.replica)));
         let wanted = bus.events_wanted();
-        let events = shard.group.replica.with(|data: &mut Data| data.events_while(wanted));
+        let events = shard.group.replica.with(|data| data.events_while(wanted));
         let shard = Arc::downgrade(shard);
         tasks.spawn(forward_events(bus.clone(), router.clone(), shard.clone(), events));
         let gauge = self.gauge.clone();

@@ -11,7 +11,7 @@ use replica::checkpoint::shrinker::{Conditions, ShrinkStatus, Shrinker};
 use replica::checkpoint::{Checkpointer, CheckpointerHandle};
 use replica::fork::is_unfinished_fork;
 use replica::machine::data::{BlockCache, Data, StreamsMemory};
-use replica::machine::{Broken, Machine, OnBroken};
+use replica::machine::{Broken, OnBroken};
 use replica::meta::MetaMachine;
 use replica::runtime::offload::Offload;
 use replica::state::{Replica, Setup};
@@ -55,6 +55,12 @@ pub(crate) struct Storage {
     data_dir: Arc<DataDir>,
     on_broken: OnBroken,
     had_damage_notes: bool,
+}
+
+/// A replica whose group has yet to start.
+pub(super) enum OpenReplica {
+    Meta(Arc<Replica<MetaMachine>>),
+    Data(Arc<Replica<Data>>),
 }
 
 impl Storage {
@@ -147,24 +153,30 @@ impl Storage {
         &self,
         shard: ShardId,
         forked: Option<State>,
-    ) -> Result<Arc<Replica>, Broken> {
-        Replica::open(self.setup(shard, forked))
+    ) -> Result<OpenReplica, Broken> {
+        if shard.is_meta() {
+            Replica::open(self.setup(shard, MetaMachine::default())).map(OpenReplica::Meta)
+        } else {
+            Replica::open(self.data_setup(shard, forked)).map(OpenReplica::Data)
+        }
     }
 
-    /// Opens a shard's replica on another thread, while the node serves its other shards.
-    pub(super) async fn load_replica(&self, shard: ShardId) -> Result<Arc<Replica>, Broken> {
-        let setup = self.setup(shard, None);
+    /// Opens a data shard's replica on another thread, while the node serves its other shards.
+    pub(super) async fn load_replica(&self, shard: ShardId) -> Result<Arc<Replica<Data>>, Broken> {
+        let setup = self.data_setup(shard, None);
         self.offload.run(move || Replica::open(setup)).await
     }
 
-    fn setup(&self, shard: ShardId, forked: Option<State>) -> Setup {
-        let machine: Box<dyn Machine> = if shard.is_meta() {
-            Box::new(MetaMachine::default())
-        } else {
-            let memory = self.streams_memory.clone();
-            let data = Data::new(shard, self.store.clone(), self.cache.clone(), memory);
-            Box::new(data.with_dialect(self.dialect).with_clock(&self.clock).with_forked(forked))
-        };
+    fn data_setup(&self, shard: ShardId, forked: Option<State>) -> Setup<Data> {
+        let memory = self.streams_memory.clone();
+        let data = Data::new(shard, self.store.clone(), self.cache.clone(), memory);
+        self.setup(
+            shard,
+            data.with_dialect(self.dialect).with_clock(&self.clock).with_forked(forked),
+        )
+    }
+
+    fn setup<M>(&self, shard: ShardId, machine: M) -> Setup<M> {
         let cache = self.cache.clone();
         Setup {
             shard,

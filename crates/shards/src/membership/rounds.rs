@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{Feature, NodeId};
 use futures::future::join_all;
-use replication::group::shard::RaftGroup;
+use replication::group::typed::MetaGroup;
 use replication::peers::router::Router;
 use replication::requests::meta;
 use tokio::sync::watch;
@@ -133,7 +133,7 @@ impl MemberRounds {
             }
             Some(_) => {}
         }
-        if let Some(group) = shards.group(ShardId::META).filter(RaftGroup::leads) {
+        if let Some(group) = shards.meta_group().filter(|group| group.leads()) {
             if has_placements {
                 self.direct(&meta).await
             } else {
@@ -175,7 +175,7 @@ impl MemberRounds {
 
     /// Before format 7, the meta group's leader has every shard, and sees when a replacement is
     /// done.
-    async fn finish_replacements(&self, shards: &LocalShards, meta_group: &RaftGroup, meta: &Meta) {
+    async fn finish_replacements(&self, shards: &LocalShards, meta_group: &MetaGroup, meta: &Meta) {
         for (lost, new) in meta.replacements() {
             let is_done =
                 shards.is_whole() && shards.groups().iter().all(|group| is_in_place(group, meta));

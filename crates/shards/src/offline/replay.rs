@@ -8,8 +8,8 @@ use bytes::Bytes;
 use journal::LogId;
 use openraft::EntryPayload;
 use replica::log::to_journal;
-use replica::machine::data::data_of;
-use replica::machine::{Broken, JournalFault, Machine};
+use replica::machine::data::ReplicaMachine;
+use replica::machine::{Broken, JournalFault};
 use replica::parts::with_all_parts;
 use replica::root_meta::RootMeta;
 use replica::runtime::types::{StoredMembership, decode_entry, is_quorum};
@@ -73,7 +73,7 @@ struct Surroundings<'a> {
 
 /// Replays a shard, and saves it in the copy of the chosen directory's store. Returns the place of
 /// that directory and the machine; `None` if no directory has the shard.
-pub(super) fn most_up_to_date<M: Machine>(
+pub(super) fn most_up_to_date<M: ReplicaMachine>(
     directories: &[Directory],
     meta: &Meta,
     shard: ShardId,
@@ -111,7 +111,7 @@ pub(super) fn most_up_to_date<M: Machine>(
             None => usable = &usable[1..],
         }
     };
-    // Of those with the same log, one may lack a page of an index that another one doesn't need.
+    // Of two replicas with the same log, one may lack a page of an index that the other doesn't need.
     for rival in usable[1..].iter().take_while(|it| it.end == usable[0].end) {
         if replayed.lost.is_empty() {
             break;
@@ -213,13 +213,13 @@ impl<'a> Candidate<'a> {
 
     /// Lost blocks are written off as late as possible, so that earlier writes have the results that
     /// their clients got: before the first log entry that needs one, or else at the end.
-    fn replay<M: Machine>(
+    fn replay<M: ReplicaMachine>(
         &self,
         machine: M,
         around: &Surroundings<'_>,
     ) -> Result<Replayed<M>, Broken> {
         let (mut replayed, mut saved) = self.load(machine)?;
-        let lost = match data_of(&mut replayed.machine) {
+        let lost = match replayed.machine.as_data() {
             Some(data) => repair(self.directory, &around.sources, self.shard, data)?,
             None => Vec::new(),
         };
@@ -229,8 +229,7 @@ impl<'a> Candidate<'a> {
         let mut index = saved.next;
         loop {
             replayed.follow_write_offs(around.meta, self.shard, index)?;
-            if let Some(data) = data_of(&mut replayed.machine).filter(|_| index == write_off_before)
-            {
+            if let Some(data) = replayed.machine.as_data().filter(|_| index == write_off_before) {
                 replayed.lost = data.write_off(&lost)?;
             }
             if index >= end || replayed.machine.dirty().bytes > DIRTY_BYTES_MAX {
@@ -255,7 +254,7 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    fn apply<M: Machine>(
+    fn apply<M: ReplicaMachine>(
         &self,
         replayed: &mut Replayed<M>,
         index: u64,
@@ -281,7 +280,7 @@ impl<'a> Candidate<'a> {
     }
 
     /// The state at the checkpoint.
-    fn load<M: Machine>(&self, mut machine: M) -> Result<(Replayed<M>, Saved), Broken> {
+    fn load<M: ReplicaMachine>(&self, mut machine: M) -> Result<(Replayed<M>, Saved), Broken> {
         let Directory { store, journal, .. } = self.directory;
         let (header, membership) = match &self.checkpoint {
             Some(root) => {
@@ -307,13 +306,13 @@ impl<'a> Candidate<'a> {
         Ok((replayed, Saved { next, header }))
     }
 
-    fn load_saved(&self, machine: &mut impl Machine, header: &[u8]) -> Result<(), Broken> {
+    fn load_saved(&self, machine: &mut impl ReplicaMachine, header: &[u8]) -> Result<(), Broken> {
         let store = &*self.directory.store;
         with_all_parts(store, self.shard, machine.unwanted(), |parts| machine.load(header, parts))
     }
 
     /// Writes a machine's changes to the store. The checkpoint has no position: no node will load it.
-    fn save(&self, machine: &mut impl Machine, next: u64) -> Result<Saved, Broken> {
+    fn save(&self, machine: &mut impl ReplicaMachine, next: u64) -> Result<Saved, Broken> {
         let Self { directory: Directory { store, .. }, shard, .. } = *self;
         let number = store.root(shard)?.map(|root| root.number).unwrap_or_default().next();
         let contents = machine.checkpoint();
@@ -333,7 +332,7 @@ impl<'a> Candidate<'a> {
     }
 }
 
-impl<M: Machine> Replayed<M> {
+impl<M: ReplicaMachine> Replayed<M> {
     fn lost_count(&self) -> u64 {
         self.lost.iter().map(|entries| entries.count).sum()
     }
@@ -341,7 +340,7 @@ impl<M: Machine> Replayed<M> {
     /// Applies the operators' write-offs that precede the log entry with this index.
     fn follow_write_offs(&mut self, meta: &Meta, shard: ShardId, index: u64) -> Result<(), Broken> {
         for write_off in meta.write_offs(shard).filter(|it| it.after_index + 1 == index) {
-            if let Some(data) = data_of(&mut self.machine) {
+            if let Some(data) = self.machine.as_data() {
                 data.write_off(&blocks_of(write_off))?;
             }
         }

@@ -112,7 +112,7 @@ impl Repairer<'_> {
     /// Passes the meta group's write-offs to the running replicas.
     fn follow_write_offs(&self, shards: &LocalShards) -> Result<(), FatalCause> {
         let Some(meta) = shards.meta().filter(|meta| meta.has_write_offs()) else { return Ok(()) };
-        for group in shards.groups() {
+        for group in shards.data_groups() {
             let followed = group.replica.follow_write_offs(&meta);
             followed.map_err(|broken| self.data_dir.record_damage(group.shard, &broken))?;
             if group.replica.is_checkpoint_requested() {
@@ -129,7 +129,7 @@ impl Repairer<'_> {
         if storage.archive().wants_switch(shard) {
             return Ok(true);
         }
-        let Some(group) = shards.group(shard) else {
+        let Some(group) = shards.data_group(shard) else {
             // Takes the parts of a shard that was deleted off the list.
             return Ok(lost_keys(storage, shard, Bytes::new()).await?.is_empty());
         };
@@ -176,7 +176,7 @@ impl Repairer<'_> {
     async fn repair_loaded(
         &self,
         shards: &LocalShards,
-        replica: &Arc<Replica>,
+        replica: &Arc<Replica<Data>>,
         needed: &[Bytes],
     ) -> Result<Remedy, Broken> {
         let storage = shards.storage();
@@ -212,7 +212,7 @@ impl Repairer<'_> {
     async fn moved_on(
         &self,
         storage: &Storage,
-        replica: &Arc<Replica>,
+        replica: &Arc<Replica<Data>>,
         keys: &[Bytes],
     ) -> Result<Vec<NodeId>, Broken> {
         let keys = &keys[..keys.len().min(KEYS_MAX)];
@@ -240,7 +240,7 @@ impl Repairer<'_> {
     async fn repair(
         &self,
         storage: &Storage,
-        replica: &Arc<Replica>,
+        replica: &Arc<Replica<Data>>,
     ) -> Result<Unrepaired, Broken> {
         let shard = replica.shard();
         let peers = Vec::from_iter(self.router.connected_peers());
@@ -266,7 +266,7 @@ impl Repairer<'_> {
         &self,
         peer: NodeId,
         storage: &Storage,
-        replica: &Arc<Replica>,
+        replica: &Arc<Replica<Data>>,
         left: &mut Vec<Bytes>,
     ) -> Result<bool, Broken> {
         let shard = replica.shard();
@@ -304,7 +304,7 @@ async fn lost_keys(storage: &Storage, shard: ShardId, after: Bytes) -> Result<Ve
 /// has it among the blocks.
 async fn entries_in(
     storage: &Storage,
-    replica: &Arc<Replica>,
+    replica: &Arc<Replica<Data>>,
     blocks: &[LostBlocks],
 ) -> Result<Vec<LostEntries>, Broken> {
     if blocks.is_empty() {
@@ -312,7 +312,7 @@ async fn entries_in(
     }
     let replica = replica.clone();
     let blocks = blocks.to_vec();
-    let describe = move || replica.with(|data: &mut Data| data.lost_entries(&blocks));
+    let describe = move || replica.with(|data| data.lost_entries(&blocks));
     match storage.offload().run(describe).await {
         Err(Broken::Store(store::Error::ArchiveDamaged { .. })) => Ok(Vec::new()),
         entries => entries,
@@ -322,7 +322,7 @@ async fn entries_in(
 /// Keeps the parts from a peer that are right for this replica.
 async fn own_parts(
     storage: &Storage,
-    replica: &Arc<Replica>,
+    replica: &Arc<Replica<Data>>,
     keys: &[Bytes],
     answers: Vec<Answer>,
 ) -> Result<Vec<Part>, Broken> {
@@ -332,7 +332,7 @@ async fn own_parts(
         let mut own = Vec::new();
         for (key, answer) in answers {
             if let Answer::Has(value) = answer
-                && replica.with(|data: &mut Data| data.is_own_part(&key, &value))?
+                && replica.with(|data| data.is_own_part(&key, &value))?
             {
                 own.push(Part { key, value });
             }

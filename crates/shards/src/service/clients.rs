@@ -8,8 +8,8 @@ use shard_api::defaults::{DefaultsChange, DefaultsError, PendingDefaults};
 use shard_api::problem::Diagnosis;
 use shard_api::settings::Settings;
 use shard_api::{
-    Bus, ClusterView, NodeStatus, Pending, Pipeline, ProposeError, ReplicaCount, Shards,
-    Subscription, Turn, Wait,
+    Bus, ClusterView, NodeStatus, Pending, Pipeline, ProposeError, ReplicaCount, ReplyMemory,
+    Shards, Subscription, Turn, Wait,
 };
 use streams::command::Command;
 use streams::defaults::PrefixDefaults;
@@ -77,7 +77,15 @@ impl Shards for ShardService {
     }
 
     fn read(&self, shard: ShardId, query: Query) -> Pending {
-        self.parts().intake.read(shard, query)
+        self.parts().intake.read(shard, query, None)
+    }
+
+    fn read_reserving(&self, shard: ShardId, query: Query) -> Pending {
+        self.parts().intake.read(shard, query, Some(self.reply_memory()))
+    }
+
+    fn reply_memory(&self) -> &ReplyMemory {
+        &self.parts().intake.reply_memory
     }
 
     fn read_here(&self, shard: ShardId, query: Query) -> Pending {

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use base::{Format, NodeId, ShardId, SlotId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use replica::machine::data::Data;
 use shard_api::{
     AdminError, BackupError, DiskUsage, KnownUsers, Management, Member, ProposeError, ScrubCursor,
     Scrubbed, ShardBackup, Unavailable, Unreached,
@@ -102,8 +101,8 @@ impl Management for ShardService {
     }
 
     fn activity_of(&self, key: &[u8], group: &[u8]) -> Option<Activity> {
-        let replica = self.parts().groups.get(self.parts().common.routing.shard_of(key))?.replica;
-        replica.with(|data: &mut Data| data.state().activity_of(key, group))
+        let replica = self.parts().groups.data(self.parts().common.routing.shard_of(key))?.replica;
+        replica.with(|data| data.state().activity_of(key, group))
     }
 
     fn serve_figures(&self, source: Box<dyn Fn() -> Option<Bytes> + Send + Sync>) {

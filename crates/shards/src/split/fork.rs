@@ -20,7 +20,7 @@ use replica::root_meta::RootMeta;
 use replica::runtime::types::{
     DecodeError, LogId, Membership, Reader, SnapshotMeta, StoredMembership, log_id,
 };
-use replication::group::shard::RaftGroup;
+use replication::group::typed::DataGroup;
 use replication::peers::router::Router;
 use replication::peers::router::call::{IncomingCall, Method};
 use shard_api::NodeError;
@@ -120,7 +120,7 @@ pub(super) async fn make_new_replica(shards: &LocalShards, split: Split) -> Resu
     let local = shards.local_shard(split.new);
     while under_way(shards, split.number).is_some() {
         if let Ok(_filling) = local.filling.try_lock()
-            && let Some(old) = shards.group(split.shard)
+            && let Some(old) = shards.data_group(split.shard)
             && progress(&old, &split).can_copy()
             && lacks(shards, split.new)
         {
@@ -139,7 +139,7 @@ fn lacks(shards: &LocalShards, new: ShardId) -> bool {
         && purged.is_none_or(|purged| purged.index <= first_position().index)
 }
 
-async fn fork_once(shards: &LocalShards, old: &RaftGroup, split: Split) -> Result<(), FatalCause> {
+async fn fork_once(shards: &LocalShards, old: &DataGroup, split: Split) -> Result<(), FatalCause> {
     let storage = shards.storage();
     // No move changes the voters between the beginning of a split and its end.
     let (_, membership) = old.replica.applied_state();

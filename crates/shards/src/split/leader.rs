@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base::ShardId;
 use replica::checkpoint;
-use replication::group::shard::RaftGroup;
+use replication::group::typed::DataGroup;
 use replication::peers::router::Router;
 use streams::command::Command;
 use streams::split::{SplitProgress, SplitStep};
@@ -47,7 +47,7 @@ impl<'a> SplitLeader<'a> {
     /// Runs until the split with this number has ended.
     pub(super) async fn run(mut self, number: u64) {
         while let Some(split) = under_way(self.shards, number) {
-            let group = self.shards.group(split.shard).filter(RaftGroup::leads);
+            let group = self.shards.data_group(split.shard).filter(|it| it.leads());
             let pause = match group {
                 Some(group) => self.step(&group, split).await,
                 None => IDLE,
@@ -57,7 +57,7 @@ impl<'a> SplitLeader<'a> {
     }
 
     /// Takes the next step if it is due. Returns how long to wait before the one after it.
-    async fn step(&mut self, group: &RaftGroup, split: Split) -> Duration {
+    async fn step(&mut self, group: &DataGroup, split: Split) -> Duration {
         let Split { shard, new, cut, stage, .. } = split;
         match (progress(group, &split), stage) {
             (SplitProgress::NotBegun | SplitProgress::Begun, SplitStage::Cancelling) => {
@@ -101,7 +101,7 @@ impl<'a> SplitLeader<'a> {
     /// Whether the voters have reached a stage: all that answer, or a majority for some time.
     async fn are_voters_ready(
         &mut self,
-        group: &RaftGroup,
+        group: &DataGroup,
         split: Split,
         wanted: ForkStage,
     ) -> bool {
@@ -122,7 +122,7 @@ impl<'a> SplitLeader<'a> {
     /// Starts the new shard's first election, so that its clients need not wait for a timeout.
     async fn campaign(&mut self, new: ShardId) {
         if !self.has_campaigned
-            && let Some(group) = self.shards.group(new)
+            && let Some(group) = self.shards.data_group(new)
             && group.term().unwrap_or(0) == 0
         {
             self.has_campaigned = true;
@@ -132,7 +132,7 @@ impl<'a> SplitLeader<'a> {
 
     /// Proposes a step, and waits for its reply or for the split to advance. If an earlier leader has
     /// cut the shard, the reply waits for the new map, which only the next step brings.
-    async fn propose(&mut self, group: &RaftGroup, split: Split, step: SplitStep) {
+    async fn propose(&mut self, group: &DataGroup, split: Split, step: SplitStep) {
         self.waits_since = None;
         // The shard may have been cut since the step was chosen.
         let before = progress(group, &split);

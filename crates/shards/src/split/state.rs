@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use replica::fork::ForkStatus;
-use replica::machine::data::Data;
-use replication::group::shard::RaftGroup;
+use replication::group::typed::DataGroup;
 use streams::split::SplitProgress;
 use topology::Split;
 
@@ -22,8 +21,8 @@ pub(super) fn under_way(shards: &LocalShards, number: u64) -> Option<Split> {
 }
 
 /// How far a replica is with a split.
-pub(super) fn progress(group: &RaftGroup, split: &Split) -> SplitProgress {
-    group.replica.with(|data: &mut Data| data.state().split_progress(split.number))
+pub(super) fn progress(group: &DataGroup, split: &Split) -> SplitProgress {
+    group.replica.with(|data| data.state().split_progress(split.number))
 }
 
 /// This node's copy for a split, if it is making one.

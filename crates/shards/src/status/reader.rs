@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{Clock, NodeId, ShardId};
-use replica::machine::data::Data;
 use replication::group::shard::RaftGroup;
 use replication::peers::clock::LeaderClock;
 use replication::peers::router::Router;
@@ -98,17 +97,26 @@ impl StatusReader {
         status
     }
 
-    /// The status of a replica, with what depends on the time.
+    /// The status of a replica, with the figures of its state.
     fn of_replica(&self, group: &RaftGroup, is_full: bool) -> ShardStatus {
-        let mut status = group.status(is_full);
-        if !group.shard.is_meta() {
-            let now_ms = self.leader_clock.median_ms();
-            group.replica.with(|data: &mut Data| {
-                status.scheduled_overdue_ms = data.state().scheduled_overdue_ms(now_ms);
-                status.clock_ahead_ms = data.state().clock_ahead_ms(Stamp { now_ms }).unwrap_or(0);
-            });
-        }
-        status
+        let status = group.status(is_full);
+        let Some(data) = self.groups.data(group.shard) else { return status };
+        let now = Stamp { now_ms: self.leader_clock.median_ms() };
+        data.replica.with(|data| ShardStatus {
+            keys: data.keys_count(),
+            expiring_keys: data.expiring_count(),
+            expired_keys: data.expired_count(),
+            strings_bytes: data.state().strings_bytes(),
+            collections_bytes: data.state().collections_bytes(),
+            idle_deleted_count: data.state().idle_deleted_count(),
+            interrupted_count: data.state().interrupted_count(),
+            scheduled_expired_count: data.state().expired_scheduled().count,
+            scheduled_count: data.state().scheduled_count(),
+            activity: data.state().activity(),
+            scheduled_overdue_ms: data.state().scheduled_overdue_ms(now.now_ms),
+            clock_ahead_ms: data.state().clock_ahead_ms(now).unwrap_or(0),
+            ..status
+        })
     }
 
     /// Whether this node is a full member that accepts requests and reaches a majority.

@@ -10,9 +10,9 @@
 //! |---|---|
 //! | 1 | the first release |
 //! | 2 | parts that hold several blocks of a stream |
-//! | 5 | the strict and paged rules, parts in the archive, scheduled entries, controls, defaults, replies of scripts |
-//! | 6 | the careful rules, the sessions of seats, collections, messages of scripts |
-//! | 7 | the whole rules with their refusals, the last dead letter of a group, a lowered clock, lineages |
+//! | 5 | rules V10 and V11, parts in the archive, scheduled entries, controls, defaults, replies of scripts |
+//! | 6 | rules V12, the sessions of seats, collections, messages of scripts |
+//! | 7 | rules V13 with their refusals, the last dead letter of a group, a lowered clock, lineages |
 //!
 //! Versions 3 and 4 are subsets of 5. They are read, and never written.
 
@@ -31,7 +31,7 @@ const PAYLOAD: &[u8] = b"weir store";
 
 /// The version of a store in a cluster with this format.
 pub(crate) fn version_for(format: Format) -> u8 {
-    if format.has(Feature::WholeRules) {
+    if format.has(Feature::RulesV13) {
         7
     } else if format.has(Feature::StandingReads) {
         6

@@ -23,7 +23,7 @@ pub struct Fetch {
 
 impl Fetch {
     pub(crate) fn feature(&self) -> Feature {
-        if self.defers_last { Feature::StrictRules } else { Feature::Tokens }
+        if self.defers_last { Feature::RulesV10 } else { Feature::Tokens }
     }
 
     /// The group read that delivers the same entries.

@@ -39,7 +39,7 @@ pub(crate) fn matches_with_steps(pattern: &[u8], text: &[u8], case: Case) -> (bo
 
 /// [`matches_with_steps`] for a list of names, which must not lack one unnoticed.
 pub(crate) fn selects(pattern: &[u8], name: &[u8], rules: Rules) -> Result<(bool, usize), Refusal> {
-    if !rules.are_whole() {
+    if rules < Rules::V13 {
         return Ok(matches_with_steps(pattern, name, Case::Sensitive));
     }
     let steps_max = PATTERN_STEPS_MAX + PATTERN_STEPS_PER_BYTE * name.len();

@@ -71,7 +71,7 @@ pub const COPY_BYTES_MAX: u64 = 64 << 20;
 /// 100,000 small entries. Raft's heartbeats wait for it, so it must end well within an election timeout.
 pub const SCRIPT_BUDGET: Cost = Cost { steps: 5_000_000, bytes: 96 << 20 };
 
-/// [`SCRIPT_BUDGET`] before the whole rules.
+/// [`SCRIPT_BUDGET`] before rules V13.
 pub const SCRIPT_BUDGET_SMALL: Cost = Cost { steps: 250_000, bytes: 16 << 20 };
 
 /// What the scripts of one command may cost, a whole transaction included: the blocks of the

@@ -23,7 +23,7 @@ pub struct ReadGroup {
 
 impl ReadGroup {
     pub(crate) fn feature(&self) -> Feature {
-        if self.defers_last { Feature::StrictRules } else { Feature::Streams }
+        if self.defers_last { Feature::RulesV10 } else { Feature::Streams }
     }
 }
 

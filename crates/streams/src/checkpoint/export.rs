@@ -112,7 +112,7 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
         PartKey::Touched(_) => Feature::Defaults,
         PartKey::KeyChunk(..) => Feature::Controls,
         PartKey::Group(_, number) => match values::read_group(number, value) {
-            Ok((_, group)) if group.last_dead_letter.is_some() => Feature::WholeRules,
+            Ok((_, group)) if group.last_dead_letter.is_some() => Feature::RulesV13,
             Ok((_, group)) if group.has_controls_or_pause() => Feature::Controls,
             Ok(_) | Err(_) => Feature::Restore,
         },

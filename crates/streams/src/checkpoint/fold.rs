@@ -13,6 +13,7 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::id::{PageNumber, StreamNumber};
 use crate::api::limits::PAGE_BLOCKS;
+use crate::api::rules::Rules;
 use crate::data::block::Blocks;
 use crate::data::index_page::{Folded, IndexPage};
 use crate::data::stream::Stream;
@@ -55,7 +56,7 @@ impl State {
 
     /// Folds pages for the checkpoint that is being made.
     pub(super) fn fold(&mut self) {
-        if !self.rules.are_paged() {
+        if self.rules < Rules::V11 {
             return;
         }
         for number in std::iter::from_fn(|| self.folding.streams.pop_first()).take(VISITS_MAX) {

@@ -32,10 +32,10 @@ use super::timetable;
 impl State {
     /// A hash that is equal on all replicas which applied the same commands, whatever was saved,
     /// loaded, evicted or folded. It includes the boundaries of blocks, and leaves out what
-    /// [`State::note_seen`] notes. The cost is proportional to the metadata, under the paged rules
+    /// [`State::note_seen`] notes. The cost is proportional to the metadata, under rules V11
     /// without the indexes. It reads nothing from the store.
     pub fn hash(&self) -> u64 {
-        let sums_blocks = self.rules.are_paged();
+        let sums_blocks = self.rules >= Rules::V11;
         let mut hasher = Hasher { hash: Some(Box::default()), sums_blocks, buffer: Vec::new() };
         hasher.buffer.put_number(self.clock.now_ms);
         hasher.buffer.put_number(self.stream_next);
@@ -51,16 +51,16 @@ impl State {
             hasher.buffer.put_raw(b"lowered");
             put_lowering(&mut hasher.buffer, lowering);
         }
-        if self.rules.are_strict() {
+        if self.rules >= Rules::V10 {
             hasher.buffer.put_raw(b"strict");
         }
-        if self.rules.are_paged() {
+        if self.rules >= Rules::V11 {
             hasher.buffer.put_raw(b"paged");
         }
-        if self.rules.are_careful() {
+        if self.rules >= Rules::V12 {
             hasher.buffer.put_raw(b"careful");
         }
-        if self.rules.are_whole() {
+        if self.rules >= Rules::V13 {
             hasher.buffer.put_raw(b"whole");
         }
         hasher.buffer.put_number(self.keys_count());
@@ -105,7 +105,7 @@ impl Stub<'_> {
     /// The stub of a stream. The hash of the state can't be composed of hashes of streams, so the
     /// stub keeps the bytes that the stream adds to it.
     pub(super) fn bytes_of(stream: &Stream, rules: Rules) -> Vec<u8> {
-        Stub::encode(stream, rules, &hash_input(stream, rules.are_paged()))
+        Stub::encode(stream, rules, &hash_input(stream, rules >= Rules::V11))
     }
 
     /// Whether this is the stub of a stream in exactly this state.
@@ -285,7 +285,7 @@ impl Hasher {
         self.sum_listed_blocks(stub.hash_input()).expect("`Hasher::stream` wrote these bytes");
     }
 
-    /// Adds a stream that was evicted before the paged rules, as if it had been under them.
+    /// Adds a stream that was evicted before rules V11, as if it had been under them.
     fn sum_listed_blocks(&mut self, hash_input: &[u8]) -> Result<(), Fault> {
         let mut from = Reader::new(Bytes::copy_from_slice(hash_input), "stub");
         for _ in 0..COUNTERS {

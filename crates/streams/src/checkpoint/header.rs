@@ -37,10 +37,10 @@ use super::values::{VERSION, version_of};
 const VERSION_SETTINGS: u8 = 2;
 /// The version of a header with slots. It has settings, too.
 const VERSION_SLOTS: u8 = 3;
-/// The version of a header with the strict rules. It has slots, too.
+/// The version of a header with rules V10. It has slots, too.
 const VERSION_RULES: u8 = 4;
-/// The version of a header with the paged rules or later ones. It has the fields of version 4.
-const VERSION_PAGED: u8 = 5;
+/// The version of a header with rules V11 or later ones. It has the fields of version 4.
+const VERSION_RULES_11: u8 = 5;
 /// The version of a header with defaults, which `defaults_values` describes.
 const VERSION_DEFAULTS: u8 = 6;
 /// The version of a header whose clock was lowered.
@@ -89,9 +89,9 @@ pub(crate) fn put_header(header: &Header) -> Bytes {
         VERSION_LOWERED
     } else if counters.defaults.revision > 0 {
         VERSION_DEFAULTS
-    } else if counters.rules.are_paged() {
-        VERSION_PAGED
-    } else if counters.rules.are_strict() {
+    } else if counters.rules >= Rules::V11 {
+        VERSION_RULES_11
+    } else if counters.rules >= Rules::V10 {
         VERSION_RULES
     } else if *slots != Ownership::default() {
         VERSION_SLOTS
@@ -141,8 +141,7 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
             VERSION => ShardSettings::default(),
             _ => read_settings(from)?,
         };
-        let rules =
-            if version >= VERSION_RULES { from.choice(&Rules::ALL)? } else { Rules::Lenient };
+        let rules = if version >= VERSION_RULES { from.choice(&Rules::ALL)? } else { Rules::V1 };
         let defaults = (version >= VERSION_DEFAULTS).then(|| read_defaults(from)).transpose()?;
         let defaults = Arc::new(defaults.unwrap_or_default());
         let lowering = if version >= VERSION_LOWERED { from.option(read_lowering)? } else { None };

@@ -1,7 +1,7 @@
 //! Puts the pieces of a backup together again. They come from a client, so one that does not fit is
 //! a reason to refuse, never a fault.
 //!
-//! Under the paged rules the index grows piece by piece, and a running hash checks it against the
+//! Under rules V11 the index grows piece by piece, and a running hash checks it against the
 //! blocks, so no step takes longer for a longer stream. Under older ones the last piece does both.
 
 use std::collections::{BTreeMap, BTreeSet};

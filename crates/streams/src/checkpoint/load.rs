@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crate::api::command::Stamp;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
+use crate::api::rules::Rules;
 use crate::data::collection::Collection;
 use crate::data::group::{Group, GroupNumber};
 use crate::data::index::Index;
@@ -64,7 +65,7 @@ pub struct Loader {
     stubs: Option<Stubs>,
     /// Set if some of the keys have departed in a split.
     at_cut: Option<Counters>,
-    /// The keys that are being restored under the paged rules. Their indexes follow as parts.
+    /// The keys that are being restored under rules V11. Their indexes follow as parts.
     restored_keys: BTreeMap<StreamNumber, Bytes>,
 }
 
@@ -267,8 +268,8 @@ impl Loader {
         // A departed stream keeps the rules that the shard had at the cut.
         let at_cut = self.at_cut.as_ref().filter(|_| state.slots.departs(&stream.key));
         let rules = at_cut.map_or(state.rules, |at_cut| at_cut.rules);
-        if !rules.are_paged() && stream.index.folded.len() > 0 {
-            return Err(damaged("folded index before the paged rules"));
+        if rules < Rules::V11 && stream.index.folded.len() > 0 {
+            return Err(damaged("folded index before rules V11"));
         }
         let must_fold = state.folding.note(&stream, rules);
         state.folding.is_behind |= must_fold;

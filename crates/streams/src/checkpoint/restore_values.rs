@@ -29,7 +29,7 @@ pub(super) fn read_restored(value: &Bytes) -> Result<(u64, u64, Piece), Fault> {
     })
 }
 
-/// How far a restore under the paged rules is.
+/// How far a restore under rules V11 is.
 pub(super) fn put_progress(key: &[u8], restoring: &Restoring, progress: &RestoredSoFar) -> Bytes {
     let mut to = vec![VERSION];
     to.put_bytes(key);

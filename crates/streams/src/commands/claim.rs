@@ -27,7 +27,7 @@ use super::dead_letter::GivenUp;
 
 impl ApplyContext<'_> {
     pub(super) fn claim(&mut self, claim: &Claim) -> Outcome {
-        let budget = if self.state.rules.are_whole() {
+        let budget = if self.state.rules >= Rules::V13 {
             self.check_claim(claim)?;
             BlockBudget::of_bytes(u64::MAX)
         } else {

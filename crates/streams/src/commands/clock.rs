@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::api::error::{Fault, Refusal};
 use crate::api::id::StreamNumber;
 use crate::api::reply::Reply;
+use crate::api::rules::Rules;
 use crate::data::clamp::{Clamp, Lowering};
 use crate::shard::dirty;
 
@@ -75,7 +76,7 @@ impl ApplyContext<'_> {
     pub(super) fn check_expiry(&self, at_ms: u64) -> Result<(), Refusal> {
         let is_between = self.stamp.now_ms < at_ms && at_ms <= self.now_ms;
         let is_ahead = self.state.clock_ahead_ms(self.stamp).is_some();
-        if is_between && is_ahead && self.state.rules.are_whole() {
+        if is_between && is_ahead && self.state.rules >= Rules::V13 {
             Err(Refusal::ClockAhead)
         } else {
             Ok(())

@@ -84,7 +84,7 @@ impl State {
     /// Restarts the idle time of a stream at the end of a pause, so that workers get its entries.
     pub(super) fn touch_resumed(&mut self, key: &[u8]) {
         let stream = self.names.get(key).and_then(|number| self.streams.get_mut(number));
-        if let Some(stream) = stream.filter(|_| self.rules.are_careful()) {
+        if let Some(stream) = stream.filter(|_| self.rules >= Rules::V12) {
             self.defaults.touch(stream, self.clock.now_ms);
         }
     }
@@ -132,7 +132,7 @@ impl Stream {
         let newest = self.last_live_id();
         // A pause whose time is over counts until the upkeep removes it, and restarts the idle time.
         let waits = |group: &Group| group.paused_until_ms.is_some() && group.last_id < newest;
-        if rules.are_careful() && self.groups.values().any(waits) {
+        if rules >= Rules::V12 && self.groups.values().any(waits) {
             return Ok(true);
         }
         if self.protected_from() <= newest {

@@ -71,7 +71,7 @@ pub(super) fn stream_with_last(view: View<'_>, read: &ReadGroup) -> Option<usize
         let group = view.stream(key).and_then(|stream| stream.groups.get(&read.group));
         group.is_some_and(|group| first_fate(view, group, read, *from) == Some(Fate::DeliverLast))
     };
-    if read.defers_last || !view.rules().are_strict() {
+    if read.defers_last || view.rules() < Rules::V10 {
         return None;
     }
     read.streams.iter().position(begins_with_last)

@@ -12,6 +12,7 @@ use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::limits::REDRIVE_ENTRIES_MAX;
 use crate::api::policy::{RedriveRange, Redriven};
 use crate::api::reply::{Deleted, Reply};
+use crate::api::rules::Rules;
 use crate::data::budget::ReadBudget;
 use crate::data::group::Group;
 use crate::data::order::{Key, Stage};
@@ -56,7 +57,7 @@ impl ApplyContext<'_> {
         for id in ids {
             done.push(match self.redrive_one(key, *id, None, &mut missing) {
                 // A refusal of the whole command would hide that earlier ids were redriven.
-                Err(Stop::Refused(_)) if self.state.rules.are_strict() => Deleted::Kept,
+                Err(Stop::Refused(_)) if self.state.rules >= Rules::V10 => Deleted::Kept,
                 outcome => outcome?,
             });
         }
@@ -88,7 +89,7 @@ impl ApplyContext<'_> {
     /// Refuses the redrive if the group of a dead letter has no policy: only a policy delivers an
     /// entry that is pending for nobody.
     fn check_policies(&mut self, key: &Bytes, ids: &[EntryId], only: Only<'_>) -> Result<(), Stop> {
-        if !self.state.rules.are_strict() {
+        if self.state.rules < Rules::V10 {
             return Ok(());
         }
         for id in ids {
@@ -143,7 +144,7 @@ impl ApplyContext<'_> {
             return Ok(Deleted::Kept);
         };
         let last_delivered = group.last_id;
-        let queue = queue_of(&origin, group).filter(|_| self.state.rules.are_careful());
+        let queue = queue_of(&origin, group).filter(|_| self.state.rules >= Rules::V12);
         // A key's entries are delivered by id, so in its old place this one would overtake.
         let follows_appended = queue.as_ref().is_some_and(|it| missing.appended.contains(it))
             && !group.is_unfinished(origin.id)
@@ -158,7 +159,7 @@ impl ApplyContext<'_> {
             // A group that was moved beyond the end of its stream would pass over the new entry.
             if let Reply::Added(new) = added
                 && new <= last_delivered
-                && self.state.rules.are_strict()
+                && self.state.rules >= Rules::V10
             {
                 self.make_due(&origin, new);
             }
@@ -172,7 +173,7 @@ impl ApplyContext<'_> {
     /// Whether the entry that became the dead letter `id` of `key` is still in its stream.
     fn has_entry(&self, origin: &ReadStory, key: &Bytes, id: EntryId) -> Result<bool, Fault> {
         let Some(stream) = self.state.stream(&origin.stream) else { return Ok(false) };
-        if !self.state.rules.are_strict() {
+        if self.state.rules < Rules::V10 {
             return stream.contains(self.blocks, origin.id);
         }
         // After a RENAME, a dead letter can name itself.

@@ -6,6 +6,7 @@ use crate::api::error::{Refusal, Stop};
 use crate::api::event::Event;
 use crate::api::reply::Reply;
 use crate::api::restore::Piece;
+use crate::api::rules::Rules;
 use crate::data::clamp::Clamp;
 use crate::data::key_value::Charges;
 use crate::data::part_key::pieces_prefix;
@@ -33,10 +34,10 @@ impl ApplyContext<'_> {
         }
         let mut restoring = state.restoring.remove(key).unwrap_or_else(|| {
             let blocks = Box::new(Stream { number: state.take_number(), ..Stream::default() });
-            let progress = state.rules.are_paged().then(RestoredSoFar::default);
+            let progress = (state.rules >= Rules::V11).then(RestoredSoFar::default);
             Restoring { attempt, blocks, progress, ..Restoring::default() }
         });
-        if state.rules.are_whole() {
+        if state.rules >= Rules::V13 {
             // The shard of the backup may have been above its limits.
             state.charges_granted = state.charges_with_overshoot();
         }
@@ -57,7 +58,7 @@ impl ApplyContext<'_> {
     /// Returns the stream if this is its last piece.
     fn add_piece(&self, restoring: &mut Restoring, piece: &Piece) -> Result<Option<Stream>, Stop> {
         // A node with an older program may have logged the piece, and its replica refuses it here.
-        if !self.state.rules.are_careful() && piece.has_elements() {
+        if self.state.rules < Rules::V12 && piece.has_elements() {
             return Err(Refusal::NotRestorable.into());
         }
         restoring.add(self.now_ms, piece).ok_or(Refusal::NotRestorable)?;
@@ -66,11 +67,11 @@ impl ApplyContext<'_> {
         }
         let mut stream = restoring.assemble().ok_or(Refusal::NotRestorable)?;
         // Replicas with an older program can't read such a group, and all must agree.
-        if !self.state.rules.are_strict() && stream.groups.values().any(|it| it.lost_count > 0) {
+        if self.state.rules < Rules::V10 && stream.groups.values().any(|it| it.lost_count > 0) {
             return Err(Refusal::NotRestorable.into());
         }
         let knows_dead_letter = stream.groups.values().any(|it| it.last_dead_letter.is_some());
-        if knows_dead_letter && !self.state.rules.are_whole() {
+        if knows_dead_letter && self.state.rules < Rules::V13 {
             return Err(Refusal::NotRestorable.into());
         }
         if stream.key != piece.key {
@@ -90,7 +91,7 @@ impl ApplyContext<'_> {
     fn publish(&mut self, piece: &Piece, stream: Stream, restoring: Restoring) {
         let state = &mut *self.state;
         let mut stream = stream.unsaved();
-        if state.rules.are_whole() {
+        if state.rules >= Rules::V13 {
             // The clock of the backup's shard may have been ahead.
             let clamp = Clamp::for_restore(self.now_ms);
             for time in Vec::from_iter(stream.times_ahead(clamp)) {

@@ -24,12 +24,12 @@ pub(super) struct Story<'a> {
 }
 
 impl Story<'_> {
-    /// The fields of the dead letter for an entry with these fields. Under the strict rules this
+    /// The fields of the dead letter for an entry with these fields. Under rules V10 this
     /// story replaces any that the entry has: it may be a dead letter itself, or a copy of one.
     pub(super) fn behind(&self, fields: &Texts, rules: Rules) -> Texts {
         let id = self.id.to_string();
         // A rejection that had to wait for the dead-letter stream has overwritten the count.
-        let is_unknown = rules.are_strict() && self.deliveries == DELIVERIES_MAX;
+        let is_unknown = rules >= Rules::V10 && self.deliveries == DELIVERIES_MAX;
         let deliveries = if is_unknown { String::new() } else { self.deliveries.to_string() };
         let values = [
             self.stream,
@@ -41,8 +41,8 @@ impl Story<'_> {
         ];
         let story = NAMES.iter().zip(values).flat_map(|(name, value)| [name.as_bytes(), value]);
         match rules {
-            Rules::Lenient => Texts::of(fields.iter().chain(story)),
-            Rules::Strict | Rules::Paged | Rules::Careful | Rules::Whole => {
+            Rules::V1 => Texts::of(fields.iter().chain(story)),
+            Rules::V10 | Rules::V11 | Rules::V12 | Rules::V13 => {
                 Texts::of(content(fields).chain(story))
             }
         }
@@ -73,7 +73,7 @@ pub struct ReadStory {
 impl ReadStory {
     /// Reads the fields of an entry; `None` if it is no dead letter.
     pub fn of(all: &Texts) -> Option<Self> {
-        Self::read(all, Rules::Strict)
+        Self::read(all, Rules::V10)
     }
 
     /// Reads the fields of a dead letter; `None` if it is none.
@@ -81,7 +81,7 @@ impl ReadStory {
         let own = all.count().checked_sub(2 * NAMES.len())?;
         let story = all.iter().skip(own);
         let has_story = story.clone().step_by(2).eq(NAMES.map(str::as_bytes));
-        if !has_story || (own == 0 && !rules.are_strict()) {
+        if !has_story || (own == 0 && rules < Rules::V10) {
             return None;
         }
         // Copies: an event keeps them, and a slice would keep the whole block.

@@ -39,7 +39,7 @@ impl ApplyContext<'_> {
     pub(super) fn in_effect(&self, key: &[u8], trim: &Trim) -> Trim {
         let mut trim = trim.with_limit(&self.state.settings);
         // An evicted stream has no blocked entries.
-        if let Some(stream) = self.state.loaded(key).filter(|_| self.state.rules.are_careful()) {
+        if let Some(stream) = self.state.loaded(key).filter(|_| self.state.rules >= Rules::V12) {
             trim.keep = stream.keeping_blocked(trim.keep);
         }
         trim

@@ -49,7 +49,7 @@ impl<'a> Deadlines<'a> {
     }
 
     /// The parked entries that no worker may still have at `now_ms`: they were rejected, and no
-    /// dead-letter stream takes them. None before the careful rules.
+    /// dead-letter stream takes them. None before rules V12.
     pub(crate) fn parked(self, now_ms: u64) -> impl Iterator<Item = EntryId> + use<'a> {
         let tiers = self.order.tiers().filter(move |tier| self.fate(tier.count).is_none());
         let parked = move |tier: Tier<'a>| tier.take_while(move |it| self.is_parked(**it, now_ms));
@@ -58,7 +58,7 @@ impl<'a> Deadlines<'a> {
 
     /// Whether [`Deadlines::parked`] has an entry in this position.
     pub(crate) fn is_parked(self, position: ClaimPosition, now_ms: u64) -> bool {
-        self.rules.are_careful()
+        self.rules >= Rules::V12
             && self.fate(position.count).is_none()
             && self.falls_due(position.kind)
             && (position.kind == Kind::Released || self.due_ms(position) <= now_ms)
@@ -136,14 +136,14 @@ impl<'a> Deadlines<'a> {
         };
         Some(match dead_letter.deliveries_max.saturating_sub(count.deliveries()) {
             0 if !is_planted(Bug::NeverGivenUp) => Fate::GiveUp,
-            1 if self.rules.are_strict() && !is_planted(Bug::LastNotAlone) => Fate::DeliverLast,
+            1 if self.rules >= Rules::V10 && !is_planted(Bug::LastNotAlone) => Fate::DeliverLast,
             _ => Fate::DeliverAgain,
         })
     }
 
     /// Whether no delay applies to entries with this count, because no retry follows.
     fn skips_delay(self, count: DeliveryCount) -> bool {
-        self.rules.are_strict() && self.fate(count) == Some(Fate::GiveUp)
+        self.rules >= Rules::V10 && self.fate(count) == Some(Fate::GiveUp)
     }
 
     fn delay_ms(self, position: ClaimPosition) -> u64 {

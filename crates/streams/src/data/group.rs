@@ -145,7 +145,7 @@ pub(crate) struct Group {
     pub(crate) paused_until_ms: Option<u64>,
     /// Entries that were removed before the group had handled them: see [`super::losses`].
     pub(crate) lost_count: u64,
-    /// The stream and the id of the newest dead letter that the group has made under the whole rules.
+    /// The stream and the id of the newest dead letter that the group has made under rules V13.
     pub(crate) last_dead_letter: Option<Box<(Bytes, EntryId)>>,
     /// Deleted consumers that still have entries to give back. They have no name any more.
     pub(crate) leaving: BTreeSet<ConsumerNumber>,
@@ -277,7 +277,7 @@ impl Group {
 
     /// The deadlines, if they govern claims and reads of the history, too.
     pub(crate) fn strict_deadlines(&self, rules: Rules) -> Option<Deadlines<'_>> {
-        self.deadlines(rules).filter(|_| rules.are_strict())
+        self.deadlines(rules).filter(|_| rules >= Rules::V10)
     }
 
     /// The deadlines that claims and reads of the history follow; `None` if they do as in Redis.

@@ -29,7 +29,7 @@ pub(crate) enum Losses {
 
 impl Losses {
     pub(crate) fn under(rules: Rules) -> Self {
-        if rules.are_strict() { Self::Counted } else { Self::Ignored }
+        if rules >= Rules::V10 { Self::Counted } else { Self::Ignored }
     }
 }
 

@@ -23,7 +23,7 @@
 //! "s" stream 60                           its expiry
 //! "s" stream 61                           its number for WATCH
 //! "r" stream u64 piece u64                a piece of a stream that is being restored
-//! "r" stream 255                          how far that is, under the paged rules
+//! "r" stream 255                          how far that is, under rules V11
 //! "x" node u64                            the session of a gateway
 //! "x" node u64 seat u16                   the session of one of its seats
 //! ```

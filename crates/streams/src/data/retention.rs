@@ -19,7 +19,7 @@ use super::stream::Stream;
 /// The most blocks that one step removes: less than a millisecond of work.
 pub(crate) const BLOCKS_MAX: usize = 1000;
 
-/// The most pages whose blocks one step removes under the paged rules. A step thus ends with a page,
+/// The most pages whose blocks one step removes under rules V11. A step thus ends with a page,
 /// and need not fetch it.
 const PAGES_MAX: usize = 4;
 
@@ -34,7 +34,7 @@ pub(crate) struct StepLimit {
 
 impl StepLimit {
     pub(crate) fn under(rules: Rules) -> Self {
-        let counts_pages = rules.are_paged();
+        let counts_pages = rules >= Rules::V11;
         Self { counts_pages, left: if counts_pages { PAGES_MAX } else { BLOCKS_MAX }, page: None }
     }
 
@@ -85,8 +85,8 @@ impl Retention {
 
 impl Stream {
     /// The id below which retention removes whole blocks at `now_ms`; `None` if it removes none. A
-    /// block goes once any limit allows it, but never the part that a group protects. Under the
-    /// strict rules, [`Stream::aged_out`] takes the place of the age here.
+    /// block goes once any limit allows it, but never the part that a group protects. Under
+    /// rules V10, [`Stream::aged_out`] takes the place of the age here.
     pub(crate) fn retention_cut(
         &self,
         blocks: &dyn Blocks,
@@ -94,7 +94,7 @@ impl Stream {
         rules: Rules,
         now_ms: u64,
     ) -> Result<Option<EntryId>, Fault> {
-        let age_ms = limits.age_ms.filter(|_| !rules.are_strict());
+        let age_ms = limits.age_ms.filter(|_| rules < Rules::V10);
         let protected = self.protected_from();
         let allows = |length, bytes| limits.allows_leaving(length, bytes);
         let mut length = self.length;

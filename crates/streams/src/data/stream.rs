@@ -86,7 +86,7 @@ pub(crate) struct Stream {
     pub(crate) last_id: EntryId,
     pub(crate) max_deleted_id: EntryId,
     pub(crate) entries_added: u64,
-    /// Whether XSETID ever moved `last_id` back, or under the whole rules `max_deleted_id`. If it didn't,
+    /// Whether XSETID ever moved `last_id` back, or under rules V13 `max_deleted_id`. If it didn't,
     /// an id that was ever in the stream and lies in a block without deletions still exists.
     pub(crate) rewound: bool,
     pub(crate) index: Index,

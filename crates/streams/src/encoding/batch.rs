@@ -7,8 +7,8 @@
 //! ```
 //! Version 2 is written only if a run skips sequence numbers, which needs format 7 of the cluster.
 //! Version 3 is written only for a shard that has been split, which needs format 7.
-//! Versions 4 and 5 switch the shard to the strict and the paged rules, which need format 11.
-//! Version 6 switches it to the careful rules, which needs format 12.
+//! Versions 4 and 5 switch the shard to rules V10 and V11, which need format 11.
+//! Version 6 switches it to rules V12, which needs format 12.
 //! Version 7 is written only if a run has a seat, which needs format 12, or to switch to later rules.
 
 use base::{Incarnation, NodeId};
@@ -27,13 +27,13 @@ const VERSION: u8 = 1;
 const VERSION_SKIPS: u8 = 2;
 /// The version of a batch in which a run knows of splits.
 const VERSION_SPLITS: u8 = 3;
-/// The version of a batch that begins the strict rules.
-const VERSION_STRICT: u8 = 4;
-/// The version of a batch that begins the paged rules.
-const VERSION_PAGED: u8 = 5;
-/// The version of a batch that begins the careful rules.
-const VERSION_CAREFUL: u8 = 6;
-/// The version of a batch in which a run has a seat, or that begins rules after the careful ones.
+/// The version of a batch that begins rules V10.
+const VERSION_RULES_10: u8 = 4;
+/// The version of a batch that begins rules V11.
+const VERSION_RULES_11: u8 = 5;
+/// The version of a batch that begins rules V12.
+const VERSION_RULES_12: u8 = 6;
+/// The version of a batch in which a run has a seat, or that begins rules after V12.
 const VERSION_SEATS: u8 = 7;
 
 /// The commands of one Raft entry. After decoding, their byte strings are slices of the entry.
@@ -89,11 +89,11 @@ impl Batch {
             _ => VERSION,
         };
         match self.rules {
-            Rules::Lenient => self.runs.iter().map(of_run).max().unwrap_or(VERSION),
-            Rules::Strict => VERSION_STRICT,
-            Rules::Paged => VERSION_PAGED,
-            Rules::Careful => VERSION_CAREFUL,
-            Rules::Whole => VERSION_SEATS,
+            Rules::V1 => self.runs.iter().map(of_run).max().unwrap_or(VERSION),
+            Rules::V10 => VERSION_RULES_10,
+            Rules::V11 => VERSION_RULES_11,
+            Rules::V12 => VERSION_RULES_12,
+            Rules::V13 => VERSION_SEATS,
         }
     }
 
@@ -105,10 +105,10 @@ impl Batch {
             let stamp = Stamp { now_ms: from.number()? };
             let rules = match version {
                 VERSION_SEATS => from.choice(&Rules::ALL)?,
-                VERSION_CAREFUL => Rules::Careful,
-                VERSION_PAGED => Rules::Paged,
-                VERSION_STRICT => Rules::Strict,
-                _ => Rules::Lenient,
+                VERSION_RULES_12 => Rules::V12,
+                VERSION_RULES_11 => Rules::V11,
+                VERSION_RULES_10 => Rules::V10,
+                _ => Rules::V1,
             };
             let batch = Self { stamp, rules, runs: from.list(|from| read_run(from, version))? };
             // Each batch has one valid encoding.

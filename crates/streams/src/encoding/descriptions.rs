@@ -164,7 +164,7 @@ pub(super) fn read_stream_status(from: &mut Reader) -> Result<StreamStatus, Faul
     })
 }
 
-/// Writes the counts of lost entries only if there are any, which needs the strict rules.
+/// Writes the counts of lost entries only if there are any, which needs rules V10.
 pub(super) fn put_group_page(to: &mut impl Put, page: &Page<GroupStatus>) {
     if !has_losses(page) {
         return put_page(to, Tag::GroupPage, page, put_group_status);

@@ -6,6 +6,7 @@ use crate::api::error::{Fault, Refusal};
 use crate::api::limits::SAVED_ITEM_BYTES;
 use crate::api::query::Query;
 use crate::api::reply::{Entry, EntryRef, Reply};
+use crate::api::rules::Rules;
 use crate::commands::prospect;
 use crate::data::block::Blocks;
 use crate::data::key_value::Charges;
@@ -68,8 +69,8 @@ impl State {
     pub fn take_cost_bytes(&mut self) -> u64 {
         let saved_bytes = std::mem::take(&mut self.saved_items) * SAVED_ITEM_BYTES;
         let cost_bytes = self.copied_bytes + saved_bytes + std::mem::take(&mut self.script_bytes);
-        // Programs with the lenient rules keep the cost of a copy, and all replicas must do the same.
-        if self.rules.are_strict() {
+        // Programs with rules V1 keep the cost of a copy, and all replicas must do the same.
+        if self.rules >= Rules::V10 {
             self.copied_bytes = 0;
         }
         cost_bytes

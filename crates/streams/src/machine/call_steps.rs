@@ -1,4 +1,4 @@
-//! The steps that a call of a script costs beyond an ordinary one, under the whole rules. They make each
+//! The steps that a call of a script costs beyond an ordinary one, under rules V13. They make each
 //! step take about equally long, so that the budget of a script bounds how long it holds up its shard.
 
 use base::EntryId;

@@ -1,4 +1,4 @@
-//! What transactions and scripts share: they apply steps, and under the whole rules they end at the first
+//! What transactions and scripts share: they apply steps, and under rules V13 they end at the first
 //! limit that one meets.
 //!
 //! | the limit is met | result |
@@ -18,6 +18,7 @@ use crate::api::event::Event;
 use crate::api::id::StreamNumber;
 use crate::api::limits::SAVED_ITEMS_MAX;
 use crate::api::reply::{EntryRef, Reply};
+use crate::api::rules::Rules;
 use crate::data::block::Blocks;
 use crate::data::key_value::Charges;
 use crate::shard::state::State;
@@ -99,9 +100,9 @@ impl<'a> Compound<'a> {
         }
     }
 
-    /// Halts at a limit. Before the whole rules, it is only the reply to one step.
+    /// Halts at a limit. Before rules V13, it is only the reply to one step.
     pub(super) fn meet(&self, limit: Refusal) -> Result<Reply<EntryRef>, Halt> {
-        if self.state.rules.are_whole() {
+        if self.state.rules >= Rules::V13 {
             Err(Halt::Limit(limit))
         } else {
             Ok(Reply::Refused(limit))
@@ -109,7 +110,7 @@ impl<'a> Compound<'a> {
     }
 
     fn command(&mut self, command: &Command) -> Result<Reply<EntryRef>, Fault> {
-        let may_overshoot = self.state.rules.are_whole() && self.has_lasting_change();
+        let may_overshoot = self.state.rules >= Rules::V13 && self.has_lasting_change();
         self.state.charges_granted =
             if may_overshoot { self.state.charges_with_overshoot() } else { self.charges_before };
         let applied = self.state.apply_step(self.blocks, self.stamp, command)?;
@@ -146,7 +147,7 @@ impl<'a> Compound<'a> {
     pub(super) fn save(&mut self, items_max: u64) {
         if let Some(savepoint) = &mut self.state.savepoint {
             savepoint.items_max = savepoint.items_max.max(items_max);
-        } else if self.mark.is_none() && self.state.rules.are_whole() {
+        } else if self.mark.is_none() && self.state.rules >= Rules::V13 {
             self.mark = Some(Mark {
                 events_count: self.events.len(),
                 replies_count: self.replies.len(),

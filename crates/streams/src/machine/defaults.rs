@@ -8,6 +8,7 @@ use crate::api::command::{Command, Stamp};
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::policy::Retention;
+use crate::api::rules::Rules;
 use crate::data::block::Blocks;
 use crate::data::budget::ReadBudget;
 use crate::data::range::RangeRead;
@@ -40,8 +41,8 @@ impl State {
     /// and `stamp`. From the first call on the state keeps an index for that, until
     /// [`State::end_defaults_search`]. While the shard clock is far ahead, nothing is removed for its age.
     pub fn search_defaults(&mut self, blocks: &dyn Blocks, stamp: Stamp) -> DefaultsDue {
-        // Under the lenient rules, KEEP-MS would take ids that are counters for very old times.
-        if !self.has_defaults() || !self.rules.are_strict() {
+        // Under rules V1, KEEP-MS would take ids that are counters for very old times.
+        if !self.has_defaults() || self.rules < Rules::V10 {
             return DefaultsDue::default();
         }
         let ignores_age = self.clock_ahead_ms(stamp).is_some();

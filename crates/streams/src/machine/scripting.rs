@@ -14,6 +14,7 @@ use crate::api::limits::{
     BLOCK_AGAIN_PART, SAVED_ITEMS_FEW, SAVED_ITEMS_MAX, SCRIPT_BUDGET_SMALL, SCRIPT_STEP_BYTES,
 };
 use crate::api::reply::{Entry, EntryRef, Reply};
+use crate::api::rules::Rules;
 use crate::api::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
 use crate::data::collection::size;
 use crate::shard::state::State;
@@ -65,7 +66,7 @@ impl Compound<'_> {
 
     /// What the next script may use. Those of a transaction share the steps of one.
     fn script_budget(&self) -> Cost {
-        if !self.state.rules.are_whole() {
+        if self.state.rules < Rules::V13 {
             return SCRIPT_BUDGET_SMALL;
         }
         let full = self.state.budgets.script;
@@ -78,7 +79,7 @@ impl Compound<'_> {
         steps_left: &mut usize,
         steps_of: impl FnOnce(&State) -> usize,
     ) -> Result<(), Halt> {
-        if !self.state.rules.are_whole() {
+        if self.state.rules < Rules::V13 {
             return Ok(());
         }
         let mut steps = steps_of(self.state);
@@ -103,7 +104,7 @@ impl Compound<'_> {
         self.charge(steps_left, |state| state.steps_after(step, &reply))?;
         let reply_bytes = self.state.reply_bytes_by(self.blocks, &reply, |stream, span| {
             let is_again =
-                self.state.rules.are_whole() && !self.blocks_read.insert((stream, span.base));
+                self.state.rules >= Rules::V13 && !self.blocks_read.insert((stream, span.base));
             if is_again { span.bytes / BLOCK_AGAIN_PART } else { span.bytes }
         })?;
         self.state.script_bytes += reply_bytes + discarded_bytes(step, &reply);
@@ -123,7 +124,7 @@ struct RunningScript<'a, 'state> {
 impl RunningScript<'_, '_> {
     fn run(&mut self, program: &Program) -> Result<Value, Halt> {
         let script = self.script;
-        let is_whole = self.compound.state.rules.are_whole();
+        let is_whole = self.compound.state.rules >= Rules::V13;
         let budget = self.compound.script_budget();
         let Run { ending, cost } = script::run(program, &script.keys, &script.args, budget, self);
         if !is_whole && let Ending::Stopped(Halt::Limit(limit)) = ending {

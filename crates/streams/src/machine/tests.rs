@@ -257,14 +257,14 @@ fn resolving_a_reply_decodes_each_entry_once() {
 }
 
 #[test]
-fn under_the_paged_rules_the_hash_visits_no_block_of_the_index() {
+fn under_rules_v11_the_hash_visits_no_block_of_the_index() {
     let hash_steps = |entries, rules| {
         let mut state = state(entries, 0);
         state.adopt_rules(rules);
         steps::of(|| state.hash())
     };
-    assert!(hash_steps(1_000, Rules::Strict) < hash_steps(10_000, Rules::Strict));
-    assert_eq!(hash_steps(1_000, Rules::Paged), hash_steps(10_000, Rules::Paged));
+    assert!(hash_steps(1_000, Rules::V10) < hash_steps(10_000, Rules::V10));
+    assert_eq!(hash_steps(1_000, Rules::V11), hash_steps(10_000, Rules::V11));
 }
 
 #[test]

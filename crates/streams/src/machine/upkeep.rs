@@ -12,6 +12,7 @@ use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::limits::UPKEEP_ENTRIES_MAX;
 use crate::api::policy::{Fate, Retention};
+use crate::api::rules::Rules;
 use crate::data::block::Blocks;
 use crate::data::budget::{BlockBudget, ReadBudget};
 use crate::data::group::Group;
@@ -152,11 +153,11 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// The id below which the strict rules remove entries for their age, if one is overdue.
+    /// The id below which rules V10 remove entries for their age, if one is overdue.
     fn age_cut(&self, stream: &Stream, limits: Retention) -> Result<Option<EntryId>, Fault> {
         let now_ms = self.view.now_ms();
         let overdue = stream.aged_out(limits, now_ms.saturating_sub(AGE_SLACK_MS));
-        let aged = stream.aged_out(limits, now_ms).filter(|_| self.view.rules().are_strict());
+        let aged = stream.aged_out(limits, now_ms).filter(|_| self.view.rules() >= Rules::V10);
         let Some((aged, overdue)) = aged.zip(overdue) else { return Ok(None) };
         let ids = *aged.start()..=*overdue.end();
         let read = RangeRead::range(*ids.start(), *ids.end(), false, 1);

@@ -8,6 +8,7 @@ use crate::api::reply::{
     ConsumerFullInfo, ConsumerInfo, EntryRef, GroupFullInfo, GroupInfo, PendingDetail, Reply,
     StreamFullInfo, StreamInfo, StreamSummary,
 };
+use crate::api::rules::Rules;
 use crate::commands::context::Outcome;
 use crate::data::block::Blocks;
 use crate::data::group::{Consumer, Group};
@@ -23,7 +24,7 @@ use super::range::Range;
 /// streams: dashboards run XINFO every few seconds.
 const NODES_BLOCKS_MAX: usize = 10_000;
 
-/// [`NODES_BLOCKS_MAX`] under the paged rules, where the pages of these blocks are fetched.
+/// [`NODES_BLOCKS_MAX`] under rules V11, where the pages of these blocks are fetched.
 pub(crate) const NODES_BLOCKS_PAGED_MAX: usize = 1000;
 
 pub(super) fn stream(
@@ -65,7 +66,7 @@ pub(super) fn stream_full(
 fn summary(view: View<'_>, stream: &Stream, blocks: &dyn Blocks) -> Result<StreamSummary, Fault> {
     let blocks_count = stream.blocks_count();
     let bases_max =
-        if view.rules().are_paged() { NODES_BLOCKS_PAGED_MAX } else { NODES_BLOCKS_MAX };
+        if view.rules() >= Rules::V11 { NODES_BLOCKS_PAGED_MAX } else { NODES_BLOCKS_MAX };
     let mut bases = Vec::new();
     let mut walk = stream.walk_from(EntryId::MIN);
     while bases.len() < bases_max

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::api::error::Refusal;
+use crate::api::rules::Rules;
 use crate::data::collection::size;
 use crate::shard::view::View;
 
@@ -19,7 +20,7 @@ impl<'a> LineBudget<'a> {
         Self { view, lines_left: size(view.budgets().read_entries), names_bytes: 0 }
     }
 
-    /// The first `count` lines. Those beyond the budget cause a refusal, or before the whole rules are
+    /// The first `count` lines. Those beyond the budget cause a refusal, or before rules V13 are
     /// left out.
     pub(super) fn take<T>(
         &mut self,
@@ -31,7 +32,7 @@ impl<'a> LineBudget<'a> {
         for line in lines.take(size(count)) {
             self.names_bytes += name(&line).len() as u64;
             if self.lines_left == 0 || self.names_bytes > self.view.budgets().read_bytes {
-                return if self.view.rules().are_whole() {
+                return if self.view.rules() >= Rules::V13 {
                     Err(Refusal::ReadTooLarge)
                 } else {
                     Ok(taken)

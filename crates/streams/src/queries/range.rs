@@ -1,10 +1,11 @@
-//! XRANGE and XREVRANGE. Under the whole rules, no reply lacks entries without saying so.
+//! XRANGE and XREVRANGE. Under rules V13, no reply lacks entries without saying so.
 
 use base::EntryId;
 
 use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::long_range::RangeRest;
 use crate::api::reply::Reply;
+use crate::api::rules::Rules;
 use crate::data::block::Blocks;
 use crate::data::budget::ReadBudget;
 use crate::data::range::{Collected, RangeRead};
@@ -29,7 +30,7 @@ impl Range<'_> {
     /// The entries, or the first ones and a description of the rest.
     pub(super) fn reply<E: Found>(&self) -> Result<Reply<E>, Stop> {
         // A later step could change the rest, and an older node could not read its description.
-        if self.view.is_of_step() || !self.view.rules().are_whole() {
+        if self.view.is_of_step() || self.view.rules() < Rules::V13 {
             return Ok(Reply::Entries(self.all()?));
         }
         let (entries, unread) = self.first(ReadBudget::of_long_range())?;
@@ -61,7 +62,7 @@ impl Range<'_> {
         let Collected { found, stopped_at } =
             read.collect(stream, blocks, &mut budget, |entry| E::of(stream, entry))?;
         let entries_max = self.count.unwrap_or(u64::MAX) - found.len() as u64;
-        let cut_at = stopped_at.filter(|_| entries_max > 0 && view.rules().are_whole());
+        let cut_at = stopped_at.filter(|_| entries_max > 0 && view.rules() >= Rules::V13);
         Ok((found, cut_at.and_then(|last| RangeRead { entries_max, ..read }.behind(last))))
     }
 

@@ -13,7 +13,7 @@ use crate::data::stream::Stream;
 /// stays in memory: loading it would delay every other command of its shard.
 const ITEMS_MAX: usize = 256;
 
-/// Under the paged rules, this many loose entries or summaries of the index count as one item: they
+/// Under rules V11, this many loose entries or summaries of the index count as one item: they
 /// load fast, and the stub keeps nothing of them.
 const INDEX_ITEMS_PER_ITEM: usize = 8;
 
@@ -104,6 +104,6 @@ pub(crate) fn evictable_bytes(stream: &Stream, rules: Rules) -> Option<usize> {
     let bytes = own_bytes + open_bytes + groups * GROUP_BYTES + items * ITEM_BYTES;
     let timetable_pages = stream.timetable.as_ref().map_or(0, |it| it.pages_count());
     let indexed = stream.index.loose.len() + stream.index.folded.len() + timetable_pages;
-    let weight = if rules.are_paged() { indexed / INDEX_ITEMS_PER_ITEM } else { indexed };
+    let weight = if rules >= Rules::V11 { indexed / INDEX_ITEMS_PER_ITEM } else { indexed };
     (groups + items + weight <= ITEMS_MAX).then_some(bytes + indexed * INDEX_ITEM_BYTES)
 }

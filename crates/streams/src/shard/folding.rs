@@ -20,7 +20,7 @@ pub(crate) struct Folding {
 impl Folding {
     /// Notes a stream if it has a page to fold. Returns whether it has.
     pub(crate) fn note(&mut self, stream: &Stream, rules: Rules) -> bool {
-        let is_due = rules.are_paged() && stream.has_page_to_fold();
+        let is_due = rules >= Rules::V11 && stream.has_page_to_fold();
         if is_due {
             self.streams.insert(stream.number);
         }

@@ -19,7 +19,7 @@ pub(crate) struct Restoring {
     /// Has only the stream's number and its sealed blocks, with `progress` also their index. Blocks
     /// and pages leave memory as those of any stream do.
     pub(crate) blocks: Box<Stream>,
-    /// Set if the restore began under the paged rules.
+    /// Set if the restore began under rules V11.
     pub(crate) progress: Option<RestoredSoFar>,
 }
 

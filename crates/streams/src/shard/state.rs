@@ -158,7 +158,7 @@ impl State {
         if rules <= self.rules {
             return;
         }
-        let begins_paging = rules.are_paged() && !self.rules.are_paged();
+        let begins_paging = rules >= Rules::V11 && self.rules < Rules::V11;
         self.rules = rules;
         self.dirty.parts += 1;
         if begins_paging {

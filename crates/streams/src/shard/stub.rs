@@ -86,7 +86,7 @@ impl<'a> Stub<'a> {
         to.put_bytes(&stream.key);
         [bytes, groups_count].into_iter().for_each(|number| to.put_number(number));
         let expires = u64::from(stream.expires_ms.is_some()) * EXPIRES;
-        to.put_number(expires + u64::from(rules.are_paged()) * SUMMED);
+        to.put_number(expires + u64::from(rules >= Rules::V11) * SUMMED);
         stream.expires_ms.into_iter().for_each(|expires_ms| to.put_number(expires_ms));
         // Mostly two zeros.
         to.put_number(last_live_id.ms ^ last_id.ms);
@@ -123,7 +123,7 @@ impl<'a> Stub<'a> {
         self.read().hash_input
     }
 
-    /// Whether the stream was evicted under the paged rules.
+    /// Whether the stream was evicted under rules V11.
     pub(crate) fn is_summed(self) -> bool {
         self.read().is_summed
     }

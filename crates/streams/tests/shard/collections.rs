@@ -146,7 +146,7 @@ fn under_older_rules_a_restore_refuses_a_collection_as_older_programs_do() {
     let mut shard = Stored::default();
     shard.apply(NOW, &on("h", set_field(0, 1)));
     let mut copy = Stored::default();
-    copy.state.adopt_rules(Rules::Paged);
+    copy.state.adopt_rules(Rules::V11);
     let restore = Command::Restore { attempt: 1, piece: shard.export().remove(0) };
     assert_eq!(copy.apply(NOW, &restore), Reply::Refused(Refusal::NotRestorable));
 }
@@ -173,7 +173,7 @@ fn restore_of_member(number: u64, bytes: usize) -> Reply<Entry> {
         .into();
     *name = [kind_of_part, &(2 * number + 1).to_be_bytes()].concat().into();
     let mut copy = Stored::default();
-    copy.state.adopt_rules(Rules::Careful);
+    copy.state.adopt_rules(Rules::V12);
     copy.apply(NOW, &Command::Restore { attempt: 1, piece })
 }
 
@@ -262,7 +262,7 @@ fn random_commands_survive_saving_loading_and_backups_and_leak_no_room() {
 
 fn restored(shard: &mut Stored) -> Stored {
     let mut copy = Stored::default();
-    copy.state.adopt_rules(Rules::Careful);
+    copy.state.adopt_rules(Rules::V12);
     for piece in shard.export() {
         assert_eq!(copy.apply(NOW, &Command::Restore { attempt: 1, piece }), Reply::Count(1));
     }
@@ -362,7 +362,7 @@ fn a_scan_ends_although_each_member_that_it_returns_is_removed_and_added_again()
         let scan = Reading::Scan { position, count: 10, pattern: None, shown: Shown::Names };
         let step = listing(shard.answer(NOW, &read("z", SortedSet, scan)));
         // The first cursor is from before an upgrade.
-        shard.state.adopt_rules(Rules::Whole);
+        shard.state.adopt_rules(Rules::V13);
         let names: Vec<Bytes> = names(step.values).collect();
         let numbers = (returned.len()..).take(names.len()).map(|at| (at as u64 % 1000, 0));
         returned.extend(names.clone());

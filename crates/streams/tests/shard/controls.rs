@@ -21,7 +21,7 @@ const READ: &str = "xreadgroup group g ann streams s >";
 /// A shard under the newest rules, with the group `g` of the stream `s`.
 fn shard_with(policy: &str) -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::Paged);
+    shard.state.adopt_rules(Rules::V11);
     run(&mut shard, 0, &format!("ensure s g 0 {policy}"));
     shard
 }
@@ -307,7 +307,7 @@ fn the_oldest_unacknowledged_entry_may_be_undelivered_pending_or_blocked() {
     let now = Stamp { now_ms: 10 };
     let query = Query::OldestUnacknowledged { key: "s".into(), group: "g".into() };
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::Whole);
+    shard.state.adopt_rules(Rules::V13);
     for (line, oldest_ms) in [
         ("xgroup create s g 0 mkstream", None),
         ("xgroup setpolicy s g ackwait 100 orderby k", None),

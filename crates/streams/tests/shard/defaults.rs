@@ -28,7 +28,7 @@ fn at(ms: u64) -> Stamp {
 
 fn shard_after(lines: &[&str]) -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::Paged);
+    shard.state.adopt_rules(Rules::V11);
     for line in lines {
         let reply = shard.apply(at(0), &command(line));
         assert!(!matches!(reply, Reply::Refused(_)), "{line}: {reply:?}");
@@ -65,7 +65,7 @@ pub(crate) fn with_dead_letter() -> State {
         "xgroup setpolicy s g maxdeliver 1 deadletter {s}:dead",
         "xreadgroup group g ann streams s >",
     ]);
-    shard.state.adopt_rules(Rules::Whole);
+    shard.state.adopt_rules(Rules::V13);
     shard.apply(at(0), &command("xnack s g fatal 1-1"));
     shard.state
 }
@@ -100,7 +100,7 @@ impl RandomUse {
             deleted_count: 0,
             trimmed_count: 0,
         };
-        test.followers.adopt_rules(Rules::Paged);
+        test.followers.adopt_rules(Rules::V11);
         test.apply(&command("set 1 entries 2"));
         test
     }

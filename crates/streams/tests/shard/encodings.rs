@@ -165,9 +165,9 @@ fn checkpoints() {
     check_checkpoint("checkpoint_policies.txt", samples::policies::state());
     check_checkpoint("checkpoint_strings.txt", samples::strings::state());
     check_checkpoint("checkpoint_tokens.txt", samples::deliveries::state());
-    check_checkpoint("checkpoint_strict.txt", samples::strict::state());
+    check_checkpoint("checkpoint_strict.txt", samples::rules_10::state());
     check_checkpoint("checkpoint_controls.txt", samples::controls::state());
-    check_checkpoint("checkpoint_paged.txt", samples::paged::state());
+    check_checkpoint("checkpoint_paged.txt", samples::rules_11::state());
     check_checkpoint("checkpoint_defaults.txt", super::defaults::sample());
     check_checkpoint("checkpoint_scheduled.txt", samples::scheduled::state());
     check_checkpoint("checkpoint_collections.txt", samples::collections::state());

@@ -32,7 +32,7 @@ struct Test {
 
 fn empty_shard() -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::Paged);
+    shard.state.adopt_rules(Rules::V11);
     shard.apply(Stamp::default(), &command("set 1 entries 3"));
     shard
 }

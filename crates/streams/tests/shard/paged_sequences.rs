@@ -34,7 +34,7 @@ const NOW: Stamp = Stamp { now_ms: ENTRIES + 1_000 };
 /// page, so that blocks had ids that later ones have again.
 fn shard(is_rewound: bool) -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::Paged);
+    shard.state.adopt_rules(Rules::V11);
     let mut run = |line: String| drop(shard.apply(NOW, &command(&line)));
     run(format!("set 1 entries {BLOCK_ENTRIES}"));
     for block in 0..PAGES * PAGE_BLOCKS {

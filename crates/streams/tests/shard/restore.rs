@@ -62,7 +62,7 @@ fn a_restored_shard_goes_on_as_the_original_does() {
     for seed in 0..150 {
         let steps = Script::new(seed).steps();
         let (before, after) = steps.split_at(steps.len() / 2);
-        let rules = [Rules::Lenient, Rules::Paged][seed as usize % 2];
+        let rules = [Rules::V1, Rules::V11][seed as usize % 2];
         let [mut original, mut in_memory, mut evicted, mut loaded] = [rules; 4].map(shard_under);
         before.iter().for_each(|step| drop(run(&mut original, step)));
         for piece in split(original.export()) {
@@ -118,10 +118,10 @@ fn queue() -> [Vec<Piece>; 2] {
 fn an_unfinished_restore_shows_no_key_and_leaves_nothing_behind() {
     let [pieces, _] = queue();
     for (rules, now_ms, end) in [
-        (Rules::Lenient, 0, Command::Flush),
-        (Rules::Lenient, RESTORE_KEPT_MS + 1, Command::ExpireDue),
-        (Rules::Paged, 0, Command::Flush),
-        (Rules::Paged, RESTORE_KEPT_MS + 1, Command::ExpireDue),
+        (Rules::V1, 0, Command::Flush),
+        (Rules::V1, RESTORE_KEPT_MS + 1, Command::ExpireDue),
+        (Rules::V11, 0, Command::Flush),
+        (Rules::V11, RESTORE_KEPT_MS + 1, Command::ExpireDue),
     ] {
         let mut shard = shard_under(rules);
         for attempt in [1, 2] {
@@ -177,9 +177,9 @@ fn dead_letters_wait_until_their_stream_is_restored() {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn spoiled_pieces_are_refused_or_give_a_stream_that_works() {
     let [whole, _] = queue();
-    let refused = spoil(&whole, Rules::Lenient, 3000);
+    let refused = spoil(&whole, Rules::V1, 3000);
     assert!((1000..3000).contains(&refused), "{refused}");
-    let refused = spoil(&split(samples::paged::sparse().export()), Rules::Paged, 1000);
+    let refused = spoil(&split(samples::rules_11::sparse().export()), Rules::V11, 1000);
     assert!((500..1000).contains(&refused), "{refused}");
 }
 
@@ -218,16 +218,16 @@ fn all_entries(shard: &mut Stored) -> Reply<Entry> {
 
 #[test]
 fn a_stream_is_restored_whichever_of_its_pages_are_folded() {
-    let mut original = samples::paged::sparse();
+    let mut original = samples::rules_11::sparse();
     let folded = original.export();
     original.apply(NOW, &command("xdel s 257-0"));
     let partly_folded = original.export();
-    let mut unfolded = paging::shard(Rules::Strict, 3);
+    let mut unfolded = paging::shard(Rules::V10, 3);
     let never_folded = unfolded.export();
     for (pieces, mut original) in
-        [(folded, samples::paged::sparse()), (partly_folded, original), (never_folded, unfolded)]
+        [(folded, samples::rules_11::sparse()), (partly_folded, original), (never_folded, unfolded)]
     {
-        let [mut in_memory, mut saved] = [Rules::Paged; 2].map(shard_under);
+        let [mut in_memory, mut saved] = [Rules::V11; 2].map(shard_under);
         for piece in split(pieces) {
             assert_eq!(restore(&mut in_memory, 1, &piece), Reply::Count(1));
             assert_eq!(restore(&mut saved, 1, &piece), Reply::Count(1));
@@ -252,19 +252,19 @@ fn a_stream_is_restored_whichever_of_its_pages_are_folded() {
 
 #[test]
 fn a_backup_that_lacks_a_part_of_its_stream_is_refused() {
-    let whole = samples::paged::sparse().export().remove(0);
+    let whole = samples::rules_11::sparse().export().remove(0);
     for at in 0..whole.parts.len() {
         let mut piece = whole.clone();
         piece.parts.remove(at);
-        assert_eq!(restore(&mut shard_under(Rules::Paged), 1, &piece), REFUSED, "part {at}");
+        assert_eq!(restore(&mut shard_under(Rules::V11), 1, &piece), REFUSED, "part {at}");
     }
 }
 
 /// Replicas with an older program refuse the same piece.
 #[test]
-fn a_page_is_refused_by_a_restore_that_began_before_the_paged_rules() {
-    let pieces = split(samples::paged::sparse().export());
-    let mut shard = shard_under(Rules::Strict);
+fn a_page_is_refused_by_a_restore_that_began_before_rules_v11() {
+    let pieces = split(samples::rules_11::sparse().export());
+    let mut shard = shard_under(Rules::V10);
     let refused = pieces.iter().find(|piece| restore(&mut shard, 1, piece) == REFUSED).unwrap();
     let key = [&streams::stream_prefix(Default::default())[..], &refused.parts[0].0].concat();
     assert!(streams::page_of_part(&key).is_some());
@@ -272,7 +272,7 @@ fn a_page_is_refused_by_a_restore_that_began_before_the_paged_rules() {
     let [pieces, _] = queue();
     for piece in &pieces {
         assert_eq!(restore(&mut shard, 2, piece), Reply::Count(1));
-        shard.state.adopt_rules(Rules::Paged);
+        shard.state.adopt_rules(Rules::V11);
         shard.reload();
     }
     assert_eq!(shard.state.keys_count(), 1);
@@ -282,8 +282,8 @@ fn a_page_is_refused_by_a_restore_that_began_before_the_paged_rules() {
 fn an_unfinished_restore_keeps_only_a_summary_for_each_page() {
     const PAGES: u64 = 7;
     let [little, much] = [PAGES, 10 * PAGES].map(|pages| {
-        let mut shard = shard_under(Rules::Paged);
-        for piece in paging::shard(Rules::Paged, pages).export() {
+        let mut shard = shard_under(Rules::V11);
+        for piece in paging::shard(Rules::V11, pages).export() {
             let unfinished = Piece { is_last: false, ..piece };
             assert_eq!(restore(&mut shard, 1, &unfinished), Reply::Count(1));
             shard.evict();

@@ -14,7 +14,7 @@ const NOW: Stamp = Stamp { now_ms: 1000 };
 
 fn shard() -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::Whole);
+    shard.state.adopt_rules(Rules::V13);
     shard.apply(NOW, &command("set 1 entries 2"));
     shard
 }

@@ -1,20 +1,20 @@
 //! Samples of every type that is encoded.
 
-mod careful;
 pub(crate) mod collections;
 mod console;
 pub(crate) mod controls;
 pub(crate) mod deliveries;
 pub(crate) mod keys;
 mod moves;
-pub(crate) mod paged;
 pub(crate) mod policies;
 mod queues;
+pub(crate) mod rules_10;
+pub(crate) mod rules_11;
+mod rules_12;
+mod rules_13;
 pub(crate) mod scheduled;
 mod scripting;
-pub(crate) mod strict;
 pub(crate) mod strings;
-mod whole;
 
 use base::{EntryId, Incarnation, NodeId};
 use bytes::Bytes;
@@ -63,13 +63,13 @@ pub(crate) fn commands() -> Vec<Command> {
         policies::commands(),
         strings::commands(),
         deliveries::commands(),
-        strict::commands(),
+        rules_10::commands(),
         moves::commands(),
         queues::commands(),
         scripting::commands(),
-        careful::commands(),
+        rules_12::commands(),
         collections::commands(),
-        whole::commands(),
+        rules_13::commands(),
     ]
     .concat()
 }
@@ -267,11 +267,11 @@ pub(crate) fn queries() -> Vec<Query> {
         policies::queries(),
         strings::queries(),
         deliveries::queries(),
-        strict::queries(),
+        rules_10::queries(),
         console::queries(),
         queues::queries(),
         collections::queries(),
-        whole::queries(),
+        rules_13::queries(),
     ]
     .concat()
 }
@@ -450,13 +450,13 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(policies::replies());
     replies.extend(strings::replies());
     replies.extend(deliveries::replies(entries));
-    replies.extend(strict::replies(entries));
+    replies.extend(rules_10::replies(entries));
     replies.extend(console::replies());
     replies.extend(moves::replies());
     replies.push(Reply::Refused(Refusal::ArchiveDamaged));
     replies.extend(queues::replies());
     replies.extend(scripting::replies());
-    replies.extend(whole::replies(entries));
+    replies.extend(rules_13::replies(entries));
     replies
         .extend([Refusal::ScheduledNameInvalid, Refusal::ScheduledTooFarAhead].map(Reply::Refused));
     replies.extend(collections::replies());
@@ -490,14 +490,14 @@ pub(crate) fn batches() -> Vec<Batch> {
     let seat = Some(streams::Seat(200));
     let seated = CommandRun { origin: Origin { seat, ..origin() }, ..empty.clone() };
     vec![
-        Batch { stamp, rules: Rules::Lenient, runs: vec![run, empty.clone()] },
+        Batch { stamp, rules: Rules::V1, runs: vec![run, empty.clone()] },
         Batch::default(),
-        Batch { stamp, rules: Rules::Lenient, runs: vec![skipping, empty.clone()] },
-        Batch { stamp, rules: Rules::Strict, runs: vec![empty.clone()] },
-        Batch { stamp, rules: Rules::Paged, runs: vec![empty.clone()] },
-        Batch { stamp, rules: Rules::Careful, runs: vec![empty.clone()] },
-        Batch { stamp, rules: Rules::Careful, runs: vec![empty.clone(), seated] },
-        Batch { stamp, rules: Rules::Whole, runs: vec![empty] },
+        Batch { stamp, rules: Rules::V1, runs: vec![skipping, empty.clone()] },
+        Batch { stamp, rules: Rules::V10, runs: vec![empty.clone()] },
+        Batch { stamp, rules: Rules::V11, runs: vec![empty.clone()] },
+        Batch { stamp, rules: Rules::V12, runs: vec![empty.clone()] },
+        Batch { stamp, rules: Rules::V12, runs: vec![empty.clone(), seated] },
+        Batch { stamp, rules: Rules::V13, runs: vec![empty] },
     ]
 }
 

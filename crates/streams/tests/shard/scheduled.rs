@@ -29,7 +29,7 @@ const END: Stamp = Stamp { now_ms: 1 << 30 };
 
 fn new_shard() -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::Paged);
+    shard.state.adopt_rules(Rules::V11);
     shard
 }
 

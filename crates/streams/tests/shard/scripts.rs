@@ -1,16 +1,14 @@
 //! Runs the scripts in `tests/scripts`. Each file starts from an empty state and consists of
 //! blocks: commands, `---`, and the expected replies. `WEIR_TEST_UPDATE=1` writes the replies; read
 //! them before you keep them. Each script runs a second time, with every stream evicted before each
-//! line, and again with the later rules in the place of the strict ones.
+//! line, and again with the later rules in the place of V10.
 //!
 //! ```text
 //! at 100 xadd s * f 1       runs at time 100; without `at` the time stays the same
 //! fill s 250                adds 250 small entries
 //! evict                     makes a checkpoint, after which no sealed block is in memory
 //! reload                    saves and loads the state
-//! strict                    switches to the strict rules; a script begins with the lenient ones
-//! careful                   switches to the careful rules
-//! whole                     switches to the whole rules
+//! rules 12                  switches to rules V12; a script begins with V1
 //! lost s                    shows how many entries each group has lost
 //! upkeep                    applies what the leader proposes as time passes, until nothing is due
 //! ```
@@ -27,9 +25,9 @@ use streams::{Rules, Texts, UpkeepPosition};
 
 /// Scripts that pin what later rules do otherwise, with the first such rules.
 const CHANGED_BY: [(&str, Rules); 3] = [
-    ("before_careful.txt", Rules::Careful),
-    ("order_removals.txt", Rules::Careful),
-    ("defaults_idle.txt", Rules::Whole),
+    ("before_rules_12.txt", Rules::V12),
+    ("order_removals.txt", Rules::V12),
+    ("defaults_idle.txt", Rules::V13),
 ];
 
 #[derive(Default)]
@@ -37,8 +35,8 @@ struct Runner {
     shard: Stored,
     now_ms: u64,
     evicts_streams: bool,
-    /// The rules to which `strict` switches.
-    strict: Rules,
+    /// No `rules` switches to earlier ones than these.
+    rules_min: Rules,
 }
 
 impl Runner {
@@ -64,17 +62,15 @@ impl Runner {
             assert_eq!(before, self.shard.state.hash(), "{line}");
             return "reloaded".to_owned();
         }
-        if words.take("strict") {
-            self.shard.state.adopt_rules(self.strict);
-            return "strict".to_owned();
-        }
-        if words.take("whole") {
-            self.shard.state.adopt_rules(Rules::Whole);
-            return "whole".to_owned();
-        }
-        if words.take("careful") {
-            self.shard.state.adopt_rules(Rules::Careful);
-            return "careful".to_owned();
+        if words.take("rules") {
+            let rules = match words.number() {
+                10 => Rules::V10,
+                12 => Rules::V12,
+                13 => Rules::V13,
+                number => panic!("no rules {number}"),
+            };
+            self.shard.state.adopt_rules(rules.max(self.rules_min));
+            return line.to_owned();
         }
         if words.take("lost") {
             return self.lost(words.bytes());
@@ -142,9 +138,9 @@ impl Runner {
 }
 
 /// The file with the actual replies, and the file as it is. Empty lines separate the blocks.
-fn run_file(path: &Path, evicts_streams: bool, strict: Rules) -> (String, String) {
+fn run_file(path: &Path, evicts_streams: bool, rules_min: Rules) -> (String, String) {
     let text = std::fs::read_to_string(path).unwrap();
-    let mut runner = Runner { evicts_streams, strict, ..Runner::default() };
+    let mut runner = Runner { evicts_streams, rules_min, ..Runner::default() };
     let blocks = text.trim_end().split("\n\n").map(|block| {
         let commands: Vec<&str> = block.lines().take_while(|line| *line != "---").collect();
         let mut out = commands.join("\n");
@@ -168,12 +164,10 @@ fn scripts_get_the_expected_replies() {
     assert!(files.len() > 10);
     let mut wrong = Vec::new();
     for path in files {
-        let (got, expected) = run_file(&path, false, Rules::Strict);
+        let (got, expected) = run_file(&path, false, Rules::V10);
         let changed_by = CHANGED_BY.iter().find(|(name, _)| path.ends_with(name));
         let is_same = |rules: &Rules| changed_by.is_none_or(|(_, first)| rules < first);
-        for rules in
-            [Rules::Strict, Rules::Paged, Rules::Careful, Rules::Whole].into_iter().filter(is_same)
-        {
+        for rules in [Rules::V10, Rules::V11, Rules::V12, Rules::V13].into_iter().filter(is_same) {
             let evicted = run_file(&path, true, rules).0;
             assert_eq!(evicted, got, "{} with streams evicted, {rules:?}", path.display());
         }

@@ -24,16 +24,16 @@ fn run(steps: &[Step]) -> Result<(), String> {
     for (at, step) in steps.iter().enumerate() {
         // The model has no policies, and groups without one are the same under all rules.
         if at == steps.len() / 3 {
-            replicas.adopt_rules(streams::Rules::Strict);
+            replicas.adopt_rules(streams::Rules::V10);
         }
         if at == steps.len() / 2 {
-            replicas.adopt_rules(streams::Rules::Paged);
+            replicas.adopt_rules(streams::Rules::V11);
         }
         if at == steps.len() * 2 / 3 {
-            replicas.adopt_rules(streams::Rules::Careful);
+            replicas.adopt_rules(streams::Rules::V12);
         }
         if at == steps.len() * 3 / 4 {
-            replicas.adopt_rules(streams::Rules::Whole);
+            replicas.adopt_rules(streams::Rules::V13);
         }
         let done = match step {
             Step::Command(now_ms, command) => replicas.apply(Stamp { now_ms: *now_ms }, command),

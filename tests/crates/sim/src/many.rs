@@ -101,7 +101,7 @@ struct Section {
 }
 
 impl Section {
-    /// Begins three lines: one for the simulations, one for replies that one order explains, one
+    /// Begins three lines: one for the simulations, one for linearizable replies, one
     /// for retried appends.
     fn begin(&self, ledger: &Ledger, campaign: &str) -> [Run; 3] {
         ["", ": one order", ": asked again"]

@@ -41,7 +41,7 @@ pub(super) struct Reads {
 }
 
 pub(super) struct History {
-    pub(super) replica: Arc<Replica>,
+    pub(super) replica: Arc<Replica<Data>>,
     pub(super) store: Memory,
     journal: Journal,
     committer: Committer,
@@ -77,7 +77,12 @@ struct Budgets {
     streams_bytes: usize,
 }
 
-fn open(store: &Memory, journal: &Journal, offload: &Offload, budgets: Budgets) -> Arc<Replica> {
+fn open(
+    store: &Memory,
+    journal: &Journal,
+    offload: &Offload,
+    budgets: Budgets,
+) -> Arc<Replica<Data>> {
     let Budgets { cache_bytes, streams_bytes } = budgets;
     let store = Arc::new(store.clone());
     let cache = Arc::new(BlockCache::new(cache_bytes));
@@ -87,7 +92,7 @@ fn open(store: &Memory, journal: &Journal, offload: &Offload, budgets: Budgets) 
         journal: journal.clone(),
         store: store.clone(),
         offload: offload.clone(),
-        machine: Box::new(Data::new(SHARD, store, cache, StreamsMemory::new(streams_bytes))),
+        machine: Data::new(SHARD, store, cache, StreamsMemory::new(streams_bytes)),
         fatal: Arc::new(|_, broken| panic!("{broken}")),
         dirty: Box::new(|_| {}),
     });
@@ -99,7 +104,7 @@ impl History {
     pub(super) fn new(blocks: u64, cache_bytes: usize, offload: Offload) -> Self {
         let budgets = Budgets { cache_bytes, streams_bytes: usize::MAX };
         let history = Self::started(blocks, budgets, offload);
-        history.replica.with(|data: &mut Data| data.load_ahead(&KEY)).unwrap();
+        history.replica.with(|data| data.load_ahead(&KEY)).unwrap();
         history.take_reads();
         history
     }
@@ -147,7 +152,7 @@ impl History {
     pub(super) fn checkpoint(&mut self) {
         self.replica.request_checkpoint();
         let clock = Arc::new(SystemClock);
-        let watched = [self.replica.clone()];
+        let watched = [self.replica.untyped()];
         let mut checkpointer =
             Checkpointer::new(self.journal.clone(), clock, Options::default(), watched);
         while self.committer.step().unwrap() | (checkpointer.step().unwrap() != Step::Idle) {}
@@ -167,7 +172,7 @@ impl History {
 
     /// The machine's count, without the load of the stream in [`History::new`].
     pub(super) fn blocking_reads(&self) -> u64 {
-        self.replica.with(|data: &mut Data| data.blocking_reads()) - 1
+        self.replica.with(|data| data.blocking_reads()) - 1
     }
 
     /// The numbers of the entries with which a range is answered.
@@ -177,10 +182,10 @@ impl History {
 }
 
 pub(super) fn apply_all(
-    replica: &Replica,
+    replica: &Replica<Data>,
     commands: Vec<Command>,
 ) -> Vec<Reply<streams::reply::Entry>> {
-    let first = replica.with(|data: &mut Data| data.last_applied(&ORIGIN)).unwrap_or(0) + 1;
+    let first = replica.with(|data| data.last_applied(&ORIGIN)).unwrap_or(0) + 1;
     let run = CommandRun {
         origin: ORIGIN,
         first,
@@ -188,7 +193,7 @@ pub(super) fn apply_all(
         commands,
         ..CommandRun::default()
     };
-    let batch = Batch { rules: Rules::Paged, runs: vec![run], ..Batch::default() };
+    let batch = Batch { rules: Rules::V11, runs: vec![run], ..Batch::default() };
     let index = replica.applied().map_or(0, |applied| applied.index) + 1;
     let payload = EntryPayload::Normal(Proposal(batch.encode()));
     let applied = replica.apply(Entry { log_id: log_id(1, index), payload }, true).unwrap();
@@ -196,7 +201,7 @@ pub(super) fn apply_all(
 }
 
 pub(super) async fn answer(
-    replica: Arc<Replica>,
+    replica: Arc<Replica<Data>>,
     query: Query,
 ) -> Result<Reply<streams::reply::Entry>, Unanswered> {
     let queries = [query];

@@ -315,12 +315,12 @@ fn a_damaged_or_missing_block_is_an_error() {
 #[test]
 fn an_idle_shard_with_keys_gets_a_log_entry_that_switches_its_rules() {
     let upkeep =
-        |data: &Data| data.upkeep(Stamp::default, Rules::Paged, &mut UpkeepPosition::default());
+        |data: &Data| data.upkeep(Stamp::default, Rules::V11, &mut UpkeepPosition::default());
     let mut kept = StoredData::new();
     assert_eq!(upkeep(&kept.data), []);
     kept.apply(&propose(1, 1, vec![add("a")]));
     assert_eq!(upkeep(&kept.data), [Command::ExpireDue]);
-    kept.apply(&Batch { rules: Rules::Paged, ..Batch::default() }.encode());
+    kept.apply(&Batch { rules: Rules::V11, ..Batch::default() }.encode());
     kept.checkpoint();
     kept.reload();
     assert_eq!(upkeep(&kept.data), []);
@@ -331,7 +331,7 @@ fn paged(pages: u64) -> StoredData {
     let settings = ShardSettings { revision: 1, block_entries_max: 1, ..ShardSettings::default() };
     let adds = (0..=pages * PAGE_BLOCKS).map(|value| add(&value.to_string()));
     let mut kept = StoredData::new();
-    kept.apply(&Batch { rules: Rules::Paged, ..Batch::default() }.encode());
+    kept.apply(&Batch { rules: Rules::V11, ..Batch::default() }.encode());
     kept.apply(&propose(1, 1, [Command::SetSettings(settings)].into_iter().chain(adds).collect()));
     kept.checkpoint();
     kept
@@ -385,7 +385,7 @@ fn a_costly_log_entry_leaves_its_further_transactions_for_the_next_one() {
         ..CommandRun::default()
     };
     let runs = vec![run(1, vec![add, copy]), run(2, vec![Command::Void, transaction])];
-    for (rules, answered) in [(Rules::Careful, 2), (Rules::Whole, 1)] {
+    for (rules, answered) in [(Rules::V12, 2), (Rules::V13, 1)] {
         let mut data = StoredData::new();
         let proposal = Batch { rules, runs: runs.clone(), ..Batch::default() }.encode();
         assert_eq!(data.apply(&proposal).runs[1].len(), answered);

@@ -2,7 +2,9 @@
 //! gateway's next call doesn't wait for them. They have passed the leader's barrier, so a change of
 //! leaders doesn't concern them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
+use std::task::Poll;
 
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
@@ -12,6 +14,7 @@ use tokio::time::sleep_until;
 use super::own_replica::Confirmed;
 use super::reads::PendingRead;
 use super::{CallResult, Gateway};
+use crate::requests::answer::Replied;
 use crate::requests::queued::{Caller, RequestError};
 
 /// The end of the task for one caller's cold reads.
@@ -74,29 +77,42 @@ impl Gateway {
     }
 }
 
-/// Answers the first of a caller's reads, until the earliest deadline at most, until the gateway recalls
-/// them, or until nobody waits for the first. There must be one.
+/// Answers the first of a caller's reads: until the earliest deadline at most, until the gateway recalls
+/// them, or until there is no memory for a large reply. There must be one.
 async fn answer(
     caller: Caller,
-    mut reads: Vec<PendingRead>,
+    reads: Vec<PendingRead>,
     confirmed: &Confirmed,
     mut recall: watch::Receiver<()>,
 ) -> Fetched {
     let queries: Vec<_> = reads.iter().map(|read| read.query.clone()).collect();
-    let mut replies = Vec::new();
     let deadline = reads[0].deadline;
+    let memory =
+        reads.iter().find_map(|it| it.waiter.as_ref()?.memory_for_large(&it.query)).cloned();
+    // This needs no waker: it is checked whenever the task wakes, before it fetches or makes a reply.
+    let is_full = poll_fn(|_| match &memory {
+        Some(memory) if memory.is_full() => Poll::Ready(()),
+        Some(_) | None => Poll::Pending,
+    });
+    let mut reads = VecDeque::from(reads);
+    let mut is_outdated = false;
+    let pass_on = |reply| {
+        // The gateway learns of a split from its next call.
+        is_outdated |= is_split(&reply);
+        if let Some(mut read) = reads.pop_front_if(|_| !is_outdated) {
+            read.answer(Ok(reply));
+        }
+    };
     let failure = tokio::select! {
         biased;
-        () = reads[0].abandoned() => None,
-        answered = confirmed.answerer().some_fetching(&queries, &mut replies) => answered.err(),
+        () = is_full => None,
+        answered = confirmed.answerer().some_fetching(&queries, Replied::default(), pass_on) => answered.err(),
         // The gateway answers what has expired.
         () = sleep_until(deadline) => None,
         _ = recall.changed() => None,
     };
-    // The gateway learns of a split from its next call.
-    let answered = replies.iter().take_while(|reply| !is_split(reply)).count();
-    reads.drain(..answered).zip(replies).for_each(|(mut read, reply)| read.answer(Ok(reply)));
-    Fetched { caller, unanswered: reads, failure }
+    reads.iter_mut().for_each(PendingRead::cut_if_full);
+    Fetched { caller, unanswered: reads.into(), failure }
 }
 
 fn is_split(reply: &Reply<Entry>) -> bool {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use shard_api::{Outcome, ProposeError, SendState, Turn};
+use shard_api::{Outcome, ProposeError, ReadAnswer, SendState, Turn};
 use streams::command::Command;
 use streams::query::Query;
 use tokio::sync::{mpsc, oneshot};
@@ -15,7 +15,7 @@ use crate::requests::queued::Caller;
 /// A request of a client, on its way to a gateway.
 pub enum Request {
     Write { command: Command, answer: oneshot::Sender<Outcome>, send_state: SendState, turn: Turn },
-    Read { query: Query, caller: Caller, answer: oneshot::Sender<Outcome> },
+    Read { query: Query, caller: Caller, answer: ReadAnswer },
 }
 
 impl Request {
@@ -35,11 +35,15 @@ impl Request {
 
     /// Answers in the place of a shard.
     pub fn answer(self, outcome: Outcome) {
-        if let (Self::Write { turn, .. }, Err(error)) = (&self, &outcome) {
-            turn.note_failed(error);
+        match self {
+            Self::Write { answer, turn, .. } => {
+                if let Err(error) = &outcome {
+                    turn.note_failed(error);
+                }
+                drop(answer.send(outcome));
+            }
+            Self::Read { answer, .. } => answer.send(outcome),
         }
-        let (Self::Write { answer, .. } | Self::Read { answer, .. }) = self;
-        drop(answer.send(outcome));
     }
 }
 
@@ -55,7 +59,7 @@ pub enum GatewayRequest {
     Read {
         query: Query,
         caller: Caller,
-        answer: oneshot::Sender<Outcome>,
+        answer: ReadAnswer,
     },
     Split(Box<NextMap>),
 }

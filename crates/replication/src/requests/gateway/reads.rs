@@ -12,11 +12,10 @@ use std::sync::Arc;
 
 use base::{Feature, NodeId};
 use futures::future::Either;
-use shard_api::{Outcome, ProposeError};
+use shard_api::{Outcome, ProposeError, ReadAnswer};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::Reply;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::calls::{ask_own_leader, call_reads};
@@ -34,7 +33,7 @@ pub(super) struct PendingRead {
     pub(super) query: Query,
     pub(super) caller: Caller,
     /// `None` once answered, which includes a deadline that passed while the call was in flight.
-    pub(super) waiter: Option<oneshot::Sender<Outcome>>,
+    pub(super) waiter: Option<ReadAnswer>,
     pub(super) deadline: Instant,
 }
 
@@ -44,16 +43,16 @@ impl PendingRead {
         self.waiter.as_ref().is_some_and(|waiter| !waiter.is_closed())
     }
 
-    /// Returns once no client waits for the reply.
-    pub(super) async fn abandoned(&mut self) {
+    /// See [`ReadAnswer::cut_if_full`].
+    pub(super) fn cut_if_full(&mut self) {
         if let Some(waiter) = &mut self.waiter {
-            waiter.closed().await;
+            waiter.cut_if_full(&mut self.query);
         }
     }
 
     pub(super) fn answer(&mut self, outcome: Outcome) {
         if let Some(waiter) = self.waiter.take() {
-            drop(waiter.send(outcome));
+            waiter.send(outcome);
         }
     }
 }
@@ -132,12 +131,13 @@ impl ReadQueue {
         let mut bytes = 0;
         while bytes < MESSAGE_BYTES
             && self.sent.len() < QUERIES_MAX
-            && let Some(read) = self.waiting.pop_front()
+            && let Some(mut read) = self.waiting.pop_front()
         {
             if let Some(held_back) = self.held_back.get_mut(&read.caller) {
                 held_back.push(read);
                 continue;
             }
+            read.cut_if_full();
             bytes += read.query.approximate_bytes();
             self.sent.push(read);
         }

@@ -1,7 +1,9 @@
 //! Tests of the gateway: deadlines, withdrawal, changes of leaders, and the sizes of messages.
 
 use bytes::Bytes;
+use futures::FutureExt;
 use shard_api::Pipeline;
+use shard_api::{Pending, ReadAnswer};
 use streams::Texts;
 use streams::command::{Add, AddId};
 use streams::query::Query;
@@ -110,7 +112,7 @@ async fn pending_commands_are_charged_with_their_overhead_and_refused_beyond_the
 async fn a_command_can_be_withdrawn_unless_a_leader_may_have_proposed_it() {
     let mut gateway = router_without_peers();
     let mut ask = || {
-        let (answer, pending) = shard_api::Pending::new();
+        let (answer, pending) = Pending::new();
         let command = write(0, Instant::now()).0.command;
         let send_state = SendState::default();
         gateway.accept_queued(Some(GatewayRequest::Write {
@@ -197,8 +199,8 @@ fn router_without_peers() -> Gateway {
     })
 }
 
-fn read(key: Bytes) -> (PendingRead, Answer) {
-    let (waiter, answer) = oneshot::channel();
+fn read(key: Bytes) -> (PendingRead, Pending) {
+    let (waiter, answer) = ReadAnswer::new(None);
     let deadline = Instant::now() + Duration::from_secs(9);
     let query = Query::Length { key };
     (PendingRead { query, caller: Caller::default(), waiter: Some(waiter), deadline }, answer)
@@ -217,10 +219,10 @@ async fn a_change_of_leaders_sends_reads_again_as_promptly_as_writes() {
     assert_eq!((gateway.reads.sent.len(), gateway.reads.waiting.len()), (0, 1));
     gateway.send_reads(NodeId(3));
     gateway.handle(CallResult::Reads { call: first, outcome: Ok(vec![Reply::Count(1)]) });
-    assert!(answer.try_recv().is_err(), "the result of the first call is ignored");
+    assert!((&mut answer).now_or_never().is_none(), "the result of the first call is ignored");
     gateway
         .handle(CallResult::Reads { call: gateway.reads.call, outcome: Ok(vec![Reply::Count(2)]) });
-    assert_eq!(answer.try_recv().unwrap(), Ok(Reply::Count(2)));
+    assert_eq!(answer.now_or_never().unwrap(), Ok(Reply::Count(2)));
 }
 
 /// Large replies come in parts, and the remaining queries are sent again as soon as one part has
@@ -228,30 +230,30 @@ async fn a_change_of_leaders_sends_reads_again_as_promptly_as_writes() {
 #[tokio::test(start_paused = true)]
 async fn a_query_in_flight_expires_and_the_others_are_still_answered() {
     let mut gateway = router_without_peers();
-    let (first, mut late) = read(Bytes::from_static(b"a"));
-    let (mut second, mut answer) = read(Bytes::from_static(b"b"));
+    let (first, late) = read(Bytes::from_static(b"a"));
+    let (mut second, answer) = read(Bytes::from_static(b"b"));
     second.deadline += Duration::from_secs(1);
     gateway.reads.waiting.extend([first, second]);
     gateway.send_reads(NodeId(2));
     assert_eq!(gateway.wake_at(), gateway.reads.sent[0].deadline);
     tokio::time::advance(Duration::from_secs(9)).await;
     gateway.expire();
-    assert_eq!(late.try_recv().unwrap(), Err(ProposeError::Expired));
+    assert_eq!(late.now_or_never().unwrap(), Err(ProposeError::Expired));
     assert_eq!(gateway.wake_at(), gateway.reads.sent[1].deadline);
     let replies = vec![Reply::Count(1), Reply::Count(2)];
     gateway.handle(CallResult::Reads { call: gateway.reads.call, outcome: Ok(replies) });
-    assert_eq!(answer.try_recv().unwrap(), Ok(Reply::Count(2)));
+    assert_eq!(answer.now_or_never().unwrap(), Ok(Reply::Count(2)));
 }
 
 /// Without a leader, nothing else removes them.
 #[tokio::test(start_paused = true)]
 async fn expired_queries_are_removed_while_there_is_no_leader() {
     let mut gateway = router_without_peers();
-    let (read, mut answer) = read(Bytes::from_static(b"a"));
+    let (read, answer) = read(Bytes::from_static(b"a"));
     gateway.reads.waiting.push_back(read);
     tokio::time::advance(Duration::from_secs(9)).await;
     gateway.expire();
-    assert_eq!(answer.try_recv().unwrap(), Err(ProposeError::Expired));
+    assert_eq!(answer.now_or_never().unwrap(), Err(ProposeError::Expired));
     assert!(gateway.reads.waiting.is_empty());
 }
 

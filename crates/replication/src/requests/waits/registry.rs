@@ -205,10 +205,6 @@ impl Registry {
         std::mem::take(&mut self.woken)
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.waits.is_empty()
-    }
-
     /// Wakes the reader in this place if there is something for it. For a group read, wakes the
     /// first readers in line instead.
     fn wake_in_place(&mut self, state: &State, place: Place) {
@@ -412,7 +408,7 @@ mod tests {
 
         fn with_controls(controls: Controls) -> Self {
             let mut shard = Self::with_group();
-            shard.state.adopt_rules(Rules::Paged);
+            shard.state.adopt_rules(Rules::V11);
             let dead_letter = Some(DeadLetter { deliveries_max: 5, key: key("{s}:dead") });
             let policy = Some(Box::new(Policy { dead_letter, controls, ..Policy::default() }));
             shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });
@@ -502,7 +498,7 @@ mod tests {
         (0..20_000).for_each(|id| shard.waits.resume(&shard.state, (NodeId(1), id)));
         assert_eq!(shard.woken().len(), 20_000, "it is still there");
         (0..20_000).for_each(|id| shard.waits.remove(&shard.state, (NodeId(1), id)));
-        assert!(shard.waits.is_empty() && shard.waits.queues.is_empty());
+        assert!(shard.waits.waits.is_empty() && shard.waits.queues.is_empty());
     }
 
     /// If all streams were checked once for each stream, the node would block for so long that it
@@ -527,7 +523,7 @@ mod tests {
         shard.wait(2, Query::WouldDeliver(claim));
         shard.waits.resume(&shard.state, (NodeId(1), 1));
         (1..=2).for_each(|id| shard.waits.remove(&shard.state, (NodeId(1), id)));
-        assert!(shard.waits.is_empty() && shard.woken().is_empty());
+        assert!(shard.waits.waits.is_empty() && shard.woken().is_empty());
     }
 
     #[test]
@@ -624,7 +620,7 @@ mod tests {
         shard.waits.remove(&shard.state, (NodeId(1), 1));
         assert_eq!(shard.woken(), [2]);
         shard.waits.remove_node(&shard.state, NodeId(1));
-        assert!(shard.waits.is_empty() && shard.waits.queues.is_empty());
+        assert!(shard.waits.waits.is_empty() && shard.waits.queues.is_empty());
         assert_eq!(shard.woken(), []);
     }
 
@@ -698,7 +694,7 @@ mod tests {
     #[test]
     fn each_last_delivery_wakes_one_reader_that_does_not_defer_it() {
         let mut shard = Shard::with_group();
-        shard.state.adopt_rules(Rules::Strict);
+        shard.state.adopt_rules(Rules::V10);
         let dead_letter = Some(DeadLetter { deliveries_max: 2, key: key("{s}:dead") });
         let policy = Policy { ack_wait_ms: Some(100), dead_letter, ..Policy::default() };
         let policy = Some(Box::new(policy));

@@ -120,7 +120,7 @@ fn check(edition: Edition, name: &str) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name);
     let golden = std::fs::read_to_string(&file).unwrap();
     let mut state = State::new();
-    state.adopt_rules(Rules::Paged);
+    state.adopt_rules(Rules::V11);
     let mut unsampled = CALLABLE.clone();
     unsampled.retain(|_, callable| callable.since == edition);
     let mut now = syntax_lines(&unsampled);

@@ -6,7 +6,7 @@ use std::slice;
 
 use base::Feature::{
     self, AtomicAppends, Controls, Defaults, Extensions, FormerProducers, Policies, Restore,
-    Schedules, Splits, Streams, Tokens, WholeRules, WriteOffs,
+    RulesV13, Schedules, Splits, Streams, Tokens, WriteOffs,
 };
 use bytes::Bytes;
 
@@ -163,7 +163,7 @@ impl Command {
             Self::SetSettings(_) => changes(Streams, Keys::None),
             Self::SetDefaults(defaults) => changes(Defaults, Keys::None).with_list(defaults),
             Self::WriteOff(all) => changes(WriteOffs, Keys::None).with_bytes(size_of_val(&all[..])),
-            Self::LowerClock | Self::ClampTimes => changes(WholeRules, Keys::None),
+            Self::LowerClock | Self::ClampTimes => changes(RulesV13, Keys::None),
             Self::Split { .. } => changes(Splits, Keys::None),
             Self::Void => changes(Streams, Keys::None),
             Self::Misplaced => changes(Streams, Keys::None),

@@ -3,8 +3,8 @@
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use base::Feature::{
-    self, Collections, Console, Controls, OldestEntries, Policies, Schedules, Streams, Strings,
-    Tokens, WholeRules,
+    self, Collections, Console, Controls, OldestEntries, Policies, RulesV13, Schedules, Streams,
+    Strings, Tokens,
 };
 use bytes::Bytes;
 
@@ -20,7 +20,7 @@ impl Query {
             // Entries
             Self::Length { key } => reads(Streams, One(key)).on_followers().in_stub().short(),
             Self::Range { key, .. } => reads(Streams, One(key)).on_followers(),
-            Self::RangeRest(rest) => reads(WholeRules, One(&rest.key)).on_followers(),
+            Self::RangeRest(rest) => reads(RulesV13, One(&rest.key)).on_followers(),
             Self::Read { streams, .. } => reads(Streams, Keys::OfRead(streams)).on_followers(),
             Self::LastIds { keys } => {
                 reads(Streams, Many(keys)).on_any_type().on_followers().in_stub()
@@ -62,7 +62,7 @@ impl Query {
 
             // All keys of a shard
             Self::KeysCount => reads(Streams, Keys::None),
-            Self::KeysAhead { .. } => reads(WholeRules, Keys::None),
+            Self::KeysAhead { .. } => reads(RulesV13, Keys::None),
             Self::KeyAt { .. } => reads(Streams, Keys::None),
             Self::Keys { pattern } => reads(Streams, Keys::None).with(pattern),
             Self::Scan { pattern, only, .. } => {

@@ -65,7 +65,7 @@ impl Reader<'_> {
             && let Some(id) = self.group.order_mut().first_ready()
             && admits_entry(self.stream, self.blocks, id, &mut progress.blocks)?
         {
-            // Under the lenient rules a removal leaves its blocked entries in the order.
+            // Under rules V1 a removal leaves its blocked entries in the order.
             if !self.stream.still_contains(self.blocks, id)? {
                 self.group.lose_blocked(&[id]);
                 progress.scans_left -= 1;

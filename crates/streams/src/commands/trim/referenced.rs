@@ -43,7 +43,7 @@ impl Trim {
     /// Whether the limit on reading applies before the trim, and never ends it. With `~`, a trim may
     /// end early in Redis, too.
     fn is_checked(&self, rules: Rules) -> bool {
-        self.references != References::Keep && !self.approximate && rules.are_whole()
+        self.references != References::Keep && !self.approximate && rules >= Rules::V13
     }
 }
 
@@ -98,13 +98,15 @@ impl<'a> ReferenceRule<'a> {
             return true;
         }
         let refers = |group: &Group| group.has_unfinished_between(section.first(), section.last());
-        self.rules.are_whole() && section.last() <= self.read && !stream.groups.values().any(refers)
+        self.rules >= Rules::V13
+            && section.last() <= self.read
+            && !stream.groups.values().any(refers)
     }
 
     /// Whether it is known without reading a block that the entry of each pending id in it exists. A trim
     /// leaves gaps in a block, but none where an id is pending.
-    fn has_all_pending(&self, stream: &Stream, span: &Span) -> bool {
-        let is_only_trimmed = self.rules.are_whole() && span.first() > stream.max_deleted_id;
+    fn pending_entries_exist(&self, stream: &Stream, span: &Span) -> bool {
+        let is_only_trimmed = self.rules >= Rules::V13 && span.first() > stream.max_deleted_id;
         !stream.rewound && (span.deletions.is_none() || is_only_trimmed)
     }
 
@@ -135,8 +137,8 @@ impl<'a> ReferenceRule<'a> {
                 Plan::Stop
             } else if whole && self.is_unreferenced(stream, &Section::Block(*span)) {
                 Plan::Remove(Vec::new())
-            } else if self.rules.are_whole()
-                && self.has_all_pending(stream, span)
+            } else if self.rules >= Rules::V13
+                && self.pending_entries_exist(stream, span)
                 && pending().len() == usize::from(span.live)
             {
                 Plan::Skip
@@ -145,7 +147,7 @@ impl<'a> ReferenceRule<'a> {
             };
         }
         let pending = pending();
-        let all_exist = pending.is_empty() || self.has_all_pending(stream, span);
+        let all_exist = pending.is_empty() || self.pending_entries_exist(stream, span);
         if whole && all_exist { Plan::Remove(pending) } else { Plan::ByEntry }
     }
 

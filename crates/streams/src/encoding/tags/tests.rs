@@ -24,18 +24,18 @@ const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.tx
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
 const NEW_IN_REPLIES: [(&str, u8, Feature); 12] = [
-    ("reply", ReplyTag::LongRange as u8, Feature::WholeRules),
-    ("refusal", RefusalTag::ReadTooLarge as u8, Feature::WholeRules),
-    ("refusal", RefusalTag::PatternTooSlow as u8, Feature::WholeRules),
-    ("refusal", RefusalTag::Interrupted as u8, Feature::WholeRules),
-    ("refusal", RefusalTag::TrimReadsTooMuch as u8, Feature::WholeRules),
-    ("reply", ReplyTag::KeysAhead as u8, Feature::WholeRules),
-    ("refusal", RefusalTag::ClockAhead as u8, Feature::WholeRules),
-    ("TimeAhead", 0, Feature::WholeRules),
-    ("TimeAhead", 1, Feature::WholeRules),
-    ("TimeAhead", 2, Feature::WholeRules),
-    ("TimeAhead", 3, Feature::WholeRules),
-    ("refusal of a script", 6, Feature::WholeRules),
+    ("reply", ReplyTag::LongRange as u8, Feature::RulesV13),
+    ("refusal", RefusalTag::ReadTooLarge as u8, Feature::RulesV13),
+    ("refusal", RefusalTag::PatternTooSlow as u8, Feature::RulesV13),
+    ("refusal", RefusalTag::Interrupted as u8, Feature::RulesV13),
+    ("refusal", RefusalTag::TrimReadsTooMuch as u8, Feature::RulesV13),
+    ("reply", ReplyTag::KeysAhead as u8, Feature::RulesV13),
+    ("refusal", RefusalTag::ClockAhead as u8, Feature::RulesV13),
+    ("TimeAhead", 0, Feature::RulesV13),
+    ("TimeAhead", 1, Feature::RulesV13),
+    ("TimeAhead", 2, Feature::RulesV13),
+    ("TimeAhead", 3, Feature::RulesV13),
+    ("refusal of a script", 6, Feature::RulesV13),
 ];
 
 /// The position of the tag in a sample: behind the version.

@@ -8,7 +8,7 @@ use crate::script::command;
 /// A paused group with all controls, whose order has a key of each form.
 pub(crate) fn state() -> State {
     let mut state = State::new();
-    state.adopt_rules(Rules::Paged);
+    state.adopt_rules(Rules::V11);
     let lines = [
         "ensure s g 0 ackwait 100 orderby k maxpending 9 jitter 20",
         "xadd s * k a",

@@ -1,4 +1,4 @@
-//! Random use of a group with a policy under the strict rules, on every path that delivers. Each
+//! Random use of a group with a policy under rules V10, on every path that delivers. Each
 //! delivery keeps the policy, and every entry ends as acknowledged, given up or lost.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,7 +45,7 @@ impl Test {
             acknowledged: 0,
             seen: BTreeMap::new(),
         };
-        test.shard.state.adopt_rules(Rules::Strict);
+        test.shard.state.adopt_rules(Rules::V10);
         test.apply("set 1 entries 4");
         let limit = format!("maxdeliver {DELIVERIES_MAX} deadletter {{s}}:dead");
         test.apply(&format!("ensure s g 0 ackwait {ACK_WAIT_MS} backoff {BACKOFF_MS} {limit}"));
@@ -170,7 +170,7 @@ fn every_delivery_keeps_the_policy_and_every_entry_is_accounted_for() {
 /// A shard whose streams each have an entry that is due to be given up, or to be aged out.
 fn shard_with_due_streams(count: usize, lines: &[&str]) -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::Strict);
+    shard.state.adopt_rules(Rules::V10);
     for number in 0..count {
         for line in lines {
             let line = line.replace("KEY", &number.to_string());
@@ -208,19 +208,19 @@ fn entries_that_wait_for_a_reader_do_not_delay_the_retention_of_other_streams() 
 
 #[test]
 fn a_shard_with_the_lenient_rules_restores_no_group_that_older_programs_refuse() {
-    let mut source = Stored { state: super::samples::strict::state(), ..Stored::default() };
+    let mut source = Stored { state: super::samples::rules_10::state(), ..Stored::default() };
     let [piece] = &source.export()[..] else { panic!("one key, one piece") };
     let restore = Command::Restore { attempt: 1, piece: piece.clone() };
     let mut shard = Stored::default();
     assert!(matches!(shard.apply(Stamp::default(), &restore), Reply::Refused(_)));
-    shard.state.adopt_rules(Rules::Strict);
+    shard.state.adopt_rules(Rules::V10);
     assert_eq!(shard.apply(Stamp::default(), &restore), Reply::Count(1));
 }
 
 #[test]
 fn each_delivery_acknowledgement_and_dead_letter_is_counted_once() {
     let mut state = streams::State::new();
-    state.adopt_rules(Rules::Strict);
+    state.adopt_rules(Rules::V10);
     let read = "xreadgroup group g ann count 9 streams s >";
     for (now_ms, line) in [
         (1, "ensure s g 0 ackwait 100 maxdeliver 2 deadletter {s}:dead"),

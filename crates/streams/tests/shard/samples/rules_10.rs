@@ -1,4 +1,4 @@
-//! Samples of what only a shard with the strict rules writes.
+//! Samples of what only a shard with rules V10 writes.
 
 use streams::command::{Command, Stamp};
 use streams::delivery::Fetched;
@@ -36,7 +36,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
 /// A group that has lost an entry.
 pub(crate) fn state() -> State {
     let mut state = State::new();
-    state.adopt_rules(Rules::Strict);
+    state.adopt_rules(Rules::V10);
     for line in ["ensure s g 0 ackwait 100", "xadd s * f 1", "xadd s maxlen 1 * f 2"] {
         state.apply(&NoBlocks, Stamp { now_ms: 1_000 }, &command(line)).unwrap();
     }

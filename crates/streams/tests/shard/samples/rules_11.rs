@@ -1,4 +1,4 @@
-//! Samples of what only a shard with the paged rules writes.
+//! Samples of what only a shard with rules V11 writes.
 
 use streams::command::{Command, Stamp};
 use streams::limits::PAGE_BLOCKS;
@@ -12,7 +12,7 @@ const NOW: Stamp = Stamp { now_ms: 1_000 };
 /// A stream `s` with three blocks in each of four pages, and a deletion in the second.
 pub(crate) fn sparse() -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::Paged);
+    shard.state.adopt_rules(Rules::V11);
     shard.apply(NOW, &command("set 1 entries 2"));
     for block in 0..3 * PAGE_BLOCKS + 3 {
         let ms = block + 1;

@@ -1,0 +1,112 @@
+//! The cluster behind the server of these tests: node 1 of three. All keys are in one shard, which node 2 leads.
+
+use std::sync::{Arc, Mutex};
+
+use base::{EntryId, Format, ManualClock, NodeId, ShardId};
+use bytes::Bytes;
+use fake_shards::{FakeShards, Request};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use port_common::members::Roster;
+use shard_api::{AdminError, ClusterView, Member, NodeStatus, PeerStatus, ShardStatus, Shards};
+use streams::command::{Add, AddId, Command};
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
+
+pub(super) const SHARD: ShardId = ShardId(3);
+
+pub(super) fn shards() -> Arc<FakeShards> {
+    let peer = |id: u64| PeerStatus {
+        node: NodeId(id),
+        grpc: format!("10.0.0.{id}:6381"),
+        connected: true,
+        ..PeerStatus::default()
+    };
+    let shard = ShardStatus {
+        shard: SHARD,
+        leader: Some(NodeId(2)),
+        voters: vec![NodeId(1), NodeId(2), NodeId(3)],
+        lag: vec![(NodeId(3), 9)],
+        state_hash: 77,
+        ..ShardStatus::default()
+    };
+    let status = NodeStatus {
+        node: NodeId(1),
+        ready: true,
+        peers: (1..=3).map(peer).collect(),
+        shards: vec![shard],
+        node_id_next: 4,
+        format: Format::FIRST,
+        ..NodeStatus::default()
+    };
+    let shards = FakeShards::new(4, Arc::new(ManualClock::at(1))).with_placement(|_| SHARD);
+    shards.update_status(|old| *old = status);
+    shards.record();
+    Arc::new(shards)
+}
+
+/// Appends the entries that a stream lacks. The others are refused.
+pub(super) fn fill(shards: &FakeShards, stream: &'static str, entries: Vec<Entry>) {
+    for Entry { id, fields } in entries {
+        let fields = fields.expect("it has fields");
+        let add = Add { key: stream.into(), id: AddId::Exact(id), fields, ..Add::default() };
+        shards.apply(&Command::Add(add)).unwrap();
+    }
+}
+
+pub(super) fn entries(shards: &FakeShards, stream: &'static str) -> Vec<Entry> {
+    let key = Bytes::from(stream);
+    let all =
+        Query::Range { key, start: EntryId::MIN, end: EntryId::MAX, count: None, reverse: false };
+    match shards.read(SHARD, all).now_or_never() {
+        Some(Ok(Reply::Entries(entries))) => entries,
+        other => panic!("{other:?}"),
+    }
+}
+
+pub(super) fn last_command(shards: &FakeShards) -> Command {
+    let command = |request| match request {
+        Request::Write(command) => Some(command),
+        Request::Read(_) => None,
+    };
+    shards.recorded().into_iter().rev().find_map(command).expect("there was a write")
+}
+
+/// Replaces a node at once, and refuses other changes.
+pub(super) struct FakeRoster {
+    pub(super) shards: Arc<FakeShards>,
+    pub(super) replacements: Mutex<Vec<(NodeId, Member)>>,
+}
+
+impl Roster for FakeRoster {
+    fn outline(&self) -> NodeStatus {
+        self.shards.outline()
+    }
+
+    fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, AdminError>> {
+        self.replacements.lock().unwrap().push((old, member));
+        self.shards.update_status(|status| {
+            let new = NodeId(status.node_id_next);
+            status.node_id_next += 1;
+            let peer = PeerStatus { node: new, connected: true, ..PeerStatus::default() };
+            status.peers.push(peer);
+            let lost = status.peers.iter_mut().find(|peer| peer.node == old);
+            lost.expect("it was a member").replaced_by = Some(new);
+            status.shards[0].voters = vec![NodeId(1), NodeId(2), new];
+            Box::pin(async move { Ok(new) })
+        })
+    }
+
+    fn change(&self, change: shard_api::MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
+        Box::pin(std::future::ready(Err(match change {
+            shard_api::MemberChange::Drain(_) => {
+                AdminError::Unknown("no majority answers".to_owned())
+            }
+            _ => AdminError::Refused("the members are fixed".to_owned()),
+        })))
+    }
+
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>> {
+        Box::pin(std::future::ready(Ok(Format::NEWEST)))
+    }
+}

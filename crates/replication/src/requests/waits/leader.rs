@@ -1,0 +1,327 @@
+//! The leader's half of the waits: which node has which, and what to tell it. Pure. What a reader
+//! receives is not decided here.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use base::NodeId;
+use bytes::Bytes;
+use streams::command::{Command, ReadGroup, Stamp, Step};
+use streams::event::Event;
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
+use streams::{CommandRun, State};
+use tokio::time::Instant;
+
+use crate::requests::waits::message::{Message, ReadResult, Update, WaitReply, Woken};
+use crate::requests::waits::registry::{Registry, WaitId};
+use crate::requests::waits::seats::Ticket;
+
+/// The replies that one poll carries, so that it arrives in time over the slowest line. The node
+/// asks for any other by voiding its ticket.
+const CARRIED_BYTES_MAX: usize = 256 << 10;
+
+/// How long a poll is held while there is no reader to wake.
+const POLL_KEPT: Duration = Duration::from_secs(1);
+
+/// How long a node's waits are kept without a message from it. Longer than a poll, its transit and
+/// a few retries.
+const WAITS_KEPT: Duration = Duration::from_secs(4);
+
+/// What happens at the leader. `R` says where the reply to a message goes.
+pub(super) enum Input<'a, R> {
+    Message {
+        from: NodeId,
+        message: Message,
+        reply_to: R,
+    },
+    /// Log entries were applied.
+    Applied(&'a [Event]),
+    /// How many entries of each stream are about to be proposed.
+    Appending(&'a BTreeMap<&'a Bytes, u64>),
+    /// A standing read has this reply; `None` if its outcome is unknown.
+    Finished(ProposedRead, Option<Reply<Entry>>),
+    /// Time has passed.
+    Tick(Stamp),
+    /// This node no longer leads; the given one may.
+    Deposed(Option<NodeId>),
+}
+
+/// What the leader must do.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Action<R> {
+    Reply(R, WaitReply),
+    /// Its outcome is expected as [`Input::Finished`].
+    Propose(ProposedRead, CommandRun),
+}
+
+/// What the leader knows at one moment.
+pub(super) struct View<'a> {
+    pub(super) state: &'a State,
+    pub(super) now: Instant,
+    pub(super) connection_of: &'a dyn Fn(NodeId) -> Connection,
+}
+
+/// The leader's connection to a node.
+#[derive(Clone, Copy)]
+pub(super) struct Connection {
+    /// When it was made. A newer connection may come from a restarted process.
+    pub(super) since: Duration,
+    /// Whether it is open, and the node was heard lately.
+    pub(super) is_alive: bool,
+}
+
+/// A standing read that the proposer has received.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct ProposedRead {
+    id: WaitId,
+    epoch: u64,
+    ticket: Ticket,
+}
+
+/// The state of a node that has waits here.
+struct WaitingNode<R> {
+    epoch: u64,
+    poll: Option<(R, Instant)>,
+    woken: Woken,
+    /// The size of the replies in `woken`.
+    carried_bytes: usize,
+    last_message: Instant,
+    /// [`Connection::since`] at that message.
+    connected_since: Duration,
+}
+
+/// The waits on a shard, and the nodes that they belong to.
+pub(super) struct LeaderWaits<R> {
+    registry: Registry,
+    nodes: BTreeMap<NodeId, WaitingNode<R>>,
+    /// The reads that have not been proposed. Each belongs to the current epoch of its node.
+    standing: BTreeMap<WaitId, (Ticket, CommandRun)>,
+    actions: Vec<Action<R>>,
+}
+
+impl<R> LeaderWaits<R> {
+    pub(super) fn new() -> Self {
+        Self {
+            registry: Registry::default(),
+            nodes: BTreeMap::new(),
+            standing: BTreeMap::new(),
+            actions: Vec::new(),
+        }
+    }
+
+    /// Whether only a message can change anything.
+    pub(super) fn is_idle(&self) -> bool {
+        self.nodes.is_empty()
+    }
+
+    pub(super) fn has_standing_reads(&self) -> bool {
+        !self.standing.is_empty()
+    }
+
+    /// The group reads that begin to wait with a message.
+    pub(super) fn group_reads<'a>(
+        &'a self,
+        from: NodeId,
+        update: &'a Update,
+    ) -> impl Iterator<Item = &'a ReadGroup> {
+        let again = update.again.iter().filter_map(move |id| self.registry.query((from, *id)));
+        again.chain(update.add.iter().map(|(_, query)| query)).filter_map(|query| match query {
+            Query::WouldDeliver(read) => Some(read),
+            _ => None,
+        })
+    }
+
+    pub(super) fn step(&mut self, view: &View<'_>, input: Input<'_, R>) -> Vec<Action<R>> {
+        let state = view.state;
+        self.pass_over_absent(view);
+        match input {
+            Input::Message { from, message, reply_to } => {
+                self.receive(view, from, message, reply_to);
+                self.pass_over_absent(view);
+            }
+            Input::Applied(events) => {
+                let keys: BTreeSet<&Bytes> = events.iter().map(Event::key).collect();
+                keys.iter().for_each(|key| self.registry.key_changed(state, key));
+            }
+            Input::Appending(counts) => self.expect_entries(state, counts),
+            Input::Finished(read, reply) => self.finish(state, &read, reply),
+            Input::Tick(stamp) => {
+                self.registry.time_passed(state, stamp.now_ms);
+                self.expire(view);
+            }
+            Input::Deposed(leader) => {
+                let nodes = std::mem::replace(self, Self::new()).nodes;
+                let polls = nodes.into_values().filter_map(|node| node.poll);
+                self.actions
+                    .extend(polls.map(|(to, _)| Action::Reply(to, WaitReply::NotLeader(leader))));
+            }
+        }
+        self.wake();
+        std::mem::take(&mut self.actions)
+    }
+
+    fn receive(&mut self, view: &View<'_>, from: NodeId, message: Message, reply_to: R) {
+        let connected_since = (view.connection_of)(from).since;
+        let (Message::Update(Update { epoch, .. }) | Message::Poll { epoch }) = message;
+        if matches!(message, Message::Update(Update { first: true, .. })) {
+            self.forget(view.state, from);
+            let node = WaitingNode {
+                epoch,
+                poll: None,
+                woken: Woken::default(),
+                carried_bytes: 0,
+                last_message: view.now,
+                connected_since,
+            };
+            self.nodes.insert(from, node);
+        }
+        let Some(node) = self.nodes.get_mut(&from).filter(|node| node.epoch == epoch) else {
+            return self.actions.push(Action::Reply(reply_to, WaitReply::Unknown));
+        };
+        node.last_message = view.now;
+        node.connected_since = connected_since;
+        let confirmed = match message {
+            Message::Poll { .. } => node.poll.replace((reply_to, view.now)).map(|(older, _)| older),
+            Message::Update(update) => {
+                self.update(view.state, from, update);
+                Some(reply_to)
+            }
+        };
+        self.actions.extend(confirmed.map(wake_nobody));
+    }
+
+    fn update(&mut self, state: &State, from: NodeId, update: Update) {
+        for id in &update.done {
+            if let Some((ticket, _)) = self.standing.remove(&(from, *id)) {
+                self.report(from, ticket, ReadResult::NotProposed);
+            }
+        }
+        for (id, run) in update.standing {
+            if let Some(ticket) = Ticket::of(&run).filter(|_| run.origin.node == from) {
+                self.standing.insert((from, id), (ticket, run));
+            }
+        }
+        update.done.iter().for_each(|id| self.registry.remove(state, (from, *id)));
+        update.again.iter().for_each(|id| self.registry.resume(state, (from, *id)));
+        for (id, query) in update.add {
+            self.registry.add(state, (from, id), query);
+        }
+    }
+
+    fn expect_entries(&mut self, state: &State, counts: &BTreeMap<&Bytes, u64>) {
+        for (key, count) in counts {
+            let stands = |id| self.standing.contains_key(&id);
+            for (id, share) in self.registry.expect_entries(state, key, *count, stands) {
+                let reads =
+                    self.standing.get_mut(&id).into_iter().flat_map(|(_, run)| &mut run.commands);
+                reads.for_each(|read| limit_to(read, share));
+            }
+        }
+    }
+
+    /// Proposes the standing reads of woken readers, and answers the polls of nodes that have news.
+    fn wake(&mut self) {
+        for (of, id) in self.registry.take_woken() {
+            let Some(node) = self.nodes.get_mut(&of) else { continue };
+            match self.standing.remove(&(of, id)) {
+                None => node.woken.hinted.push(id),
+                // Its client may be gone with the node.
+                Some((ticket, _)) if self.registry.absent().contains(&of) => {
+                    self.report(of, ticket, ReadResult::NotProposed);
+                }
+                Some((ticket, run)) => {
+                    let read = ProposedRead { id: (of, id), epoch: node.epoch, ticket };
+                    self.actions.push(Action::Propose(read, run));
+                }
+            }
+        }
+        for node in self.nodes.values_mut().filter(|node| !node.woken.is_empty()) {
+            if let Some((reply_to, _)) = node.poll.take() {
+                node.carried_bytes = 0;
+                let woken = std::mem::take(&mut node.woken);
+                self.actions.push(Action::Reply(reply_to, WaitReply::Woken(woken)));
+            }
+        }
+    }
+
+    /// Has the registry pass over the readers of each process that may be dead.
+    fn pass_over_absent(&mut self, view: &View<'_>) {
+        let is_absent = |(id, node): &(&NodeId, &WaitingNode<R>)| {
+            let connection = (view.connection_of)(**id);
+            !connection.is_alive || connection.since != node.connected_since
+        };
+        let absent = self.nodes.iter().filter(is_absent).map(|(id, _)| *id).collect();
+        if *self.registry.absent() != absent {
+            self.registry.set_absent(view.state, absent);
+        }
+    }
+
+    /// Passes the outcome of a standing read to its node.
+    fn finish(&mut self, state: &State, read: &ProposedRead, reply: Option<Reply<Entry>>) {
+        let (of, _) = read.id;
+        let Some(node) = self.nodes.get_mut(&of).filter(|node| node.epoch == read.epoch) else {
+            return;
+        };
+        let bytes = node.carried_bytes + reply.as_ref().map_or(0, Reply::approximate_bytes);
+        let Some(reply) = reply.filter(|_| bytes <= CARRIED_BYTES_MAX) else {
+            return self.report(of, read.ticket, ReadResult::Unknown);
+        };
+        node.carried_bytes = bytes;
+        if reply != Reply::Nil {
+            self.registry.remove(state, read.id);
+        }
+        self.report(of, read.ticket, ReadResult::Applied(reply));
+    }
+
+    fn report(&mut self, to: NodeId, ticket: Ticket, result: ReadResult) {
+        if let Some(node) = self.nodes.get_mut(&to) {
+            node.woken.reads.push((ticket, result));
+        }
+    }
+
+    fn forget(&mut self, state: &State, node: NodeId) {
+        if self.nodes.remove(&node).is_some() {
+            self.standing.retain(|(of, _), _| *of != node);
+            self.registry.remove_node(state, node);
+        }
+    }
+
+    /// Forgets the nodes that have stopped polling, and ends the polls that were held long enough.
+    fn expire(&mut self, view: &View<'_>) {
+        let gone = self.nodes.iter().filter(|(_, node)| view.now - node.last_message > WAITS_KEPT);
+        let gone: Vec<NodeId> = gone.map(|(id, _)| *id).collect();
+        gone.into_iter().for_each(|node| self.forget(view.state, node));
+        for node in self.nodes.values_mut() {
+            let expired = node.poll.take_if(|(_, at)| view.now - *at > POLL_KEPT);
+            self.actions.extend(expired.map(|(reply_to, _)| wake_nobody(reply_to)));
+        }
+    }
+}
+
+fn wake_nobody<R>(reply_to: R) -> Action<R> {
+    Action::Reply(reply_to, WaitReply::Woken(Woken::default()))
+}
+
+/// Adds the entries that a command appends, if it succeeds, to the counts by key. Readers of entries
+/// that are not counted are woken when those are applied.
+pub(super) fn count_appends<'a>(command: &'a Command, counts: &mut BTreeMap<&'a Bytes, u64>) {
+    if let Some((key, count)) = command.appends() {
+        *counts.entry(key).or_default() += count;
+    }
+    let Command::Transaction(transaction) = command else { return };
+    for step in &transaction.steps {
+        if let Step::Command(command) = step {
+            count_appends(command, counts);
+        }
+    }
+}
+
+/// Lets a standing read take at most so many entries.
+fn limit_to(read: &mut Command, count: u64) {
+    match read {
+        Command::ReadGroup(read) => read.count = count,
+        Command::Fetch(fetch) => fetch.entries_max = count,
+        _ => {}
+    }
+}
