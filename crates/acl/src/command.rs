@@ -63,7 +63,8 @@ const TABLE: &[(&str, Permission, &str)] = &[
          zscan"),
     ("read stream fast", Permission::ANY, "xlen"),
     ("read stream slow", Permission::READ,
-        "xgroup|getpolicy xgroup|holds xinfo|consumers xinfo|groups xinfo|stream xpending xrange \
+        "xgroup|getpolicy xgroup|holds xgroup|reasons \
+         xinfo|consumers xinfo|groups xinfo|stream xpending xrange \
          xrevrange xscheduled"),
     ("read stream slow blocking", Permission::READ, "xread"),
     ("read string fast", Permission::ANY, "strlen"),
@@ -116,6 +117,7 @@ const RELATIVES: &[(&str, &str)] = &[
     ("xextend", "xclaim"),
     ("xgroup|holds", "xrange"),
     ("xgroup|pause", "xgroup|setpolicy"),
+    ("xgroup|reasons", "xpending"),
     ("xgroup|resume", "xgroup|setpolicy"),
     ("xschedule", "xadd"),
     ("xscheduled", "xrange"),

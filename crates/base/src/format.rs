@@ -91,6 +91,14 @@ pub enum Feature {
     BackupRecords,
     /// Backups in a repository are compressed.
     CompressedBackups,
+    /// FAIRBY, RATE and MAXBACKLOG of a policy.
+    Quotas,
+    /// Scheduled entries with EVERY or CRON.
+    Repeats,
+    /// A reason for an entry that is given back, and a delay for gRPC's RELEASE.
+    Reasons,
+    /// Scripts that use quotas, repeats and reasons.
+    ThirdEdition,
 }
 
 impl Feature {
@@ -136,7 +144,11 @@ impl Feature {
             | Self::OldestEntries
             | Self::Lineages
             | Self::BackupRecords
-            | Self::CompressedBackups => const { Format::supported(13) },
+            | Self::CompressedBackups
+            | Self::Quotas
+            | Self::Repeats
+            | Self::Reasons
+            | Self::ThirdEdition => const { Format::supported(13) },
         }
     }
 }

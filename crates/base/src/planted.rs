@@ -60,6 +60,8 @@ bugs! {
     ScheduledEarly "scheduled-early" "a scheduled entry is appended before it is due"
     ScheduledTwice "scheduled-twice" "a scheduled entry that was appended stays scheduled"
     KeyNotBlocked "key-not-blocked" "an entry that is given back no longer blocks its key"
+    RateIgnoresRetries "rate-ignores-retries" "a group's rate counts only first deliveries"
+    RepeatTwice "repeat-twice" "a repeat that was appended is due again at once"
     AppendTorn "append-torn" "an atomic append whose condition fails adds all entries but the first"
     LeasePassed "lease-passed" "followers elect at once although their leader reads under its lease"
 }

@@ -10,7 +10,7 @@ use streams::reply::{Entry, Reply};
 use streams::scripting::Script;
 use streams::{Call, Dialect};
 
-use crate::commands::{publish, xschedule};
+use crate::commands::{publish, xgroup_policy, xnack, xschedule};
 use crate::protocol::arguments::{Args, integer};
 use crate::protocol::callable;
 use crate::protocol::entry_size::check_entry_size;
@@ -90,6 +90,8 @@ fn step_of(
         Parser::Write(parse) => {
             let command = match spec.name {
                 "XSCHEDULE" => xschedule::schedule_in(script.edition, words)?,
+                "XNACK" => xnack::parse_in(script.edition, words)?,
+                "SETPOLICY" => xgroup_policy::set_in(script.edition, words)?,
                 _ => parse(words)?,
             };
             check_entry_size(&command, bytes_max)?;

@@ -182,6 +182,7 @@ static XGROUP: &[Row] = &[
     row("GETPOLICY",       4, At(2),    NONE,     Read(xgroup_policy::get),       &xgroup_policy::GETPOLICY),
     row("HOLDS",          -4, At(2),    NONE,     Read(xgroup_pause::holds),      &xgroup_pause::HOLDS),
     row("PAUSE",          -4, At(2),    NONE,     Write(xgroup_pause::pause),     &xgroup_pause::PAUSE),
+    row("REASONS",        -4, At(2),    NONE,     Read(xnack::reasons),           &xnack::REASONS),
     row("REDRIVE",        -6, At(2),    OOM,      Write(xgroup_policy::redrive),  &xgroup_policy::REDRIVE),
     row("RESUME",          4, At(2),    NONE,     Write(xgroup_pause::resume),    &xgroup_pause::RESUME),
     row("SETID",          -5, At(2),    NONE,     Write(xgroup::set_id),          &xgroup::SETID),

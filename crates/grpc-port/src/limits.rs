@@ -79,10 +79,6 @@ pub const DELIVERY_GROWTH_MAX: u64 = 4;
 /// the call. The gateway limits their bytes.
 pub const SETTLING_MAX: usize = 64;
 
-/// The longest reason in a dead letter. A longer one is cut, since refusing it would keep the entry
-/// in the queue.
-pub const REASON_BYTES_MAX: usize = 1024;
-
 /// How often a node with waiting calls checks that it still reaches a majority of the nodes. Small
 /// beside the seconds after which a silent peer counts as gone.
 pub const MAJORITY_INTERVAL: Duration = Duration::from_millis(250);

@@ -6,8 +6,9 @@ use bytes::Bytes;
 use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
 use streams::command::Command;
+use streams::limits::REPEAT_MS_MIN;
 use streams::reply::Reply;
-use streams::schedule::{Naming, Schedule, Scheduled, ScheduledPage, When};
+use streams::schedule::{Cron, Naming, Repeat, Schedule, Scheduled, ScheduledPage, When};
 use weir_proto::v1::schedule_request::Due;
 use weir_proto::{Message, v1};
 
@@ -28,6 +29,9 @@ impl StreamsService {
             fields: convert::fields(request.fields, request.fields_text, self.entry_bytes_max)?,
         };
         schedule.when.check()?;
+        if schedule.when.repeat().is_some() && schedule.naming == Naming::Made {
+            return Err(CallFailure::invalid("NO_NAME", "`repeat` needs a `name`"));
+        }
         let Reply::Text(name) = self.backend.write(Command::Schedule(schedule), deadline).await?
         else {
             return Err(CallFailure::unexpected_reply("a scheduled entry"));
@@ -63,7 +67,22 @@ fn when(due: Option<Due>) -> Result<When, CallFailure> {
     match due {
         Some(Due::DelayMs(ms)) => Ok(When::InMs(ms)),
         Some(Due::TimeMs(ms)) => Ok(When::AtMs(ms)),
-        None => Err(CallFailure::invalid("NO_DUE", "set `delay_ms` or `time_ms`")),
+        Some(Due::Repeat(message)) => repeat(&message).map(When::from),
+        None => Err(CallFailure::invalid("NO_DUE", "set `delay_ms`, `time_ms` or `repeat`")),
+    }
+}
+
+fn repeat(repeat: &v1::Repeat) -> Result<Repeat, CallFailure> {
+    let zone = Some(repeat.zone.as_str()).filter(|zone| !zone.is_empty());
+    let invalid = |message: String| CallFailure::invalid("BAD_REPEAT", message);
+    match (repeat.every_ms, repeat.cron.is_empty(), zone) {
+        (ms @ REPEAT_MS_MIN.., true, None) => Ok(Repeat::EveryMs(ms)),
+        (0, false, zone) => calendar::cron(&repeat.cron, zone)
+            .map(Repeat::Cron)
+            .map_err(|error| invalid(error.to_string())),
+        _ => Err(invalid(format!(
+            "a repeat has either `every_ms` of at least {REPEAT_MS_MIN}, or `cron` and perhaps `zone`"
+        ))),
     }
 }
 
@@ -118,5 +137,11 @@ fn response(page: ScheduledPage) -> v1::ListScheduledResponse {
 fn message(scheduled: Scheduled) -> v1::ScheduledEntry {
     let (name, name_bytes) = convert::text_or_bytes(scheduled.name);
     let fields = convert::field_messages(&scheduled.fields);
-    v1::ScheduledEntry { name, name_bytes, due_ms: scheduled.position.ms, fields }
+    let repeat = scheduled.repeat.map(|repeat| match repeat {
+        Repeat::EveryMs(every_ms) => v1::Repeat { every_ms, ..v1::Repeat::default() },
+        Repeat::Cron(Cron { expression, zone }) => {
+            v1::Repeat { every_ms: 0, cron: expression, zone }
+        }
+    });
+    v1::ScheduledEntry { name, name_bytes, due_ms: scheduled.position.ms, fields, repeat }
 }

@@ -7,6 +7,7 @@ use shard_api::defaults::DefaultsChange;
 use streams::command::{Command, GroupStart, Keep};
 use streams::controls::{Controls, Pause};
 use streams::policy::{Policy, Retention};
+use streams::quotas::Quotas;
 use streams::schedule::{Naming, Schedule};
 
 use super::rights::{Operation, Step};
@@ -46,7 +47,7 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
         Command::SetPolicy { key, group, policy } => {
             line("group policy", [key, group], &policy.as_deref().map_or("none".to_owned(), rules))
         }
-        Command::SetPolicyKeepingControls { key, group, policy } => {
+        Command::UpdatePolicy { key, group, policy, .. } => {
             line("group policy", [key, group], &rules(policy))
         }
         Command::Pause { key, group, pause } => match pause {
@@ -164,5 +165,12 @@ fn rules(policy: &Policy) -> String {
     if *jitter_percent > 0 {
         words.push(format!("jitter_percent={jitter_percent}"));
     }
+    let Quotas { fair_by, rate, backlog_max } = &policy.quotas;
+    if let Some(fair_by) = fair_by {
+        words.push(format!("fair_by={}", String::from_utf8_lossy(&fair_by.field)));
+        words.extend(fair_by.per_key.map(|count| format!("per_key={count}")));
+    }
+    words.extend(rate.map(|it| format!("rate={}/{}ms", it.deliveries, it.window_ms)));
+    words.extend(backlog_max.map(|count| format!("backlog_max={count}")));
     words.join(" ")
 }

@@ -5,9 +5,10 @@ use streams::Texts;
 use streams::controls::{Controls, Pause};
 use streams::limits::{
     JITTER_PERCENT_MAX, ORDER_FIELD_BYTES_MAX, POLICY_DELIVERIES_MAX, POLICY_MS_MAX,
-    POLICY_STEPS_MAX,
+    POLICY_STEPS_MAX, RATE_DELIVERIES_MAX,
 };
 use streams::policy::{DeadLetter, Policy};
+use streams::quotas::{FairBy, Quotas, Rate};
 
 use super::failure::CallFailure;
 use super::limits::{ATOMIC_BYTES_ROOM, ITEMS_MAX, PENDING_LIMIT_MAX};
@@ -66,6 +67,7 @@ pub struct StatedPolicy {
     pub dead_letter_key: Bytes,
     pub protect: bool,
     pub controls: StatedControls,
+    pub quotas: StatedQuotas,
 }
 
 /// The controls of a [`StatedPolicy`].
@@ -90,6 +92,47 @@ impl StatedControls {
     }
 }
 
+/// The quotas of a [`StatedPolicy`].
+pub struct StatedQuotas {
+    pub fair_by: Bytes,
+    pub per_key: u64,
+    pub rate_deliveries: u64,
+    pub rate_window_ms: u64,
+    pub backlog_max: u64,
+}
+
+impl StatedQuotas {
+    fn checked(self) -> Result<Quotas, CallFailure> {
+        let Self {
+            fair_by: field,
+            per_key,
+            rate_deliveries: deliveries,
+            rate_window_ms: window_ms,
+            backlog_max,
+        } = self;
+        at_most("the length of `fair_by`", field.len() as u64, ORDER_FIELD_BYTES_MAX as u64)?;
+        at_most("`per_key`", per_key, PENDING_LIMIT_MAX)?;
+        at_most("`rate_deliveries`", deliveries, RATE_DELIVERIES_MAX)?;
+        at_most("`rate_window_ms`", window_ms, POLICY_MS_MAX)?;
+        at_most("`backlog_max`", backlog_max, PENDING_LIMIT_MAX)?;
+        if field.is_empty() && per_key > 0 {
+            return Err(CallFailure::invalid("PER_KEY_ALONE", "`per_key` needs `fair_by`"));
+        }
+        if (deliveries == 0) != (window_ms == 0) {
+            return Err(CallFailure::invalid(
+                "RATE_INCOMPLETE",
+                "`rate_deliveries` and `rate_window_ms` belong together",
+            ));
+        }
+        let per_key = (per_key > 0).then_some(per_key);
+        Ok(Quotas {
+            fair_by: (!field.is_empty()).then_some(FairBy { field, per_key }),
+            rate: (deliveries > 0).then_some(Rate { deliveries, window_ms }),
+            backlog_max: (backlog_max > 0).then_some(backlog_max),
+        })
+    }
+}
+
 impl StatedPolicy {
     pub fn checked(self) -> Result<Box<Policy>, CallFailure> {
         let Self {
@@ -99,6 +142,7 @@ impl StatedPolicy {
             dead_letter_key: key,
             protect,
             controls,
+            quotas,
         } = self;
         at_most("`ack_wait_ms`", ack_wait_ms, POLICY_MS_MAX)?;
         at_most("`deliveries_max`", deliveries_max, POLICY_DELIVERIES_MAX)?;
@@ -116,6 +160,7 @@ impl StatedPolicy {
             dead_letter,
             protect,
             controls: controls.checked()?,
+            quotas: quotas.checked()?,
         }))
     }
 }

@@ -227,6 +227,9 @@ impl From<Rejection> for CallFailure {
     }
 }
 
+/// The part of a name that a message has. gRPC sends it in a header, whose size clients limit.
+const NAME_SHOWN_BYTES_MAX: usize = 128;
+
 /// The error for a refusal by the state machine.
 #[deny(clippy::wildcard_enum_match_arm)]
 #[expect(clippy::too_many_lines, reason = "a table with one arm for each refusal")]
@@ -268,6 +271,20 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
         Refusal::TrimReadsTooMuch => {
             failed("READS_TOO_MUCH", "the trim exceeds the limit for reads; trim less at a time")
         }
+        Refusal::BacklogFull { group, .. } => {
+            let group = String::from_utf8_lossy(&group[..group.len().min(NAME_SHOWN_BYTES_MAX)]);
+            let message =
+                format!("the backlog of the group {group:?} is full; retry when it has caught up");
+            CallFailure::refused(ResourceExhausted, "BACKLOG_FULL", message)
+        }
+        Refusal::FairBesideOrder => failed(
+            "FAIR_BESIDE_ORDER",
+            "a policy can't have both `fair_by` and `order_by`; `per_key` 1 keeps the order",
+        ),
+        Refusal::CronWithoutTime => failed(
+            "CRON_WITHOUT_TIME",
+            "the shard's leader knows no next time for `cron` and `zone`",
+        ),
         Refusal::ClockAhead => failed(
             "CLOCK_AHEAD",
             "the shard's clock is ahead, so the key would expire at once; see `weir status`",

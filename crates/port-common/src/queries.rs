@@ -1,5 +1,7 @@
 //! Queries with replies of their own types.
 
+use std::collections::BTreeMap;
+
 use base::{EntryId, Feature};
 use bytes::Bytes;
 use streams::Texts;
@@ -131,6 +133,25 @@ impl Backend {
         match self.read(Query::Holds { key: key.clone(), group: group.clone(), keys_max }).await? {
             Reply::Holds(holds) => Ok(holds),
             _ => Err(CallFailure::unexpected_reply("the holds of a group")),
+        }
+    }
+
+    /// The reasons of the pending entries from the first to the last of some ascending ids.
+    pub async fn reasons(
+        &self,
+        key: &Bytes,
+        group: &Bytes,
+        ids: &[EntryId],
+    ) -> Result<BTreeMap<EntryId, Bytes>, CallFailure> {
+        let range =
+            ids.first().zip(ids.last()).filter(|_| self.shards.format().has(Feature::Reasons));
+        let Some((&start, &end)) = range else { return Ok(BTreeMap::new()) };
+        match self
+            .read(Query::Reasons { key: key.clone(), group: group.clone(), start, end })
+            .await?
+        {
+            Reply::Reasons(list) => Ok(list.into_iter().collect()),
+            _ => Err(CallFailure::unexpected_reply("a list of reasons")),
         }
     }
 

@@ -98,6 +98,8 @@ impl PendingAnswer {
             | Query::PendingRange { .. }
             | Query::PendingPage { .. }
             | Query::Holds { .. }
+            | Query::Blocker { .. }
+            | Query::Reasons { .. }
             | Query::KeysAhead { .. }
             | Query::Scheduled { .. }
             | Query::Stream { .. }

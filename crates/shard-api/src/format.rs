@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use base::{Feature, Format, NodeId};
 use streams::KeyType;
 use streams::command::{Command, Step};
+use streams::delivery::Action;
 use streams::query::Query;
 use topology::meta::FORMAT_SETTING;
 use topology::{Meta, MetaCommand};
@@ -22,13 +23,25 @@ pub fn fit_scan(query: &mut Query, format: Format) {
     }
 }
 
-/// [`fit_scan`] for the steps of a transaction.
-pub fn fit_scans(command: &mut Command, format: Format) {
-    let Command::Transaction(transaction) = command else { return };
-    for step in &mut transaction.steps {
-        if let Step::Query(query) = step {
-            fit_scan(query, format);
+/// Rewrites a command that needs a newer format into what released programs did for its request, if they
+/// accepted that: they dropped the reason of a retry, and knew fewer types in a scan.
+pub fn fit_command(command: &mut Command, format: Format) {
+    match command {
+        Command::Transaction(transaction) => {
+            for step in &mut transaction.steps {
+                if let Step::Query(query) = step {
+                    fit_scan(query, format);
+                }
+            }
         }
+        Command::Settle { settlements, .. } => {
+            for (_, action) in settlements {
+                if let Action::Retry { reason, .. } | Action::Release { reason, .. } = action {
+                    reason.clear();
+                }
+            }
+        }
+        _ => {}
     }
 }
 

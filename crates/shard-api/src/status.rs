@@ -239,6 +239,8 @@ pub struct ShardStatus {
     pub idle_deleted_count: u64,
     /// Transactions and scripts that a limit has ended after a lasting change.
     pub interrupted_count: u64,
+    /// The entries that EVERY and CRON have appended since this replica was loaded.
+    pub repeated_count: u64,
     /// Scheduled entries whose keys have expired since this replica loaded its state.
     pub scheduled_expired_count: u64,
     /// What the groups have done since this replica loaded its state.

@@ -12,6 +12,7 @@ use streams::command::{
 };
 use streams::controls::Controls;
 use streams::policy::Policy;
+use streams::quotas::{FairBy, Quotas};
 use streams::reply::Reply;
 use streams::{Admit, Batch, CommandRun, NoBlocks, Origin, State, Texts};
 
@@ -29,8 +30,20 @@ fn main() {
     add("add, MAXLEN 1000", 1, trim(false));
     whole_path();
     group();
-    work("read and ack, no order, an entry", None);
-    work("read and ack, ORDERBY, 1,000 keys, an entry", Some("key"));
+    work("read and ack, no order, an entry", 1000, Policy::default());
+    let controls = Controls { order_by: Some("key".into()), ..Controls::default() };
+    work(
+        "read and ack, ORDERBY, 1,000 keys, an entry",
+        1000,
+        Policy { controls, ..Policy::default() },
+    );
+    let quotas = Quotas {
+        fair_by: Some(FairBy { field: "key".into(), per_key: None }),
+        ..Quotas::default()
+    };
+    let fair = Policy { quotas, ..Policy::default() };
+    work("read and ack, FAIRBY, 1,000 keys, an entry", 1000, fair.clone());
+    work("read and ack, FAIRBY, 100,000 keys, an entry", 100_000, fair);
 }
 
 #[expect(clippy::print_stdout, reason = "it is what the program is for")]
@@ -179,9 +192,8 @@ fn group() {
 }
 
 /// Ten workers take turns to acknowledge their ten entries and to read the next ones, until none is
-/// left. Each entry has one of 1,000 keys, at random.
-fn work(what: &str, order_by: Option<&'static str>) {
-    const KEYS: u64 = 1000;
+/// left. Each entry has one of the keys, at random.
+fn work(what: &str, keys_count: u64, policy: Policy) {
     const WORKERS: usize = 10;
     let mut state = State::new();
     let mut apply = |command: Command| {
@@ -189,14 +201,13 @@ fn work(what: &str, order_by: Option<&'static str>) {
     };
     let key = Bytes::from_static(b"stream");
     let group = Bytes::from_static(b"group");
-    let controls = Controls { order_by: order_by.map(Bytes::from), ..Controls::default() };
-    let policy = Box::new(Policy { ack_wait_ms: Some(1000), controls, ..Policy::default() });
+    let policy = Box::new(Policy { ack_wait_ms: Some(1000), ..policy });
     let start = GroupStart::Last;
     apply(Command::GroupEnsure { key: key.clone(), group: group.clone(), start, policy });
     let random = SeededEntropy::new(1);
     let payload = "x".repeat(PAYLOAD_BYTES);
     for _ in 0..ENTRIES {
-        let fields = Texts::of(["key", &random.below(KEYS).to_string(), "payload", &payload]);
+        let fields = Texts::of(["key", &random.below(keys_count).to_string(), "payload", &payload]);
         apply(Command::Add(Add { key: key.clone(), fields, ..Add::default() }));
     }
     let streams = vec![(key.clone(), ReadFrom::New)];

@@ -50,6 +50,7 @@ fn main() {
         ids: (0..1000).map(|seq| EntryId::new(NOW.now_ms, seq)).collect(),
         deliveries: None,
         force: false,
+        reason: Bytes::new(),
     };
     run(&mut shard, &Command::Nack(nacked));
     // A deletion ahead of this group, so that its lag has to be counted.

@@ -18,6 +18,7 @@ pub mod long_range;
 pub mod lost;
 pub mod policy;
 pub mod query;
+pub mod quotas;
 pub mod reply;
 pub mod schedule;
 pub mod scripting;

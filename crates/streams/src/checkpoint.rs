@@ -15,6 +15,7 @@ mod index_values;
 pub(crate) mod load;
 mod order_values;
 pub(crate) mod outline;
+mod quota_values;
 mod restore_values;
 pub(crate) mod salvage;
 mod spans;

@@ -4,6 +4,7 @@
 mod ack;
 mod add;
 mod add_all;
+mod backlog;
 mod claim;
 mod clock;
 mod collection;

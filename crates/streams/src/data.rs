@@ -1,6 +1,7 @@
 //! One key: a stream's entries in blocks, its consumer groups and producers' ids, and reading within
 //! bounds; a string; a collection. Nothing here knows a command.
 
+pub(crate) mod backlog;
 pub(crate) mod block;
 pub(crate) mod budget;
 pub(crate) mod chunks;
@@ -21,12 +22,15 @@ pub(crate) mod key_value;
 pub(crate) mod listing;
 mod listpack;
 pub(crate) mod losses;
+pub(crate) mod number_queue;
 pub(crate) mod order;
 mod ordered_group;
 mod paging;
 pub(crate) mod part_key;
 pub(crate) mod range;
 mod ranked;
+pub(crate) mod rate;
+pub(crate) mod reasons;
 pub(crate) mod resp_size;
 pub(crate) mod retention;
 pub(crate) mod section;
@@ -35,4 +39,5 @@ pub(crate) mod stream;
 pub(crate) mod string;
 pub(crate) mod tail;
 pub(crate) mod timetable;
+pub(crate) mod turns;
 pub(crate) mod walk;

@@ -18,6 +18,7 @@ mod lost;
 mod policy_values;
 pub(crate) mod primitives;
 mod query;
+mod quotas;
 mod reads;
 mod refusal;
 pub(crate) mod reply;
@@ -29,7 +30,9 @@ mod strings;
 mod tags;
 
 pub(crate) use arguments::{read_fields, read_settings};
+pub(crate) use controls::{put_reasons, read_reasons};
 pub(crate) use policy_values::{put_policy, put_retention, read_policy, read_retention};
+pub(crate) use schedule::{put_repeat, read_repeat};
 
 #[cfg(test)]
 pub(crate) mod fuzz;

@@ -26,6 +26,9 @@ pub(crate) const FORMAT_ALL_GROUPS: u32 = 11;
 /// The format that scheduled entries, controls, pauses, atomic appends and defaults need.
 pub(crate) const FORMAT_QUEUES: u32 = 11;
 
+/// The format that quotas and repeats need.
+pub(crate) const FORMAT_QUOTAS: u32 = 13;
+
 /// A request to replace a lost node by a new one.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Replacement {

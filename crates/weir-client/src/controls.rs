@@ -26,11 +26,19 @@ pub struct Controls {
 pub struct Holds {
     /// What is left of its pause; `None` if it runs.
     pub pause: Option<Pause>,
-    /// The number of entries that are blocked behind a pending entry of their key.
+    /// The number of entries that are blocked behind a pending entry of their key, or wait for its turn.
     pub blocked_count: u64,
     /// The keys that block most, the worst first. Only
     /// [`ConsumerGroup::holds`](crate::ConsumerGroup::holds) returns them.
     pub blocking_keys: Vec<BlockingKey>,
+    /// The number of keys that wait for their turn.
+    pub keys_in_line: u64,
+    /// The time until the rate allows a delivery; zero if it does.
+    pub rate_wait: Duration,
+    /// The number of unread and pending entries, if the group has a bound on them.
+    pub backlog: Option<u64>,
+    /// Whether that bound refuses appends.
+    pub backlog_full: bool,
 }
 
 /// For how long a group delivers nothing.
@@ -103,6 +111,10 @@ impl From<v1::Holds> for Holds {
             pause: holds.paused.then(|| left.map_or(Pause::UntilResumed, Pause::For)),
             blocked_count: holds.blocked_count,
             blocking_keys: holds.blocking_keys.into_iter().map(BlockingKey::from).collect(),
+            keys_in_line: holds.keys_in_line,
+            rate_wait: Duration::from_millis(holds.rate_wait_ms),
+            backlog: holds.backlog,
+            backlog_full: holds.backlog_full,
         }
     }
 }

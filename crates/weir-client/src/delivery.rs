@@ -34,6 +34,15 @@ pub enum Verdict {
     Release,
     /// The entry moves to the dead-letter stream, with this reason.
     DeadLetter(String),
+    /// A retry that says why. A cluster before format 13 drops the reason.
+    RetryBecause {
+        /// It is listed with the pending entry, and the last one goes into the dead letter.
+        reason: String,
+        /// `None` is the policy's backoff.
+        delay: Option<Duration>,
+    },
+    /// As [`Verdict::RetryAfter`], but this delivery doesn't count. A cluster before format 13 refuses it.
+    ReleaseAfter(Duration),
 }
 
 /// The result of a settlement.
@@ -105,11 +114,16 @@ impl Delivery {
 
 impl Receipt {
     pub(crate) fn settle(&mut self, verdict: Verdict) -> Settling {
+        let limited_ms = |delay: Duration| ms(delay.min(limits::DELAY_MAX));
         let (action, delay_ms, mut reason) = match verdict {
             Verdict::Ack => (Action::Ack, None, String::new()),
             Verdict::Retry => (Action::Retry, None, String::new()),
-            Verdict::RetryAfter(delay) => {
-                (Action::Retry, Some(ms(delay.min(limits::DELAY_MAX))), String::new())
+            Verdict::RetryAfter(delay) => (Action::Retry, Some(limited_ms(delay)), String::new()),
+            Verdict::RetryBecause { reason, delay } => {
+                (Action::Retry, delay.map(limited_ms), reason)
+            }
+            Verdict::ReleaseAfter(delay) => {
+                (Action::Release, Some(limited_ms(delay)), String::new())
             }
             Verdict::Release => (Action::Release, None, String::new()),
             Verdict::DeadLetter(reason) => (Action::DeadLetter, None, reason),

@@ -10,10 +10,12 @@ use weir_proto::v1;
 use weir_proto::v1::update_group_request::Change;
 
 use crate::call::method;
-use crate::cluster::{FORMAT_ALL_GROUPS, FORMAT_GROUPS, FORMAT_QUEUES};
+use crate::cluster::{FORMAT_ALL_GROUPS, FORMAT_GROUPS, FORMAT_QUEUES, FORMAT_QUOTAS};
 use crate::error::Effect;
 use crate::policy::ms;
-use crate::{Client, Controls, EntryId, Error, Holds, Pause, Policy, Position, limits, pages};
+use crate::{
+    Client, Controls, EntryId, Error, Holds, Pause, Policy, Position, Quotas, limits, pages,
+};
 
 /// A handle to a consumer group, from [`Client::group`]. Clones are cheap.
 #[derive(Clone, Debug)]
@@ -75,6 +77,8 @@ pub struct PendingEntry {
     pub idle: Option<Duration>,
     /// How often the entry has been delivered.
     pub deliveries: u64,
+    /// The last reason with which the entry was given back.
+    pub reason: Option<String>,
 }
 
 /// The result of a redrive, or of one of its steps.
@@ -341,6 +345,10 @@ impl ConsumerGroup {
 
     /// The client, once the cluster is known to ignore no option of this policy.
     async fn checked_for(&self, policy: Option<&Policy>) -> Result<&Client, Error> {
+        let quotas = policy.and_then(|policy| policy.quotas.as_ref());
+        if quotas.is_some_and(|quotas| *quotas != Quotas::default()) {
+            self.client.require_format(FORMAT_QUOTAS).await?;
+        }
         let controls = policy.and_then(|policy| policy.controls.as_ref());
         if controls.is_some_and(|controls| *controls != Controls::default()) {
             self.client.require_format(FORMAT_QUEUES).await?;
@@ -380,6 +388,7 @@ impl From<v1::PendingEntry> for PendingEntry {
             consumer: pages::name(entry.consumer, entry.consumer_bytes),
             idle: entry.idle_ms.map(Duration::from_millis),
             deliveries: entry.deliveries,
+            reason: Some(entry.reason).filter(|reason| !reason.is_empty()),
         }
     }
 }

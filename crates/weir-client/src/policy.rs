@@ -6,7 +6,7 @@ use bytes::Bytes;
 use weir_proto::v1;
 use weir_proto::v1::position::Position as Message;
 
-use crate::{Controls, EntryId, pages};
+use crate::{Controls, EntryId, Quotas, pages};
 
 /// When a group delivers pending entries again, and when it gives them up. By default it delivers
 /// them again after 30 s, without end.
@@ -24,12 +24,22 @@ pub struct Policy {
     /// With `None`, a group keeps the controls that it has; [`Controls::default`] removes them. The
     /// status of a group without controls has `None`.
     pub controls: Option<Controls>,
+    /// With `None`, a group keeps the quotas that it has; [`Quotas::default`] removes them. The status of
+    /// a group without quotas has `None`.
+    pub quotas: Option<Quotas>,
 }
 
 impl Default for Policy {
     fn default() -> Self {
         let ack_wait = Some(Duration::from_secs(30));
-        Self { ack_wait, backoff: Vec::new(), dead_letter: None, protect: false, controls: None }
+        Self {
+            ack_wait,
+            backoff: Vec::new(),
+            dead_letter: None,
+            protect: false,
+            controls: None,
+            quotas: None,
+        }
     }
 }
 
@@ -64,6 +74,12 @@ impl Policy {
     pub fn controls(self, controls: Controls) -> Self {
         Self { controls: Some(controls), ..self }
     }
+
+    /// Replaces all quotas: turns among keys, the rate, and the bound on the backlog.
+    #[must_use]
+    pub fn quotas(self, quotas: Quotas) -> Self {
+        Self { quotas: Some(quotas), ..self }
+    }
 }
 
 impl From<Policy> for v1::Policy {
@@ -77,6 +93,7 @@ impl From<Policy> for v1::Policy {
             dead_letter_stream_bytes,
             protect: policy.protect,
             controls: policy.controls.map(Into::into),
+            quotas: policy.quotas.map(Into::into),
         }
     }
 }
@@ -90,6 +107,7 @@ impl From<v1::Policy> for Policy {
             dead_letter: (policy.deliveries_max > 0).then_some((policy.deliveries_max, stream)),
             protect: policy.protect,
             controls: policy.controls.map(Into::into),
+            quotas: policy.quotas.map(Into::into),
         }
     }
 }

@@ -9,7 +9,7 @@ use weir_proto::v1;
 use weir_proto::v1::schedule_request::Due;
 
 use crate::call::method;
-use crate::cluster::FORMAT_QUEUES;
+use crate::cluster::{FORMAT_QUEUES, FORMAT_QUOTAS};
 use crate::entry::{field_messages, fields_of};
 use crate::error::Effect;
 use crate::policy::{ms, since_epoch};
@@ -20,7 +20,7 @@ use crate::{Client, Detail, Error, limits, pages};
 #[must_use]
 pub struct Schedule {
     stream: Bytes,
-    when: When,
+    timing: Timing,
     naming: Naming,
     fields: Vec<(Bytes, Bytes)>,
 }
@@ -32,6 +32,27 @@ pub enum When {
     In(Duration),
     /// At this time, or at once if it has passed.
     At(SystemTime),
+}
+
+/// When an entry is appended again: once for each time, and after an outage once for all that were missed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Repeat {
+    /// At this interval, at least 10 ms.
+    Every(Duration),
+    /// At the times of a calendar.
+    Cron {
+        /// `[second] minute hour day month weekday`, such as `30 8 * * MON-FRI`.
+        expression: String,
+        /// The IANA name of a time zone, such as `UTC` or `Europe/Berlin`.
+        zone: String,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Timing {
+    Once(When),
+    Repeating(Repeat),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,12 +72,30 @@ pub struct ScheduledEntry {
     pub due: SystemTime,
     /// Names and values, in their order.
     pub fields: Vec<(Bytes, Bytes)>,
+    /// `None` if the entry is appended only once.
+    pub repeat: Option<Repeat>,
 }
 
 impl Schedule {
     /// Creates an entry for `stream` that has no fields yet.
     pub fn to(stream: impl Into<Bytes>, when: When) -> Self {
-        Self { stream: stream.into(), when, naming: Naming::Made, fields: Vec::new() }
+        Self {
+            stream: stream.into(),
+            timing: Timing::Once(when),
+            naming: Naming::Made,
+            fields: Vec::new(),
+        }
+    }
+
+    /// Creates an entry that is appended again and again, until its name is cancelled. Every instance of a
+    /// service may schedule it at its start. A changed rule or changed fields need [`Schedule::replacing`].
+    pub fn repeating(stream: impl Into<Bytes>, name: impl Into<Bytes>, repeat: Repeat) -> Self {
+        Self {
+            stream: stream.into(),
+            timing: Timing::Repeating(repeat),
+            naming: Naming::Given(name.into()),
+            fields: Vec::new(),
+        }
     }
 
     /// Adds a field.
@@ -78,12 +117,13 @@ impl Schedule {
     /// Whether a second attempt within `timeout` does no harm. A name is free again once its entry is
     /// due, and a late replacement would undo a newer one.
     fn is_repeatable(&self, timeout: Duration) -> bool {
-        match (&self.naming, self.when) {
-            (Naming::Made | Naming::Given(_), When::In(delay)) => {
-                delay >= timeout.saturating_add(limits::LATE_WRITE_TIME)
+        match (&self.naming, &self.timing) {
+            (Naming::Made | Naming::Given(_), Timing::Repeating(_)) => true,
+            (Naming::Made | Naming::Given(_), Timing::Once(When::In(delay))) => {
+                *delay >= timeout.saturating_add(limits::LATE_WRITE_TIME)
             }
             // The client does not know the cluster's time, so any moment may be near.
-            (_, When::At(_)) | (Naming::Replacing(_), _) => false,
+            (_, Timing::Once(When::At(_))) | (Naming::Replacing(_), _) => false,
         }
     }
 }
@@ -110,15 +150,19 @@ impl Client {
             }
             Naming::Given(name) | Naming::Replacing(name) => name,
         };
+        let (due, format) = match schedule.timing {
+            Timing::Once(when) => (when.into(), FORMAT_QUEUES),
+            Timing::Repeating(repeat) => (Due::Repeat(repeat.into()), FORMAT_QUOTAS),
+        };
         let message = v1::ScheduleRequest {
             stream_bytes: schedule.stream,
             fields: field_messages(schedule.fields),
-            due: Some(schedule.when.into()),
+            due: Some(due),
             name_bytes: name.clone(),
             replace,
             ..Default::default()
         };
-        self.require_format(FORMAT_QUEUES).await?;
+        self.require_format(format).await?;
         let response = if is_repeatable {
             self.idempotent(message, method!(streams, schedule)).await
         } else {
@@ -213,6 +257,25 @@ impl From<v1::ScheduledEntry> for ScheduledEntry {
             name: pages::name(entry.name, entry.name_bytes),
             due: SystemTime::UNIX_EPOCH + Duration::from_millis(entry.due_ms),
             fields: fields_of(entry.fields),
+            repeat: entry.repeat.map(Into::into),
+        }
+    }
+}
+
+impl From<Repeat> for v1::Repeat {
+    fn from(repeat: Repeat) -> Self {
+        match repeat {
+            Repeat::Every(interval) => Self { every_ms: ms(interval), ..Self::default() },
+            Repeat::Cron { expression, zone } => Self { every_ms: 0, cron: expression, zone },
+        }
+    }
+}
+
+impl From<v1::Repeat> for Repeat {
+    fn from(repeat: v1::Repeat) -> Self {
+        match repeat.every_ms {
+            0 => Self::Cron { expression: repeat.cron, zone: repeat.zone },
+            ms => Self::Every(Duration::from_millis(ms)),
         }
     }
 }

@@ -107,11 +107,17 @@ fn data_backup_and_repository_of_the_fourth_release_are_read_completely() {
     assert_eq!(cluster.status().unwrap()["format"], 12);
     let mut client = cluster.client(0);
     let long_script = ["EVAL", "for i = 1, 200000 do end return 1", "0"];
-    let mut has_whole_rules = || client.call(&long_script).unwrap().to_string() == ":1";
-    assert!(!has_whole_rules());
+    let mut has_rules_13 = || client.call(&long_script).unwrap().to_string() == ":1";
+    assert!(!has_rules_13());
+    assert_refused_until_finished(&cluster, 0, &OF_FORMAT_13);
     let (done, said) = finish(&cluster);
     assert!(done, "{said}");
-    tests::wait::until_true("rules V13", HANG_LIMIT, has_whole_rules).unwrap();
+    tests::wait::until_true("rules V13", HANG_LIMIT, has_rules_13).unwrap();
+    client.ask("XGROUP CREATE newest g 0 MKSTREAM");
+    let is_accepted = || !client.text("XGROUP REASONS newest g").contains("weir upgrade finish");
+    tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
+    client.ask_all(OF_FORMAT_13.map(String::from)).unwrap();
+    client.ask("DEL newest");
     cluster.restart(0).unwrap();
     stored.check(&cluster);
     cluster.wait_equal(HANG_LIMIT).unwrap();
@@ -167,6 +173,17 @@ const OF_FORMAT_12: [&str; 6] = [
     "EVAL redis.call('publish','news','text') 0",
     "EVAL return(cjson.encode(ARGV)) 0",
     "EVAL return(ARGV[1]:len()) 0 text",
+];
+
+/// Requests that nodes of the fourth release couldn't apply.
+const OF_FORMAT_13: [&str; 7] = [
+    "XGROUP SETPOLICY newest g FAIRBY f",
+    "XGROUP SETPOLICY newest g RATE 1 1000",
+    "XGROUP SETPOLICY newest g MAXBACKLOG 1",
+    "XNACK newest g FAIL IDS 1 1-0 REASON why",
+    "XGROUP REASONS newest g",
+    "XSCHEDULE newest EVERY 60000 NAME often f v",
+    "XSCHEDULE newest CRON @daily NAME daily f v",
 ];
 
 fn assert_refused_until_finished(cluster: &Cluster, index: usize, requests: &[&str]) {

@@ -57,6 +57,7 @@ fn entries_of_a_group_are_inspected_requeued_and_redriven() {
         "ack_wait_ms": 3_600_000, "backoff_ms": [0, 1000], "deliveries_max": 3,
         "dead_letter_stream": "{chores}:dead", "protect": true,
         "order_by": null, "pending_max": null, "jitter_percent": 0,
+        "fair_by": null, "per_key": null, "rate_deliveries": null, "rate_window_ms": null, "backlog_max": null,
     });
     assert_eq!(run("policy --ack-wait 1h --protect"), expected);
     for (id, consumer) in [(1, "ann"), (2, "bob"), (3, "bob")] {

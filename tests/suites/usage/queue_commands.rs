@@ -65,7 +65,7 @@ fn an_atomic_append_takes_the_whole_input_or_nothing() {
 }
 
 #[test]
-fn a_policy_changes_only_the_controls_that_are_named() {
+fn a_policy_changes_only_the_options_that_are_named() {
     let cluster = one_node();
     for (options, expected) in [
         ("--create --order-by user --jitter 20%", json!(["user", null, 20])),
@@ -77,6 +77,15 @@ fn a_policy_changes_only_the_controls_that_are_named() {
         let it = json_of(&cluster, &format!("group policy -s tuned -g g {options}"));
         let controls = json!([it["order_by"], it["pending_max"], it["jitter_percent"]]);
         assert_eq!(controls, expected, "{options}");
+    }
+    for (options, expected) in [
+        ("--fair-by user --per-key 2 --rate 50/s", json!(["user", 2, 50, 1000, null])),
+        ("--max-backlog 9 --jitter 5", json!(["user", 2, 50, 1000, 9])),
+        ("--no-fair-by --rate 0", json!([null, null, null, null, 9])),
+    ] {
+        let it = json_of(&cluster, &format!("group policy -s tuned -g g {options}"));
+        let names = ["fair_by", "per_key", "rate_deliveries", "rate_window_ms", "backlog_max"];
+        assert_eq!(json!(names.map(|name| &it[name])), expected, "{options}");
     }
 }
 

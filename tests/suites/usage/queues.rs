@@ -4,8 +4,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use futures::{StreamExt, TryStreamExt};
 use weir_client::{
-    AppendAll, Conditions, Controls, EntryId, Error, Pause, Position, Schedule, ScheduledEntry,
-    Settled, When,
+    Append, AppendAll, Conditions, Controls, EntryId, Error, Pause, Position, Quotas, Repeat,
+    Schedule, ScheduledEntry, Settled, Verdict, When,
 };
 
 use crate::groups::{HOUR, credit, next, patient, with_group, with_group_in};
@@ -109,5 +109,47 @@ fn a_closed_consumer_finishes_its_deliveries_and_holds_no_others() {
         let pending: Vec<_> = group.pending(None, Duration::ZERO).try_collect().await.unwrap();
         let pending: Vec<_> = pending.iter().map(|it| (it.id.ms, it.idle, it.deliveries)).collect();
         assert_eq!(pending, [(2, None, 0)]);
+    });
+}
+
+#[test]
+fn quotas_outlast_a_program_that_knows_none_and_a_retry_keeps_its_reason() {
+    let quotas =
+        Quotas::default().fair_by("name").rate(1, Duration::from_millis(20)).backlog_max(2);
+    with_group("tenants", 2, patient().quotas(quotas.clone()), async |client, group| {
+        let limited = patient().controls(Controls::default().pending_max(7));
+        for policy in [patient(), limited.clone()] {
+            group.set_policy(Some(policy.clone())).await.unwrap();
+            group.create(policy, Position::Start).await.unwrap();
+        }
+        let ordered =
+            group.set_policy(Some(patient().controls(Controls::default().order_by("name")))).await;
+        assert!(matches!(ordered, Err(Error::Refused(it)) if it.reason == "FAIR_BESIDE_ORDER"));
+        assert_eq!(group.status().await.unwrap().policy, Some(limited.quotas(quotas)));
+        let refused = client.append(Append::to("tenants").field("name", "ada")).await;
+        assert!(matches!(refused, Err(Error::Exhausted(it)) if it.reason == "BACKLOG_FULL"));
+
+        let mut consumer = group.consume(credit(1));
+        let retry = Verdict::RetryBecause { reason: "503".to_owned(), delay: Some(HOUR) };
+        next(&mut consumer, 1, 1).await.settle(retry).await.unwrap();
+        next(&mut consumer, 2, 1).await.settle(Verdict::ReleaseAfter(HOUR)).await.unwrap();
+        let pending = group.pending(None, Duration::ZERO).map_ok(|it| (it.deliveries, it.reason));
+        assert_eq!(pending.try_collect().await, Ok(vec![(1, Some("503".to_owned())), (0, None)]));
+    });
+}
+
+#[test]
+fn a_repeat_is_listed_with_its_rule_and_comes_again() {
+    with_group("beats", 0, patient(), async |client, group| {
+        let cron =
+            Repeat::Cron { expression: "* * * * * *".to_owned(), zone: "Asia/Tokyo".to_owned() };
+        client
+            .schedule(Schedule::repeating("beats", "n", cron.clone()).field("f", "v"))
+            .await
+            .unwrap();
+        let seconds = group.consume(credit(2)).take(2).map_ok(|it| (it.entry.id.ms / 1000, it));
+        let seconds: Vec<_> = seconds.try_collect().await.unwrap();
+        assert!(seconds[0].0 < seconds[1].0);
+        assert_eq!(client.scheduled("beats").next().await.unwrap().unwrap().repeat, Some(cron));
     });
 }

@@ -65,6 +65,8 @@ pub static HELP: &[&str] = &[
     "    Return the pause of a group, and the keys that block most entries.",
     "PAUSE <key> <groupname> [FOR <ms>]",
     "    Stop the deliveries of a group.",
+    "REASONS <key> <groupname> [<start> <end>]",
+    "    Return why pending entries were last given back.",
     "REDRIVE <dead-letter-key> [ADDMISSING] IDS <numids> <id> [<id> ...]",
     "    Make entries that groups gave up pending again.",
     "RESUME <key> <groupname>",
@@ -74,6 +76,7 @@ pub static HELP: &[&str] = &[
     "SETPOLICY <key> <groupname> [ACKWAIT <ms>] [BACKOFF <ms>[,<ms>...]]",
     "    [MAXDELIVER <count> DEADLETTER <key>] [PROTECT]",
     "    [ORDERBY <field>] [MAXPENDING <count>] [JITTER <percent>]",
+    "    [FAIRBY <field> [PERKEY <count>]] [RATE <count> <ms>] [MAXBACKLOG <count>]",
     "    Set when pending entries are delivered again, and when they are given up.",
 ];
 

@@ -6,10 +6,12 @@ use streams::command::Command;
 use streams::controls::Controls;
 use streams::limits::{
     JITTER_PERCENT_MAX, ORDER_FIELD_BYTES_MAX, PENDING_LIMIT_MAX, POLICY_DELIVERIES_MAX,
-    POLICY_MS_MAX, POLICY_STEPS_MAX,
+    POLICY_MS_MAX, POLICY_STEPS_MAX, RATE_DELIVERIES_MAX,
 };
 use streams::policy::{DeadLetter, Policy, RedriveRange};
 use streams::query::Query;
+use streams::quotas::{FairBy, Quotas, Rate};
+use streams::scripting::Edition;
 
 use super::xdelex::counted;
 use crate::protocol::arguments::{Args, ids, integer, interval_end, interval_start, is_word};
@@ -39,8 +41,29 @@ pub static REDRIVE: Doc = Doc {
     complexity: "O(1) for each id",
 };
 
+const FAIRBY_FORM: &str = "FAIRBY <field> [PERKEY <n>]";
+
+/// The syntax of each option of XGROUP SETPOLICY.
+const FORMS: [&str; 10] = [
+    "ACKWAIT <ms>",
+    "BACKOFF <ms>[,<ms>...]",
+    "MAXDELIVER <n> DEADLETTER <key>",
+    "PROTECT",
+    "ORDERBY <field>",
+    "MAXPENDING <n>",
+    "JITTER <percent>",
+    FAIRBY_FORM,
+    "RATE <n> <ms>",
+    "MAXBACKLOG <n>",
+];
+
 pub fn set(args: Args<'_>) -> Result<Command, SyntaxError> {
-    let policy = policy(&args[4..])?.map(Box::new);
+    set_in(Edition::NEWEST, args)
+}
+
+/// XGROUP SETPOLICY as a script of this edition calls it.
+pub(crate) fn set_in(edition: Edition, args: Args<'_>) -> Result<Command, SyntaxError> {
+    let policy = policy(edition, &args[4..])?.map(Box::new);
     Ok(Command::SetPolicy { key: args[2].clone(), group: args[3].clone(), policy })
 }
 
@@ -76,25 +99,35 @@ pub fn redrive(args: Args<'_>) -> Result<Command, SyntaxError> {
 }
 
 /// Parses the options; `None` if there are none.
-fn policy(mut rest: &[Bytes]) -> Result<Option<Policy>, SyntaxError> {
+fn policy(edition: Edition, mut rest: &[Bytes]) -> Result<Option<Policy>, SyntaxError> {
     if rest.is_empty() {
         return Ok(None);
     }
     let mut options = Options::default();
+    let mut previous: &[u8] = b"";
     while let [option, behind @ ..] = rest {
-        rest = match behind {
-            behind if is_word(option, "PROTECT") => {
-                options.protect = true;
-                behind
-            }
-            [value, behind @ ..] => {
-                options.set(option, value)?;
-                behind
-            }
-            [] => return Err(SyntaxError::Syntax),
+        rest = if edition >= Edition::Third {
+            options
+                .take_any(option, behind)
+                .map_err(|error| error.with_form(&form_of(option, previous)))?
+        } else {
+            options.take(option, behind)?
         };
+        previous = option;
     }
     options.into_policy().map(Some)
+}
+
+/// The syntax to show for a wrong option. A number is one value too many for the `previous` option, and
+/// an unknown word gets all options.
+fn form_of(option: &[u8], previous: &[u8]) -> String {
+    let meant = if option.first().is_some_and(u8::is_ascii_digit) { previous } else { option };
+    let has_it =
+        |form: &&str| form.split(' ').any(|word| is_word(meant, word.trim_start_matches('[')));
+    FORMS
+        .into_iter()
+        .find(has_it)
+        .map_or_else(|| FORMS.map(|form| format!("[{form}]")).join(" "), str::to_owned)
 }
 
 /// The options of XGROUP SETPOLICY, as far as they are parsed.
@@ -108,9 +141,52 @@ struct Options {
     order_by: Option<Bytes>,
     pending_max: Option<u64>,
     jitter_percent: Option<u64>,
+    fair_by: Option<Bytes>,
+    per_key: Option<u64>,
+    rate: Option<Rate>,
+    backlog_max: Option<u64>,
 }
 
 impl Options {
+    /// Parses one option, and returns the arguments behind its values.
+    fn take_any<'a>(
+        &mut self,
+        option: &[u8],
+        behind: &'a [Bytes],
+    ) -> Result<&'a [Bytes], SyntaxError> {
+        let limit = |name, slot: &mut Option<u64>, value: &Bytes| {
+            set_once(name, slot, between(name, 1, PENDING_LIMIT_MAX, value)?)
+        };
+        match behind {
+            [field, rest @ ..] if is_word(option, "FAIRBY") => {
+                set_once("FAIRBY", &mut self.fair_by, key_field(field, SyntaxError::FairField)?)
+                    .map(|()| rest)
+            }
+            [count, rest @ ..] if is_word(option, "PERKEY") => {
+                limit("PERKEY", &mut self.per_key, count).map(|()| rest)
+            }
+            [count, rest @ ..] if is_word(option, "MAXBACKLOG") => {
+                limit("MAXBACKLOG", &mut self.backlog_max, count).map(|()| rest)
+            }
+            [count, ms, rest @ ..] if is_word(option, "RATE") => {
+                let deliveries = between("<n> of RATE <n> <ms>", 1, RATE_DELIVERIES_MAX, count)?;
+                let window_ms = milliseconds("<ms> of RATE <n> <ms>", 1, ms)?;
+                set_once("RATE", &mut self.rate, Rate { deliveries, window_ms }).map(|()| rest)
+            }
+            _ => self.take(option, behind),
+        }
+    }
+
+    /// [`Options::take_any`] without the quotas, which earlier editions don't have.
+    fn take<'a>(&mut self, option: &[u8], behind: &'a [Bytes]) -> Result<&'a [Bytes], SyntaxError> {
+        if is_word(option, "PROTECT") {
+            self.protect = true;
+            return Ok(behind);
+        }
+        let (value, rest) = behind.split_first().ok_or(SyntaxError::Syntax)?;
+        self.set(option, value).map(|()| rest)
+    }
+
     fn set(&mut self, option: &[u8], value: &Bytes) -> Result<(), SyntaxError> {
         let number = |name, slot: &mut Option<u64>, least, most| {
             set_once(name, slot, between(name, least, most, value)?)
@@ -124,7 +200,7 @@ impl Options {
         } else if is_word(option, "DEADLETTER") {
             set_once("DEADLETTER", &mut self.dead_letter_key, value.clone())
         } else if is_word(option, "ORDERBY") {
-            set_once("ORDERBY", &mut self.order_by, order_field(value)?)
+            set_once("ORDERBY", &mut self.order_by, key_field(value, SyntaxError::OrderField)?)
         } else if is_word(option, "MAXPENDING") {
             number("MAXPENDING", &mut self.pending_max, 1, PENDING_LIMIT_MAX)
         } else if is_word(option, "JITTER") {
@@ -146,12 +222,17 @@ impl Options {
             pending_max: self.pending_max,
             jitter_percent: jitter_percent.expect("JITTER is at most 100"),
         };
+        if self.per_key.is_some() && self.fair_by.is_none() {
+            return Err(SyntaxError::Syntax.with_form(FAIRBY_FORM));
+        }
+        let fair_by = self.fair_by.map(|field| FairBy { field, per_key: self.per_key });
         Ok(Policy {
             ack_wait_ms: self.ack_wait_ms,
             backoff_ms: self.backoff_ms.unwrap_or_default(),
             dead_letter,
             protect: self.protect,
             controls,
+            quotas: Quotas { fair_by, rate: self.rate, backlog_max: self.backlog_max },
         })
     }
 }
@@ -185,10 +266,10 @@ pub fn milliseconds(name: &'static str, least: u64, value: &[u8]) -> Result<u64,
     between(name, least, POLICY_MS_MAX, value)
 }
 
-fn order_field(field: &Bytes) -> Result<Bytes, SyntaxError> {
+fn key_field(field: &Bytes, error: fn(usize) -> SyntaxError) -> Result<Bytes, SyntaxError> {
     match field.len() {
         1..=ORDER_FIELD_BYTES_MAX => Ok(field.clone()),
-        _ => Err(SyntaxError::OrderField(ORDER_FIELD_BYTES_MAX)),
+        _ => Err(error(ORDER_FIELD_BYTES_MAX)),
     }
 }
 
@@ -219,6 +300,7 @@ mod tests {
             backoff_ms: vec![0, 100, 5_000],
             dead_letter,
             protect: true,
+            quotas: Quotas::default(),
             controls: Controls {
                 order_by: Some("user".into()),
                 pending_max: Some(9),
@@ -242,12 +324,12 @@ mod tests {
         use SyntaxError as E;
         let range = |name, least, most| E::NotBetween { name, least, most };
         for (options, error) in [
-            ("ACKWAIT", E::Syntax),
-            ("ACKWAIT x", E::NotInteger),
+            ("ACKWAIT", E::Syntax.with_form("ACKWAIT <ms>")),
+            ("ACKWAIT x", E::NotInteger.with_form("ACKWAIT <ms>")),
             ("ACKWAIT 0", range("ACKWAIT", 1, POLICY_MS_MAX)),
             ("ACKWAIT 2592000001", range("ACKWAIT", 1, POLICY_MS_MAX)),
             ("ACKWAIT 1 ACKWAIT 1", E::SpecifiedTwice("ACKWAIT")),
-            ("BACKOFF 1,,2", E::NotInteger),
+            ("BACKOFF 1,,2", E::NotInteger.with_form("BACKOFF <ms>[,<ms>...]")),
             ("BACKOFF -1", range("BACKOFF", 0, POLICY_MS_MAX)),
             (&format!("BACKOFF {}", ["1"; 33].join(",")), E::BackoffSteps),
             ("MAXDELIVER 3", E::DeadLetterAlone),
@@ -255,10 +337,10 @@ mod tests {
             ("MAXDELIVER 101 DEADLETTER d", range("MAXDELIVER", 1, POLICY_DELIVERIES_MAX)),
             ("MAXPENDING 0", range("MAXPENDING", 1, PENDING_LIMIT_MAX)),
             ("JITTER 101", range("JITTER", 0, 100)),
-            ("JITTER 20%", E::NotInteger),
+            ("JITTER 20%", E::NotInteger.with_form("JITTER <percent>")),
             ("ORDERBY a ORDERBY b", E::SpecifiedTwice("ORDERBY")),
             (&format!("ORDERBY {}", "f".repeat(1025)), E::OrderField(1024)),
-            ("FOO 1", E::Syntax),
+            ("FOO 1", E::Syntax.with_form(&format!("[{}]", FORMS.join("] [")))),
         ] {
             assert_eq!(parse(options), Err(error), "{options}");
         }

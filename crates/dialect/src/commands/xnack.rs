@@ -1,13 +1,16 @@
-//! XNACK: releases pending entries for other consumers.
+//! XNACK: releases pending entries for other consumers. XGROUP REASONS says why they were.
 
 use base::EntryId;
 use bytes::Bytes;
 use streams::command::{Command, Nack, NackMode};
+use streams::delivery::cut_reason;
+use streams::query::Query;
+use streams::scripting::Edition;
 
 use super::xgroup_policy::milliseconds;
-use crate::protocol::arguments::{Args, ids, is_word};
+use crate::protocol::arguments::{Args, ids, interval_end, interval_start, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
-use crate::spec::{Doc, DocGroup};
+use crate::spec::{Doc, DocGroup, ONLY_WEIR};
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Releases pending entries. They belong to no consumer until a reader with CLAIM \
@@ -18,12 +21,38 @@ pub(crate) static DOC: Doc = Doc {
     complexity: "O(1) for each id",
 };
 
+pub(crate) static REASONS: Doc = Doc {
+    summary: "Returns the pending entries that were given back with a reason, each with its last one.",
+    group: DocGroup::Stream,
+    since: ONLY_WEIR,
+    complexity: "O(N) in the number of returned reasons",
+};
+
+pub(crate) fn reasons(args: Args<'_>) -> Result<Query, SyntaxError> {
+    let (start, end) = match &args[4..] {
+        [] => (EntryId::MIN, EntryId::MAX),
+        [start, end] => (interval_start(start)?, interval_end(end)?),
+        _ => {
+            return Err(
+                SyntaxError::Syntax.with_form("XGROUP REASONS <key> <group> [<start> <end>]")
+            );
+        }
+    };
+    Ok(Query::Reasons { key: args[2].clone(), group: args[3].clone(), start, end })
+}
+
 pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
+    parse_in(Edition::NEWEST, args)
+}
+
+/// XNACK as a script of this edition calls it.
+pub(crate) fn parse_in(edition: Edition, args: Args<'_>) -> Result<Command, SyntaxError> {
     let mode = mode(&args[3])?;
     let mut ids = None;
     let mut deliveries = None;
     let mut force = false;
     let mut delay_ms = None;
+    let mut reason = Bytes::new();
     let mut rest = &args[4..];
     while let [option, behind @ ..] = rest {
         rest = match behind {
@@ -44,17 +73,25 @@ pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
                 delay_ms = Some(milliseconds("DELAY", 0, delay)?);
                 rest
             }
+            [text, rest @ ..] if edition >= Edition::Third && is_word(option, "REASON") => {
+                reason = cut_reason(text);
+                rest
+            }
+            // REASON lacks its text, or the text has several words.
+            _ if edition >= Edition::Third && is_word(option, "REASON") || !reason.is_empty() => {
+                let error = Box::new(SyntaxError::NackUnknownOption(Echo::new(option)));
+                return Err(SyntaxError::WithForm {
+                    error,
+                    form: "REASON <text>, with the text as one argument".to_owned(),
+                });
+            }
             _ => return Err(SyntaxError::NackUnknownOption(Echo::new(option))),
         };
     }
     let ids = ids.ok_or(SyntaxError::NackIdsMissing)?;
     let key = args[1].clone();
     let group = args[2].clone();
-    let nack = Nack { key, group, mode, ids, deliveries, force };
-    Ok(match delay_ms {
-        Some(delay_ms) => Command::NackFor { nack, delay_ms },
-        None => Command::Nack(nack),
-    })
+    Ok(Nack { key, group, mode, ids, deliveries, force, reason }.with_delay(delay_ms))
 }
 
 fn mode(arg: &[u8]) -> Result<NackMode, SyntaxError> {
@@ -90,7 +127,7 @@ mod tests {
         let ids = vec![EntryId::new(5, 1), EntryId::new(6, 0)];
         let key = "s".into();
         let group = "g".into();
-        Ok(Command::Nack(Nack { key, group, mode, ids, deliveries, force }))
+        Ok(Command::Nack(Nack { key, group, mode, ids, deliveries, force, reason: Bytes::new() }))
     }
 
     #[test]

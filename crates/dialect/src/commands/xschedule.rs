@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use streams::Texts;
 use streams::command::Command;
-use streams::limits::ITEMS_MAX;
+use streams::limits::{ITEMS_MAX, REPEAT_MS_MIN, SCHEDULED_AHEAD_MS_MAX};
 use streams::query::Query;
-use streams::schedule::{Naming, Schedule, When};
+use streams::schedule::{Naming, Repeat, Schedule, When};
 use streams::scripting::Edition;
 
 use super::xgroup_policy::{between, set_once};
@@ -16,7 +16,8 @@ use crate::spec::{Doc, DocGroup, ONLY_WEIR};
 pub(crate) static XSCHEDULE: Doc = Doc {
     summary: "Appends an entry when it is due, and returns the name under which it waits. An entry \
               that waits under this name already stays, unless REPLACE is given. After IN or AT in \
-              capitals, `name` and `replace` in lower case are fields. It has no option of XADD.",
+              capitals, `name` and `replace` in lower case are fields. It has no option of XADD. \
+              With EVERY or CRON, which need NAME, it is appended again and again.",
     group: DocGroup::Stream,
     since: ONLY_WEIR,
     complexity: "O(log N) in the number of scheduled entries",
@@ -39,18 +40,63 @@ pub(crate) static XSCHEDULED: Doc = Doc {
 
 const COUNT_DEFAULT: u64 = 100;
 
+const EVERY_FORM: &str = "EVERY <ms> NAME <name> [REPLACE] <field> <value> ...";
+const CRON_FORM: &str = "CRON <expression> [TZ <zone>] NAME <name> [REPLACE] <field> <value> ...";
+
 /// Options of XADD that would pass for the name of the first field. They count in capitals only,
 /// unlike IFLAST: `maxlen` may well be a field.
 const APPEND_OPTIONS: [&str; 5] = ["NOMKSTREAM", "MAXLEN", "MINID", "IDMP", "IDMPAUTO"];
 
 pub(crate) fn schedule(args: Args<'_>) -> Result<Command, SyntaxError> {
-    schedule_in(Edition::Second, args)
+    if !is_word(&args[2], "CRON") {
+        return schedule_in(Edition::NEWEST, args);
+    }
+    let (zone, rest) = match &args[4..] {
+        [option, zone, rest @ ..] if is_word(option, "TZ") => {
+            (Some(String::from_utf8_lossy(zone)), rest)
+        }
+        rest => (None, rest),
+    };
+    let cron = calendar::cron(&String::from_utf8_lossy(&args[3]), zone.as_deref())?;
+    entry(Edition::NEWEST, args, Repeat::Cron(cron).into(), rest)
+        .map_err(|error| error.with_form(CRON_FORM))
 }
 
 /// XSCHEDULE as a script of this edition calls it.
 pub(crate) fn schedule_in(edition: Edition, args: Args<'_>) -> Result<Command, SyntaxError> {
-    let when = when(&args[2], &args[3])?;
-    let (naming, fields) = naming(&args[2], &args[4..])?;
+    let with_time = |when| entry(edition, args, when, &args[4..]);
+    if edition < Edition::Third {
+        return with_time(when(&args[2], &args[3])?);
+    }
+    if is_word(&args[2], "CRON") {
+        return Err(SyntaxError::CronInScript);
+    }
+    if is_word(&args[2], "EVERY") {
+        let every =
+            between("EVERY", REPEAT_MS_MIN, SCHEDULED_AHEAD_MS_MAX, &args[3]).map(When::EveryMs);
+        return every.and_then(with_time).map_err(|error| error.with_form(EVERY_FORM));
+    }
+    match when(&args[2], &args[3]) {
+        Err(SyntaxError::DueTimeMissing) => Err(SyntaxError::DueTimeOrRepeatMissing),
+        when => with_time(when?),
+    }
+}
+
+/// Parses the `rest` of the arguments, behind the time.
+fn entry(
+    edition: Edition,
+    args: Args<'_>,
+    when: When,
+    rest: &[Bytes],
+) -> Result<Command, SyntaxError> {
+    let (naming, fields) = naming(&args[2], rest)?;
+    // Taken for a field, a misplaced TZ would leave the entry in UTC.
+    let lacks_zone = matches!(when, When::Cron(_)) && !is_word(&args[4], "TZ");
+    let has_late_zone =
+        lacks_zone && fields.iter().step_by(2).any(|name| is_option(&args[2], name, "TZ"));
+    if when.repeat().is_some() && naming == Naming::Made || has_late_zone {
+        return Err(SyntaxError::Syntax);
+    }
     if edition >= Edition::Second
         && let Some(option) = fields.first().and_then(|first| append_option(&args[2], first))
     {
@@ -143,21 +189,21 @@ mod tests {
         assert_eq!(schedule(&args(line)), Ok(Command::Schedule(expected)), "{line}");
     }
 
+    const SOON: When = When::InMs(5);
+
     #[test]
     fn an_entry_has_a_time_and_may_have_a_name() {
-        let soon = When::InMs(5);
-        check("XSCHEDULE s IN 5 a 1", soon, Naming::Made, "a 1");
+        check("XSCHEDULE s IN 5 a 1", SOON, Naming::Made, "a 1");
         check("XSCHEDULE s AT 0 a 1 b 2", When::AtMs(0), Naming::Made, "a 1 b 2");
-        check("XSCHEDULE s IN 5 NAME n a 1", soon, Naming::Given("n".into()), "a 1");
-        check("xschedule s in 5 name n replace a 1", soon, Naming::Replacing("n".into()), "a 1");
+        check("XSCHEDULE s IN 5 NAME n a 1", SOON, Naming::Given("n".into()), "a 1");
+        check("xschedule s in 5 name n replace a 1", SOON, Naming::Replacing("n".into()), "a 1");
     }
 
     #[test]
     fn a_field_called_name_is_not_taken_for_the_option() {
-        let soon = When::InMs(5);
-        check("XSCHEDULE s IN 5 name ann age 7", soon, Naming::Made, "name ann age 7");
-        check("XSCHEDULE s IN 5 NAME n NAME ann", soon, Naming::Given("n".into()), "NAME ann");
-        check("XSCHEDULE s IN 5 NAME n replace 1", soon, Naming::Given("n".into()), "replace 1");
+        check("XSCHEDULE s IN 5 name ann age 7", SOON, Naming::Made, "name ann age 7");
+        check("XSCHEDULE s IN 5 NAME n NAME ann", SOON, Naming::Given("n".into()), "NAME ann");
+        check("XSCHEDULE s IN 5 NAME n replace 1", SOON, Naming::Given("n".into()), "replace 1");
     }
 
     #[test]
@@ -165,7 +211,7 @@ mod tests {
         use SyntaxError as E;
         let arity = || E::Arity("xschedule".to_owned());
         for (rest, error) in [
-            ("5000 a 1 b", E::DueTimeMissing),
+            ("5000 a 1 b", E::DueTimeOrRepeatMissing),
             ("IN 5s a 1", E::NotInteger),
             ("IN -1 a 1", E::DueTimeNegative),
             ("AT 1800000000 a 1", E::Seconds(DueTimeInSeconds)),

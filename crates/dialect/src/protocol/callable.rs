@@ -49,6 +49,7 @@ const TABLE: &[(Edition, Effect, &str)] = &[
          zremrangebyscore",
     ),
     (Edition::Second, Effect::Grows, "hincrby hmset hset hsetnx sadd zadd zincrby"),
+    (Edition::Third, Effect::Reads, "xgroup|reasons"),
 ];
 
 /// The commands whose first argument is a subcommand.

@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use calendar::CronError;
 use streams::schedule::DueTimeInSeconds;
 
 use super::setting_error::SettingError;
@@ -316,8 +317,21 @@ pub enum SyntaxError {
     DeadLetterAlone,
     #[error("ERR the field of ORDERBY has 1 to {0} bytes")]
     OrderField(usize),
+    #[error("ERR the field of FAIRBY has 1 to {0} bytes")]
+    FairField(usize),
+    /// An error that names no option by itself, with the right syntax.
+    #[error("{error}; the form is {form}")]
+    WithForm { error: Box<SyntaxError>, form: String },
+    #[error("ERR {0}")]
+    Cron(#[from] CronError),
+    #[error("ERR a script can't use CRON; use EVERY, or send XSCHEDULE outside the script")]
+    CronInScript,
     #[error("ERR syntax error, expected IN <ms> or AT <unix-ms> after the key")]
     DueTimeMissing,
+    #[error(
+        "ERR syntax error, expected IN <ms> or AT <unix-ms> after the key, or EVERY <ms> or CRON <expression>"
+    )]
+    DueTimeOrRepeatMissing,
     #[error("ERR the time of IN or AT must be >= 0")]
     DueTimeNegative,
     #[error("ERR syntax error, REPLACE must follow NAME <name>")]
@@ -438,6 +452,16 @@ pub enum SyntaxError {
 }
 
 impl SyntaxError {
+    /// Adds the right syntax to an error that says nothing about it.
+    pub(crate) fn with_form(self, form: &str) -> Self {
+        match self {
+            Self::Syntax | Self::NotInteger => {
+                Self::WithForm { error: Box::new(self), form: form.to_owned() }
+            }
+            clear => clear,
+        }
+    }
+
     /// Whether a request is larger than Weir allows. Its whole transaction or script is refused then.
     pub fn is_limit(&self) -> bool {
         matches!(

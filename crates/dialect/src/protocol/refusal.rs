@@ -50,6 +50,19 @@ pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
             "ERR the trim would read more than 64 MiB of blocks with pending entries; trim less at a \
              time, or use ~"
         }
+        Refusal::BacklogFull { key, group } => {
+            return Cow::Owned(format!(
+                "FULL the group '{}' of '{}' has reached its MAXBACKLOG; retry when it has caught up",
+                Echo::new(group),
+                Echo::new(key)
+            ));
+        }
+        Refusal::FairBesideOrder => {
+            "ERR FAIRBY and ORDERBY exclude each other; FAIRBY <field> PERKEY 1 keeps the order"
+        }
+        Refusal::CronWithoutTime => {
+            "ERR the shard's leader knows no next time for this CRON and TZ"
+        }
         Refusal::ClockAhead => {
             "ERR the shard's clock is ahead of this time, so the key would expire at once; see \
              weir status"

@@ -64,6 +64,7 @@ pub fn write(
         Reply::Policy(None) => out.null(),
         Reply::Policy(Some(found)) => queues::policy(out, found),
         Reply::Holds(holds) => queues::holds(out, holds),
+        Reply::Reasons(list) => queues::reasons(out, list),
         Reply::Scheduled(page) => queues::scheduled(out, page),
         Reply::Type(found) => out.simple(found.map_or("none", key_type::name)),
         Reply::Listing(found) => listing::write(out, found),
@@ -77,6 +78,7 @@ pub fn write(
         | Reply::StreamPage(_)
         | Reply::GroupPage(_)
         | Reply::KeysAhead(_)
+        | Reply::Crons(_)
         | Reply::PendingPage(_) => out.null(),
         Reply::Resolved(reply) => return write(out, reply, form),
         Reply::Script(items) | Reply::Publishing { items, .. } => {
@@ -86,11 +88,7 @@ pub fn write(
         Reply::Signed(number) => out.integer(*number),
         Reply::Text(text) => out.bulk(text),
         Reply::Keys(keys) => each(out, keys, |out, key| out.bulk(key)),
-        Reply::Scanned { next, keys } => {
-            out.array(2);
-            out.bulk(itoa::Buffer::new().format(*next));
-            each(out, keys, |out, key| out.bulk(key));
-        }
+        Reply::Scanned { next, keys } => scanned(out, *next, keys),
         Reply::Refused(refusal) => {
             let text = refusal_text(refusal);
             out.error(&text);
@@ -98,6 +96,13 @@ pub fn write(
         }
     }
     None
+}
+
+/// `[cursor, keys]`.
+fn scanned(out: &mut Writer<'_>, next: u64, keys: &[Bytes]) {
+    out.array(2);
+    out.bulk(itoa::Buffer::new().format(next));
+    each(out, keys, |out, key| out.bulk(key));
 }
 
 /// `[cursor, claimed entries or their ids, deleted ids]`.

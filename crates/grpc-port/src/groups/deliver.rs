@@ -227,7 +227,7 @@ impl Unsent {
 impl Drop for Unsent {
     fn drop(&mut self) {
         let release =
-            |it: &Fetched<Entry>| (Token { id: it.entry.id, number: it.number }, Action::Release);
+            |it: &Fetched<Entry>| (Token { id: it.entry.id, number: it.number }, Action::RELEASE);
         // If this fails, the entries fall due after ACKWAIT.
         drop(self.call.propose(self.entries.iter().map(release).collect()));
     }

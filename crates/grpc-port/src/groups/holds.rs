@@ -6,6 +6,7 @@ use port_common::checks;
 use port_common::failure::{CallFailure, Code};
 use streams::command::Command;
 use streams::controls::{BlockingKey, Holds, Pause};
+use streams::quotas::QuotaUsage;
 use streams::reply::GroupStatus;
 use weir_proto::v1;
 
@@ -68,7 +69,7 @@ pub(super) async fn described(
         Err(failure) if failure.code() == Code::NotFound => Holds::default(),
         Err(failure) => return Err(failure),
     };
-    let holds = (holds != Holds::default()).then(|| message(holds));
+    let holds = Some(message(holds)).filter(|it| *it != v1::Holds::default());
     Ok(v1::Group { holds, ..messages::group(status) })
 }
 
@@ -79,7 +80,18 @@ fn message(holds: Holds) -> v1::Holds {
         Pause::UntilResumed => (true, None),
     };
     let blocking_keys = holds.blocking.into_iter().map(key_message).collect();
-    v1::Holds { paused, pause_left_ms, blocked_count: holds.blocked_count, blocking_keys }
+    let QuotaUsage { keys_in_line, rate_wait_ms, backlog, is_full } =
+        holds.quotas.unwrap_or_default();
+    v1::Holds {
+        paused,
+        pause_left_ms,
+        blocked_count: holds.blocked_count,
+        blocking_keys,
+        keys_in_line,
+        rate_wait_ms,
+        backlog,
+        backlog_full: is_full,
+    }
 }
 
 fn key_message(key: BlockingKey) -> v1::BlockingKey {

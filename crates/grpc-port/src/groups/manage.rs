@@ -1,9 +1,9 @@
 //! Creating, changing and deleting groups.
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use port_common::failure::{CallFailure, Code};
 use streams::command::{Command, GroupStart};
-use streams::policy::Policy;
+use streams::policy::{Policy, Unstated};
 use weir_proto::v1;
 use weir_proto::v1::update_group_request::Change;
 
@@ -16,7 +16,7 @@ impl GroupCall {
         request: v1::CreateGroupRequest,
     ) -> Result<v1::CreateGroupResponse, CallFailure> {
         let stated = messages::policy(request.policy.unwrap_or_default())?;
-        let policy = Box::new(stated.policy().clone());
+        let policy = stated.policy.clone();
         let start = match request.position {
             Some(position) => messages::start(position)?,
             None => GroupStart::After(EntryId::MIN),
@@ -30,7 +30,7 @@ impl GroupCall {
         let ensure = Command::GroupEnsure { key, group, start, policy };
         let created = match self.backend.count(ensure, self.deadline).await {
             Ok(count) => count > 0,
-            // Controls that an operator has added must not keep workers from starting.
+            // Options that an operator has added must not keep workers from starting.
             Err(failure) if failure.code() == Code::AlreadyExists && self.has(&stated).await? => {
                 false
             }
@@ -42,7 +42,7 @@ impl GroupCall {
     /// Whether the group exists with this policy.
     async fn has(&self, stated: &RequestedPolicy) -> Result<bool, CallFailure> {
         match self.status().await {
-            Ok(status) => Ok(status.policy.is_some_and(|present| stated.matches(present))),
+            Ok(status) => Ok(status.policy.is_some_and(|present| stated.matches(&present))),
             Err(failure) if failure.code() == Code::NotFound => Ok(false),
             Err(failure) => Err(failure),
         }
@@ -53,10 +53,7 @@ impl GroupCall {
         request: v1::UpdateGroupRequest,
     ) -> Result<v1::UpdateGroupResponse, CallFailure> {
         let command = match request.change {
-            Some(Change::Policy(policy)) => match messages::policy(policy)? {
-                RequestedPolicy::Whole(policy) => self.set_policy(Some(policy)),
-                RequestedPolicy::WithoutControls(policy) => self.keeping_controls(policy).await?,
-            },
+            Some(Change::Policy(policy)) => self.updating(messages::policy(policy)?).await?,
             Some(Change::RemovePolicy(true)) => self.set_policy(None),
             _ => return Err(CallFailure::invalid("NO_CHANGE", "set `policy` or `remove_policy`")),
         };
@@ -68,23 +65,28 @@ impl GroupCall {
         Command::SetPolicy { key: self.key.clone(), group: self.group.clone(), policy }
     }
 
-    /// The command that sets a policy and leaves the group's controls as they are.
-    async fn keeping_controls(&self, policy: Box<Policy>) -> Result<Command, CallFailure> {
-        // A node may learn of the new format after another has set controls. Its command is then
-        // refused, instead of removing them.
-        let may_have_controls =
-            self.backend.shards.format().has(Feature::Controls) || self.has_controls().await?;
-        if !may_have_controls {
-            return Ok(self.set_policy(Some(policy)));
-        }
-        let key = self.key.clone();
-        let group = self.group.clone();
-        Ok(Command::SetPolicyKeepingControls { key, group, policy })
+    /// The command that sets a policy and leaves its unstated parts as they are.
+    async fn updating(&self, requested: RequestedPolicy) -> Result<Command, CallFailure> {
+        let RequestedPolicy { policy, unstated } = requested;
+        Ok(match unstated {
+            Some(unstated) if self.may_have(unstated).await? => Command::UpdatePolicy {
+                key: self.key.clone(),
+                group: self.group.clone(),
+                policy,
+                unstated,
+            },
+            Some(_) | None => self.set_policy(Some(policy)),
+        })
     }
 
-    async fn has_controls(&self) -> Result<bool, CallFailure> {
-        let present = self.backend.policy(&self.key, &self.group).await?;
-        Ok(present.is_some_and(|policy| policy.controls.is_set()))
+    /// A node may learn of a new format after another has set its options. Its command is then refused,
+    /// instead of removing them.
+    async fn may_have(&self, unstated: Unstated) -> Result<bool, CallFailure> {
+        if self.backend.shards.format().has(unstated.feature()) {
+            return Ok(true);
+        }
+        let present = self.backend.policy(&self.key, &self.group).await?.unwrap_or_default();
+        Ok(Policy::default().completed(Some(unstated), &present) != Policy::default())
     }
 
     pub(super) async fn seek(

@@ -2,50 +2,39 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use port_common::checks::{StatedControls, StatedPolicy, at_most};
+use port_common::checks::{StatedControls, StatedPolicy, StatedQuotas, at_most};
 use port_common::failure::CallFailure;
 use streams::command::GroupStart;
 use streams::controls::Controls;
-use streams::delivery::{Action, Fetched, Settled, Token};
+use streams::delivery::{Action, Fetched, Settled, Token, cut_reason};
 use streams::limits::POLICY_MS_MAX;
-use streams::policy::Policy;
+use streams::policy::{Policy, Unstated};
+use streams::quotas::Quotas;
 use streams::reply::{Entry, GroupStatus};
 use weir_proto::v1;
 use weir_proto::v1::position::Position;
 
 use crate::convert;
-use crate::limits::{ITEMS_MAX, REASON_BYTES_MAX};
+use crate::limits::ITEMS_MAX;
 
 /// Without a limit, the entries of a lost response would stay pending for ever.
 const ACK_WAIT_MS_DEFAULT: u64 = 30_000;
 
 /// The policy in a request.
-pub(super) enum RequestedPolicy {
-    Whole(Box<Policy>),
-    /// It says nothing about controls. Its sender may not know that there are any.
-    WithoutControls(Box<Policy>),
+pub(super) struct RequestedPolicy {
+    pub(super) policy: Box<Policy>,
+    pub(super) unstated: Option<Unstated>,
 }
 
 impl RequestedPolicy {
-    /// The policy for a new group.
-    pub(super) fn policy(&self) -> &Policy {
-        let (Self::Whole(policy) | Self::WithoutControls(policy)) = self;
-        policy
-    }
-
     /// Whether a group with the policy `present` has all that was requested.
-    pub(super) fn matches(&self, present: Policy) -> bool {
-        match self {
-            Self::Whole(policy) => **policy == present,
-            Self::WithoutControls(policy) => {
-                **policy == Policy { controls: Controls::default(), ..present }
-            }
-        }
+    pub(super) fn matches(&self, present: &Policy) -> bool {
+        self.policy.completed(self.unstated, present) == *present
     }
 }
 
 pub(super) fn policy(policy: v1::Policy) -> Result<RequestedPolicy, CallFailure> {
-    let has_controls = policy.controls.is_some();
+    let unstated = Unstated::of(policy.controls.is_some(), policy.quotas.is_some());
     let text = policy.dead_letter_stream;
     let bytes = policy.dead_letter_stream_bytes;
     let stated = StatedPolicy {
@@ -60,13 +49,35 @@ pub(super) fn policy(policy: v1::Policy) -> Result<RequestedPolicy, CallFailure>
         )?,
         protect: policy.protect,
         controls: controls(policy.controls.unwrap_or_default())?,
+        quotas: quotas(policy.quotas.unwrap_or_default())?,
     };
-    let policy = stated.checked()?;
-    Ok(if has_controls {
-        RequestedPolicy::Whole(policy)
-    } else {
-        RequestedPolicy::WithoutControls(policy)
-    })
+    Ok(RequestedPolicy { policy: stated.checked()?, unstated })
+}
+
+fn quotas(quotas: v1::Quotas) -> Result<StatedQuotas, CallFailure> {
+    let v1::Quotas {
+        fair_by,
+        fair_by_bytes,
+        per_key,
+        rate_deliveries,
+        rate_window_ms,
+        backlog_max,
+    } = quotas;
+    let fair_by = convert::name_with_bytes_twin("fair_by", "TWO_NAMES", fair_by, fair_by_bytes)?;
+    Ok(StatedQuotas { fair_by, per_key, rate_deliveries, rate_window_ms, backlog_max })
+}
+
+fn quotas_message(quotas: Quotas) -> v1::Quotas {
+    let (field, per_key) = quotas.fair_by.map(|it| (it.field, it.per_key)).unwrap_or_default();
+    let (fair_by, fair_by_bytes) = convert::text_or_bytes(field);
+    v1::Quotas {
+        fair_by,
+        fair_by_bytes,
+        per_key: per_key.unwrap_or(0),
+        rate_deliveries: quotas.rate.map_or(0, |it| it.deliveries),
+        rate_window_ms: quotas.rate.map_or(0, |it| it.window_ms),
+        backlog_max: quotas.backlog_max.unwrap_or(0),
+    }
 }
 
 fn controls(controls: v1::Controls) -> Result<StatedControls, CallFailure> {
@@ -99,6 +110,7 @@ fn policy_message(policy: Policy) -> v1::Policy {
         protect: policy.protect,
         // Older programs may keep an empty message as an unknown field, and write it back later.
         controls: policy.controls.is_set().then(|| controls_message(policy.controls)),
+        quotas: policy.quotas.is_set().then(|| quotas_message(policy.quotas)),
     }
 }
 
@@ -151,6 +163,10 @@ fn settlement(settlement: v1::Settlement) -> Result<(Token, Action), CallFailure
         convert::token_numbers(settlement.token.as_bytes()).ok_or_else(|| {
             CallFailure::invalid("BAD_TOKEN", "`token` is not the token of a delivery")
         })?;
+    let reason = cut_reason(settlement.reason.as_bytes());
+    let checked = |delay_ms: Option<u64>| {
+        at_most("`delay_ms`", delay_ms.unwrap_or(0), POLICY_MS_MAX).map(|()| delay_ms)
+    };
     let action = match (settlement.action(), settlement.delay_ms) {
         (v1::Action::Unspecified, _) => {
             return Err(CallFailure::invalid(
@@ -158,22 +174,19 @@ fn settlement(settlement: v1::Settlement) -> Result<(Token, Action), CallFailure
                 "a settlement needs an `action`, such as ACK",
             ));
         }
-        (v1::Action::Retry, delay_ms) => {
-            at_most("`delay_ms`", delay_ms.unwrap_or(0), POLICY_MS_MAX)?;
-            Action::Retry { delay_ms }
+        (v1::Action::Retry, delay_ms) => Action::Retry { delay_ms: checked(delay_ms)?, reason },
+        (v1::Action::Release, delay_ms) => {
+            Action::Release { delay_ms: checked(delay_ms)?.unwrap_or(0), reason }
         }
         (_, Some(_)) => {
-            return Err(CallFailure::invalid("DELAY_WITHOUT_RETRY", "`delay_ms` needs RETRY"));
+            return Err(CallFailure::invalid(
+                "DELAY_WITHOUT_RETRY",
+                "`delay_ms` needs RETRY or RELEASE",
+            ));
         }
         (v1::Action::Ack, _) => Action::Ack,
         (v1::Action::Extend, _) => Action::Extend,
-        (v1::Action::Release, _) => Action::Release,
-        (v1::Action::DeadLetter, _) => {
-            let end = settlement.reason.floor_char_boundary(REASON_BYTES_MAX);
-            Action::DeadLetter {
-                reason: Bytes::copy_from_slice(&settlement.reason.as_bytes()[..end]),
-            }
-        }
+        (v1::Action::DeadLetter, _) => Action::DeadLetter { reason },
     };
     Ok((Token { id: EntryId::new(ms, seq), number }, action))
 }

@@ -44,6 +44,8 @@ impl GroupCall {
         let Reply::Pending(found) = answer? else {
             return Err(CallFailure::unexpected_reply("a list of pending entries"));
         };
+        let ids = Vec::from_iter(found.iter().map(|entry| entry.id));
+        let mut reasons = self.backend.reasons(&self.key, &self.group, &ids).await?;
         let mut response = v1::ListPendingResponse::default();
         let mut names_bytes = 0;
         for entry in found {
@@ -51,8 +53,10 @@ impl GroupCall {
                 response.next_page_token = page_token(Some((entry.id, end)));
                 break;
             }
-            names_bytes += entry.consumer.len();
-            response.entries.push(message(entry));
+            let reason = String::from_utf8_lossy(&reasons.remove(&entry.id).unwrap_or_default())
+                .into_owned();
+            names_bytes += entry.consumer.len() + reason.len();
+            response.entries.push(message(entry, reason));
         }
         Ok(response)
     }
@@ -64,8 +68,15 @@ impl GroupCall {
         let Self { backend, key, group, deadline } = self;
         at_most("the number of ids", request.ids.len() as u64, ITEMS_MAX.into())?;
         let ids = request.ids.into_iter().map(convert::entry_id).collect();
-        let nack =
-            Nack { key, group, mode: NackMode::Silent, ids, deliveries: Some(0), force: false };
+        let nack = Nack {
+            key,
+            group,
+            mode: NackMode::Silent,
+            ids,
+            deliveries: Some(0),
+            force: false,
+            reason: Bytes::new(),
+        };
         let requeued = backend.count(Command::NackFor { nack, delay_ms: 0 }, deadline).await?;
         Ok(v1::RequeueResponse { requeued })
     }
@@ -120,7 +131,7 @@ impl GroupCall {
     }
 }
 
-fn message(entry: PendingEntry) -> v1::PendingEntry {
+fn message(entry: PendingEntry, reason: String) -> v1::PendingEntry {
     let (consumer, consumer_bytes) = convert::text_or_bytes(entry.consumer);
     let id = Some(convert::id_message(entry.id));
     v1::PendingEntry {
@@ -129,5 +140,6 @@ fn message(entry: PendingEntry) -> v1::PendingEntry {
         consumer_bytes,
         idle_ms: entry.idle_ms,
         deliveries: entry.deliveries,
+        reason,
     }
 }

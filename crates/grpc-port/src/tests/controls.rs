@@ -4,7 +4,7 @@ use base::Format;
 use streams::command::Command;
 use streams::controls::Controls;
 use streams::error::Refusal;
-use streams::policy::Policy;
+use streams::policy::{Policy, Unstated};
 use streams::reply::Reply;
 use tonic::Code;
 use weir_proto::v1;
@@ -37,10 +37,13 @@ async fn update(server: &TestServer, controls: Option<v1::Controls>) -> Command 
 async fn only_an_update_that_names_the_controls_replaces_them() {
     let server = TestServer::start().await;
     server.shards.update_status(|status| status.format = Format::NEWEST);
-    assert!(matches!(update(&server, None).await, Command::SetPolicyKeepingControls { .. }));
+    assert!(matches!(
+        update(&server, None).await,
+        Command::UpdatePolicy { unstated: Unstated::Both, .. }
+    ));
     let removing = update(&server, Some(v1::Controls::default())).await;
     assert!(
-        matches!(removing, Command::SetPolicy { policy: Some(it), .. } if !it.controls.is_set())
+        matches!(removing, Command::UpdatePolicy { policy, unstated: Unstated::Quotas, .. } if !policy.controls.is_set())
     );
 }
 
@@ -50,7 +53,7 @@ async fn in_an_older_format_an_update_is_the_older_command_unless_the_group_has_
     server.shards.script(Ok(Reply::Policy(None)));
     assert!(matches!(update(&server, None).await, Command::SetPolicy { .. }));
     server.shards.script(Ok(Reply::Policy(Some(limited().into()))));
-    assert!(matches!(update(&server, None).await, Command::SetPolicyKeepingControls { .. }));
+    assert!(matches!(update(&server, None).await, Command::UpdatePolicy { .. }));
 }
 
 #[tokio::test]

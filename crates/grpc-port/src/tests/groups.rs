@@ -54,7 +54,7 @@ async fn entries_fetched_for_a_cancelled_call_are_released() {
     server.shards.release();
     in_time(server.shards.wait_for(|counts| counts.writes >= 2)).await;
     let Command::Settle { settlements, .. } = last_command(&server.shards) else { panic!() };
-    assert_eq!(settlements, [(token, Action::Release)]);
+    assert_eq!(settlements, [(token, Action::RELEASE)]);
 }
 
 #[tokio::test]

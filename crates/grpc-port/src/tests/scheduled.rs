@@ -40,6 +40,7 @@ async fn a_page_of_large_entries_ends_early_and_goes_on_after_its_last() {
         [(1, 3, ""), (PAGE_BYTES * 2 / 5, 2, "7-1"), (PAGE_BYTES * 2, 1, "7-0")]
     {
         let entry = |seq| Scheduled {
+            repeat: None,
             position: EntryId::new(7, seq),
             name: "n".into(),
             fields: Texts::of(["f", &"v".repeat(value_bytes)]),

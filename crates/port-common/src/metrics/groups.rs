@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use shard_api::Shards;
 use streams::controls::{Holds, Pause};
 use streams::query::Query;
+use streams::quotas::QuotaUsage;
 use streams::reply::{GroupStatus, Reply};
 use streams::{Activity, KeyType};
 
@@ -62,6 +63,8 @@ pub(super) struct Backlog {
     pub(super) is_paused: bool,
     /// Whether MAXPENDING is reached.
     pub(super) is_full: bool,
+    pub(super) quotas: QuotaUsage,
+    pub(super) reasons_count: u64,
     pub(super) dead_letter_key: Option<Bytes>,
     pub(super) activity: Activity,
 }
@@ -109,10 +112,18 @@ impl Groups {
             let oldest = oldest_unacknowledged(shards, &group).await;
             let oldest_ms = oldest.map_or(0, |oldest| now_ms.saturating_sub(oldest.ms));
             let activity = activity_of(&group.name.0, &group.name.1).unwrap_or_default();
-            let Holds { pause, blocked_count, .. } = holds(shards, &group.name).await;
+            let Holds { pause, blocked_count, quotas, reasons_count, .. } =
+                holds(shards, &group.name).await;
             let is_paused = pause != Pause::None;
-            let backlog =
-                Backlog { oldest_ms, activity, blocked_count, is_paused, ..group.backlog };
+            let backlog = Backlog {
+                oldest_ms,
+                activity,
+                blocked_count,
+                is_paused,
+                quotas: quotas.unwrap_or_default(),
+                reasons_count,
+                ..group.backlog
+            };
             shown.insert(group.name, backlog);
             tokio::task::yield_now().await;
         }

@@ -122,13 +122,33 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_group_blocked_entries",
-        help: "Entries that the group has read past, and that wait for their turn by ORDERBY.",
+        help: "Entries that the group has read past, and that wait for their turn by ORDERBY or FAIRBY.",
         source: Source::Group(|group| group.blocked_count),
     },
     Metric {
         name: "weir_group_full",
         help: "1 while the group has MAXPENDING pending entries, and delivers only retries.",
         source: Source::Group(|group| group.is_full.into()),
+    },
+    Metric {
+        name: "weir_group_keys_in_line",
+        help: "Keys that wait for their turn by FAIRBY.",
+        source: Source::Group(|group| group.quotas.keys_in_line),
+    },
+    Metric {
+        name: "weir_group_rate_limited",
+        help: "1 while the group has used up its RATE.",
+        source: Source::Group(|group| (group.quotas.rate_wait_ms > 0).into()),
+    },
+    Metric {
+        name: "weir_group_backlog_full",
+        help: "1 while the group has reached its MAXBACKLOG, and appends to its stream are refused.",
+        source: Source::Group(|group| group.quotas.is_full.into()),
+    },
+    Metric {
+        name: "weir_group_entries_with_reason",
+        help: "Pending entries that were given back with a reason.",
+        source: Source::Group(|group| group.reasons_count),
     },
     Metric {
         name: "weir_group_paused",
@@ -208,6 +228,11 @@ pub(super) static METRICS: &[Metric] = &[
         name: "weir_shard_interrupted_total",
         help: "Transactions and scripts that met a limit, and whose earlier changes stay. Shown by the leader.",
         source: Source::Counters("shard", |facts| series::led(facts, |it| it.interrupted_count)),
+    },
+    Metric {
+        name: "weir_shard_repeats_total",
+        help: "Entries that were appended by EVERY or CRON. Shown by the leader.",
+        source: Source::Counters("shard", |facts| series::led(facts, |it| it.repeated_count)),
     },
     Metric {
         name: "weir_shard_strings_bytes",

@@ -203,6 +203,7 @@ impl Proposer {
         let lent = runs.iter_mut().map(|one| std::mem::take(&mut one.run)).collect();
         let mut batch = Batch { stamp: self.clock.stamp(), rules: self.new_rules(), runs: lent };
         batch.runs.iter_mut().for_each(|run| self.group.slots.check(&mut run.commands));
+        fill_cron_times(&mut batch);
         self.block_check.refuse_lost(&mut batch).await;
         if is_planted(Bug::TrimBeforeCommit) {
             self.group.replica.with(|data| data.trim_early(&batch));
@@ -266,5 +267,17 @@ fn answer(runs: Vec<QueuedRun>, replies: Vec<Vec<Reply<Entry>>>) {
     let mut replies = replies.into_iter();
     for one in runs {
         drop(one.answer.send(replies.next().ok_or(RequestError::OutcomeUnknown)));
+    }
+}
+
+/// Writes the next times of cron expressions into the log entry, so that no replica has to work them out.
+fn fill_cron_times(batch: &mut Batch) {
+    let now_ms = batch.stamp.now_ms;
+    for command in batch.runs.iter_mut().flat_map(|run| &mut run.commands) {
+        command.visit_cron_times(&mut |time| {
+let next_ms = calendar::next_ms(&time.cron, now_ms);
+if let Err(error) = &next_ms { tracing::warn!(cron = ?time.cron, %error, "cannot work out the next time of a scheduled entry"); }
+time.next_ms = next_ms.ok();
+});
     }
 }

@@ -9,7 +9,7 @@ use base::NodeId;
 use futures::future::join_all;
 use replica::machine::data::Data;
 use streams::command::Command;
-use streams::reply::Reply;
+use streams::reply::{Entry, Reply};
 use tokio::time::{sleep, timeout};
 
 use crate::peers::clock::LeaderClock;
@@ -78,15 +78,31 @@ impl Timer {
     }
 
     async fn propose(&self, commands: Vec<Command>) {
-        // All are sent before any is awaited, so that they share a log entry.
-        let send = |command| {
-            let (request, answered) = Request::own(command);
-            self.gateway.send(request);
-            answered
-        };
-        let outcomes = join_all(commands.into_iter().map(send)).await;
-        if !outcomes.iter().any(|outcome| matches!(outcome, Ok(Ok(Reply::Count(1..))))) {
+        // All are sent before any is answered, so that they share a log entry.
+        let replies = join_all(commands.into_iter().map(|command| self.append_due(command))).await;
+        if !replies.iter().any(|reply| matches!(reply, Some(Reply::Count(1..)))) {
             sleep(RETRY).await;
         }
+    }
+
+    /// Proposes a command, and a second one if entries with CRON need their next times.
+    async fn append_due(&self, command: Command) -> Option<Reply<Entry>> {
+        let key = command.keys().next()?.clone();
+        match self.send(command).await? {
+            Reply::Crons(crons) => {
+                self.send(Command::CronsDue {
+                    key,
+                    times: crons.into_iter().map(Into::into).collect(),
+                })
+                .await
+            }
+            reply => Some(reply),
+        }
+    }
+
+    async fn send(&self, command: Command) -> Option<Reply<Entry>> {
+        let (request, answered) = Request::own(command);
+        self.gateway.send(request);
+        answered.await.ok()?.ok()
     }
 }

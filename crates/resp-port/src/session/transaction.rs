@@ -302,8 +302,10 @@ impl ExecReply {
         out: &mut Writer<'_>,
         reply: &Reply<Entry>,
     ) -> Option<Cow<'static, str>> {
+        // Like DISKFULL, FULL stays the code of the error: clients retry by it.
         if let Reply::Refused(refusal) = reply
             && refusal.is_limit()
+            && !matches!(refusal, Refusal::BacklogFull { .. })
         {
             let text =
                 format!("EXECABORT Transaction discarded because of: {}", refusal_text(refusal));

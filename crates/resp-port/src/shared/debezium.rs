@@ -9,7 +9,8 @@ use super::port::PortState;
 const SINK: &str = "debezium:redis:sink";
 
 /// The first words of the errors that pass, or that leave the outcome open.
-const PASSING: [&str; 6] = ["BUSY", "CLUSTERDOWN", "DAMAGED", "DISKFULL", "TRYAGAIN", "UNKNOWN"];
+const PASSING: [&str; 7] =
+    ["BUSY", "CLUSTERDOWN", "DAMAGED", "DISKFULL", "FULL", "TRYAGAIN", "UNKNOWN"];
 
 /// Makes the client's connection end without further replies, if it would mistake this error.
 pub(crate) fn check_error(port: &PortState, client: &Client, error: &str) {

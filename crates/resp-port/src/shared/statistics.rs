@@ -196,6 +196,8 @@ pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (u
         | Reply::GroupPage(_)
         | Reply::PendingPage(_)
         | Reply::Holds(_)
+        | Reply::Crons(_)
+        | Reply::Reasons(_)
         | Reply::KeysAhead(_)
         | Reply::Script(_)
         | Reply::Publishing { .. }

@@ -184,3 +184,21 @@ async fn requests_of_format_12_meet_their_limits_as_they_first_did() {
         exec(&mut client, &["XDEL {t}s 1", "ZADD {t}retry 1 a 1 b", "XRANGE {t}s - +"]).await;
     assert!(reply.starts_with("*3[:1, -OOM") && reply.contains(&entries(&[2, 3])), "{reply}");
 }
+
+#[tokio::test]
+async fn the_backlog_is_judged_once_for_a_whole_script_or_transaction() {
+    let (_server, mut client) = open(Rules::V13, Budgets::default()).await;
+    client.call("XGROUP CREATE {t}s g 0 MKSTREAM").await;
+    client.call("XGROUP SETPOLICY {t}s g MAXBACKLOG 2").await;
+    let script = load(&mut client, &MOVE_JOBS.replace("call('XADD'", "pcall('XADD'")).await;
+    for (reply, left) in [(":3", ":0"), ("-FULL", ":3")] {
+        client.call("ZADD {t}due 1 a 1 b 1 c").await;
+        let actual = client.call(&format!("EVALSHA {script} 2 {{t}}due {{t}}s")).await;
+        assert!(actual.starts_with(reply), "{actual}");
+        assert_eq!(client.call("ZCARD {t}due").await, left);
+        assert_eq!(client.call("XLEN {t}s").await, ":3");
+    }
+
+    assert!(exec(&mut client, &["DEL {t}due", "XADD {t}s * f v"]).await.starts_with("-FULL"));
+    assert_eq!(client.call("ZCARD {t}due").await, ":3");
+}

@@ -61,7 +61,7 @@ impl Intake {
     }
 
     pub(crate) fn write(&self, shard: ShardId, mut command: Command, turn: Turn) -> Pending {
-        if let Err(error) = self.fit_format(&mut command, Command::feature, format::fit_scans) {
+        if let Err(error) = self.fit_format(&mut command, Command::feature, format::fit_command) {
             return Pending::ready(Err(error));
         }
         if command.needs_disk_space()

@@ -110,6 +110,7 @@ impl StatusReader {
             collections_bytes: data.state().collections_bytes(),
             idle_deleted_count: data.state().idle_deleted_count(),
             interrupted_count: data.state().interrupted_count(),
+            repeated_count: data.state().repeated_count(),
             scheduled_expired_count: data.state().expired_scheduled().count,
             scheduled_count: data.state().scheduled_count(),
             activity: data.state().activity(),

@@ -8,10 +8,10 @@ use super::controls::Pause;
 use super::defaults::Defaults;
 use super::delivery::{Action, Fetch, Token};
 use super::lost::LostBlocks;
-use super::policy::{Policy, RedriveRange, Retention};
+use super::policy::{Policy, RedriveRange, Retention, Unstated};
 use super::query::Query;
 use super::restore::Piece;
-use super::schedule::Schedule;
+use super::schedule::{CronTime, Schedule, When};
 use super::scripting::Script;
 use super::settings::ShardSettings;
 use super::split::SplitStep;
@@ -87,9 +87,8 @@ pub enum Command {
     NackFor { nack: Nack, delay_ms: u64 },
     /// XGROUP SETPOLICY; `None` removes the policy.
     SetPolicy { key: Bytes, group: Bytes, policy: Option<Box<Policy>> },
-    /// As [`Command::SetPolicy`], but the group keeps its controls: for a caller that doesn't know
-    /// them. Those in `policy` are ignored.
-    SetPolicyKeepingControls { key: Bytes, group: Bytes, policy: Box<Policy> },
+    /// As [`Command::SetPolicy`], but the group keeps the unstated parts. `policy` has none of them.
+    UpdatePolicy { key: Bytes, group: Bytes, policy: Box<Policy>, unstated: Unstated },
     /// XGROUP PAUSE and XGROUP RESUME.
     Pause { key: Bytes, group: Bytes, pause: Pause },
     /// XEXTEND: ACKWAIT starts anew for those of the entries that the consumer still owns. The reply
@@ -137,8 +136,11 @@ pub enum Command {
     GroupDue { key: Bytes, group: Bytes, ids: Vec<EntryId> },
     /// The leader's tick for a stream with this retention: removes what it allows below an id.
     Retain { key: Bytes, retention: Retention, from: EntryId },
-    /// The leader's tick for a stream with scheduled entries: appends the first that are due.
+    /// The leader's tick for a stream with scheduled entries: appends the first that are due. The reply is
+    /// their number, or [`Reply::Crons`](super::reply::Reply::Crons) if it has stopped at one with CRON.
     ScheduleDue { key: Bytes },
+    /// As [`Command::ScheduleDue`], with the next times for entries with CRON.
+    CronsDue { key: Bytes, times: Vec<CronTime> },
     /// WATCH: returns a number for each key, which the key keeps until it changes.
     Watch { keys: Vec<Bytes> },
     /// Takes over the cluster's settings, unless this shard has newer ones.
@@ -214,6 +216,11 @@ impl Producer {
     pub fn new(name: Bytes, id: Bytes) -> Self {
         Self { name, id, former_name: None }
     }
+
+    /// The names under which its id may be remembered.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &Bytes> {
+        [&self.name].into_iter().chain(&self.former_name)
+    }
 }
 
 /// How the id of a new entry is chosen.
@@ -283,6 +290,18 @@ pub struct Nack {
     pub deliveries: Option<u64>,
     /// FORCE: releases entries that are not pending, too, if they exist.
     pub force: bool,
+    /// REASON; empty if there is none.
+    pub reason: Bytes,
+}
+
+impl Nack {
+    /// The command, with DELAY if there is one.
+    pub fn with_delay(self, delay_ms: Option<u64>) -> Command {
+        match delay_ms {
+            Some(delay_ms) => Command::NackFor { nack: self, delay_ms },
+            None => Command::Nack(self),
+        }
+    }
 }
 
 /// How releasing an entry changes its delivery count.
@@ -351,6 +370,24 @@ pub struct Transaction {
 pub enum Step {
     Command(Command),
     Query(Query),
+}
+
+impl Command {
+    /// Visits the times that the leader must fill in when it stamps the command.
+    pub fn visit_cron_times(&mut self, visit: &mut impl FnMut(&mut CronTime)) {
+        match self {
+            Self::Schedule(Schedule { when: When::Cron(time), .. }) => visit(time),
+            Self::CronsDue { times, .. } => times.iter_mut().for_each(visit),
+            Self::Transaction(transaction) => {
+                for step in &mut transaction.steps {
+                    if let Step::Command(command) = step {
+                        command.visit_cron_times(visit);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
 }
 
 impl Transaction {

@@ -3,6 +3,8 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use super::quotas::QuotaUsage;
+
 /// The options of a policy that need [`base::Feature::Controls`]. The default has none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Controls {
@@ -30,13 +32,17 @@ pub enum Pause {
 pub struct Holds {
     /// What is left of its pause.
     pub pause: Pause,
-    /// The entries that the group has read past, and that wait behind an entry of their key.
+    /// The entries that the group has read past, and that wait behind an entry of their key or for its turn.
     pub blocked_count: u64,
     /// The keys behind which most entries wait, the worst first.
     pub blocking: Vec<BlockingKey>,
+    /// `None` if its policy has no quotas.
+    pub quotas: Option<QuotaUsage>,
+    /// The pending entries that have a reason.
+    pub reasons_count: u64,
 }
 
-/// A value of the field of ORDERBY, behind whose pending entry others wait.
+/// A value of the field of ORDERBY or FAIRBY, behind whose pending entry others wait.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockingKey {
     /// The value, or the beginning of a long one.

@@ -5,6 +5,7 @@
 use base::{EntryId, Feature};
 use bytes::Bytes;
 
+use super::limits::REASON_BYTES_MAX;
 use super::read::{ReadFrom, ReadGroup, ReadLimits};
 
 /// Delivers entries of one stream as XREADGROUP with `>` does, each with a token.
@@ -58,22 +59,58 @@ pub struct Token {
     pub number: u64,
 }
 
-/// How a consumer settles a delivery.
+/// How a consumer settles a delivery. A reason may be empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Ack,
     /// The entry is due after this delay, or else after its step of BACKOFF.
     Retry {
         delay_ms: Option<u64>,
+        reason: Bytes,
     },
-    /// The entry is due at once, and the delivery doesn't count.
-    Release,
+    /// The entry is due after this delay, and the delivery doesn't count.
+    Release {
+        delay_ms: u64,
+        reason: Bytes,
+    },
     /// ACKWAIT starts anew. The token stays valid.
     Extend,
-    /// The entry moves to the dead-letter stream. The reason may be empty.
+    /// The entry moves to the dead-letter stream.
     DeadLetter {
         reason: Bytes,
     },
+}
+
+impl Action {
+    /// Gives the entry back at once, as if it had not been delivered.
+    pub const RELEASE: Self = Self::Release { delay_ms: 0, reason: Bytes::new() };
+
+    pub(crate) fn reason(&self) -> Option<&Bytes> {
+        match self {
+            Self::Retry { reason, .. }
+            | Self::Release { reason, .. }
+            | Self::DeadLetter { reason } => Some(reason),
+            Self::Ack | Self::Extend => None,
+        }
+    }
+
+    /// Whether the action needs [`Feature::Reasons`].
+    pub(crate) fn is_extended(&self) -> bool {
+        match self {
+            Self::Retry { reason, .. } => !reason.is_empty(),
+            Self::Release { .. } => *self != Self::RELEASE,
+            Self::Ack | Self::Extend | Self::DeadLetter { .. } => false,
+        }
+    }
+}
+
+/// A copy of the beginning of a reason, up to [`REASON_BYTES_MAX`]. Text is cut between characters.
+pub fn cut_reason(reason: &[u8]) -> Bytes {
+    let end = match str::from_utf8(reason) {
+        Ok(text) => text.floor_char_boundary(REASON_BYTES_MAX),
+        Err(_) => reason.len().min(REASON_BYTES_MAX),
+    };
+    Bytes::copy_from_slice(&reason[..end])
 }
 
 /// The result of settling one delivery.

@@ -51,6 +51,12 @@ pub enum Refusal {
     TrimReadsTooMuch,
     /// The shard clock is far ahead, and an absolute expiry lies between it and the leader's clock.
     ClockAhead,
+    /// This group of the stream has reached its MAXBACKLOG.
+    BacklogFull { key: Bytes, group: Bytes },
+    /// A policy would have both ORDERBY and FAIRBY.
+    FairBesideOrder,
+    /// The leader knows no time at which a cron expression matches.
+    CronWithoutTime,
     /// Matching a pattern against a name takes too many steps.
     PatternTooSlow,
     /// A transaction or script has met this limit after a change that could not be undone. Its earlier
@@ -123,6 +129,7 @@ impl Refusal {
             Self::TooBigToCopy
             | Self::TransactionReadsTooMuch
             | Self::ReadTooLarge
+            | Self::BacklogFull { .. }
             | Self::TrimReadsTooMuch
             | Self::PatternTooSlow
             | Self::NameTooLong
@@ -157,6 +164,8 @@ impl Refusal {
             | Self::DeadLetterIsSource
             | Self::DeadLetterElsewhere
             | Self::NoPolicy
+            | Self::FairBesideOrder
+            | Self::CronWithoutTime
             | Self::RedriveNeedsPolicy { .. }
             | Self::IdsAreNoTimes
             | Self::WrongType

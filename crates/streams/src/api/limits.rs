@@ -105,7 +105,7 @@ pub const SAVED_ITEMS_MAX: u64 = 250_000;
 /// page of a list. A shard handles that many in about a millisecond.
 pub const ITEMS_MAX: u32 = 1000;
 
-/// The greatest MAXPENDING. No node has the memory for that many pending entries.
+/// The greatest MAXPENDING, PERKEY and MAXBACKLOG. No node has the memory for that many pending entries.
 pub const PENDING_LIMIT_MAX: u64 = 1_000_000_000;
 
 /// The items that even a small script may copy once it takes elements out of a collection, since it may be
@@ -163,7 +163,7 @@ pub const POLICY_STEPS_MAX: usize = 32;
 /// The longest ACKWAIT, step of BACKOFF or DELAY: 30 days.
 pub const POLICY_MS_MAX: u64 = 30 * 86_400_000;
 
-/// The longest name of the field of ORDERBY. Every description of the group's policy has it.
+/// The longest name of the field of ORDERBY or FAIRBY. Every description of the group's policy has it.
 pub const ORDER_FIELD_BYTES_MAX: usize = 1024;
 
 /// With this many blocked entries a group reads no further: each takes some 70 bytes of memory.
@@ -172,6 +172,24 @@ pub const ORDER_BLOCKED_MAX: u64 = 1 << 20;
 /// The most entries that one read looks at in a group with ORDERBY, beside those that it delivers: a
 /// few milliseconds of work. The streams of one read share them.
 pub const ORDER_SCAN_MAX: u64 = 10_000;
+
+/// The most entries that a read with a high COUNT looks at in a group with FAIRBY: up to 0.1 s of work.
+pub const FAIR_SCAN_MAX: u64 = 100_000;
+
+/// The most deliveries in the window of RATE. The group stores the time of each.
+pub const RATE_DELIVERIES_MAX: u64 = 10_000;
+
+/// A longer reason for giving an entry back is cut: it is a line for people, and stays in memory.
+pub const REASON_BYTES_MAX: usize = 1024;
+
+/// The memory for the reasons of a group. They all fit into one reply.
+pub const GROUP_REASONS_BYTES_MAX: usize = 1 << 20;
+
+/// The shortest interval of EVERY. Each time costs a log entry.
+pub const REPEAT_MS_MIN: u64 = 10;
+
+/// The longest cron expression together with its zone. They are in the page of their entry.
+pub const CRON_BYTES_MAX: usize = 256;
 
 /// The greatest JITTER: a delay is at most doubled.
 pub const JITTER_PERCENT_MAX: u8 = 100;

@@ -5,6 +5,7 @@ use base::{EntryId, Feature};
 use bytes::Bytes;
 
 use super::controls::Controls;
+use super::quotas::Quotas;
 
 /// What XGROUP SETPOLICY sets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,6 +22,36 @@ pub struct Policy {
     pub protect: bool,
     /// ORDERBY, MAXPENDING and JITTER.
     pub controls: Controls,
+    /// FAIRBY, RATE and MAXBACKLOG.
+    pub quotas: Quotas,
+}
+
+/// The parts of a policy that a caller says nothing about, and may not know of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unstated {
+    Controls,
+    Quotas,
+    Both,
+}
+
+impl Unstated {
+    /// `None` if the caller states the whole policy.
+    pub fn of(states_controls: bool, states_quotas: bool) -> Option<Self> {
+        match (states_controls, states_quotas) {
+            (true, true) => None,
+            (true, false) => Some(Self::Quotas),
+            (false, true) => Some(Self::Controls),
+            (false, false) => Some(Self::Both),
+        }
+    }
+
+    /// What a command needs that keeps these parts.
+    pub fn feature(self) -> Feature {
+        match self {
+            Self::Both => Feature::Controls,
+            Self::Controls | Self::Quotas => Feature::Quotas,
+        }
+    }
 }
 
 /// What happens to entries that a group gives up.
@@ -52,9 +83,38 @@ pub struct Due {
 }
 
 impl Policy {
-    /// What a command with this policy needs, if it needs `otherwise` for a policy without controls.
+    /// What a command with this policy needs, if it needs `otherwise` without controls and quotas.
     pub(crate) fn feature(&self, otherwise: Feature) -> Feature {
-        if self.controls.is_set() { Feature::Controls } else { otherwise }
+        if self.quotas.is_set() {
+            Feature::Quotas
+        } else if self.controls.is_set() {
+            Feature::Controls
+        } else {
+            otherwise
+        }
+    }
+
+    /// This policy, with its unstated parts taken from the `present` one.
+    #[must_use]
+    pub fn completed(&self, unstated: Option<Unstated>, present: &Self) -> Self {
+        let (controls, quotas) = match unstated {
+            None => (&self.controls, &self.quotas),
+            Some(Unstated::Controls) => (&present.controls, &self.quotas),
+            Some(Unstated::Quotas) => (&self.controls, &present.quotas),
+            Some(Unstated::Both) => (&present.controls, &present.quotas),
+        };
+        Self { controls: controls.clone(), quotas: quotas.clone(), ..self.clone() }
+    }
+
+    /// The field of ORDERBY or FAIRBY, whose value is an entry's key.
+    pub fn key_field(&self) -> Option<&Bytes> {
+        self.controls.order_by.as_ref().or(self.quotas.fair_by.as_ref().map(|it| &it.field))
+    }
+
+    /// Whether the entries of a key are pending one at a time.
+    pub fn keeps_order(&self) -> bool {
+        self.controls.order_by.is_some()
+            || self.quotas.fair_by.as_ref().is_some_and(|it| it.per_key == Some(1))
     }
 
     /// The delay after the given number of deliveries.

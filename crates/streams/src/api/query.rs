@@ -52,6 +52,11 @@ pub enum Query {
     PendingPage { key: Bytes, group: Bytes, from: EntryId, count: u64 },
     /// The keys with times from a shard clock that is or was far ahead, from a SCAN position on.
     KeysAhead { position: u64 },
+    /// What an entry waits for that a group has blocked. The reply has the id of the pending entry that takes
+    /// its key, or no id if the key is ready. It is nil if the entry is not blocked.
+    Blocker { key: Bytes, group: Bytes, id: EntryId },
+    /// XGROUP REASONS: why the pending entries from `start` to `end` were last given back.
+    Reasons { key: Bytes, group: Bytes, start: EntryId, end: EntryId },
     /// GET, STRLEN and DIGEST.
     String { key: Bytes, attribute: StringAttribute },
     /// MGET.

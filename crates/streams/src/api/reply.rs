@@ -17,7 +17,7 @@ use super::key::KeyType;
 use super::long_range::RangeRest;
 use super::policy::{Due, Policy, Redriven, Retention};
 use super::read::{ReadFrom, ReadGroup};
-use super::schedule::ScheduledPage;
+use super::schedule::{Cron, ScheduledPage};
 use super::scripting::{Item, Message};
 use super::texts::Texts;
 
@@ -96,6 +96,10 @@ pub enum Reply<E> {
     KeysAhead(AheadPage),
     /// XSCHEDULED.
     Scheduled(ScheduledPage),
+    /// The expressions of the entries that are due, and that need a next time to be appended.
+    Crons(Vec<Cron>),
+    /// XGROUP REASONS, by ascending ids.
+    Reasons(Vec<(EntryId, Bytes)>),
     /// TYPE; `None` if the key doesn't exist.
     Type(Option<KeyType>),
     /// MGET: the value of each key that is a string.

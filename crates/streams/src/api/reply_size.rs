@@ -55,6 +55,8 @@ impl<E> Reply<E> {
             | Self::GroupPage(_)
             | Self::PendingPage(_)
             | Self::Holds(_)
+            | Self::Crons(_)
+            | Self::Reasons(_)
             | Self::KeysAhead(_)
             | Self::Script(_)
             | Self::Publishing { .. }
@@ -97,6 +99,8 @@ impl<E> Reply<E> {
             Self::GroupPage(page) => named_items(page.items.iter().map(|it| &it.info.name)),
             Self::PendingPage(list) => named_items(list.iter().map(|it| &it.consumer)),
             Self::KeysAhead(page) => named_items(page.keys.iter().map(|(key, _)| key)),
+            Self::Crons(crons) => crons.iter().map(|it| ITEM_BYTES + it.bytes()).sum(),
+            Self::Reasons(list) => named_items(list.iter().map(|(_, reason)| reason)),
             Self::Holds(holds) => named_items(holds.blocking.iter().map(|it| &it.value)),
             Self::Scheduled(page) => page.entries.len() * ITEM_BYTES + page.text_bytes(),
             Self::AutoClaimed { claimed, deleted, .. } => {
@@ -119,8 +123,8 @@ impl<E> Reply<E> {
             Self::StreamFull(info) => info.groups.iter().map(group_bytes).sum(),
             Self::Policy(Some(policy)) => {
                 let dead_letter = policy.dead_letter.as_ref().map_or(0, |dead| dead.key.len());
-                let order_by = policy.controls.order_by.as_ref().map_or(0, Bytes::len);
-                ITEM_BYTES * (1 + policy.backoff_ms.len()) + dead_letter + order_by
+                let key_field = policy.key_field().map_or(0, Bytes::len);
+                ITEM_BYTES * (1 + policy.backoff_ms.len()) + dead_letter + key_field
             }
             Self::Script(items) => items_bytes(items),
             Self::Publishing { items, messages } => {
@@ -229,6 +233,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
     match refusal {
         Refusal::NoGroupForRead { key, group }
         | Refusal::NoGroup { key, group }
+        | Refusal::BacklogFull { key, group }
         | Refusal::NoGroupForKey { key, group } => key.len() + group.len(),
         Refusal::Script(ScriptRefusal::UndeclaredKey(key)) => key.len(),
         Refusal::Script(ScriptRefusal::OverLimit(error)) => error.len(),
@@ -261,6 +266,8 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::DeadLetterIsSource
         | Refusal::DeadLetterElsewhere
         | Refusal::NoPolicy
+        | Refusal::FairBesideOrder
+        | Refusal::CronWithoutTime
         | Refusal::IdsAreNoTimes
         | Refusal::ScheduledNameInvalid
         | Refusal::ScheduledTooFarAhead

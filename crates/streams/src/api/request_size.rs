@@ -34,10 +34,7 @@ impl List for AddAll {
 
 impl List for Vec<(Token, Action)> {
     fn list_bytes(&self) -> usize {
-        let reasons = self.iter().map(|(_, action)| match action {
-            Action::DeadLetter { reason } => reason.len(),
-            _ => 0,
-        });
+        let reasons = self.iter().map(|(_, action)| action.reason().map_or(0, Bytes::len));
         size_of_val(&self[..]) + reasons.sum::<usize>()
     }
 }
@@ -97,8 +94,8 @@ pub(super) fn producer_bytes(producer: Option<&Producer>) -> usize {
 
 pub(super) fn policy_bytes(policy: &Policy) -> usize {
     let dead_letter = policy.dead_letter.as_ref().map_or(0, |it| it.key.len());
-    let order_by = policy.controls.order_by.as_ref().map_or(0, Bytes::len);
-    dead_letter + order_by + size_of_val(&policy.backoff_ms[..])
+    let key_field = policy.key_field().map_or(0, Bytes::len);
+    dead_letter + key_field + size_of_val(&policy.backoff_ms[..])
 }
 
 fn slices_bytes<'a>(slices: impl IntoIterator<Item = &'a Bytes>) -> usize {

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -20,12 +20,70 @@ pub struct Schedule {
 }
 
 /// When an entry is due. A delay counts from the shard's clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum When {
     /// IN: after this many milliseconds.
     InMs(u64),
     /// AT: at this Unix time in milliseconds.
     AtMs(u64),
+    /// EVERY: after this many milliseconds, again and again. The entry needs a name.
+    EveryMs(u64),
+    /// CRON. The entry needs a name.
+    Cron(Box<CronTime>),
+}
+
+/// The rule by which an entry is scheduled again when it is appended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Repeat {
+    /// At least 1.
+    EveryMs(u64),
+    Cron(Cron),
+}
+
+/// A cron expression and the name of its time zone. The state machine only compares them.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Cron {
+    pub expression: String,
+    pub zone: String,
+}
+
+/// When a cron expression matches next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CronTime {
+    pub cron: Cron,
+    /// The first time after the stamp of the log entry. `None` until the leader has filled it in, and if
+    /// it has found none.
+    pub next_ms: Option<u64>,
+}
+
+impl From<Cron> for CronTime {
+    fn from(cron: Cron) -> Self {
+        Self { cron, next_ms: None }
+    }
+}
+
+impl From<Repeat> for When {
+    fn from(repeat: Repeat) -> Self {
+        match repeat {
+            Repeat::EveryMs(ms) => Self::EveryMs(ms),
+            Repeat::Cron(cron) => Self::Cron(Box::new(cron.into())),
+        }
+    }
+}
+
+impl Cron {
+    pub fn bytes(&self) -> usize {
+        self.expression.len() + self.zone.len()
+    }
+}
+
+impl Repeat {
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Self::EveryMs(_) => 0,
+            Self::Cron(cron) => cron.bytes(),
+        }
+    }
 }
 
 /// Unix times in seconds since 2001. As milliseconds they lie before 1974, so the entry would be
@@ -39,11 +97,24 @@ pub struct DueTimeInSeconds;
 
 impl When {
     /// The check that every port makes. The shard checks how far ahead the entry is due.
-    pub fn check(self) -> Result<(), DueTimeInSeconds> {
+    pub fn check(&self) -> Result<(), DueTimeInSeconds> {
         match self {
-            Self::AtMs(ms) if UNIX_SECONDS.contains(&ms) => Err(DueTimeInSeconds),
-            Self::InMs(_) | Self::AtMs(_) => Ok(()),
+            Self::AtMs(ms) if UNIX_SECONDS.contains(ms) => Err(DueTimeInSeconds),
+            Self::InMs(_) | Self::AtMs(_) | Self::EveryMs(_) | Self::Cron(_) => Ok(()),
         }
+    }
+
+    /// `None` if the entry is appended only once.
+    pub fn repeat(&self) -> Option<Repeat> {
+        match self {
+            Self::InMs(_) | Self::AtMs(_) => None,
+            Self::EveryMs(ms) => Some(Repeat::EveryMs(*ms)),
+            Self::Cron(time) => Some(Repeat::Cron(time.cron.clone())),
+        }
+    }
+
+    pub(crate) fn feature(&self) -> Feature {
+        if self.repeat().is_some() { Feature::Repeats } else { Feature::Schedules }
     }
 }
 
@@ -65,6 +136,7 @@ pub struct Scheduled {
     pub position: EntryId,
     pub name: Bytes,
     pub fields: Texts,
+    pub repeat: Option<Repeat>,
 }
 
 /// A part of the scheduled entries of a stream, in the order in which they are due.
@@ -95,9 +167,13 @@ impl Naming {
 }
 
 impl ScheduledPage {
-    /// The size of the names and the fields.
+    /// The size of the names, the fields and the rules.
     pub(crate) fn text_bytes(&self) -> usize {
-        self.entries.iter().map(|it| it.name.len() + it.fields.encoded_bytes()).sum()
+        let rule_bytes = |it: &Scheduled| it.repeat.as_ref().map_or(0, Repeat::bytes);
+        self.entries
+            .iter()
+            .map(|it| it.name.len() + it.fields.encoded_bytes() + rule_bytes(it))
+            .sum()
     }
 }
 

@@ -43,12 +43,23 @@ pub enum Edition {
     /// From format 12 on: collections, PUBLISH, patterns and JSON. XSCHEDULE refuses the options of
     /// XADD.
     Second,
+    /// From format 13 on: quotas, EVERY and REASON. An error in a policy shows the right form.
+    Third,
 }
 
 impl Edition {
+    /// The edition in which clients send commands.
+    pub const NEWEST: Self = Self::Third;
+
     /// The newest edition that a cluster with this format allows.
     pub fn of(format: Format) -> Self {
-        if format.has(Feature::SecondEdition) { Self::Second } else { Self::First }
+        if format.has(Feature::ThirdEdition) {
+            Self::Third
+        } else if format.has(Feature::SecondEdition) {
+            Self::Second
+        } else {
+            Self::First
+        }
     }
 
     /// The first edition that runs a program.
@@ -63,6 +74,7 @@ impl Edition {
         match self {
             Self::First => Feature::Scripts,
             Self::Second => Feature::SecondEdition,
+            Self::Third => Feature::ThirdEdition,
         }
     }
 }

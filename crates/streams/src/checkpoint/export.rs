@@ -13,7 +13,9 @@ use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::limits::PIECE_BYTES;
 use crate::api::restore::Piece;
+use crate::api::rules::Rules;
 use crate::data::part_key::{PartKey, TimetablePart, stream_prefix};
+use crate::data::timetable::record::has_repeat;
 
 /// Takes the parts of a checkpoint in the order of their keys.
 #[derive(Debug, Default)]
@@ -91,9 +93,18 @@ impl Piece {
         features.max_by_key(|feature| feature.since()).unwrap_or(Feature::Restore)
     }
 
-    /// Whether it has a part with elements of a collection.
-    pub(crate) fn has_elements(&self) -> bool {
-        self.parts.iter().any(|(name, _)| matches!(part_named(name), Some(PartKey::Elements(..))))
+    /// The rules of the first program that doesn't refuse the piece as it arrives. Records of keys and
+    /// groups are only read with the last piece.
+    pub(crate) fn first_rules(&self) -> Rules {
+        let of_part = |(name, value): &(Bytes, Bytes)| match part_named(name) {
+            Some(PartKey::TurnChunk(..) | PartKey::RateChunk(..) | PartKey::ReasonChunk(..)) => {
+                Rules::V13
+            }
+            Some(PartKey::Timetable(..)) if has_repeat(value) => Rules::V13,
+            Some(PartKey::Elements(..)) => Rules::V12,
+            _ => Rules::V1,
+        };
+        self.parts.iter().map(of_part).max().unwrap_or_default()
     }
 }
 
@@ -108,11 +119,14 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
         return Feature::Restore;
     };
     match part {
+        PartKey::TurnChunk(..) | PartKey::RateChunk(..) => Feature::Quotas,
+        PartKey::ReasonChunk(..) => Feature::Reasons,
+        PartKey::Timetable(..) if has_repeat(value) => Feature::Repeats,
         PartKey::Timetable(..) => Feature::Schedules,
         PartKey::Touched(_) => Feature::Defaults,
         PartKey::KeyChunk(..) => Feature::Controls,
         PartKey::Group(_, number) => match values::read_group(number, value) {
-            Ok((_, group)) if group.last_dead_letter.is_some() => Feature::RulesV13,
+            Ok((_, group)) if group.needs_rules_13() => Feature::RulesV13,
             Ok((_, group)) if group.has_controls_or_pause() => Feature::Controls,
             Ok(_) | Err(_) => Feature::Restore,
         },

@@ -386,6 +386,28 @@ impl Hasher {
             put_key(&mut self.buffer, *key);
             self.drain();
         }
+        self.quotas_and_reasons(group);
+    }
+
+    fn quotas_and_reasons(&mut self, group: &Group) {
+        if group.ahead_count > 0 {
+            self.buffer.put_raw(b"ahead");
+            self.buffer.put_number(group.ahead_count);
+        }
+        let line = group.order.as_ref().map(|order| &order.turns.line);
+        for (name, queue) in [(b"turn", line), (b"rate", group.delivery_times.as_deref())] {
+            for (_, number) in queue.iter().flat_map(|queue| queue.iter()) {
+                self.buffer.put_raw(name);
+                self.buffer.put_number(*number);
+                self.drain();
+            }
+        }
+        for (id, reason) in group.reasons.iter().flat_map(|reasons| reasons.texts.iter()) {
+            self.buffer.put_raw(b"reason");
+            self.buffer.put_id(*id);
+            self.buffer.put_bytes(reason);
+            self.drain();
+        }
     }
 }
 

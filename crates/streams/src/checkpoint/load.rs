@@ -24,6 +24,7 @@ use crate::shard::stubs::Stubs;
 use super::header::{Counters, Header, read_header};
 use super::index_values;
 use super::order_values;
+use super::quota_values::{read_number_chunk, read_reason_chunk};
 use super::restore_values;
 use super::timetable::TimetableLoader;
 use super::values;
@@ -141,13 +142,7 @@ impl Loader {
             PartKey::Touched(number) => self.stream(number)?.load_touched(value)?,
             PartKey::Expiry(number) => self.stream(number)?.load_expiry(value)?,
             PartKey::Watch(number) => self.stream(number)?.load_watch(value)?,
-            PartKey::Group(number, group) => {
-                let (name, group) = values::read_group(group, value)?;
-                self.open_group = Some((group.number, name.clone()));
-                if self.stream(number)?.groups.insert(name, group).is_some() {
-                    return Err(damaged("group twice"));
-                }
-            }
+            PartKey::Group(number, group) => self.load_group(number, group, value)?,
             PartKey::PendingChunk(number, group, chunk) => {
                 load_pending(self.group(number, group)?, chunk, value)?;
             }
@@ -157,8 +152,34 @@ impl Loader {
             PartKey::KeyChunk(number, group, chunk) => {
                 load_keys(self.group(number, group)?, chunk, value)?;
             }
+            PartKey::TurnChunk(number, group, chunk) => {
+                load_turns(self.group(number, group)?, chunk, value)?
+            }
+            PartKey::RateChunk(number, group, chunk) => {
+                load_delivery_times(self.group(number, group)?, chunk, value)?
+            }
+            PartKey::ReasonChunk(number, group, chunk) => {
+                load_reasons(self.group(number, group)?, chunk, value)?
+            }
         }
         Ok(())
+    }
+
+    fn load_group(
+        &mut self,
+        stream: StreamNumber,
+        number: GroupNumber,
+        value: &Bytes,
+    ) -> Result<(), Fault> {
+        let (name, group) = values::read_group(number, value)?;
+        self.open_group = Some((number, name.clone()));
+        let stream = self.stream(stream)?;
+        stream.may_have_bound |= group.backlog_max().is_some();
+        if stream.groups.insert(name, group).is_none() {
+            Ok(())
+        } else {
+            Err(damaged("group twice"))
+        }
     }
 
     /// The state, after the last part. Fails if the parts contradict each other.
@@ -301,6 +322,23 @@ fn load_pending(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Faul
 fn load_consumers(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
     let is_in_order = group.load_consumers(chunk, values::read_consumer_chunk(value)?);
     if is_in_order { Ok(()) } else { Err(damaged("consumer chunk out of order")) }
+}
+
+fn load_turns(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
+    let is_in_order = group.order_mut().turns.line.load(chunk, read_number_chunk(value)?);
+    if is_in_order { Ok(()) } else { Err(damaged("turn chunk out of order")) }
+}
+
+fn load_delivery_times(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
+    let is_in_order =
+        group.delivery_times.get_or_insert_default().load(chunk, read_number_chunk(value)?);
+    if is_in_order { Ok(()) } else { Err(damaged("rate chunk out of order")) }
+}
+
+fn load_reasons(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
+    let is_in_order =
+        group.reasons.get_or_insert_default().texts.load(chunk, read_reason_chunk(value)?);
+    if is_in_order { Ok(()) } else { Err(damaged("reason chunk out of order")) }
 }
 
 fn load_keys(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {

@@ -12,11 +12,12 @@
 //! producer chunk  1 | count | (number | added ms | producer | its id | entry id) ...
 //! open block      1 | number | listpack bytes | deletions? | the block as if sealed
 //!   retention     age ms? | bytes? | entries?
-//! group           1 to 6 | name | last id | entries read? | next consumer number | in 1: its consumers
+//! group           1 to 7 | name | last id | entries read? | next consumer number | in 1: its consumers
 //!                 | from 3 on: policy? | count | number of a deleted consumer ...
 //!                 | from 4 on: lost entries | in 5: the end of its pause, ms
 //!                 | in 6: the end of its pause? | key and id of its last dead letter
-//!   policy        ack wait ms? | count | step ms ... | dead letter? | flags u8 | controls, if flagged
+//!                 | in 7: the end of its pause? | its last dead letter? | entries ahead
+//!   policy        ack wait ms? | count | step ms ... | dead letter? | flags u8 | controls, quotas if flagged
 //!   dead letter   greatest number of deliveries | key
 //! consumer chunk  1 | count | consumer ...
 //!   consumer      number | name | seen ms | active ms?
@@ -76,6 +77,8 @@ const VERSION_LOSSES: u8 = 4;
 const VERSION_PAUSE: u8 = 5;
 /// The version of a group that knows its last dead letter.
 const VERSION_DEAD_LETTER: u8 = 6;
+/// The version of a group with MAXBACKLOG that has entries ahead.
+const VERSION_BACKLOG: u8 = 7;
 /// The version of a pending chunk in which an entry has a flag.
 const VERSION_FLAGS: u8 = 2;
 
@@ -231,7 +234,9 @@ pub(crate) fn read_tail(value: &Bytes) -> Result<Tail, Fault> {
 }
 
 pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
-    let version = if group.last_dead_letter.is_some() {
+    let version = if group.ahead_count > 0 {
+        VERSION_BACKLOG
+    } else if group.last_dead_letter.is_some() {
         VERSION_DEAD_LETTER
     } else if group.paused_until_ms.is_some() {
         VERSION_PAUSE
@@ -255,10 +260,13 @@ pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
     if version >= VERSION_LOSSES {
         to.put_number(group.lost_count);
     }
-    if let Some((key, id)) = group.last_dead_letter.as_deref() {
+    if version == VERSION_BACKLOG {
         to.put_option(group.paused_until_ms, Put::put_number);
-        to.put_bytes(key);
-        to.put_id(*id);
+        to.put_option(group.last_dead_letter.as_deref(), put_dead_letter);
+        to.put_number(group.ahead_count);
+    } else if let Some(letter) = &group.last_dead_letter {
+        to.put_option(group.paused_until_ms, Put::put_number);
+        put_dead_letter(&mut to, letter);
     } else if let Some(until_ms) = group.paused_until_ms {
         to.put_number(until_ms);
     }
@@ -266,7 +274,7 @@ pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
 }
 
 pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, Group), Fault> {
-    let version = version_of(value, VERSION_DEAD_LETTER);
+    let version = version_of(value, VERSION_BACKLOG);
     Reader::decode(value, "group", version, |from| {
         let name = Bytes::copy_from_slice(&from.bytes()?);
         let mut group = Group {
@@ -285,10 +293,13 @@ pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, G
         if version >= VERSION_LOSSES {
             group.lost_count = from.number()?;
         }
-        if version >= VERSION_DEAD_LETTER {
+        if version == VERSION_BACKLOG {
             group.paused_until_ms = from.option(Reader::number)?;
-            let key = Bytes::copy_from_slice(&from.bytes()?);
-            group.last_dead_letter = Some(Box::new((key, from.id()?)));
+            group.last_dead_letter = from.option(read_dead_letter)?;
+            group.ahead_count = from.number()?;
+        } else if version == VERSION_DEAD_LETTER {
+            group.paused_until_ms = from.option(Reader::number)?;
+            group.last_dead_letter = Some(read_dead_letter(from)?);
         } else if version == VERSION_PAUSE {
             group.paused_until_ms = Some(from.number()?);
         } else if version == VERSION_LOSSES && group.lost_count == 0 {
@@ -307,6 +318,15 @@ pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, G
         }
         Ok((name, group))
     })
+}
+
+fn put_dead_letter(to: &mut Vec<u8>, (key, id): &(Bytes, EntryId)) {
+    to.put_bytes(key);
+    to.put_id(*id);
+}
+
+fn read_dead_letter(from: &mut Reader) -> Result<Box<(Bytes, EntryId)>, Fault> {
+    Ok(Box::new((Bytes::copy_from_slice(&from.bytes()?), from.id()?)))
 }
 
 pub(crate) fn put_consumer_chunk(chunk: &[(ConsumerNumber, Consumer)]) -> Bytes {

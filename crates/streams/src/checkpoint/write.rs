@@ -10,6 +10,7 @@ use bytes::Bytes;
 use crate::api::id::{BlockKey, PageKey};
 use crate::api::schedule::TimetableKey;
 use crate::data::block::Block;
+use crate::data::chunks::ChunkMap;
 use crate::data::index_page::IndexPage;
 use crate::data::part_key::PartKey;
 use crate::data::stream::Stream;
@@ -19,6 +20,7 @@ use crate::shard::state::State;
 use super::header::{Header, put_header};
 use super::index_values;
 use super::order_values;
+use super::quota_values::{put_number_chunk, put_reason_chunk};
 use super::restore_values;
 use super::values;
 
@@ -252,12 +254,8 @@ impl Stream {
 
     fn checkpoint_producers(&mut self, parts: &mut CheckpointParts) {
         let stream = self.number;
-        let key = |chunk| PartKey::ProducerChunk(stream, chunk).encode();
-        let changes = self.idempotence.additions.take_changes();
-        for (chunk, items) in changes.put {
-            parts.put.push((key(chunk), values::put_producer_chunk(items)));
-        }
-        parts.removed.extend(changes.removed.into_iter().map(key));
+        let key = |chunk| PartKey::ProducerChunk(stream, chunk);
+        parts.add_chunks(&mut self.idempotence.additions, key, values::put_producer_chunk);
     }
 
     fn checkpoint_group(&mut self, name: &Bytes, parts: &mut CheckpointParts) {
@@ -272,28 +270,42 @@ impl Stream {
         group.stored = true;
         let stream = self.number;
         let number = group.number;
-        let key = |chunk| PartKey::ConsumerChunk(stream, number, chunk).encode();
-        let changes = group.consumers.take_changes();
-        for (chunk, items) in changes.put {
-            parts.put.push((key(chunk), values::put_consumer_chunk(items)));
-        }
-        parts.removed.extend(changes.removed.into_iter().map(key));
+        let key = |chunk| PartKey::ConsumerChunk(stream, number, chunk);
+        parts.add_chunks(&mut group.consumers, key, values::put_consumer_chunk);
         if let Some(order) = &mut group.order {
-            let key = |chunk| PartKey::KeyChunk(stream, number, chunk).encode();
-            let changes = order.keys.take_changes();
-            for (chunk, items) in changes.put {
-                parts.put.push((key(chunk), order_values::put_key_chunk(items)));
-            }
-            parts.removed.extend(changes.removed.into_iter().map(key));
+            let key = |chunk| PartKey::KeyChunk(stream, number, chunk);
+            parts.add_chunks(&mut order.keys, key, order_values::put_key_chunk);
+            let key = |chunk| PartKey::TurnChunk(stream, number, chunk);
+            parts.add_chunks(&mut order.turns.line, key, put_number_chunk);
+        }
+        if let Some(times) = &mut group.delivery_times {
+            let key = |chunk| PartKey::RateChunk(stream, number, chunk);
+            parts.add_chunks(times, key, put_number_chunk);
+        }
+        if let Some(reasons) = &mut group.reasons {
+            let key = |chunk| PartKey::ReasonChunk(stream, number, chunk);
+            parts.add_chunks(&mut reasons.texts, key, put_reason_chunk);
         }
         if is_planted(Bug::CheckpointWithoutPending) {
             return;
         }
-        let key = |chunk| PartKey::PendingChunk(stream, number, chunk).encode();
-        let changes = group.pending.take_changes();
+        let key = |chunk| PartKey::PendingChunk(stream, number, chunk);
+        parts.add_chunks(&mut group.pending, key, values::put_pending_chunk);
+    }
+}
+
+impl CheckpointParts {
+    /// Adds the chunks of a map that have changed or gone since the last checkpoint.
+    fn add_chunks<K: Ord + Copy, V, const MAX: usize>(
+        &mut self,
+        map: &mut ChunkMap<K, V, MAX>,
+        key: impl Fn(u64) -> PartKey,
+        encode: fn(&[(K, V)]) -> Bytes,
+    ) {
+        let changes = map.take_changes();
         for (chunk, items) in changes.put {
-            parts.put.push((key(chunk), values::put_pending_chunk(items)));
+            self.put.push((key(chunk).encode(), encode(items)));
         }
-        parts.removed.extend(changes.removed.into_iter().map(key));
+        self.removed.extend(changes.removed.into_iter().map(|chunk| key(chunk).encode()));
     }
 }

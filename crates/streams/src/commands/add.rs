@@ -101,8 +101,8 @@ impl Stream {
     ) -> Option<EntryId> {
         let producer = add.producer.as_ref()?;
         self.idempotence.expire(now_ms, self.idempotence.window(settings));
-        let mut names = [&producer.name].into_iter().chain(&producer.former_name);
-        let duplicate = names.find_map(|name| self.idempotence.find(name, &producer.id))?;
+        let duplicate =
+            producer.names().find_map(|name| self.idempotence.find(name, &producer.id))?;
         self.idempotence.duplicates = self.idempotence.duplicates.saturating_add(1);
         self.changed.meta = true;
         Some(duplicate)

@@ -45,7 +45,7 @@ impl ApplyContext<'_> {
 
 /// The request id that is remembered for `count` entries. With another number of entries, the same id
 /// names another request: as a repetition, it would get ids that are not those of its entries.
-fn for_count(producer: &Producer, count: usize) -> Producer {
+pub(super) fn for_count(producer: &Producer, count: usize) -> Producer {
     let id = [&producer.id[..], format!("\0{count}").as_bytes()].concat();
     Producer { id: Bytes::from(id), ..producer.clone() }
 }

@@ -96,6 +96,7 @@ impl ApplyContext<'_> {
         let mut group = stream.take_group(name).ok_or_else(|| Refusal::no_group(key, name))?;
         let (consumer, created) = group.consumer_or_new(who, now_ms);
         group.see(consumer, now_ms);
+        let position = group.last_id;
         let mut claimer = Claimer {
             stream,
             group: &mut group,
@@ -110,7 +111,12 @@ impl ApplyContext<'_> {
         let Claimer { touched, redelivered, .. } = claimer;
         // The claim may have dropped an entry that is gone, or have moved the group.
         let is_awaited = group.waits_for_pending();
+        let has_moved = group.last_id != position;
+
         stream.put_group(name, group);
+        if has_moved {
+            stream.recount_ahead(self.blocks, name)?;
+        }
         if is_awaited {
             self.wake_readers(key, name);
         }
@@ -194,15 +200,21 @@ impl Claimer<'_> {
             }
             taken.push(*id);
         }
+        if !claim.just_id {
+            self.group.charge_rate(now, taken.len());
+        }
         Ok(taken)
     }
 
     fn auto_claim(&mut self, claim: &AutoClaim) -> Result<Found, Fault> {
         let mut found = Found::default();
-        if self.group.is_paused(self.now_ms) {
+        let mut count = claim.count.clamp(1, READ_ENTRIES_MAX);
+        if !claim.just_id {
+            count = self.group.allowance(self.now_ms, count).count;
+        }
+        if count == 0 || self.group.is_paused(self.now_ms) {
             return Ok(found);
         }
-        let mut count = claim.count.clamp(1, READ_ENTRIES_MAX);
         let mut scans = scans_max(claim);
         let mut budget = BlockBudget::default();
         let mut from = Some(claim.start);
@@ -237,6 +249,7 @@ impl Claimer<'_> {
             }
             let more = u64::from(!claim.just_id);
             self.take(id, self.now_ms, pending.deliveries.saturating_add(more));
+            self.group.charge_rate(self.now_ms, more as usize);
             found.claimed.push(id);
             count = if is_last { 0 } else { count - 1 };
         }

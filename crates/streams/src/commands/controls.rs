@@ -1,26 +1,28 @@
-//! XGROUP PAUSE and RESUME, and setting a policy for a caller that doesn't know its controls.
+//! XGROUP PAUSE and RESUME, and setting a policy for a caller that doesn't know all its options.
 
 use bytes::Bytes;
 
-use crate::api::controls::{Controls, Pause};
+use crate::api::controls::Pause;
 use crate::api::event::Event;
-use crate::api::policy::Policy;
+use crate::api::policy::{Policy, Unstated};
 use crate::api::reply::Reply;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    pub(super) fn set_policy_keeping_controls(
+    pub(super) fn update_policy(
         &mut self,
         key: &Bytes,
         name: &Bytes,
         policy: &Policy,
+        unstated: Unstated,
     ) -> Outcome {
-        let current = self.group_of_key(key, name)?.policy.as_deref();
-        let controls = current.map_or_else(Controls::default, |it| it.controls.clone());
-        let policy = Policy { controls, ..policy.clone() };
-        self.set_policy(key, name, Some(&policy).filter(|it| **it != Policy::default()))
+        let present = self.group_of_key(key, name)?.policy.clone().unwrap_or_default();
+        let policy = policy.completed(Some(unstated), &present);
+        // For a caller that states controls or quotas, an empty policy is still one.
+        let removes = unstated == Unstated::Both && policy == Policy::default();
+        self.set_policy(key, name, (!removes).then_some(&policy))
     }
 
     pub(super) fn pause(&mut self, key: &Bytes, name: &Bytes, pause: Pause) -> Outcome {
@@ -45,12 +47,10 @@ impl ApplyContext<'_> {
 
 impl Policy {
     /// Whether a group with this policy has the one that a worker states. A worker that states no
-    /// controls may not know of them.
+    /// controls or no quotas may not know of them.
     pub(super) fn meets(&self, stated: &Self) -> bool {
-        if stated.controls.is_set() {
-            self == stated
-        } else {
-            Self { controls: Controls::default(), ..self.clone() } == *stated
-        }
+        *self
+            == stated
+                .completed(Unstated::of(stated.controls.is_set(), stated.quotas.is_set()), self)
     }
 }

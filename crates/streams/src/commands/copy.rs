@@ -55,6 +55,7 @@ fn other_bytes(stream: &Stream) -> u64 {
         let names: usize = group.consumers.iter().map(|(_, consumer)| consumer.name.len()).sum();
         let count = 1 + group.pending.len() + group.consumers.len();
         bytes += group.blocked_count() * BLOCKED_BYTES;
+        bytes += group.reasons.as_ref().map_or(0, |reasons| reasons.bytes as u64);
         bytes += (name.len() + names) as u64 + count as u64 * ITEM_BYTES;
     }
     bytes
@@ -95,6 +96,13 @@ impl Stream {
             group.consumers = group.consumers.copy();
             if let Some(order) = &mut group.order {
                 order.keys = order.keys.copy();
+                order.turns.line = order.turns.line.copy();
+            }
+            if let Some(times) = &mut group.delivery_times {
+                **times = times.copy();
+            }
+            if let Some(reasons) = &mut group.reasons {
+                reasons.texts = reasons.texts.copy();
             }
             group.changed = true;
             group.listed = true;

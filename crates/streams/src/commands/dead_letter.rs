@@ -20,27 +20,12 @@ use super::context::ApplyContext;
 use super::story::Story;
 
 /// Why a group gave up an entry.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Reason {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
     /// It was delivered as often as the policy allows.
     Deliveries,
-    /// Its consumer rejected it, with an explanation that may be empty.
-    Rejected(Bytes),
-}
-
-impl Reason {
-    /// The reason that a delivery count shows.
-    pub(super) fn of(deliveries: u64) -> Self {
-        if deliveries == DELIVERIES_MAX { Self::Rejected(Bytes::new()) } else { Self::Deliveries }
-    }
-
-    fn text(&self) -> Bytes {
-        match self {
-            Self::Deliveries => "max-deliveries".into(),
-            Self::Rejected(why) if why.is_empty() => "rejected".into(),
-            Self::Rejected(why) => [b"rejected: ", &why[..]].concat().into(),
-        }
-    }
+    /// Its consumer rejected it.
+    Rejected,
 }
 
 /// A pending entry that a group gives up.
@@ -48,7 +33,29 @@ impl Reason {
 pub(super) struct GivenUp {
     pub(super) id: EntryId,
     pub(super) deliveries: u64,
-    pub(super) reason: Reason,
+    pub(super) cause: Cause,
+    /// The reason that the command gives. If it is empty, the entry's last one counts.
+    pub(super) reason: Bytes,
+}
+
+impl GivenUp {
+    /// With the cause that the delivery count shows.
+    pub(super) fn by_count(id: EntryId, deliveries: u64) -> Self {
+        let cause = if deliveries == DELIVERIES_MAX { Cause::Rejected } else { Cause::Deliveries };
+        Self { id, deliveries, cause, reason: Bytes::new() }
+    }
+
+    /// The value of `weir-reason`.
+    fn explanation(&self, group: &Group) -> Vec<u8> {
+        let cause = match self.cause {
+            Cause::Deliveries => "max-deliveries",
+            Cause::Rejected => "rejected",
+        };
+        match Some(&self.reason).filter(|it| !it.is_empty()).or(group.reason(self.id)) {
+            Some(reason) => [cause.as_bytes(), b": ", reason].concat(),
+            None => cause.into(),
+        }
+    }
 }
 
 impl ApplyContext<'_> {
@@ -78,7 +85,7 @@ impl ApplyContext<'_> {
                 group: name,
                 consumer: &group.last_consumer_name(pending),
                 deliveries: entry.deliveries,
-                reason: &entry.reason.text(),
+                reason: &entry.explanation(group),
             };
             let fields = story.behind(&own, self.state.rules);
             let add = Add { key: dead.key.clone(), fields, ..Add::default() };
@@ -116,7 +123,7 @@ impl Group {
     /// dead-letter stream doesn't take it now, the leader gives it up later.
     pub(super) fn exhaust(&mut self, id: EntryId, deliveries: u64, now_ms: u64) -> GivenUp {
         self.release_until(now_ms, id, deliveries);
-        GivenUp { id, deliveries, reason: Reason::of(deliveries) }
+        GivenUp::by_count(id, deliveries)
     }
 }
 

@@ -7,17 +7,18 @@ use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
 use crate::api::activity::Activity;
-use crate::api::delivery::{Action, Fetch, Fetched, Settled, Token};
+use crate::api::delivery::{Action, Fetch, Fetched, Settled, Token, cut_reason};
 use crate::api::error::{Refusal, Stop};
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::read::ReadFrom;
 use crate::api::reply::{EntryRef, Reply};
+use crate::api::rules::Rules;
 use crate::data::budget::ReadBudget;
 use crate::data::group::{Group, Pending};
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
-use super::dead_letter::{GivenUp, Reason};
+use super::dead_letter::{Cause, GivenUp};
 use super::read_group::Portion;
 
 impl ApplyContext<'_> {
@@ -59,6 +60,7 @@ impl ApplyContext<'_> {
         let mut results = Vec::with_capacity(settlements.len());
         let mut has_released = false;
         let mut acked = 0;
+        let mut reasons_bytes = 0;
         for (token, action) in settlements {
             let Some(pending) = group.delivery(*token) else {
                 results.push(Settled::NotYours);
@@ -66,18 +68,25 @@ impl ApplyContext<'_> {
             };
             let mut result = group.settle(token.id, pending, action, now_ms);
             let deliveries = pending.deliveries;
-            let reason = match action {
-                Action::DeadLetter { reason } => Some(Reason::Rejected(reason.clone())),
+            let reason = action.reason().cloned().unwrap_or_default();
+            // Before rules V13, the reason of a rejection was only for its dead letter.
+            if action.is_extended() || rules >= Rules::V13 {
+                group.set_reason(token.id, &cut_reason(&reason));
+                reasons_bytes += reason.len();
+            }
+            let cause = match action {
+                Action::DeadLetter { .. } => Some(Cause::Rejected),
                 Action::Retry { .. } => {
-                    group.is_exhausted(rules, deliveries).then_some(Reason::Deliveries)
+                    group.is_exhausted(rules, deliveries).then_some(Cause::Deliveries)
                 }
-                Action::Ack | Action::Release | Action::Extend => None,
+                Action::Ack | Action::Release { .. } | Action::Extend => None,
             };
-            if let Some(reason) = reason {
-                result = self.reject(key, name, GivenUp { id: token.id, deliveries, reason })?;
+            if let Some(cause) = cause {
+                result =
+                    self.reject(key, name, GivenUp { id: token.id, deliveries, cause, reason })?;
                 group = self.group_of_key(key, name)?;
             }
-            has_released |= matches!(action, Action::Retry { .. } | Action::Release);
+            has_released |= matches!(action, Action::Retry { .. } | Action::Release { .. });
             acked += usize::from(matches!(action, Action::Ack));
             results.push(result);
         }
@@ -86,7 +95,7 @@ impl ApplyContext<'_> {
             self.wake_readers(key, name);
         }
         self.count(key, name, Activity::of_acknowledgements(acked));
-        self.state.dirty.bytes += dirty::SETTLED_ENTRY_BYTES * settlements.len();
+        self.state.dirty.bytes += dirty::SETTLED_ENTRY_BYTES * settlements.len() + reasons_bytes;
         Ok(Reply::Settled(results))
     }
 
@@ -114,8 +123,10 @@ impl Group {
                 self.set_pending(id, Pending { delivered_ms: now_ms, ..pending });
                 return Settled::Done;
             }
-            Action::Retry { delay_ms } => (pending.deliveries, *delay_ms),
-            Action::Release => (pending.deliveries.saturating_sub(1), Some(0)),
+            Action::Retry { delay_ms, .. } => (pending.deliveries, *delay_ms),
+            Action::Release { delay_ms, .. } => {
+                (pending.deliveries.saturating_sub(1), Some(*delay_ms))
+            }
             Action::DeadLetter { .. } => (DELIVERIES_MAX, Some(0)),
         };
         let Some(policy) = &self.policy else {

@@ -52,8 +52,13 @@ impl ApplyContext<'_> {
         let last_id = start_id(stream, start);
         let added = stream.entries_added;
         let group = stream.group_mut(name).ok_or_else(|| Refusal::no_group_for_key(key, name))?;
+        // With FAIRBY nearly all unread entries are blocked, so the seek would otherwise skip none.
+        if group.is_fair() && (start == GroupStart::Last || last_id > group.last_id) {
+            group.skip_blocked();
+        }
         group.move_to(last_id);
         group.entries_read = entries_read.map(|read| read.min(added));
+        stream.recount_ahead(self.blocks, name)?;
         self.events.push(Event::GroupMoved { key: key.clone(), group: name.clone() });
         Ok(Reply::Ok)
     }

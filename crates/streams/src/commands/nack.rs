@@ -1,16 +1,15 @@
 //! XNACK: pending entries are released, so that any consumer can claim them. A group with a policy
 //! delivers them again by itself, or gives them up after FATAL and after their last delivery.
 
-use bytes::Bytes;
-
 use crate::api::command::{Nack, NackMode};
+use crate::api::delivery::cut_reason;
 use crate::api::error::{Fault, Refusal};
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::reply::Reply;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
-use super::dead_letter::{GivenUp, Reason};
+use super::dead_letter::{Cause, GivenUp};
 
 impl ApplyContext<'_> {
     /// `delay_ms` is how long a group with a policy waits before it delivers the entries again,
@@ -28,6 +27,7 @@ impl ApplyContext<'_> {
         }
         let gives_up = policy.as_ref().is_some_and(|policy| policy.dead_letter.is_some());
         let mut group = stream.take_group(&nack.group).ok_or_else(refusal)?;
+        let reason = cut_reason(&nack.reason);
         let mut released = 0;
         let mut given_up = Vec::new();
         for id in &nack.ids {
@@ -55,15 +55,13 @@ impl ApplyContext<'_> {
                     group.release_until(due_ms, *id, deliveries);
                 }
             }
+            group.set_reason(*id, &reason);
+            let reason = reason.clone();
             if gives_up && nack.mode == NackMode::Fatal {
                 let deliveries = nack.deliveries.unwrap_or(before);
-                given_up.push(GivenUp {
-                    id: *id,
-                    deliveries,
-                    reason: Reason::Rejected(Bytes::new()),
-                });
+                given_up.push(GivenUp { id: *id, deliveries, cause: Cause::Rejected, reason });
             } else if group.is_exhausted(rules, deliveries) {
-                given_up.push(GivenUp { id: *id, deliveries, reason: Reason::of(deliveries) });
+                given_up.push(GivenUp { reason, ..GivenUp::by_count(*id, deliveries) });
             }
             released += 1;
         }
@@ -71,7 +69,7 @@ impl ApplyContext<'_> {
         self.give_up(&nack.key, &nack.group, &given_up)?;
         if released > 0 {
             self.wake_readers(&nack.key, &nack.group);
-            self.state.dirty.bytes += dirty::PENDING_ENTRY_BYTES * nack.ids.len();
+            self.state.dirty.bytes += (dirty::PENDING_ENTRY_BYTES + reason.len()) * nack.ids.len();
         }
         Ok(Reply::Count(released))
     }

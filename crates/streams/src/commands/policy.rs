@@ -10,6 +10,7 @@ use crate::api::event::Event;
 use crate::api::limits::{NAME_BYTES_MAX, ORDER_FIELD_BYTES_MAX, UPKEEP_ENTRIES_MAX};
 use crate::api::policy::Fate;
 use crate::api::policy::{DeadLetter, Policy};
+use crate::api::quotas::{FairBy, Quotas};
 use crate::api::reply::Reply;
 use crate::data::budget::BlockBudget;
 use crate::data::losses::Losses;
@@ -17,7 +18,7 @@ use crate::shard::dirty;
 
 use super::claim::admits_entry;
 use super::context::{ApplyContext, Outcome};
-use super::dead_letter::{GivenUp, Reason};
+use super::dead_letter::GivenUp;
 
 impl ApplyContext<'_> {
     pub(super) fn set_policy(
@@ -31,13 +32,13 @@ impl ApplyContext<'_> {
         if let Some(policy) = policy {
             policy.check(key)?;
         }
-        let field_before = group.order_field().cloned();
-        group.set_policy(policy.map(|policy| policy.compact().into()));
-        let reordered = if group.order_field() == field_before.as_ref() {
-            0
-        } else {
-            group.pending.len() + group.blocked_count() as usize
-        };
+        let had_bound = group.backlog_max().is_some();
+        let reorders = group.set_policy(policy.map(|policy| policy.compact().into()));
+        let reordered =
+            if reorders { group.pending.len() + group.blocked_count() as usize } else { 0 };
+        if !had_bound {
+            stream.recount_ahead(self.blocks, name)?;
+        }
         self.state.dirty.bytes += dirty::RECORD_BYTES + dirty::ORDERED_ENTRY_BYTES * reordered;
         self.state.update_upkeep(key);
         self.events.push(Event::PolicySet { key: key.clone(), group: name.clone() });
@@ -92,8 +93,7 @@ impl ApplyContext<'_> {
             if !stream.still_contains(blocks, *id)? {
                 done += usize::from(group.lose_pending(*id, Losses::under(rules)));
             } else if fate == Some(Fate::GiveUp) && !is_paused {
-                let reason = Reason::of(pending.deliveries);
-                given_up.push(GivenUp { id: *id, deliveries: pending.deliveries, reason });
+                given_up.push(GivenUp::by_count(*id, pending.deliveries));
             }
         }
         let keys_max = UPKEEP_ENTRIES_MAX as u64;
@@ -113,10 +113,12 @@ impl ApplyContext<'_> {
 }
 
 impl Policy {
-    /// Checks the field of ORDERBY, and the dead-letter stream for a group of the stream `key`.
+    /// Checks the field of ORDERBY or FAIRBY, and the dead-letter stream for a group of the stream `key`.
     pub(super) fn check(&self, key: &Bytes) -> Result<(), Refusal> {
-        let field = self.controls.order_by.as_ref();
-        if field.is_some_and(|field| field.len() > ORDER_FIELD_BYTES_MAX) {
+        if self.controls.order_by.is_some() && self.quotas.fair_by.is_some() {
+            return Err(Refusal::FairBesideOrder);
+        }
+        if self.key_field().is_some_and(|field| field.len() > ORDER_FIELD_BYTES_MAX) {
             return Err(Refusal::NameTooLong);
         }
         match self.dead_letter.as_ref().map(|dead| &dead.key) {
@@ -137,6 +139,17 @@ impl Policy {
         };
         let order_by = self.controls.order_by.as_deref().map(Bytes::copy_from_slice);
         let controls = Controls { order_by, ..self.controls };
-        Self { dead_letter: self.dead_letter.as_ref().map(compact), controls, ..self.clone() }
+        let fair_by = self
+            .quotas
+            .fair_by
+            .as_ref()
+            .map(|it| FairBy { field: Bytes::copy_from_slice(&it.field), ..*it });
+        let quotas = Quotas { fair_by, ..self.quotas };
+        Self {
+            dead_letter: self.dead_letter.as_ref().map(compact),
+            controls,
+            quotas,
+            ..self.clone()
+        }
     }
 }

@@ -79,7 +79,7 @@ pub(super) fn stream_with_last(view: View<'_>, read: &ReadGroup) -> Option<usize
 
 /// The fate of the first pending entry that a read delivers, in a group that gives entries up.
 fn first_fate(view: View<'_>, group: &Group, read: &ReadGroup, from: ReadFrom) -> Option<Fate> {
-    group.dead_letter_key().filter(|_| !group.is_paused(view.now_ms()))?;
+    group.dead_letter_key().filter(|_| !group.is_held(view.now_ms()))?;
     let rules = view.rules();
     match from {
         ReadFrom::New => {
@@ -135,7 +135,7 @@ pub(crate) fn would_deliver(view: View<'_>, read: &ReadGroup) -> Result<bool, Re
             let Some(group) = stream.groups.get(&read.group) else { return false };
             let Some(consumer) = group.consumer(&read.consumer) else { return true };
             match from {
-                _ if group.is_paused(view.now_ms()) => false,
+                _ if group.is_held(view.now_ms()) => false,
                 ReadFrom::New => {
                     let has_unread = stream.length > 0 && stream.last_live_id() > group.last_id;
                     group.new_count(has_unread.into()) > 0
@@ -157,12 +157,12 @@ pub(crate) fn claimable_ms(view: View<'_>, read: &ReadGroup) -> Option<u64> {
         let stream = view.stream(key)?;
         let group = stream.groups.get(&read.group)?;
         let at_ms = next_redelivery_ms(view.rules(), stream, group, read)?;
-        Some(at_ms.max(group.paused_until_ms.unwrap_or(0)))
+        Some(at_ms.max(group.held_until_ms()))
     };
     new.filter_map(first).min()
 }
 
-/// [`claimable_ms`] for one stream, whether or not its group is paused.
+/// [`claimable_ms`] for one stream, whatever the pause and the rate of its group.
 fn next_redelivery_ms(
     rules: Rules,
     stream: &Stream,

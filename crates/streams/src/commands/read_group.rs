@@ -1,10 +1,12 @@
 //! XREADGROUP: delivers new entries, or the consumer's own pending ones. Before new entries come
 //! pending ones that another consumer let lie: with CLAIM those that have been pending for long, in
-//! a group with a policy those that are due. A paused group delivers nothing.
+//! a group with a policy those that are due. A paused group delivers nothing, and one with RATE
+//! only what that allows.
 
 mod ordered;
 
 use base::EntryId;
+use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
 use crate::api::activity::Activity;
@@ -108,11 +110,13 @@ impl ApplyContext<'_> {
             keys_read: 0,
         };
         let entries = match from {
-            _ if reader.group.is_paused(now_ms) => Vec::new(),
+            _ if reader.group.is_held(now_ms) => Vec::new(),
             ReadFrom::New => reader.deliver_new(read)?,
             ReadFrom::History(after) => reader.deliver_history(read, after)?,
         };
         let Reader { exhausted, has_last, redelivered, keys_read, .. } = reader;
+        let uncounted = if is_planted(Bug::RateIgnoresRetries) { redelivered } else { 0 };
+        group.charge_rate(now_ms, entries.len() - uncounted);
         // The read may have dropped a pending entry, which frees its key and its room.
         let may_deliver_more = group.waits_for_pending();
         stream.put_group(&read.group, group);
@@ -162,7 +166,7 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn deliver_new(&mut self, read: &ReadGroup) -> Result<Vec<Delivered>, Fault> {
-        let entries_max = entries_max(read.count, self.streams);
+        let entries_max = self.within_rate(entries_max(read.count, self.streams));
         let mut delivered = self.deliver_again(read, entries_max)?;
         let new_max = (entries_max - delivered.len() as u64).min(self.group.room());
         let ids = if self.group.is_ordered() {
@@ -184,10 +188,7 @@ impl Reader<'_> {
             return Ok(Vec::new());
         };
         let ids = RangeRead { entries_max, ..range }.ids(self.stream, self.blocks, self.budget)?;
-        let Some(last) = ids.last() else { return Ok(ids) };
-        self.group.entries_read = entries_read_after(self.stream, self.group, &ids);
-        self.group.last_id = *last;
-        self.group.changed = true;
+        self.move_past(&ids);
         if !read.no_ack {
             for id in &ids {
                 // An entry may be pending already, if the group was moved back. Its count starts
@@ -196,6 +197,19 @@ impl Reader<'_> {
             }
         }
         Ok(ids)
+    }
+
+    fn within_rate(&self, wanted: u64) -> u64 {
+        self.group.allowance(self.now_ms, wanted).count
+    }
+
+    /// Moves the group past the entries that follow its position.
+    fn move_past(&mut self, ids: &[EntryId]) {
+        let Some(last) = ids.last() else { return };
+        self.group.entries_read = entries_read_after(self.stream, self.group, ids);
+        self.group.lower_ahead_count(ids.len() as u64);
+        self.group.last_id = *last;
+        self.group.changed = true;
     }
 
     /// Claims pending entries of any consumer for this one.
@@ -260,7 +274,7 @@ impl Reader<'_> {
         read: &ReadGroup,
         after: EntryId,
     ) -> Result<Vec<Delivered>, Fault> {
-        let entries_max = entries_max(read.count, 1);
+        let entries_max = self.within_rate(entries_max(read.count, 1));
         let mut blocks = BlockBudget::of_streams(self.streams);
         let mut delivered = Vec::new();
         let has_policy = self.group.strict_deadlines(self.rules).is_some();

@@ -201,8 +201,7 @@ impl ApplyContext<'_> {
 
 /// The stream, the group and the key under which a dead letter is ordered; `None` if it is not.
 fn queue_of(origin: &ReadStory, group: &Group) -> Option<(Bytes, Bytes, u64)> {
-    let field = group.order_field()?;
-    let value = origin.fields.value(field)?;
-    let Key::Hash(hash) = Key::of(Some(value)) else { return None };
+    let field = group.policy.as_ref().filter(|policy| policy.keeps_order())?.key_field()?;
+    let Key::Hash(hash) = group.key_for(origin.fields.value(field)) else { return None };
     Some((origin.stream.clone(), origin.group.clone(), hash))
 }

@@ -8,6 +8,7 @@ use crate::api::reply::Reply;
 use crate::api::restore::Piece;
 use crate::api::rules::Rules;
 use crate::data::clamp::Clamp;
+use crate::data::group::Group;
 use crate::data::key_value::Charges;
 use crate::data::part_key::pieces_prefix;
 use crate::data::stream::Stream;
@@ -58,7 +59,7 @@ impl ApplyContext<'_> {
     /// Returns the stream if this is its last piece.
     fn add_piece(&self, restoring: &mut Restoring, piece: &Piece) -> Result<Option<Stream>, Stop> {
         // A node with an older program may have logged the piece, and its replica refuses it here.
-        if self.state.rules < Rules::V12 && piece.has_elements() {
+        if self.state.rules < piece.first_rules() {
             return Err(Refusal::NotRestorable.into());
         }
         restoring.add(self.now_ms, piece).ok_or(Refusal::NotRestorable)?;
@@ -70,8 +71,7 @@ impl ApplyContext<'_> {
         if self.state.rules < Rules::V10 && stream.groups.values().any(|it| it.lost_count > 0) {
             return Err(Refusal::NotRestorable.into());
         }
-        let knows_dead_letter = stream.groups.values().any(|it| it.last_dead_letter.is_some());
-        if knows_dead_letter && self.state.rules < Rules::V13 {
+        if self.state.rules < Rules::V13 && stream.groups.values().any(Group::needs_rules_13) {
             return Err(Refusal::NotRestorable.into());
         }
         if stream.key != piece.key {

@@ -24,7 +24,8 @@ impl ApplyContext<'_> {
             Command::AddAll(add) => self.add_all(add),
             Command::Schedule(schedule) => self.schedule(schedule),
             Command::Unschedule { key, name } => self.unschedule(key, name),
-            Command::ScheduleDue { key } => self.schedule_due(key),
+            Command::ScheduleDue { key } => self.schedule_due(key, &[]),
+            Command::CronsDue { key, times } => self.schedule_due(key, times),
             Command::SetRetention { key, changes, duration_ms, ids_max } => {
                 self.set_retention(key, *changes, *duration_ms, *ids_max)
             }
@@ -62,8 +63,8 @@ impl ApplyContext<'_> {
             Command::SetPolicy { key, group, policy } => {
                 self.set_policy(key, group, policy.as_deref())
             }
-            Command::SetPolicyKeepingControls { key, group, policy } => {
-                self.set_policy_keeping_controls(key, group, policy)
+            Command::UpdatePolicy { key, group, policy, unstated } => {
+                self.update_policy(key, group, policy, *unstated)
             }
             Command::Pause { key, group, pause } => self.pause(key, group, *pause),
             Command::Extend { key, group, consumer, ids } => self.extend(key, group, consumer, ids),

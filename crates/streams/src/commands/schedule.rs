@@ -1,5 +1,8 @@
 //! XSCHEDULE, XUNSCHEDULE, and the leader's tick that appends what is due. An entry leaves the
-//! timetable in the command that appends it, so it is appended exactly once.
+//! timetable in the command that appends it, so it is appended exactly once. The same command
+//! schedules a repeat anew.
+
+use std::collections::BTreeSet;
 
 use base::EntryId;
 use base::planted::{Bug, is_planted};
@@ -12,7 +15,7 @@ use crate::api::limits::{
     SCHEDULED_STEP_BYTES, SCHEDULED_STEP_ENTRIES_MAX,
 };
 use crate::api::reply::Reply;
-use crate::api::schedule::{Naming, Schedule, When};
+use crate::api::schedule::{Cron, CronTime, Naming, Repeat, Schedule, When};
 use crate::data::block::Blocks;
 use crate::data::timetable::Timetable;
 use crate::data::timetable::record::{Record, made_name};
@@ -22,6 +25,19 @@ use super::context::{ApplyContext, Outcome};
 
 /// How early the planted defect [`Bug::ScheduledEarly`] appends entries.
 const PLANTED_EARLY_MS: u64 = 500;
+
+/// How long an entry with CRON is put off if the leader knows no next time. Another leader may.
+const CRON_RETRY_MS: u64 = 60_000;
+
+/// What a step does with an entry that is due.
+#[derive(Clone, Copy)]
+enum Handling {
+    Append,
+    /// Appends it, and schedules it again for this time.
+    Repeat(u64),
+    /// Moves it to this time.
+    PutOff(u64),
+}
 
 /// The latest due time that a stamp has reached. The shard's clock has no say: once it has run
 /// ahead it stays ahead, and entries would be early until the time has caught up with it.
@@ -36,19 +52,32 @@ pub(crate) fn reached_ms(stamp: Stamp) -> u64 {
 impl ApplyContext<'_> {
     pub(super) fn schedule(&mut self, schedule: &Schedule) -> Outcome {
         let Schedule { key, when, naming, fields } = schedule;
-        let due_ms = self.due_ms(*when)?;
+        let mut due_ms = self.due_ms(when)?;
+        let repeat = when.repeat();
         let given_name = naming.name();
         if given_name.is_some_and(|name| !(1..=SCHEDULED_NAME_BYTES_MAX).contains(&name.len())) {
             return Err(Refusal::ScheduledNameInvalid.into());
         }
-        let replaced = match naming {
-            Naming::Made => None,
-            Naming::Given(name) if self.find_scheduled(key, name)?.is_some() => {
+        let replaced = match given_name {
+            Some(name) => self.find_scheduled(key, name)?,
+            None if repeat.is_some() => return Err(Refusal::ScheduledNameInvalid.into()),
+            None => None,
+        };
+        if let Some(present) = &replaced {
+            let is_same_repeat = repeat.is_some() && present.repeat == repeat;
+            // Only a clock that was ahead leaves a later time than the rule gives. A time up to the
+            // shard's clock may have been served already.
+            let comes_back = is_same_repeat && self.now_ms < due_ms && due_ms < present.position.ms;
+            if let Naming::Given(name) = naming {
+                if comes_back {
+                    self.reschedule(key, present, due_ms)?;
+                }
                 return Ok(Reply::Text(Bytes::copy_from_slice(name)));
             }
-            Naming::Given(_) => None,
-            Naming::Replacing(name) => self.find_scheduled(key, name)?,
-        };
+            if is_same_repeat && !comes_back {
+                due_ms = present.position.ms;
+            }
+        }
         match self.state.stream(key) {
             Some(stream) if stream.last_id == EntryId::MAX => {
                 return Err(Refusal::IdsExhausted.into());
@@ -65,7 +94,7 @@ impl ApplyContext<'_> {
             if let Some(replaced) = &replaced {
                 timetable.remove(blocks, replaced)?;
             }
-            timetable.insert(blocks, position, given_name, fields)
+            timetable.insert(blocks, position, given_name, fields, repeat)
         })?;
         Ok(Reply::Text(name))
     }
@@ -76,23 +105,77 @@ impl ApplyContext<'_> {
         Ok(Reply::Count(1))
     }
 
-    /// Appends the first entries that are due, as many as one step may. The reply is their number.
-    pub(super) fn schedule_due(&mut self, key: &Bytes) -> Outcome {
+    /// Appends the first entries that are due, as many as one step may. It stops at an entry with CRON
+    /// for which `times` has nothing.
+    pub(super) fn schedule_due(&mut self, key: &Bytes, times: &[CronTime]) -> Outcome {
         let due = self.due_records(key)?;
+        let mut finished = Vec::new();
         let mut appended = 0;
-        while appended < due.len() && self.append_scheduled(key, &due[appended])? {
-            appended += 1;
+        let mut needed = Vec::new();
+        for (at, record) in due.iter().enumerate() {
+            let Some(handling) = self.handling_of(record, times) else {
+                needed = crons_of(&due[at..]);
+                break;
+            };
+            if !matches!(handling, Handling::PutOff(_)) {
+                if !self.append_scheduled(key, record)? {
+                    break;
+                }
+                appended += 1;
+            }
+            match handling {
+                Handling::Append => finished.push(record.clone()),
+                Handling::Repeat(next_ms) => {
+                    self.state.repeated_count += 1;
+                    self.reschedule(key, record, next_ms)?;
+                }
+                Handling::PutOff(next_ms) => self.reschedule(key, record, next_ms)?,
+            }
         }
         let keeps_them = is_planted(Bug::ScheduledTwice) && self.now_ms.is_multiple_of(2);
-        if appended > 0 && !keeps_them {
-            let appended = &due[..appended];
+        if !finished.is_empty() && !keeps_them {
+            // The repeats among them have moved behind all that is due.
             self.change_timetable(key, |timetable, blocks| {
-                timetable.remove_first(blocks, appended)
+                timetable.remove_first(blocks, &finished)
             })?;
         }
         // Stops the timer of a stream whose ids are exhausted.
         self.state.update_timer(key);
-        Ok(Reply::Count(appended as u64))
+        Ok(if needed.is_empty() { Reply::Count(appended) } else { Reply::Crons(needed) })
+    }
+
+    /// `None` if the entry needs a time from the leader.
+    fn handling_of(&self, record: &Record, times: &[CronTime]) -> Option<Handling> {
+        let reached_ms = reached_ms(self.stamp);
+        Some(match &record.repeat {
+            None => Handling::Append,
+            Some(_) if is_planted(Bug::RepeatTwice) && reached_ms.is_multiple_of(2) => {
+                Handling::Repeat(reached_ms + 1)
+            }
+            Some(Repeat::EveryMs(interval_ms)) => {
+                let late_ms = (reached_ms - record.position.ms) % interval_ms;
+                Handling::Repeat((reached_ms - late_ms).saturating_add(*interval_ms))
+            }
+            Some(Repeat::Cron(cron)) => match times.iter().find(|it| it.cron == *cron)?.next_ms {
+                Some(next_ms) if next_ms > reached_ms => Handling::Repeat(next_ms),
+                Some(_) | None => Handling::PutOff(reached_ms.saturating_add(CRON_RETRY_MS)),
+            },
+        })
+    }
+
+    fn reschedule(&mut self, key: &[u8], record: &Record, due_ms: u64) -> Result<(), Fault> {
+        let position = self.take_position(due_ms);
+        self.change_timetable(key, |timetable, blocks| {
+            let fields = timetable.fields(blocks, record)?;
+            timetable.remove(blocks, record)?;
+            timetable.insert(
+                blocks,
+                position,
+                record.given_name.as_ref(),
+                &fields,
+                record.repeat.clone(),
+            )
+        })
     }
 
     fn due_records(&self, key: &[u8]) -> Result<Vec<Record>, Fault> {
@@ -131,10 +214,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    fn due_ms(&self, when: When) -> Result<u64, Refusal> {
+    fn due_ms(&self, when: &When) -> Result<u64, Refusal> {
         let due_ms = match when {
-            When::InMs(ms) => self.now_ms.saturating_add(ms),
-            When::AtMs(ms) => ms,
+            When::InMs(ms) | When::EveryMs(ms) => self.now_ms.saturating_add(*ms),
+            When::AtMs(ms) => *ms,
+            When::Cron(time) => time.next_ms.ok_or(Refusal::CronWithoutTime)?,
         };
         if due_ms.saturating_sub(self.now_ms) <= SCHEDULED_AHEAD_MS_MAX {
             Ok(due_ms)
@@ -198,4 +282,13 @@ fn charge_of(timetable: &Timetable) -> Dirty {
     let unsaved = &timetable.parts.unsaved;
     let parts = unsaved.added.len() + unsaved.removed.len();
     Dirty { bytes: unsaved.added_bytes, parts, freed_bytes: unsaved.removed_bytes }
+}
+
+/// The cron expressions of these entries, each once.
+fn crons_of(records: &[Record]) -> Vec<Cron> {
+    let crons = records.iter().filter_map(|record| match &record.repeat {
+        Some(Repeat::Cron(cron)) => Some(cron),
+        Some(Repeat::EveryMs(_)) | None => None,
+    });
+    BTreeSet::from_iter(crons).into_iter().cloned().collect()
 }

@@ -44,6 +44,11 @@ pub(crate) enum StoredTime {
         group: Bytes,
         id: EntryId,
     },
+    /// A delivery that counts against RATE.
+    Delivery {
+        group: Bytes,
+        place: u64,
+    },
 }
 
 impl Clamp {
@@ -103,6 +108,12 @@ impl Stream {
                     consumer.active_ms = consumer.active_ms.map(|ms| ms.min(now_ms));
                 }
             }
+            StoredTime::Delivery { group, place } => {
+                if let Some(times) = self.group_mut(group).and_then(|it| it.delivery_times.as_mut())
+                {
+                    times.insert(*place, now_ms);
+                }
+            }
             StoredTime::Pending { group, id } => {
                 if let Some(group) = self.group_mut(group) {
                     group.clamp_pending(*id, now_ms);
@@ -131,7 +142,13 @@ impl Group {
             .filter(move |(_, it)| it.seen_ms.max(it.active_ms.unwrap_or(0)) > clamp.past_ms)
             .map(|(number, _)| StoredTime::Consumer { group: name.clone(), number: *number });
         let pending = self.pending_ahead(clamp);
-        consumers.chain(pending.map(|id| StoredTime::Pending { group: name.clone(), id }))
+        let deliveries = self.delivery_times.iter().flat_map(|times| times.iter());
+        let deliveries = deliveries
+            .filter(move |(_, ms)| **ms > clamp.past_ms)
+            .map(|(place, _)| StoredTime::Delivery { group: name.clone(), place: *place });
+        consumers
+            .chain(deliveries)
+            .chain(pending.map(|id| StoredTime::Pending { group: name.clone(), id }))
     }
 
     fn pending_ahead(&self, clamp: Clamp) -> impl Iterator<Item = EntryId> {

@@ -12,16 +12,36 @@ use super::group::Group;
 const NEVER_MS: u64 = u64::MAX;
 
 impl Group {
-    /// Replaces the policy. The cost is proportional to the pending and blocked entries if ORDERBY
-    /// changes, or if JITTER comes or goes.
-    pub(crate) fn set_policy(&mut self, policy: Option<Arc<Policy>>) {
+    /// Replaces the policy, and returns whether the keys of the order were forgotten. The cost is
+    /// proportional to the pending and blocked entries if ORDERBY or FAIRBY changes, or if JITTER comes or
+    /// goes.
+    pub(crate) fn set_policy(&mut self, policy: Option<Arc<Policy>>) -> bool {
         let field_before = self.order_field().cloned();
+        let was_fair = self.is_fair();
         self.policy = policy;
         self.changed = true;
         self.claim_order.set_lanes(self.lanes_count());
-        if self.order_field() != field_before.as_ref() {
-            self.reorder();
+        self.fit_delivery_times();
+        if self.backlog_max().is_none() {
+            self.ahead_count = 0;
         }
+        let reorders = self.order_field() != field_before.as_ref() || self.is_fair() != was_fair;
+        let discipline = self.discipline();
+        if reorders {
+            self.reorder();
+        } else if let Some(order) = &mut self.order {
+            order.set_discipline(discipline);
+        }
+        reorders
+    }
+
+    pub(crate) fn has_quotas(&self) -> bool {
+        self.policy.as_ref().is_some_and(|policy| policy.quotas.is_set())
+    }
+
+    /// Whether the group's own record needs format 13.
+    pub(crate) fn needs_rules_13(&self) -> bool {
+        self.last_dead_letter.is_some() || self.has_quotas() || self.ahead_count > 0
     }
 
     /// The lanes that the claim order needs for the policy.
@@ -35,7 +55,7 @@ impl Group {
         has_controls || self.paused_until_ms.is_some()
     }
 
-    /// Whether pending entries can hold back new ones: the group has ORDERBY or MAXPENDING.
+    /// Whether pending entries can hold back new ones: the group has ORDERBY, FAIRBY or MAXPENDING.
     pub(crate) fn waits_for_pending(&self) -> bool {
         self.order_field().is_some() || self.pending_max().is_some()
     }
@@ -46,13 +66,22 @@ impl Group {
     }
 
     /// An upper bound of the first deliveries that are possible if `unread` entries lie ahead of
-    /// the group. Ignores a pause. If it isn't 0, the next read makes progress: it delivers or
+    /// the group. Ignores a pause and the rate. If it isn't 0, the next read makes progress: it delivers or
     /// blocks an entry, or reads a key.
     pub(crate) fn new_count(&self, unread: u64) -> u64 {
         let ready = self.order.as_ref().map_or(0, |order| order.ready_count());
         let ahead = if self.may_block() { unread } else { 0 };
         let count = ready + ahead + u64::from(self.has_unknown_keys());
         count.min(self.room())
+    }
+
+    /// The time before which a pause or the rate allows no delivery.
+    pub(crate) fn held_until_ms(&self) -> u64 {
+        self.paused_until_ms.unwrap_or(0).max(self.rate_allows_ms())
+    }
+
+    pub(crate) fn is_held(&self, now_ms: u64) -> bool {
+        now_ms < self.held_until_ms()
     }
 
     pub(crate) fn is_paused(&self, now_ms: u64) -> bool {

@@ -17,7 +17,9 @@ use crate::api::rules::Rules;
 use super::chunks::ChunkMap;
 use super::claim_order::{ClaimOrder, ClaimPosition, DeliveryCount, Kind};
 use super::deadlines::Deadlines;
+use super::number_queue::NumberQueue;
 use super::order::Order;
+use super::reasons::Reasons;
 
 /// Pending entries in a chunk, which a checkpoint writes as a whole.
 pub(crate) const PENDING_CHUNK_ITEMS: usize = 128;
@@ -141,6 +143,12 @@ pub(crate) struct Group {
     pub(crate) policy: Option<Arc<Policy>>,
     /// The keys of pending and blocked entries. `None` is the same as an empty order.
     pub(crate) order: Option<Box<Order>>,
+    /// With RATE, the times of the last deliveries, the oldest first. `None` is the same as none.
+    pub(crate) delivery_times: Option<Box<NumberQueue>>,
+    /// With MAXBACKLOG, the number of entries after `last_id`; otherwise 0.
+    pub(crate) ahead_count: u64,
+    /// `None` is the same as no reasons.
+    pub(crate) reasons: Option<Box<Reasons>>,
     /// The time at which the group's pause ends, or has ended.
     pub(crate) paused_until_ms: Option<u64>,
     /// Entries that were removed before the group had handled them: see [`super::losses`].
@@ -222,6 +230,7 @@ impl Group {
         self.leave_claim_order(id, &pending);
         self.forget_owned(pending.owner, id);
         self.free_key(id);
+        self.drop_reason(id);
         true
     }
 
@@ -360,7 +369,7 @@ impl Group {
     /// Derives what a checkpoint leaves out. Returns `false` if its parts contradict each other.
     pub(crate) fn link(&mut self) -> bool {
         self.claim_order.set_lanes(self.lanes_count());
-        self.link_pending() && self.link_order()
+        self.link_pending() && self.link_order() && self.link_reasons()
     }
 
     /// Derives the claim order and the consumers' ids from the pending entries. Returns `false` if
@@ -417,6 +426,7 @@ impl Group {
         for id in &consumer.pending {
             if let Some(pending) = self.pending.remove(id) {
                 self.leave_claim_order(*id, &pending);
+                self.drop_reason(*id);
             }
         }
         Some(consumer.pending.len() as u64)

@@ -104,8 +104,7 @@ impl Idempotence {
 
     /// The entry that a producer added with this id, if the id is remembered.
     pub(crate) fn find(&self, producer: &[u8], id: &[u8]) -> Option<EntryId> {
-        let number = self.producers.get(producer)?.by_id.get(id)?;
-        Some(self.additions.get(number)?.entry)
+        Some(self.addition(producer, id)?.entry)
     }
 
     /// Remembers an addition, and forgets the oldest ones if there is no room.
@@ -153,6 +152,21 @@ impl Idempotence {
             self.forget(*number);
             self.dropped = self.dropped.saturating_add(1);
         }
+    }
+
+    /// Whether an id would be found after [`Idempotence::expire`].
+    pub(crate) fn remembers(
+        &self,
+        producer: &[u8],
+        id: &[u8],
+        now_ms: u64,
+        window: Window,
+    ) -> bool {
+        self.addition(producer, id).is_some_and(|it| !is_expired(it, window.duration_ms, now_ms))
+    }
+
+    fn addition(&self, producer: &[u8], id: &[u8]) -> Option<&Addition> {
+        self.additions.get(self.producers.get(producer)?.by_id.get(id)?)
     }
 
     /// Forgets ids that are too old.

@@ -1,4 +1,4 @@
-//! The pending and the blocked entries of one key, in a group with ORDERBY. Derived state: no
+//! The pending and the blocked entries of one key, in a group with ORDERBY or FAIRBY. Derived state: no
 //! checkpoint contains it.
 
 use std::collections::BTreeSet;
@@ -8,7 +8,7 @@ use base::EntryId;
 /// The entries of one key that a group has read past and has not finished.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyQueue {
-    /// At most one, unless they were pending before the order was set, or FORCE added one.
+    /// At most one or PERKEY, unless they were pending before the order was set, or FORCE added one.
     pub(super) pending: Ids,
     pub(super) blocked: Ids,
 }
@@ -17,8 +17,11 @@ pub(super) struct KeyQueue {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Standing {
     NoneBlocked,
-    /// No entry of the key is pending, so the next read delivers this one.
-    Ready(EntryId),
+    /// The key has room for `count` of them, from `first` on.
+    Ready {
+        first: EntryId,
+        count: u64,
+    },
     Blocking {
         pending: EntryId,
         blocked_count: usize,
@@ -30,11 +33,13 @@ impl KeyQueue {
         self.pending.len() == 0 && self.blocked.len() == 0
     }
 
-    pub(super) fn standing(&self) -> Standing {
-        let Some(next) = self.blocked.first() else { return Standing::NoneBlocked };
+    pub(super) fn standing(&self, pending_max: u64) -> Standing {
+        let Some(first) = self.blocked.first() else { return Standing::NoneBlocked };
+        let blocked_count = self.blocked.len();
+        let room = pending_max.saturating_sub(self.pending.len() as u64);
         match self.pending.first() {
-            Some(pending) => Standing::Blocking { pending, blocked_count: self.blocked.len() },
-            None => Standing::Ready(next),
+            Some(pending) if room == 0 => Standing::Blocking { pending, blocked_count },
+            Some(_) | None => Standing::Ready { first, count: room.min(blocked_count as u64) },
         }
     }
 }
@@ -55,6 +60,14 @@ impl Ids {
             Self::One(id) => Some(*id),
             Self::Many(ids) => ids.first().copied(),
         }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = EntryId> {
+        let others = match self {
+            Self::Many(ids) => Some(ids.iter().skip(1)),
+            Self::Empty | Self::One(_) => None,
+        };
+        self.first().into_iter().chain(others.into_iter().flatten().copied())
     }
 
     fn len(&self) -> usize {

@@ -33,6 +33,20 @@ impl Losses {
     }
 }
 
+/// The entries ahead of a group that a command removes.
+#[derive(Clone, Copy, Default)]
+struct Removed {
+    count: u64,
+    /// How many of them are pending, because the group was moved back.
+    pending_count: u64,
+}
+
+impl Removed {
+    fn unread(count: impl Into<u64>) -> Self {
+        Self { count: count.into(), pending_count: 0 }
+    }
+}
+
 impl Group {
     /// Removes a pending entry that the stream no longer has. Returns whether it was pending.
     pub(crate) fn lose_pending(&mut self, id: EntryId, losses: Losses) -> bool {
@@ -97,7 +111,7 @@ impl Stream {
             if group.last_id >= first || has_pending {
                 return false;
             }
-            counts.push((name.clone(), live.into()));
+            counts.push((name.clone(), Removed::unread(live)));
         }
         self.add_lost(counts);
         self.lose_blocked(&(first..=last));
@@ -109,7 +123,8 @@ impl Stream {
     pub(crate) fn lose_unreadable(&mut self, entries: &LostEntries) {
         let is_behind = |group: &Group| group.policy.is_some() && group.last_id < entries.last;
         let behind = self.groups.iter().filter(|(_, group)| is_behind(group));
-        let counts = behind.map(|(name, _)| (name.clone(), entries.count)).collect();
+        let counts =
+            behind.map(|(name, _)| (name.clone(), Removed::unread(entries.count))).collect();
         self.add_lost(counts);
         self.lose_blocked(&(entries.first..=entries.last));
     }
@@ -127,15 +142,16 @@ impl Stream {
     }
 
     /// Adds to the lost entries of the groups with these names.
-    fn add_lost(&mut self, counts: Vec<(Bytes, u64)>) {
-        for (name, count) in counts {
+    fn add_lost(&mut self, counts: Vec<(Bytes, Removed)>) {
+        for (name, removed) in counts {
             if let Some(group) = self.group_mut(&name) {
-                group.add_lost(count);
+                group.add_lost(removed.count - removed.pending_count);
+                group.lower_ahead_count(removed.count);
             }
         }
     }
 
-    /// The entries in `ids` that a group has neither read nor pending. Reads the block only if the
+    /// The entries in `ids` that lie ahead of a group. Reads the block only if the
     /// index can't tell.
     fn unread_in(
         &self,
@@ -143,19 +159,21 @@ impl Stream {
         span: &Span,
         ids: &RangeInclusive<EntryId>,
         group: &Group,
-    ) -> Result<u64, Fault> {
+    ) -> Result<Removed, Fault> {
         let is_whole = ids.contains(&span.first()) && ids.contains(&span.last());
         let has_pending = group.pending.from(span.first()).next().is_some();
         if is_whole && group.last_id < span.first() && !has_pending {
-            return Ok(span.live.into());
+            return Ok(Removed::unread(span.live));
         }
-        let mut count = 0;
+        let mut removed = Removed::default();
         self.visit(blocks, span, false, |entry| {
-            let is_unread = entry.id > group.last_id && group.pending.get(&entry.id).is_none();
-            count += u64::from(is_unread && ids.contains(&entry.id));
+            if entry.id > group.last_id && ids.contains(&entry.id) {
+                removed.count += 1;
+                removed.pending_count += u64::from(group.pending.get(&entry.id).is_some());
+            }
             entry.id < *ids.end()
         })?;
-        Ok(count)
+        Ok(removed)
     }
 
     /// The entries that a group has lost, with the trimmed ones that are still pending.

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! stored    keys       id -> key
+//!           turns      with FAIRBY, the keys that are ready, in place of their ids in `ready`
 //! derived   queues     key -> its pending ids, its blocked ids
 //!           ready      the blocked ids that nothing holds back any more
 //!           blocking   the pending ids, by the number of entries behind them
@@ -11,23 +12,24 @@
 
 use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use base::EntryId;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::chunks::ChunkMap;
 use super::key_queue::{KeyQueue, Standing};
+use super::turns::Turns;
 
 /// Keys in a chunk, which a checkpoint writes as a whole.
 const KEY_CHUNK_ITEMS: usize = 128;
 
-/// What orders an entry: the value in its field of ORDERBY.
+/// What orders an entry: the value in its field of ORDERBY or FAIRBY.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Key {
     /// The entry has not been read since it joined the order, or since the field changed.
     Unknown,
-    /// The entry lacks the field, or the group no longer has ORDERBY.
+    /// The entry lacks the field of ORDERBY, or the group no longer has a field.
     Missing,
     /// Two values with the same hash share a queue, which keeps the order of each.
     Hash(u64),
@@ -36,6 +38,26 @@ pub(crate) enum Key {
 impl Key {
     pub(crate) fn of(value: Option<&[u8]>) -> Self {
         value.map_or(Self::Missing, |value| Self::Hash(xxh3_64(value)))
+    }
+}
+
+/// Which of the ready keys is served next.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Discipline {
+    /// ORDERBY: the key with the oldest entry.
+    #[default]
+    OldestFirst,
+    /// FAIRBY: each in its turn.
+    InTurns { per_key: u64 },
+}
+
+impl Discipline {
+    /// How many pending entries take a key.
+    fn per_key(self) -> u64 {
+        match self {
+            Self::OldestFirst => 1,
+            Self::InTurns { per_key } => per_key,
+        }
     }
 }
 
@@ -64,24 +86,55 @@ pub(crate) struct Order {
     blocking: BTreeSet<(Reverse<usize>, EntryId)>,
     unknown: BTreeSet<EntryId>,
     blocked_count: u64,
+    discipline: Discipline,
+    pub(crate) turns: Turns,
+    /// The entries that the keys in `turns` have room for.
+    in_line_count: u64,
 }
 
 impl Order {
+    pub(super) fn new(discipline: Discipline) -> Self {
+        Self { discipline, ..Self::default() }
+    }
+
     /// The entries that the group has read past without delivering them, the ready ones included.
     pub(crate) fn blocked_count(&self) -> u64 {
         self.blocked_count
     }
 
     pub(crate) fn ready_count(&self) -> u64 {
-        self.ready.len() as u64
+        self.ready.len() as u64 + self.in_line_count
     }
 
     pub(crate) fn first_ready(&self) -> Option<EntryId> {
-        self.ready.first().copied()
+        let in_line = || self.queues.get(self.turns.line.first()?.1)?.blocked.first();
+        self.ready.first().copied().or_else(in_line)
     }
 
-    pub(crate) fn ready(&self) -> impl Iterator<Item = EntryId> {
-        self.ready.iter().copied()
+    /// The entries that reads will probably deliver next, in that order. It ignores PERKEY.
+    pub(crate) fn upcoming(&self) -> impl Iterator<Item = EntryId> {
+        let mut line = self
+            .turns
+            .line
+            .numbers()
+            .filter_map(|hash| Some(self.queues.get(&hash)?.blocked.iter().peekable()));
+        let mut served = VecDeque::new();
+        let in_turns = std::iter::from_fn(move || {
+            let mut of_key = line.next().or_else(|| served.pop_front())?;
+            let id = of_key.next();
+            if of_key.peek().is_some() {
+                served.push_back(of_key);
+            }
+            id
+        });
+        self.ready.iter().copied().chain(in_turns)
+    }
+
+    /// Ends the turn of the key whose entry is [`Order::first_ready`].
+    pub(crate) fn end_turn(&mut self) {
+        if self.ready.is_empty() {
+            self.turns.rotate();
+        }
     }
 
     pub(crate) fn unknown(&self) -> impl Iterator<Item = EntryId> {
@@ -106,6 +159,15 @@ impl Order {
         })
     }
 
+    /// The first pending entry with the key of a blocked one, if that key is taken.
+    pub(crate) fn blocker_of(&self, id: EntryId) -> Option<EntryId> {
+        let Key::Hash(hash) = self.keys.get(&id)? else { return None };
+        match self.queues.get(hash)?.standing(self.discipline.per_key()) {
+            Standing::Blocking { pending, .. } => Some(pending),
+            Standing::NoneBlocked | Standing::Ready { .. } => None,
+        }
+    }
+
     /// Adds an entry that the order doesn't have.
     pub(crate) fn insert(&mut self, id: EntryId, key: Key, stage: Stage) {
         if key != Key::Missing || stage == Stage::Blocked {
@@ -114,8 +176,44 @@ impl Order {
         }
     }
 
+    /// Derives the rest from the loaded keys and turns. Returns `false` if they contradict each other.
+    pub(super) fn link(&mut self, entries: &[(EntryId, Key, Stage)]) -> bool {
+        let stored_count = self.turns.line.len();
+        if !self.turns.link() {
+            return false;
+        }
+        // In this order no key is ready for a moment, which would change the line.
+        for stage in [Stage::Pending, Stage::Blocked] {
+            for (id, key, _) in entries.iter().filter(|(.., it)| *it == stage) {
+                self.derive(*id, *key, stage);
+            }
+        }
+        let Discipline::InTurns { per_key } = self.discipline else { return stored_count == 0 };
+        let is_ready =
+            |queue: &&KeyQueue| matches!(queue.standing(per_key), Standing::Ready { .. });
+        self.turns.line.len() == stored_count
+            && self.queues.values().filter(is_ready).count() == stored_count
+    }
+
+    /// Changes PERKEY. Keys that stay ready keep their places in the line.
+    pub(super) fn set_discipline(&mut self, discipline: Discipline) {
+        let before = std::mem::replace(&mut self.discipline, discipline);
+        if before == discipline {
+            return;
+        }
+        let queues = std::mem::take(&mut self.queues);
+        for (hash, queue) in &queues {
+            self.follow(
+                *hash,
+                queue.standing(before.per_key()),
+                queue.standing(discipline.per_key()),
+            );
+        }
+        self.queues = queues;
+    }
+
     /// Enters an item of `keys` into the derived state.
-    pub(super) fn derive(&mut self, id: EntryId, key: Key, stage: Stage) {
+    fn derive(&mut self, id: EntryId, key: Key, stage: Stage) {
         self.blocked_count += u64::from(stage == Stage::Blocked);
         match (key, stage) {
             (Key::Unknown, _) => drop(self.unknown.insert(id)),
@@ -156,10 +254,16 @@ impl Order {
     }
 
     /// Forgets the pending entries, and gives all blocked ones the same key.
-    pub(super) fn reset(&mut self, key: Key, stage_of: impl Fn(EntryId) -> Stage) {
+    pub(super) fn reset(
+        &mut self,
+        discipline: Discipline,
+        key: Key,
+        stage_of: impl Fn(EntryId) -> Stage,
+    ) {
         let keys = std::mem::take(&mut self.keys);
         let ids: Vec<EntryId> = keys.iter().map(|(id, _)| *id).collect();
-        *self = Self { keys, ..Self::default() };
+        self.turns.clear();
+        *self = Self { keys, turns: std::mem::take(&mut self.turns), ..Self::new(discipline) };
         for id in ids {
             match stage_of(id) {
                 Stage::Pending => drop(self.keys.remove(&id)),
@@ -168,24 +272,44 @@ impl Order {
         }
     }
 
-    /// Changes the queue of a key, and keeps `ready` and `blocking` in step with it.
+    /// Changes the queue of a key.
     fn change(&mut self, hash: u64, change: impl FnOnce(&mut KeyQueue)) {
         let mut queue = match self.queues.entry(hash) {
             Entry::Occupied(queue) => queue,
             Entry::Vacant(place) => place.insert_entry(KeyQueue::default()),
         };
-        match queue.get().standing() {
+        let before = queue.get().standing(self.discipline.per_key());
+        change(queue.get_mut());
+        let after = queue.get().standing(self.discipline.per_key());
+        if queue.get().is_empty() {
+            queue.remove();
+        }
+        self.follow(hash, before, after);
+    }
+
+    /// Keeps `ready`, `turns` and `blocking` in step with a change of a key's queue.
+    fn follow(&mut self, hash: u64, before: Standing, after: Standing) {
+        let takes_turns = self.discipline != Discipline::OldestFirst;
+        match before {
             Standing::NoneBlocked => {}
-            Standing::Ready(id) => drop(self.ready.remove(&id)),
+            Standing::Ready { count, .. } if takes_turns => {
+                self.in_line_count -= count;
+                if !matches!(after, Standing::Ready { .. }) {
+                    self.turns.leave(hash);
+                }
+            }
+            Standing::Ready { first, .. } => drop(self.ready.remove(&first)),
             Standing::Blocking { pending, blocked_count } => {
                 self.blocking.remove(&(Reverse(blocked_count), pending));
             }
         }
-        change(queue.get_mut());
-        match queue.get().standing() {
-            Standing::NoneBlocked if queue.get().is_empty() => drop(queue.remove()),
+        match after {
             Standing::NoneBlocked => {}
-            Standing::Ready(id) => drop(self.ready.insert(id)),
+            Standing::Ready { count, .. } if takes_turns => {
+                self.in_line_count += count;
+                self.turns.join(hash);
+            }
+            Standing::Ready { first, .. } => drop(self.ready.insert(first)),
             Standing::Blocking { pending, blocked_count } => {
                 self.blocking.insert((Reverse(blocked_count), pending));
             }

@@ -1,8 +1,8 @@
 //! Keeps the [`Order`] of a group in step with its policy, its position and its pending entries.
 //!
 //! * No entry of the order lies ahead of the group.
-//! * With ORDERBY, the order has every other pending entry, unless that lacks the field.
-//! * Without ORDERBY, it has only blocked entries that an earlier policy left. All are ready.
+//! * With ORDERBY or FAIRBY, the order has every other pending entry that has a key.
+//! * Without them, it has only blocked entries that an earlier policy left. All are ready.
 
 use std::ops::RangeInclusive;
 
@@ -12,26 +12,55 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::limits::ORDER_BLOCKED_MAX;
 
-use super::block::Blocks;
+use super::block::{Blocks, RawEntry};
 use super::budget::BlockBudget;
 use super::group::Group;
-use super::order::{Key, Order, Stage};
+use super::order::{Discipline, Key, Order, Stage};
 use super::stream::Stream;
 
 impl Group {
-    /// The field of ORDERBY.
+    /// The field of ORDERBY or FAIRBY.
     pub(crate) fn order_field(&self) -> Option<&Bytes> {
-        self.policy.as_ref()?.controls.order_by.as_ref()
+        self.policy.as_ref()?.key_field()
     }
 
-    /// Whether reads go through the order: the group has ORDERBY, or entries that it left blocked.
+    pub(super) fn discipline(&self) -> Discipline {
+        match self.policy.as_ref().and_then(|policy| policy.quotas.fair_by.as_ref()) {
+            Some(fair_by) => Discipline::InTurns { per_key: fair_by.per_key.unwrap_or(u64::MAX) },
+            None => Discipline::OldestFirst,
+        }
+    }
+
+    /// Whether the group has FAIRBY.
+    pub(crate) fn is_fair(&self) -> bool {
+        self.discipline() != Discipline::OldestFirst
+    }
+
+    /// The key for an entry's value in the field. With FAIRBY, entries without one take turns, too.
+    pub(crate) fn key_for(&self, value: Option<&[u8]>) -> Key {
+        Key::of(value.or(self.is_fair().then_some(b"")))
+    }
+
+    pub(crate) fn key_of(&self, entry: &RawEntry<'_>) -> Key {
+        self.key_for(self.order_field().and_then(|field| entry.value(field)))
+    }
+
+    /// Skips all blocked entries, as if they had been delivered and acknowledged.
+    pub(crate) fn skip_blocked(&mut self) {
+        for id in self.blocked_within(&(EntryId::MIN..=EntryId::MAX)) {
+            self.order_mut().remove(id, Stage::Blocked);
+        }
+    }
+
+    /// Whether reads go through the order: the group has a field, or entries that it left blocked.
     pub(crate) fn is_ordered(&self) -> bool {
         self.order_field().is_some() || self.blocked_count() > 0
     }
 
     /// The order, which is created when it is first needed.
     pub(crate) fn order_mut(&mut self) -> &mut Order {
-        self.order.get_or_insert_default()
+        let discipline = self.discipline();
+        self.order.get_or_insert_with(|| Box::new(Order::new(discipline)))
     }
 
     /// The entries that the group has read past without delivering them.
@@ -115,11 +144,11 @@ impl Group {
         }
     }
 
-    /// Forgets all keys, after ORDERBY was set, changed or removed. Blocked entries stay.
+    /// Forgets all keys, after ORDERBY or FAIRBY was set, changed or removed. Blocked entries stay.
     pub(super) fn reorder(&mut self) {
         let key = if self.order_field().is_some() { Key::Unknown } else { Key::Missing };
         if let Some(mut order) = self.order.take() {
-            order.reset(key, |id| self.stage_of(id));
+            order.reset(self.discipline(), key, |id| self.stage_of(id));
             self.order = Some(order);
         }
         self.order_pending_from(EntryId::MIN);
@@ -133,14 +162,16 @@ impl Group {
         budget: &mut BlockBudget,
         entries_max: u64,
     ) -> Result<u64, Fault> {
-        let Some(field) = self.order_field().cloned() else { return Ok(0) };
+        if self.order_field().is_none() {
+            return Ok(0);
+        }
         let mut count = 0;
         while count < entries_max
             && let Some(id) = self.order_mut().first_unknown()
         {
             let key = match stream.locate(blocks, id)? {
                 Some(span) if !budget.admit(&span) => break,
-                Some(span) => stream.find_in(blocks, &span, id, |it| Key::of(it.value(&field)))?,
+                Some(span) => stream.find_in(blocks, &span, id, |it| self.key_of(it))?,
                 None => None,
             };
             let stage = self.stage_of(id);
@@ -155,19 +186,14 @@ impl Group {
     /// group.
     pub(super) fn link_order(&mut self) -> bool {
         let Some(order) = &self.order else { return true };
-        let keys: Vec<(EntryId, Key)> = order.keys.iter().map(|(id, key)| (*id, *key)).collect();
-        for (id, key) in keys {
-            let stage = self.stage_of(id);
-            let fits = match key {
-                Key::Missing => stage == Stage::Blocked,
-                Key::Unknown | Key::Hash(_) => self.order_field().is_some(),
-            };
-            if !fits || id > self.last_id {
-                return false;
-            }
-            self.order_mut().derive(id, key, stage);
-        }
-        true
+        let entries =
+            Vec::from_iter(order.keys.iter().map(|(id, key)| (*id, *key, self.stage_of(*id))));
+        let fits = |(id, key, stage): &(EntryId, Key, Stage)| match key {
+            _ if *id > self.last_id => false,
+            Key::Missing => *stage == Stage::Blocked,
+            Key::Unknown | Key::Hash(_) => self.order_field().is_some(),
+        };
+        entries.iter().all(fits) && self.order_mut().link(&entries)
     }
 
     /// Adds the pending entries from an id up to the group's position to the order, which must have
@@ -176,9 +202,10 @@ impl Group {
         if self.order_field().is_none() {
             return;
         }
-        let order = self.order.get_or_insert_default();
-        for (id, _) in self.pending.from(first).take_while(|(id, _)| **id <= self.last_id) {
-            order.insert(*id, Key::Unknown, Stage::Pending);
+        let passed =
+            self.pending.from(first).map(|(id, _)| *id).take_while(|id| *id <= self.last_id);
+        for id in Vec::from_iter(passed) {
+            self.order_mut().insert(id, Key::Unknown, Stage::Pending);
         }
     }
 

@@ -10,6 +10,9 @@
 //! "s" stream 4 group 2 chunk u64          a chunk of its pending entries
 //! "s" stream 4 group 3 chunk u64          a chunk of its consumers
 //! "s" stream 4 group 4 chunk u64          a chunk of the keys of its pending and blocked entries
+//! "s" stream 4 group 5 chunk u64          a chunk of its line of keys, for FAIRBY
+//! "s" stream 4 group 6 chunk u64          a chunk of the times of its last deliveries, for RATE
+//! "s" stream 4 group 7 chunk u64          a chunk of the reasons of its pending entries
 //! "s" stream 5 block u64                  a sealed block
 //! "s" stream 6 chunk u64                  a chunk of its producers' ids
 //! "s" stream 7 page u64                   a page of its block index
@@ -68,6 +71,9 @@ const GROUP_META: u8 = 1;
 const GROUP_PENDING: u8 = 2;
 const GROUP_CONSUMERS: u8 = 3;
 const GROUP_KEYS: u8 = 4;
+const GROUP_TURNS: u8 = 5;
+const GROUP_RATE: u8 = 6;
+const GROUP_REASONS: u8 = 7;
 
 /// A part, as its key names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,6 +87,9 @@ pub(crate) enum PartKey {
     PendingChunk(StreamNumber, GroupNumber, u64),
     ConsumerChunk(StreamNumber, GroupNumber, u64),
     KeyChunk(StreamNumber, GroupNumber, u64),
+    TurnChunk(StreamNumber, GroupNumber, u64),
+    RateChunk(StreamNumber, GroupNumber, u64),
+    ReasonChunk(StreamNumber, GroupNumber, u64),
     Block(BlockKey),
     Touched(StreamNumber),
     Expiry(StreamNumber),
@@ -137,6 +146,15 @@ impl PartKey {
             Self::KeyChunk(stream, group, chunk) => {
                 put_chunk(&mut key, stream, group, GROUP_KEYS, chunk);
             }
+            Self::TurnChunk(stream, group, chunk) => {
+                put_chunk(&mut key, stream, group, GROUP_TURNS, chunk)
+            }
+            Self::RateChunk(stream, group, chunk) => {
+                put_chunk(&mut key, stream, group, GROUP_RATE, chunk)
+            }
+            Self::ReasonChunk(stream, group, chunk) => {
+                put_chunk(&mut key, stream, group, GROUP_REASONS, chunk)
+            }
             Self::Touched(stream) => put(&mut key, stream, TOUCHED, &[]),
             Self::Expiry(stream) => put(&mut key, stream, EXPIRY, &[]),
             Self::Watch(stream) => put(&mut key, stream, WATCH, &[]),
@@ -163,6 +181,9 @@ impl PartKey {
             | Self::PendingChunk(stream, ..)
             | Self::ConsumerChunk(stream, ..)
             | Self::KeyChunk(stream, ..)
+            | Self::TurnChunk(stream, ..)
+            | Self::RateChunk(stream, ..)
+            | Self::ReasonChunk(stream, ..)
             | Self::Touched(stream)
             | Self::Expiry(stream)
             | Self::Watch(stream)
@@ -209,6 +230,9 @@ impl PartKey {
                     GROUP_PENDING => Self::PendingChunk(stream, group, number(from)?),
                     GROUP_CONSUMERS => Self::ConsumerChunk(stream, group, number(from)?),
                     GROUP_KEYS => Self::KeyChunk(stream, group, number(from)?),
+                    GROUP_TURNS => Self::TurnChunk(stream, group, number(from)?),
+                    GROUP_RATE => Self::RateChunk(stream, group, number(from)?),
+                    GROUP_REASONS => Self::ReasonChunk(stream, group, number(from)?),
                     _ => return Err(()),
                 }
             }

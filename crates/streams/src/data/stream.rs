@@ -95,6 +95,8 @@ pub(crate) struct Stream {
     pub(crate) block_next: u64,
     pub(crate) groups: BTreeMap<Bytes, Group>,
     pub(crate) group_next: u64,
+    /// `false` only if no group has MAXBACKLOG. It saves appends a search, and is in no checkpoint.
+    pub(crate) may_have_bound: bool,
     /// The last millisecond at which the stream exists.
     pub(crate) expires_ms: Option<u64>,
     /// The number that WATCH returned for the stream, if the stream hasn't changed since.
@@ -109,6 +111,16 @@ pub(crate) struct Stream {
     /// `None` if the key is a stream: see [`super::key_value`].
     pub(crate) value: Option<KeyValue>,
     pub(crate) changed: Changed,
+}
+
+impl Changed {
+    /// Has the next checkpoint look at a group.
+    pub(super) fn list_group(&mut self, name: &Bytes, group: &mut Group) {
+        if !group.listed {
+            group.listed = true;
+            self.groups.push(name.clone());
+        }
+    }
 }
 
 impl Stream {
@@ -258,6 +270,7 @@ impl Stream {
 
     /// Appends an entry, whose id must be above the last one. Returns whether that sealed a block.
     pub(crate) fn append(&mut self, id: EntryId, fields: &Texts, settings: &ShardSettings) -> bool {
+        self.raise_ahead_counts(id);
         let last_bytes = self.tail.as_ref().map_or(0, |tail| tail.open.bytes_count());
         let sealed = match &self.tail {
             Some(tail) if tail.is_full_for(id, fields, settings) => self.seal(),
@@ -349,10 +362,7 @@ impl Stream {
     /// The group with this name. It counts as changed.
     pub(crate) fn group_mut(&mut self, name: &[u8]) -> Option<&mut Group> {
         let (name, group) = self.groups.range_mut::<[u8], _>((bound(name), bound(name))).next()?;
-        if !group.listed {
-            group.listed = true;
-            self.changed.groups.push(name.clone());
-        }
+        self.changed.list_group(name, group);
         Some(group)
     }
 

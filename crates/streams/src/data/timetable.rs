@@ -20,6 +20,7 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::limits::SCHEDULED_INLINE_BYTES_MAX;
+use crate::api::schedule::Repeat;
 use crate::api::texts::Texts;
 
 use super::block::Blocks;
@@ -145,6 +146,7 @@ impl Timetable {
         position: EntryId,
         given_name: Option<&Bytes>,
         fields: &Texts,
+        repeat: Option<Repeat>,
     ) -> Result<(), Fault> {
         let fields = if fields.encoded_bytes() <= SCHEDULED_INLINE_BYTES_MAX {
             Fields::Inline(fields.clone())
@@ -152,7 +154,7 @@ impl Timetable {
             Fields::Apart(self.parts.add(record::encode_fields(fields)))
         };
         let key = key_of(position);
-        let value = Record { position, given_name: given_name.cloned(), fields }.encode();
+        let value = Record { position, given_name: given_name.cloned(), fields, repeat }.encode();
         self.entries.insert(&mut self.parts, blocks, Item { key: &key, value: &value })?;
         if let Some(name) = given_name {
             self.names.insert(&mut self.parts, blocks, Item { key: name, value: &key })?;

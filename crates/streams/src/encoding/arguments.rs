@@ -1,5 +1,7 @@
 //! The arguments of commands as bytes.
 
+use bytes::Bytes;
+
 use crate::api::command::{
     Add, AddAll, AddId, Claim, Delivered, ExpireCondition, ExpireTime, Keep, Nack, NackMode,
     Producer, References, Trim,
@@ -173,7 +175,14 @@ pub(super) fn read_trim(from: &mut Reader) -> Result<Trim, Fault> {
     Ok(Trim { keep, approximate: from.bool()?, limit: from.option(Reader::number)?, references })
 }
 
-pub(super) fn put_nack(to: &mut Vec<u8>, nack: &Nack) {
+pub(super) fn put_nack(to: &mut Vec<u8>, nack: &Nack, delay_ms: Option<u64>) {
+    if !nack.reason.is_empty() {
+        to.put_tagged(Tag::NackWithReason, &[&nack.reason]);
+        to.put_option(delay_ms, Put::put_number);
+    } else if let Some(delay_ms) = delay_ms {
+        to.put_tag(Tag::NackFor);
+        to.put_number(delay_ms);
+    }
     to.put_tagged(Tag::Nack, &[&nack.key, &nack.group]);
     to.put_u8(match nack.mode {
         NackMode::Silent => 1,
@@ -198,6 +207,7 @@ pub(super) fn read_nack(from: &mut Reader) -> Result<Nack, Fault> {
         ids: from.list(Reader::id)?,
         deliveries: from.option(Reader::number)?,
         force: from.bool()?,
+        reason: Bytes::new(),
     })
 }
 
@@ -247,11 +257,19 @@ pub(super) fn put_settlement(to: &mut Vec<u8>, (token, action): &(Token, Action)
     to.put_number(token.number);
     match action {
         Action::Ack => to.put_u8(1),
-        Action::Retry { delay_ms } => {
+        Action::Retry { delay_ms, reason } if action.is_extended() => {
+            to.put_tagged(6, &[reason]);
+            to.put_option(*delay_ms, Put::put_number);
+        }
+        Action::Release { delay_ms, reason } if action.is_extended() => {
+            to.put_tagged(7, &[reason]);
+            to.put_number(*delay_ms);
+        }
+        Action::Retry { delay_ms, .. } => {
             to.put_u8(2);
             to.put_option(*delay_ms, Put::put_number);
         }
-        Action::Release => to.put_u8(3),
+        Action::Release { .. } => to.put_u8(3),
         Action::Extend => to.put_u8(4),
         Action::DeadLetter { reason } => to.put_tagged(5, &[reason]),
     }
@@ -261,10 +279,12 @@ pub(super) fn read_settlement(from: &mut Reader) -> Result<(Token, Action), Faul
     let token = Token { id: from.id()?, number: from.number()? };
     let action = match from.u8()? {
         1 => Action::Ack,
-        2 => Action::Retry { delay_ms: from.option(Reader::number)? },
-        3 => Action::Release,
+        2 => Action::Retry { delay_ms: from.option(Reader::number)?, reason: Bytes::new() },
+        3 => Action::RELEASE,
         4 => Action::Extend,
         5 => Action::DeadLetter { reason: from.bytes()? },
+        6 => Action::Retry { reason: from.bytes()?, delay_ms: from.option(Reader::number)? },
+        7 => Action::Release { reason: from.bytes()?, delay_ms: from.number()? },
         _ => return Err(from.damaged("unknown settlement")),
     };
     Ok((token, action))

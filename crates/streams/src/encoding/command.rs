@@ -3,10 +3,11 @@
 
 use bytes::Bytes;
 
-use crate::api::command::{AutoClaim, Command, Step, Transaction};
+use crate::api::command::{AutoClaim, Command, Nack, Step, Transaction};
 use crate::api::delivery::Fetch;
 use crate::api::error::Fault;
 use crate::api::policy::RedriveRange;
+use crate::api::policy::Unstated;
 use crate::api::scripting::Edition;
 
 use super::arguments::{
@@ -26,7 +27,7 @@ use super::reads::{
     read_limited_group_read, read_start,
 };
 use super::restore::{put_piece, read_restore};
-use super::schedule::{put_schedule, read_schedule};
+use super::schedule::{put_cron_time, put_schedule, read_cron_time, read_schedule};
 use super::scripting::{put_script, read_script};
 use super::split::{put_split, read_split};
 use super::strings;
@@ -95,7 +96,7 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_tagged(Tag::Ack, &[key, group]);
             to.put_list(ids, |to, id| to.put_id(*id));
         }
-        Command::Nack(nack) => put_nack(to, nack),
+        Command::Nack(nack) => put_nack(to, nack, None),
         Command::Claim(claim) => put_claim(to, claim),
         Command::AutoClaim(claim) => {
             to.put_tagged(Tag::AutoClaim, &[&claim.key, &claim.group, &claim.consumer]);
@@ -189,11 +190,7 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_option(*duration_ms, Put::put_number);
             to.put_option(*ids_max, Put::put_number);
         }
-        Command::NackFor { nack, delay_ms } => {
-            to.put_tag(Tag::NackFor);
-            to.put_number(*delay_ms);
-            put_nack(to, nack);
-        }
+        Command::NackFor { nack, delay_ms } => put_nack(to, nack, Some(*delay_ms)),
         Command::SetPolicy { key, group, policy } => {
             to.put_tag(Tag::SetPolicy);
             to.put_bytes(key);
@@ -258,8 +255,17 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
         }
         Command::Unschedule { key, name } => to.put_tagged(Tag::Unschedule, &[key, name]),
         Command::ScheduleDue { key } => to.put_tagged(Tag::ScheduleDue, &[key]),
-        Command::SetPolicyKeepingControls { key, group, policy } => {
-            to.put_tagged(Tag::SetPolicyKeepingControls, &[key, group]);
+        Command::CronsDue { key, times } => {
+            to.put_tagged(Tag::CronsDue, &[key]);
+            to.put_list(times, put_cron_time);
+        }
+        Command::UpdatePolicy { key, group, policy, unstated } => {
+            let tag = match unstated {
+                Unstated::Both => Tag::UpdatePolicy,
+                Unstated::Quotas => Tag::UpdatePolicyWithControls,
+                Unstated::Controls => Tag::UpdatePolicyWithQuotas,
+            };
+            to.put_tagged(tag, &[key, group]);
             put_policy(to, policy);
         }
         Command::Pause { key, group, pause } => {
@@ -359,6 +365,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         Tag::String => Command::String(strings::read_command(from)?),
         Tag::Script => Command::Script(read_script(from, Edition::First)?),
         Tag::ScriptSecondEdition => Command::Script(read_script(from, Edition::Second)?),
+        Tag::ScriptThirdEdition => Command::Script(read_script(from, Edition::Third)?),
         Tag::WriteOff => Command::WriteOff(from.list(read_lost_blocks)?),
         Tag::Damaged => Command::Damaged,
         Tag::Split => read_split(from)?,
@@ -388,6 +395,12 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             duration_ms: from.option(Reader::number)?,
             ids_max: from.option(Reader::number)?,
         },
+        Tag::NackWithReason => {
+            let reason = from.bytes()?;
+            let delay_ms = from.option(Reader::number)?;
+            from.expect_tag(Tag::Nack)?;
+            Nack { reason, ..read_nack(from)? }.with_delay(delay_ms)
+        }
         Tag::NackFor => {
             let delay_ms = from.number()?;
             from.expect_tag(Tag::Nack)?;
@@ -443,11 +456,12 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         Tag::Schedule => Command::Schedule(read_schedule(from)?),
         Tag::Unschedule => Command::Unschedule { key: from.bytes()?, name: from.bytes()? },
         Tag::ScheduleDue => Command::ScheduleDue { key: from.bytes()? },
-        Tag::SetPolicyKeepingControls => Command::SetPolicyKeepingControls {
-            key: from.bytes()?,
-            group: from.bytes()?,
-            policy: Box::new(read_policy(from)?),
-        },
+        Tag::CronsDue => {
+            Command::CronsDue { key: from.bytes()?, times: from.list(read_cron_time)? }
+        }
+        Tag::UpdatePolicy => read_policy_update(from, Unstated::Both)?,
+        Tag::UpdatePolicyWithControls => read_policy_update(from, Unstated::Quotas)?,
+        Tag::UpdatePolicyWithQuotas => read_policy_update(from, Unstated::Controls)?,
         Tag::Pause => {
             Command::Pause { key: from.bytes()?, group: from.bytes()?, pause: read_pause(from)? }
         }
@@ -499,4 +513,13 @@ fn read_step(from: &mut Reader) -> Result<Step, Fault> {
         2 => read_query(from).map(Step::Query),
         _ => Err(from.damaged("unknown step")),
     }
+}
+
+fn read_policy_update(from: &mut Reader, unstated: Unstated) -> Result<Command, Fault> {
+    Ok(Command::UpdatePolicy {
+        key: from.bytes()?,
+        group: from.bytes()?,
+        policy: Box::new(read_policy(from)?),
+        unstated,
+    })
 }

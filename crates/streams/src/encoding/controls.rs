@@ -1,10 +1,15 @@
 //! The controls of a group, its pause and what holds it back, as bytes.
 
+use base::EntryId;
+use bytes::Bytes;
+
 use crate::api::controls::{BlockingKey, Controls, Holds, Pause};
 use crate::api::error::Fault;
 use crate::api::limits::JITTER_PERCENT_MAX;
 
 use super::primitives::{Put, Reader};
+use super::quotas::{put_usage, read_usage};
+use super::tags::ReplyTag;
 
 const RUNNING: u8 = 1;
 const FOR_MS: u8 = 2;
@@ -50,6 +55,8 @@ pub(super) fn read_pause(from: &mut Reader) -> Result<Pause, Fault> {
 }
 
 pub(super) fn put_holds(to: &mut impl Put, holds: &Holds) {
+    let has_more = holds.quotas.is_some() || holds.reasons_count > 0;
+    to.put_tag(if has_more { ReplyTag::HoldsWithQuotas } else { ReplyTag::Holds });
     put_pause(to, holds.pause);
     to.put_number(holds.blocked_count);
     to.put_list(&holds.blocking, |to, key| {
@@ -57,11 +64,37 @@ pub(super) fn put_holds(to: &mut impl Put, holds: &Holds) {
         to.put_id(key.pending);
         to.put_number(key.blocked_count);
     });
+    if has_more {
+        to.put_option(holds.quotas, put_usage);
+        to.put_number(holds.reasons_count);
+    }
 }
 
 pub(super) fn read_holds(from: &mut Reader) -> Result<Holds, Fault> {
     let key = |from: &mut Reader| {
         Ok(BlockingKey { value: from.bytes()?, pending: from.id()?, blocked_count: from.number()? })
     };
-    Ok(Holds { pause: read_pause(from)?, blocked_count: from.number()?, blocking: from.list(key)? })
+    Ok(Holds {
+        pause: read_pause(from)?,
+        blocked_count: from.number()?,
+        blocking: from.list(key)?,
+        ..Holds::default()
+    })
+}
+
+pub(super) fn read_holds_with_quotas(from: &mut Reader) -> Result<Holds, Fault> {
+    let holds = read_holds(from)?;
+    Ok(Holds { quotas: from.option(read_usage)?, reasons_count: from.number()?, ..holds })
+}
+
+pub(crate) fn put_reasons(to: &mut impl Put, reasons: &[(EntryId, Bytes)]) {
+    to.put_list(reasons, |to, (id, reason)| {
+        to.put_id(*id);
+        to.put_bytes(reason);
+    });
+}
+
+/// The reasons are copies, so that none keeps the whole input in memory.
+pub(crate) fn read_reasons(from: &mut Reader) -> Result<Vec<(EntryId, Bytes)>, Fault> {
+    from.list(|from| Ok((from.id()?, Bytes::copy_from_slice(&from.bytes()?))))
 }

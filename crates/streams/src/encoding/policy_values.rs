@@ -4,13 +4,16 @@ use crate::api::controls::Controls;
 use crate::api::error::Fault;
 use crate::api::limits::POLICY_STEPS_MAX;
 use crate::api::policy::{DeadLetter, Policy, Retention};
+use crate::api::quotas::Quotas;
 
 use super::controls::{put_controls, read_controls};
 use super::primitives::{Put, Reader};
+use super::quotas::{put_quotas, read_quotas};
 
 /// The flags in a policy's last byte. Before controls, that byte was the truth value of PROTECT.
 const PROTECTS: u8 = 1;
 const CONTROLS_FOLLOW: u8 = 2;
+const QUOTAS_FOLLOW: u8 = 4;
 
 pub(crate) fn put_policy(to: &mut impl Put, policy: &Policy) {
     to.put_option(policy.ack_wait_ms, Put::put_number);
@@ -19,12 +22,18 @@ pub(crate) fn put_policy(to: &mut impl Put, policy: &Policy) {
         to.put_number(dead_letter.deliveries_max);
         to.put_bytes(&dead_letter.key);
     });
-    let protects = if policy.protect { PROTECTS } else { 0 };
-    if policy.controls.is_set() {
-        to.put_u8(protects | CONTROLS_FOLLOW);
-        put_controls(to, &policy.controls);
-    } else {
-        to.put_u8(protects);
+    let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
+    let Policy { protect, controls, quotas, .. } = policy;
+    to.put_u8(
+        flag(*protect, PROTECTS)
+            | flag(controls.is_set(), CONTROLS_FOLLOW)
+            | flag(quotas.is_set(), QUOTAS_FOLLOW),
+    );
+    if controls.is_set() {
+        put_controls(to, controls);
+    }
+    if quotas.is_set() {
+        put_quotas(to, quotas);
     }
 }
 
@@ -37,12 +46,20 @@ pub(crate) fn read_policy(from: &mut Reader) -> Result<Policy, Fault> {
     let dead_letter =
         from.option(|from| Ok(DeadLetter { deliveries_max: from.number()?, key: from.bytes()? }))?;
     let flags = from.u8()?;
-    let controls = match flags & !PROTECTS {
-        0 => Controls::default(),
-        CONTROLS_FOLLOW => read_controls(from)?,
-        _ => return Err(from.damaged("unknown flags of a policy")),
-    };
-    Ok(Policy { ack_wait_ms, backoff_ms, dead_letter, protect: flags & PROTECTS != 0, controls })
+    if flags > PROTECTS | CONTROLS_FOLLOW | QUOTAS_FOLLOW {
+        return Err(from.damaged("unknown flags of a policy"));
+    }
+    let controls =
+        if flags & CONTROLS_FOLLOW == 0 { Controls::default() } else { read_controls(from)? };
+    let quotas = if flags & QUOTAS_FOLLOW == 0 { Quotas::default() } else { read_quotas(from)? };
+    Ok(Policy {
+        ack_wait_ms,
+        backoff_ms,
+        dead_letter,
+        protect: flags & PROTECTS != 0,
+        controls,
+        quotas,
+    })
 }
 
 pub(crate) fn put_retention(to: &mut impl Put, retention: Retention) {

@@ -88,6 +88,15 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
         Query::Consumers { key, group } => to.put_tagged(Tag::Consumers, &[key, group]),
         Query::Exists { keys } => put_keys(to, Tag::Exists, keys),
         Query::Type { key } => to.put_tagged(Tag::Type, &[key]),
+        Query::Reasons { key, group, start, end } => {
+            to.put_tagged(Tag::Reasons, &[key, group]);
+            to.put_id(*start);
+            to.put_id(*end);
+        }
+        Query::Blocker { key, group, id } => {
+            to.put_tagged(Tag::Blocker, &[key, group]);
+            to.put_id(*id);
+        }
         Query::KeysAhead { position } => {
             to.put_tag(Tag::KeysAhead);
             to.put_number(*position);
@@ -211,6 +220,13 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
         Tag::Consumers => Query::Consumers { key: from.bytes()?, group: from.bytes()? },
         Tag::Exists => Query::Exists { keys: from.list(Reader::bytes)? },
         Tag::Type => Query::Type { key: from.bytes()? },
+        Tag::Reasons => Query::Reasons {
+            key: from.bytes()?,
+            group: from.bytes()?,
+            start: from.id()?,
+            end: from.id()?,
+        },
+        Tag::Blocker => Query::Blocker { key: from.bytes()?, group: from.bytes()?, id: from.id()? },
         Tag::KeysAhead => Query::KeysAhead { position: from.number()? },
         Tag::KeysCount => Query::KeysCount,
         Tag::LastIds => Query::LastIds { keys: from.list(Reader::bytes)? },

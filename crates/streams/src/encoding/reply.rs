@@ -17,7 +17,7 @@ use crate::api::reply::{
 
 use super::clock::{put_ahead_page, read_ahead_page};
 use super::collections::{put_listing, read_listing};
-use super::controls::{put_holds, read_holds};
+use super::controls::{put_holds, put_reasons, read_holds, read_holds_with_quotas, read_reasons};
 use super::descriptions::{
     put_group, put_group_full, put_group_page, put_page, put_pending_status, put_stream_status,
     put_summary, read_consumer, read_group, read_group_full, read_group_page_with_losses,
@@ -28,7 +28,9 @@ use super::long_range::{put_range_rest, read_range_rest};
 use super::policy_values::{put_policy, read_policy};
 use super::primitives::{Put, Reader};
 use super::refusal::{put_refusal, read_refusal};
-use super::schedule::{put_scheduled_page, read_scheduled_page};
+use super::schedule::{
+    put_cron, put_scheduled_page, read_cron, read_page_with_repeats, read_scheduled_page,
+};
 use super::scripting::{put_items, put_message, read_items, read_message};
 use super::tags::ReplyTag as Tag;
 
@@ -279,13 +281,15 @@ pub(crate) fn put_reply<E: EncodedEntry>(to: &mut impl Put, reply: &Reply<E>) {
             to.put_tag(Tag::KeysAhead);
             put_ahead_page(to, page);
         }
-        Reply::Holds(holds) => {
-            to.put_tag(Tag::Holds);
-            put_holds(to, holds);
+        Reply::Holds(holds) => put_holds(to, holds),
+        Reply::Scheduled(page) => put_scheduled_page(to, page),
+        Reply::Crons(crons) => {
+            to.put_tag(Tag::Crons);
+            to.put_list(crons, put_cron);
         }
-        Reply::Scheduled(page) => {
-            to.put_tag(Tag::Scheduled);
-            put_scheduled_page(to, page);
+        Reply::Reasons(list) => {
+            to.put_tag(Tag::Reasons);
+            put_reasons(to, list);
         }
         Reply::Script(items) => {
             to.put_tag(Tag::Script);
@@ -432,6 +436,10 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
         Tag::KeysAhead => Reply::KeysAhead(read_ahead_page(from)?),
         Tag::Holds => Reply::Holds(read_holds(from)?),
         Tag::Scheduled => Reply::Scheduled(read_scheduled_page(from)?),
+        Tag::HoldsWithQuotas => Reply::Holds(read_holds_with_quotas(from)?),
+        Tag::ScheduledWithRepeats => Reply::Scheduled(read_page_with_repeats(from)?),
+        Tag::Crons => Reply::Crons(from.list(read_cron)?),
+        Tag::Reasons => Reply::Reasons(read_reasons(from)?),
         Tag::Publishing => {
             Reply::Publishing { items: read_items(from)?, messages: from.list(read_message)? }
         }

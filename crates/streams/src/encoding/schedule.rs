@@ -1,13 +1,20 @@
 //! Scheduled entries as bytes, in commands and replies.
 
 use crate::api::error::Fault;
-use crate::api::schedule::{Naming, Schedule, Scheduled, ScheduledPage, When};
+use crate::api::limits::CRON_BYTES_MAX;
+use crate::api::schedule::{
+    Cron, CronTime, Naming, Repeat, Schedule, Scheduled, ScheduledPage, When,
+};
 
 use super::arguments::read_fields;
 use super::primitives::{Put, Reader};
+use super::quotas::positive;
+use super::tags::ReplyTag;
 
 const IN: u8 = 1;
 const AT: u8 = 2;
+const EVERY: u8 = 3;
+const CRON: u8 = 4;
 
 const MADE: u8 = 1;
 const GIVEN: u8 = 2;
@@ -15,12 +22,15 @@ const REPLACING: u8 = 3;
 
 pub(super) fn put_schedule(to: &mut Vec<u8>, schedule: &Schedule) {
     to.put_bytes(&schedule.key);
-    let (tag, ms) = match schedule.when {
-        When::InMs(ms) => (IN, ms),
-        When::AtMs(ms) => (AT, ms),
-    };
-    to.put_u8(tag);
-    to.put_number(ms);
+    match &schedule.when {
+        When::InMs(ms) => put_ms(to, IN, *ms),
+        When::AtMs(ms) => put_ms(to, AT, *ms),
+        When::EveryMs(ms) => put_ms(to, EVERY, *ms),
+        When::Cron(time) => {
+            to.put_u8(CRON);
+            put_cron_time(to, time);
+        }
+    }
     match &schedule.naming {
         Naming::Made => to.put_u8(MADE),
         Naming::Given(name) => to.put_tagged(GIVEN, &[name]),
@@ -34,6 +44,8 @@ pub(super) fn read_schedule(from: &mut Reader) -> Result<Schedule, Fault> {
     let when = match from.u8()? {
         IN => When::InMs(from.number()?),
         AT => When::AtMs(from.number()?),
+        EVERY => When::EveryMs(positive(from)?),
+        CRON => When::Cron(Box::new(read_cron_time(from)?)),
         _ => return Err(from.damaged("unknown form of a due time")),
     };
     let naming = match from.u8()? {
@@ -46,6 +58,8 @@ pub(super) fn read_schedule(from: &mut Reader) -> Result<Schedule, Fault> {
 }
 
 pub(super) fn put_scheduled_page(to: &mut impl Put, page: &ScheduledPage) {
+    let has_repeats = page.entries.iter().any(|entry| entry.repeat.is_some());
+    to.put_tag(if has_repeats { ReplyTag::ScheduledWithRepeats } else { ReplyTag::Scheduled });
     to.put_list(&page.entries, |to, entry| {
         to.put_id(entry.position);
         to.put_bytes(&entry.name);
@@ -53,15 +67,75 @@ pub(super) fn put_scheduled_page(to: &mut impl Put, page: &ScheduledPage) {
     });
     to.put_option(page.next, Put::put_id);
     to.put_number(page.total);
+    if has_repeats {
+        page.entries.iter().for_each(|entry| to.put_option(entry.repeat.as_ref(), put_repeat));
+    }
 }
 
 pub(super) fn read_scheduled_page(from: &mut Reader) -> Result<ScheduledPage, Fault> {
     let entry = |from: &mut Reader| {
-        Ok(Scheduled { position: from.id()?, name: from.bytes()?, fields: read_fields(from)? })
+        Ok(Scheduled {
+            position: from.id()?,
+            name: from.bytes()?,
+            fields: read_fields(from)?,
+            repeat: None,
+        })
     };
     Ok(ScheduledPage {
         entries: from.list(entry)?,
         next: from.option(Reader::id)?,
         total: from.number()?,
     })
+}
+
+pub(super) fn read_page_with_repeats(from: &mut Reader) -> Result<ScheduledPage, Fault> {
+    let mut page = read_scheduled_page(from)?;
+    for entry in &mut page.entries {
+        entry.repeat = from.option(read_repeat)?;
+    }
+    Ok(page)
+}
+
+fn put_ms(to: &mut impl Put, tag: u8, ms: u64) {
+    to.put_u8(tag);
+    to.put_number(ms);
+}
+
+pub(crate) fn put_repeat(to: &mut impl Put, repeat: &Repeat) {
+    match repeat {
+        Repeat::EveryMs(ms) => put_ms(to, EVERY, *ms),
+        Repeat::Cron(cron) => {
+            to.put_u8(CRON);
+            put_cron(to, cron);
+        }
+    }
+}
+
+pub(crate) fn read_repeat(from: &mut Reader) -> Result<Repeat, Fault> {
+    match from.u8()? {
+        EVERY => positive(from).map(Repeat::EveryMs),
+        CRON => read_cron(from).map(Repeat::Cron),
+        _ => Err(from.damaged("unknown form of a repeat")),
+    }
+}
+
+pub(super) fn put_cron(to: &mut impl Put, cron: &Cron) {
+    to.put_bytes(cron.expression.as_bytes());
+    to.put_bytes(cron.zone.as_bytes());
+}
+
+pub(super) fn read_cron(from: &mut Reader) -> Result<Cron, Fault> {
+    let mut text =
+        || String::from_utf8(from.bytes()?.into()).map_err(|_| from.damaged("text of CRON"));
+    let cron = Cron { expression: text()?, zone: text()? };
+    if cron.bytes() <= CRON_BYTES_MAX { Ok(cron) } else { Err(from.damaged("length of CRON")) }
+}
+
+pub(super) fn put_cron_time(to: &mut impl Put, time: &CronTime) {
+    put_cron(to, &time.cron);
+    to.put_option(time.next_ms, Put::put_number);
+}
+
+pub(super) fn read_cron_time(from: &mut Reader) -> Result<CronTime, Fault> {
+    Ok(CronTime { cron: read_cron(from)?, next_ms: from.option(Reader::number)? })
 }

@@ -87,18 +87,23 @@ tags! {
         Schedule = 141,
         Unschedule = 142,
         ScheduleDue = 143,
-        SetPolicyKeepingControls = 144,
+        UpdatePolicy = 144,
         Pause = 145,
         Extend = 146,
         SetDefaults = 147,
         DeleteIdle = 160,
         Script = 170,
         ScriptSecondEdition = 171,
+        ScriptThirdEdition = 172,
         WriteOff = 180,
         Damaged = 181,
         Collection = 190,
         LowerClock = 200,
         ClampTimes = 201,
+        UpdatePolicyWithControls = 202,
+        UpdatePolicyWithQuotas = 203,
+        NackWithReason = 204,
+        CronsDue = 205,
     }
 }
 
@@ -141,6 +146,8 @@ tags! {
         RangeRest = 200,
         OldestUnacknowledged = 201,
         KeysAhead = 202,
+        Reasons = 203,
+        Blocker = 204,
     }
 }
 
@@ -223,6 +230,10 @@ tags! {
         Listing = 190,
         LongRange = 200,
         KeysAhead = 201,
+        HoldsWithQuotas = 202,
+        ScheduledWithRepeats = 203,
+        Crons = 204,
+        Reasons = 205,
     }
 }
 
@@ -268,6 +279,9 @@ tags! {
         Interrupted = 202,
         TrimReadsTooMuch = 203,
         ClockAhead = 204,
+        BacklogFull = 205,
+        FairBesideOrder = 206,
+        CronWithoutTime = 207,
     }
 }
 

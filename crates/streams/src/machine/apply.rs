@@ -50,13 +50,16 @@ impl State {
         if self.slots.owned.is_some() && !self.owns(command.keys()) {
             return Ok(Applied { reply: Reply::Refused(Refusal::Misplaced), events: Vec::new() });
         }
+        if let Err(full) = self.check_backlog(stamp, command) {
+            return Ok(Applied { reply: Reply::Refused(full), events: Vec::new() });
+        }
         let mut applied = self.apply_step(blocks, stamp, command)?;
         if let Command::Transaction(transaction) = command {
-            applied = Compound::new(self, dialect, blocks, stamp, applied.events)
+            applied = Compound::new(self, dialect, blocks, stamp, command, applied.events)
                 .transact(transaction)?;
         } else if let Command::Script(script) = command {
-            applied =
-                Compound::new(self, dialect, blocks, stamp, applied.events).run_alone(script)?;
+            applied = Compound::new(self, dialect, blocks, stamp, command, applied.events)
+                .run_alone(script)?;
         } else if let Command::Split { number, step } = command {
             self.split(blocks, *number, *step)?;
         }

@@ -4,12 +4,14 @@
 use base::EntryId;
 
 use crate::api::collection::{Change, End};
-use crate::api::command::{Add, Command, References, Step, Trim};
+use crate::api::command::{Add, Command, ReadGroup, References, Step, Trim};
+use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX};
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::reply_size::ITEM_BYTES;
 use crate::api::string::StringCommand;
 use crate::data::collection::size;
+use crate::data::range::entries_max;
 use crate::data::stream::Stream;
 use crate::queries::info::NODES_BLOCKS_PAGED_MAX;
 use crate::shard::state::State;
@@ -26,6 +28,8 @@ const CACHED_ELEMENTS_MAX: usize = 32_768;
 const RETURN_STEPS: usize = 8;
 /// A pending entry that is only looked at.
 const VISIT_STEPS: usize = 4;
+/// An entry that a group with FAIRBY blocks, or lets go.
+const BLOCK_STEPS: usize = 8;
 /// An entry of the block index that is looked at.
 const INDEX_STEPS: usize = 2;
 /// The search for the beginning of a range.
@@ -42,6 +46,16 @@ impl State {
         match step {
             Step::Command(Command::Collection { key, change }) => self.steps_of_change(key, change),
             Step::Command(Command::Schedule(_) | Command::Unschedule { .. }) => SCHEDULE_STEPS,
+            Step::Command(Command::ReadGroup(read)) => read
+                .streams
+                .iter()
+                .map(|(key, _)| of_key(key, &|it| steps_of_looking_ahead(it, read)))
+                .sum(),
+            Step::Command(
+                Command::GroupSetId { key, group, .. } | Command::SetPolicy { key, group, .. },
+            ) => of_key(key, &|it| {
+                it.groups.get(group).map_or(0, |group| BLOCK_STEPS * size(group.blocked_count()))
+            }),
             Step::Command(
                 Command::Ack { ids, .. }
                 | Command::AckDelete { ids, .. }
@@ -147,4 +161,13 @@ fn steps_of_trim(stream: &Stream, trim: &Trim) -> usize {
         return 0;
     }
     VISIT_STEPS * stream.groups.values().map(|group| group.pending.len()).sum::<usize>()
+}
+
+fn steps_of_looking_ahead(stream: &Stream, read: &ReadGroup) -> usize {
+    let Some(group) = stream.groups.get(&read.group).filter(|it| it.is_fair() && it.may_block())
+    else {
+        return 0;
+    };
+    let scans_max = entries_max(read.count, 1).clamp(ORDER_SCAN_MAX, FAIR_SCAN_MAX);
+    BLOCK_STEPS * size(stream.lag(group).unwrap_or(stream.length).min(scans_max))
 }

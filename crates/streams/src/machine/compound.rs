@@ -10,13 +10,14 @@
 use std::collections::BTreeSet;
 
 use base::EntryId;
+use bytes::Bytes;
 
 use crate::api::command::{Command, Stamp, Step};
 use crate::api::dialect::Dialect;
 use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
 use crate::api::id::StreamNumber;
-use crate::api::limits::SAVED_ITEMS_MAX;
+use crate::api::limits::{SAVED_ITEMS_FEW, SAVED_ITEMS_MAX};
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::Rules;
 use crate::data::block::Blocks;
@@ -43,6 +44,8 @@ pub(super) struct Compound<'a> {
     /// How far the command was at its savepoint. It stays if that is given up: none gets a second one.
     mark: Option<Mark>,
     charges_before: Charges,
+    /// The streams of scripts that were full at the start, and have not taken an append since.
+    full: BTreeSet<&'a Bytes>,
 }
 
 #[derive(Clone, Copy)]
@@ -71,9 +74,11 @@ impl<'a> Compound<'a> {
         dialect: Option<&'a dyn Dialect>,
         blocks: &'a dyn Blocks,
         stamp: Stamp,
+        command: &'a Command,
         events: Vec<Event>,
     ) -> Self {
         Self {
+            full: state.full_script_keys(command),
             charges_before: state.charges,
             state,
             dialect,
@@ -91,7 +96,8 @@ impl<'a> Compound<'a> {
     /// Applies a step that is no script.
     pub(super) fn step(&mut self, step: &Step) -> Result<Reply<EntryRef>, Halt> {
         let reply = match step {
-            Step::Command(command) => self.command(command)?,
+            Step::Command(command) if self.full.is_empty() => self.command(command)?,
+            Step::Command(command) => self.command_within_backlog(command)?,
             Step::Query(query) => self.state.answer_step(self.blocks, query)?,
         };
         match reply {
@@ -107,6 +113,27 @@ impl<'a> Compound<'a> {
         } else {
             Ok(Reply::Refused(limit))
         }
+    }
+
+    /// Applies a command while MAXBACKLOG may yet refuse the whole.
+    fn command_within_backlog(&mut self, command: &Command) -> Result<Reply<EntryRef>, Fault> {
+        let target = command.appends().map(|(key, _)| key).filter(|key| self.full.contains(key));
+        if target.is_some()
+            && !self.has_lasting_change()
+            && let Err(full) = self.state.check_backlog(self.stamp, command)
+        {
+            return Ok(Reply::Refused(full));
+        }
+        self.save(SAVED_ITEMS_FEW);
+        let events_before = self.events.len();
+        let reply = self.command(command)?;
+        // A repeated request has no event, and says nothing about the room.
+        if let Some(key) = target
+            && self.events.len() > events_before
+        {
+            self.full.remove(key);
+        }
+        Ok(reply)
     }
 
     fn command(&mut self, command: &Command) -> Result<Reply<EntryRef>, Fault> {

@@ -8,7 +8,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::command::{
-    Add, AutoClaim, Command, Keep, ReadFrom, ReadGroup, References, Stamp, Step, Trim,
+    Add, AutoClaim, Command, GroupStart, Keep, ReadFrom, ReadGroup, References, Stamp, Step, Trim,
 };
 use crate::api::delivery::Action;
 use crate::api::error::Fault;
@@ -68,6 +68,10 @@ impl Command {
             | Self::GroupDue { .. }
             | Self::Redrive { .. }
             | Self::RedriveRange(_)
+            | Self::GroupEnsure { .. }
+            | Self::GroupSetId { .. }
+            | Self::SetPolicy { .. }
+            | Self::UpdatePolicy { .. }
             | Self::Copy { .. }
             | Self::Transaction(_)
             | Self::Script(_) => true,
@@ -142,6 +146,7 @@ impl Forecast<'_> {
         let stream = command.keys().next().and_then(|key| ahead.stored_stream(key));
         let Some(stream) = stream else { return };
         let is_damaged = (ahead.is_damaged)(stream.number);
+        self.add_entries(stream, recounted_after(stream, command).into_iter());
         match command {
             Command::Add(Add { trim: Some(trim), .. })
             | Command::AddIfLast { add: Add { trim: Some(trim), .. }, .. } => {
@@ -322,10 +327,14 @@ impl Forecast<'_> {
             let due = redeliveries(group, ahead.state.rules, read, ahead.now_ms(), examined);
             self.add_entries(stream, due.into_iter().map(|(id, _)| id));
             let mut scanned = count.min(group.room());
-            if let Some(order) = group.order.as_ref().filter(|_| group.is_ordered()) {
-                self.add_entries(stream, order.ready().take(count_max));
-                self.add_unknown(stream, group);
-                scanned += if is_damaged { ORDER_SCAN_MAX } else { 0 };
+            if group.is_ordered() {
+                self.add_blocked(
+                    stream,
+                    group,
+                    group.allowance(ahead.now_ms(), count).count,
+                    is_damaged,
+                );
+                scanned += if is_damaged || group.is_fair() { ORDER_SCAN_MAX } else { 0 };
             }
             if let Some(range) = RangeRead::after(group.last_id, 0, read.streams.len())
                 && stream.stored_section(range.start).is_some()
@@ -334,6 +343,21 @@ impl Forecast<'_> {
                 self.add_range(stream, RangeRead { entries_max, ..range });
             }
         }
+    }
+
+    /// Adds the blocked entries that a read of `count` entries needs.
+    fn add_blocked(&mut self, stream: &Stream, group: &Group, count: u64, is_damaged: bool) {
+        let Some(order) = &group.order else { return };
+        let mut count = count.min(order.ready_count());
+        if is_damaged && group.is_fair() {
+            // Unapplied commands, and the read itself, may change whose turn it is.
+            count += ORDER_SCAN_MAX;
+            let oldest =
+                order.keys.iter().map(|(id, _)| *id).filter(|id| group.pending.get(id).is_none());
+            self.add_entries(stream, oldest.take(ORDER_SCAN_MAX as usize));
+        }
+        self.add_entries(stream, order.upcoming().take(count as usize));
+        self.add_unknown(stream, group);
     }
 
     /// Adds the entries whose keys a group has yet to read.
@@ -380,5 +404,24 @@ impl<'a> Lookahead<'a> {
         let own = self.own.read.entry(key).or_default();
         *own += count;
         *own + self.earlier.read.get(&key).copied().unwrap_or(0)
+    }
+}
+
+/// The id behind which a command counts the entries, for a group with MAXBACKLOG.
+fn recounted_after(stream: &Stream, command: &Command) -> Option<EntryId> {
+    let bound_of = |name: &Bytes| stream.groups.get(name)?.backlog_max();
+    match command {
+        Command::GroupSetId { group, start: GroupStart::After(id), .. } => {
+            bound_of(group).and(Some(*id))
+        }
+        Command::Claim(claim) => bound_of(&claim.group).and(claim.last_id),
+        Command::GroupEnsure { start: GroupStart::After(id), policy, .. } => {
+            policy.quotas.backlog_max.and(Some(*id))
+        }
+        Command::SetPolicy { group, policy: Some(policy), .. }
+        | Command::UpdatePolicy { group, policy, .. } => {
+            policy.quotas.backlog_max.and(stream.groups.get(group)).map(|it| it.last_id)
+        }
+        _ => None,
     }
 }

@@ -7,6 +7,7 @@ use crate::api::command::ReadGroup;
 use crate::api::policy::Fate;
 use crate::api::query::{After, Query};
 use crate::commands::prospect::would_deliver;
+use crate::data::rate::Allowance;
 use crate::data::section::Section;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
@@ -20,8 +21,12 @@ pub enum Undelivered {
     Unknown,
     /// The number of entries never delivered to the group that its controls may let through, which
     /// may be too high, and of pending ones that its policy delivers again. Those that are due for
-    /// their last delivery count as `last` only.
-    Entries { new: u64, due: u64, last: u64 },
+    /// their last delivery count as `last` only. If RATE holds some back, it allows more at `more_ms`.
+    Entries { new: u64, due: u64, last: u64, more_ms: Option<u64> },
+}
+
+impl Undelivered {
+    pub const NOTHING: Self = Self::Entries { new: 0, due: 0, last: 0, more_ms: None };
 }
 
 impl State {
@@ -67,7 +72,7 @@ impl State {
     pub fn deliverable(&self, key: &[u8], group: &[u8], count: u64) -> u64 {
         let group = self.loaded(key).and_then(|stream| stream.groups.get(group));
         let running = group.filter(|group| !group.is_paused(self.clock.now_ms));
-        running.map_or(0, |group| count.min(group.room()))
+        running.map_or(0, |group| group.allowance(self.clock.now_ms, count.min(group.room())).count)
     }
 
     /// The entries of a stream that the readers of a group would get at `now_ms`, up to `max` of
@@ -81,7 +86,7 @@ impl State {
         };
         let Some(group) = stream.groups.get(group) else { return Undelivered::Gone };
         if group.is_paused(now_ms) {
-            return Undelivered::Entries { new: 0, due: 0, last: 0 };
+            return Undelivered::NOTHING;
         }
         let count_due = |fates| {
             group.deadlines(self.rules).map_or(0, |deadlines| {
@@ -106,6 +111,14 @@ impl State {
                 _ => section.live(),
             };
         }
-        Undelivered::Entries { new: group.new_count(entries).min(max), due, last }
+        let new = group.new_count(entries).min(max);
+        // Not every reader takes every kind, so each gets the whole allowance.
+        let Allowance { count, grows_ms } = group.allowance(now_ms, new + due + last);
+        Undelivered::Entries {
+            new: new.min(count),
+            due: due.min(count),
+            last: last.min(count),
+            more_ms: grows_ms,
+        }
     }
 }

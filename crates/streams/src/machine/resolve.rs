@@ -28,11 +28,7 @@ pub(crate) fn resolve(
             Ok(Delivery { entry: finder.entry(delivery.entry)?, previous: delivery.previous })
         })?),
         Reply::AutoClaimed { next, claimed, deleted } => {
-            let claimed = match claimed {
-                Claimed::Entries(entries) => Claimed::Entries(existing(entries)?),
-                Claimed::Ids(ids) => Claimed::Ids(ids),
-            };
-            Reply::AutoClaimed { next, claimed, deleted }
+            Reply::AutoClaimed { next, claimed: of_claim(&mut finder, claimed)?, deleted }
         }
         Reply::Stream(info) => Reply::Stream(Box::new(stream_info(&mut finder, *info)?)),
         Reply::StreamFull(info) => {
@@ -49,6 +45,8 @@ pub(crate) fn resolve(
         Reply::GroupPage(page) => Reply::GroupPage(page),
         Reply::PendingPage(list) => Reply::PendingPage(list),
         Reply::KeysAhead(page) => Reply::KeysAhead(page),
+        Reply::Crons(crons) => Reply::Crons(crons),
+        Reply::Reasons(list) => Reply::Reasons(list),
         Reply::Holds(holds) => Reply::Holds(holds),
         Reply::Scheduled(page) => Reply::Scheduled(page),
         Reply::Script(items) => Reply::Script(items),
@@ -79,6 +77,13 @@ pub(crate) fn resolve(
         Reply::Keys(keys) => Reply::Keys(keys),
         Reply::Scanned { next, keys } => Reply::Scanned { next, keys },
         Reply::Refused(refusal) => Reply::Refused(refusal),
+    })
+}
+
+fn of_claim(finder: &mut Finder<'_>, claimed: Claimed<EntryRef>) -> Result<Claimed<Entry>, Fault> {
+    Ok(match claimed {
+        Claimed::Entries(entries) => Claimed::Entries(existing(finder, entries)?),
+        Claimed::Ids(ids) => Claimed::Ids(ids),
     })
 }
 

@@ -101,7 +101,15 @@ fn auto_claim(count: u64) -> Command {
 fn nack(ids: Vec<EntryId>) -> Command {
     let group = group(0);
     let mode = NackMode::Fail;
-    Command::Nack(Nack { key: KEY, group, mode, ids, deliveries: None, force: false })
+    Command::Nack(Nack {
+        key: KEY,
+        group,
+        mode,
+        ids,
+        deliveries: None,
+        force: false,
+        reason: Bytes::new(),
+    })
 }
 
 fn trim(newest: u64, references: References) -> Command {

@@ -121,6 +121,8 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
         | Reply::GroupPage(_)
         | Reply::PendingPage(_)
         | Reply::Holds(_)
+        | Reply::Crons(_)
+        | Reply::Reasons(_)
         | Reply::KeysAhead(_)
         | Reply::Script(_)
         | Reply::Publishing { .. }

@@ -28,6 +28,7 @@ pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Quer
     answer_checked::<E>(view, blocks, query)
 }
 
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each query")]
 fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outcome {
     Ok(match query {
         Query::Length { key } => Reply::Count(view.listed(key).map_or(0, |it| it.outline().length)),
@@ -67,6 +68,10 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
             pending::page(view, key, group, *from, *count)?
         }
         Query::OldestUnacknowledged { key, group } => pending::oldest(view, blocks, key, group)?,
+        Query::Reasons { key, group, start, end } => {
+            pending::reasons(view, key, group, *start, *end)?
+        }
+        Query::Blocker { key, group, id } => pending::blocker(view, key, group, *id)?,
         Query::Holds { key, group, keys_max } => {
             holds::of_group(view, blocks, key, group, *keys_max)?
         }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use crate::api::controls::{BlockingKey, Holds};
 use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::limits::{HOLDS_KEYS_MAX, HOLDS_VALUE_BYTES_MAX};
+use crate::api::quotas::QuotaUsage;
 use crate::api::reply::Reply;
 use crate::data::block::{Blocks, RawEntry};
 use crate::data::budget::BlockBudget;
@@ -34,7 +35,19 @@ pub(super) fn of_group<E>(
         blocking.push(BlockingKey { value, pending, blocked_count });
     }
     let pause = group.pause(view.now_ms());
-    Ok(Reply::Holds(Holds { pause, blocked_count: group.blocked_count(), blocking }))
+    let quotas = group.has_quotas().then(|| QuotaUsage {
+        keys_in_line: group.order.as_ref().map_or(0, |order| order.turns.line.len() as u64),
+        rate_wait_ms: group.rate_allows_ms().saturating_sub(view.now_ms()),
+        backlog: stream.backlog(group),
+        is_full: stream.excess(group).is_some(),
+    });
+    Ok(Reply::Holds(Holds {
+        pause,
+        blocked_count: group.blocked_count(),
+        blocking,
+        quotas,
+        reasons_count: group.reasons_count(),
+    }))
 }
 
 /// The keys that the query lists.
@@ -43,7 +56,7 @@ pub(crate) fn worst_keys(group: &Group, keys_max: u64) -> impl Iterator<Item = B
     all.take(keys_max.min(HOLDS_KEYS_MAX) as usize)
 }
 
-/// The beginning of an entry's value in the field of ORDERBY.
+/// The beginning of an entry's value in the field of ORDERBY or FAIRBY.
 fn shown_value(
     stream: &Stream,
     blocks: &dyn Blocks,

@@ -127,6 +127,24 @@ pub(super) fn page(
     Ok(Reply::PendingPage(list))
 }
 
+pub(super) fn reasons(
+    view: View<'_>,
+    key: &Bytes,
+    name: &Bytes,
+    start: EntryId,
+    end: EntryId,
+) -> Result<Reply<EntryRef>, Refusal> {
+    let from_start = find(view, key, name)?.reasons.iter().flat_map(|it| it.texts.from(start));
+    let within = from_start.take_while(|(id, _)| **id <= end);
+    Ok(Reply::Reasons(within.map(|(id, reason)| (*id, reason.clone())).collect()))
+}
+
+pub(super) fn blocker(view: View<'_>, key: &Bytes, name: &Bytes, id: EntryId) -> Outcome {
+    let group = find(view, key, name)?;
+    let order = group.order.as_ref().filter(|_| !group.blocked_within(&(id..=id)).is_empty());
+    Ok(order.map_or(Reply::Nil, |order| Reply::Ids(Vec::from_iter(order.blocker_of(id)))))
+}
+
 /// Nothing falls due before a pause ends.
 fn after_pause(due: Due, pause: Pause) -> Option<Due> {
     match pause {

@@ -28,7 +28,12 @@ pub(super) fn page<E>(
     let mut entries = Vec::with_capacity(records.len());
     for record in &records {
         let fields = timetable.fields(blocks, record)?;
-        entries.push(Scheduled { position: record.position, name: record.name(), fields });
+        entries.push(Scheduled {
+            position: record.position,
+            name: record.name(),
+            fields,
+            repeat: record.repeat.clone(),
+        });
     }
     let last = records.last().map(|record| record.position).or(after);
     let next = has_more.then(|| last.unwrap_or(EntryId::MIN));

@@ -21,6 +21,9 @@ const BYTES_PER_ITEM: u64 = 256;
 /// The least number of scheduled entries that share a summary.
 const SCHEDULED_PER_ITEM: u64 = 8;
 
+/// How many times of deliveries take as long to copy as an item.
+const TIMES_PER_ITEM: u64 = 16;
+
 /// What is needed to return to an earlier state.
 #[derive(Clone, Debug)]
 pub(crate) struct Savepoint {
@@ -53,6 +56,8 @@ impl Stream {
         let groups = self.groups.values().map(|group| {
             RECORD_ITEMS
                 + group.blocked_count()
+                + group.reasons_count()
+                + group.delivery_times_count() / TIMES_PER_ITEM
                 + (group.pending.len() + group.consumers.len()) as u64
         });
         let scheduled = self.timetable.as_ref().map_or(0, |timetable| timetable.entries.len());

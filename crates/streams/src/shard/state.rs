@@ -81,6 +81,8 @@ pub struct State {
     pub(crate) budgets: Budgets,
     /// Since the state was loaded.
     pub(crate) interrupted_count: u64,
+    /// Since the state was loaded.
+    pub(crate) repeated_count: u64,
     pub(crate) sessions: Sessions,
     pub(crate) slots: Ownership,
     /// From the cut of a split to its end.
@@ -126,6 +128,11 @@ impl State {
     /// loaded.
     pub fn interrupted_count(&self) -> u64 {
         self.interrupted_count
+    }
+
+    /// The entries that EVERY and CRON have appended since the state was loaded.
+    pub fn repeated_count(&self) -> u64 {
+        self.repeated_count
     }
 
     /// The shard clock.

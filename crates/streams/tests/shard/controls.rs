@@ -26,14 +26,14 @@ fn shard_with(policy: &str) -> Stored {
     shard
 }
 
-fn run(shard: &mut Stored, now_ms: u64, line: &str) -> Reply<Entry> {
+pub(crate) fn run(shard: &mut Stored, now_ms: u64, line: &str) -> Reply<Entry> {
     let reply = shard.apply(Stamp { now_ms }, &command(line));
     assert!(!matches!(reply, Reply::Refused(_)), "{line}: {reply:?}");
     reply
 }
 
 /// Adds entries whose ids are 1-0, 1-1 and so on.
-fn fill(shard: &mut Stored, count: u64, fields: &str) {
+pub(crate) fn fill(shard: &mut Stored, count: u64, fields: &str) {
     let add = command(&format!("xadd s * {fields}"));
     (0..count).for_each(|_| drop(shard.apply(Stamp { now_ms: 1 }, &add)));
 }
@@ -46,7 +46,7 @@ fn read_ids(shard: &mut Stored, now_ms: u64, line: &str) -> BTreeSet<EntryId> {
     }
 }
 
-fn has_work(shard: &Stored) -> bool {
+pub(crate) fn has_work(shard: &Stored) -> bool {
     let Command::ReadGroup(read) = command(READ) else { unreachable!() };
     shard.state.is_ready(&Query::WouldDeliver(read))
 }
@@ -55,7 +55,7 @@ fn holds_query(keys_max: u64) -> Query {
     Query::Holds { key: "s".into(), group: "g".into(), keys_max }
 }
 
-fn holds(shard: &Stored) -> Holds {
+pub(crate) fn holds(shard: &Stored) -> Holds {
     let Reply::Holds(holds) = shard.answer(Stamp::default(), &holds_query(10)) else { panic!() };
     holds
 }
@@ -214,7 +214,7 @@ fn settle_during_a_pause(shard: &mut Stored, action: Action) -> Reply<Entry> {
 fn an_entry_that_its_worker_gives_up_during_a_pause_moves_at_once_with_its_reason() {
     for (action, reason) in [
         (Action::DeadLetter { reason: "unreadable".into() }, "weir-reason=rejected: unreadable"),
-        (Action::Retry { delay_ms: None }, "weir-reason=max-deliveries"),
+        (Action::Retry { delay_ms: None, reason: "".into() }, "weir-reason=max-deliveries"),
     ] {
         let mut shard = shard_with("maxdeliver 1 deadletter {s}:dead");
         assert_eq!(settle_during_a_pause(&mut shard, action), Reply::Settled(vec![Settled::Done]));
@@ -260,7 +260,7 @@ fn a_backup_with_controls_a_pause_or_blocked_entries_waits_for_their_format() {
 }
 
 /// Splits a shard right below the slot of the stream `s`, and returns the new shard.
-fn split_off(old: &mut Stored) -> Stored {
+pub(crate) fn split_off(old: &mut Stored) -> Stored {
     let cut = base::slot_of(b"s");
     for step in [SplitStep::Begin { first: SlotId(0), cut, last: SlotId(16_383) }, SplitStep::Cut] {
         old.apply(Stamp::default(), &Command::Split { number: 1, step });

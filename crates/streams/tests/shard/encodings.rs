@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 16] = [
+const CHECKPOINTS: [&str; 17] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -153,6 +153,7 @@ const CHECKPOINTS: [&str; 16] = [
     "checkpoint_scheduled.txt",
     "checkpoint_collections.txt",
     "checkpoint_dead_letter.txt",
+    "checkpoint_quotas.txt",
 ];
 
 #[test]
@@ -172,6 +173,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_scheduled.txt", samples::scheduled::state());
     check_checkpoint("checkpoint_collections.txt", samples::collections::state());
     check_checkpoint("checkpoint_dead_letter.txt", super::defaults::with_dead_letter());
+    check_checkpoint("checkpoint_quotas.txt", samples::quotas::state());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {
@@ -230,6 +232,7 @@ fn a_damaged_checkpoint_is_a_fault_or_another_state_but_no_panic() {
         damaged_checkpoints(name);
     }
     damaged_checkpoints("checkpoint_controls.txt");
+    damaged_checkpoints("checkpoint_quotas.txt");
     damaged_checkpoints("checkpoint_collections.txt");
 }
 

@@ -17,7 +17,7 @@ use super::stored::Stored;
 const ENTRIES: u64 = 120;
 const NOW: Stamp = Stamp { now_ms: 1000 };
 
-/// A stream with the ids 1 to [`ENTRIES`] in stored blocks of four, and three kinds of groups.
+/// A stream with the ids 1 to [`ENTRIES`] in stored blocks of four, and four kinds of groups.
 fn shard() -> Stored {
     let mut shard = Stored::default();
     shard.state.adopt_rules(Rules::V12);
@@ -28,6 +28,7 @@ fn shard() -> Stored {
     run(&mut shard, "xgroup create s plain 0");
     run(&mut shard, "ensure s retrying 9 ackwait 20 maxdeliver 2 deadletter {s}:dead");
     run(&mut shard, "ensure s ordered 30 ackwait 20 orderby who");
+    run(&mut shard, "ensure s fair 20 ackwait 20 fairby who perkey 3 maxbacklog 1000");
     shard.evict();
     shard
 }
@@ -41,7 +42,7 @@ fn run(shard: &mut Stored, line: &str) -> String {
 
 fn random_line(random: &SeededEntropy, step: u64) -> String {
     let one_of = |words: &[&'static str]| words[random.below(words.len() as u64) as usize];
-    let group = one_of(&["plain", "retrying", "ordered"]);
+    let group = one_of(&["plain", "retrying", "ordered", "fair"]);
     let id = 1 + random.below(50);
     let near = one_of(&["", "", "~"]);
     let references = one_of(&["keepref", "keepref", "delref", "acked"]);

@@ -19,6 +19,7 @@ mod paging;
 mod plain;
 mod policies;
 mod producers;
+mod quotas;
 mod random;
 mod replicas;
 mod restore;

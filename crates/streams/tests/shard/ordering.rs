@@ -1,15 +1,18 @@
-//! Random use of a group with ORDERBY, MAXPENDING and pauses, beside a plain model. Two replicas
+//! Random use of a group with controls, quotas and pauses, beside a plain model. Two replicas
 //! take part, of which one is saved, evicted and loaded. Both go through backups.
 
 mod model;
 
+use std::fmt::Display;
+
 use base::{Entropy, EntryId, SeededEntropy};
 use streams::command::{Command, Stamp};
+use streams::error::Refusal;
 use streams::query::Query;
-use streams::reply::{Entry, Reply};
+use streams::reply::{Claimed, Entry, Reply};
 use streams::{Rules, Undelivered, UpkeepPosition};
 
-use self::model::{Model, Pending, Value};
+use self::model::{Model, Pending, Value, WINDOW_MS};
 use crate::script::{Request, Words, command};
 use crate::stored::Stored;
 
@@ -21,6 +24,8 @@ const POLICY: &str = "maxdeliver 100 deadletter {s}:dead";
 
 struct Test {
     replicas: [Stored; 2],
+    /// V11, or V13 with quotas and reasons.
+    rules: Rules,
     model: Model,
     random: SeededEntropy,
     /// Each step has a time of its own, which is also the id of an entry that it adds.
@@ -30,17 +35,27 @@ struct Test {
     dead: Vec<(u64, u64)>,
 }
 
-fn empty_shard() -> Stored {
+fn empty_shard(rules: Rules) -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V11);
+    shard.state.adopt_rules(rules);
     shard.apply(Stamp::default(), &command("set 1 entries 3"));
     shard
 }
 
+fn is_full(reply: &Reply<Entry>) -> bool {
+    matches!(reply, Reply::Refused(Refusal::BacklogFull { .. }))
+}
+
+fn option(name: &str, value: Option<impl Display>) -> String {
+    value.map_or_else(String::new, |value| format!("{name} {value}"))
+}
+
 impl Test {
     fn new(seed: u64) -> Self {
+        let rules = if seed.is_multiple_of(3) { Rules::V11 } else { Rules::V13 };
         let mut test = Self {
-            replicas: [empty_shard(), empty_shard()],
+            replicas: [rules; 2].map(empty_shard),
+            rules,
             model: Model::default(),
             random: SeededEntropy::new(seed),
             now_ms: 1,
@@ -68,7 +83,7 @@ impl Test {
         let (reply, events) = self.replicas[0].apply_with_events(stamp, command);
         let other = self.replicas[1].apply_with_events(stamp, command);
         assert_eq!((&reply, &events), (&other.0, &other.1), "{command:?}");
-        assert!(!matches!(reply, Reply::Refused(_)), "{command:?}: {reply:?}");
+        assert!(is_full(&reply) || !matches!(reply, Reply::Refused(_)), "{command:?}: {reply:?}");
         let wakes = events.iter().any(|event| event.key() == "s");
         assert!(had_work || !self.has_work() || wakes, "no wake-up after {command:?}");
         reply
@@ -82,7 +97,7 @@ impl Test {
     /// Whether the leader would wake a reader.
     fn has_work(&self) -> bool {
         let found = self.replicas[0].state.undelivered(b"s", b"g", self.now_ms, 10);
-        found != Undelivered::Entries { new: 0, due: 0, last: 0 }
+        !matches!(found, Undelivered::Entries { new: 0, due: 0, last: 0, .. })
     }
 
     fn is_paused(&self) -> bool {
@@ -94,9 +109,16 @@ impl Test {
         ids.copied().nth(at as usize)
     }
 
+    /// One of the choices, or nothing under earlier rules.
+    fn under_rules_13<T: Clone>(&self, choices: &[Option<T>]) -> Option<T> {
+        choices[self.random.below(choices.len() as u64) as usize]
+            .clone()
+            .filter(|_| self.rules >= Rules::V13)
+    }
+
     fn step(&mut self) {
         self.now_ms += 1;
-        match self.random.below(100) {
+        match self.random.below(103) {
             0..30 => self.add(),
             30..52 => self.read(),
             52..68 => self.acknowledge(),
@@ -110,8 +132,11 @@ impl Test {
             90..93 => self.compare_keys(),
             93..96 => self.replicas[1].evict_streams(),
             96..99 => self.replicas[1].reload(),
+            99..101 => self.claim(),
+            101 => self.retain(),
             _ => self.restore(),
         }
+        self.model.end_step();
         self.compare();
     }
 
@@ -119,8 +144,52 @@ impl Test {
         let values: [Value; 2] = FIELDS.map(|_| self.random.below(KEYS + 1).checked_sub(1));
         let field = |(name, value): (&str, Value)| Some(format!(" {name} {}", value?));
         let fields: String = FIELDS.into_iter().zip(values).filter_map(field).collect();
-        self.run(&format!("xadd s {} f v{fields}", self.now_ms));
-        self.model.entries.insert(self.now_ms, values);
+        let add = format!("xadd s {} f v{fields}", self.now_ms);
+        // What a transaction acknowledges counts as gone, and stays pending if it is refused.
+        let done = self.any(self.model.pending.keys()).filter(|_| self.random.below(5) == 0);
+        let reply =
+            self.run(&done.map_or(add.clone(), |id| format!("multi ; xack s g {id} ; {add}")));
+        let backlog = self.model.backlog() - usize::from(done.is_some());
+        assert_eq!(is_full(&reply), self.model.backlog_max.is_some_and(|max| backlog >= max));
+        if !is_full(&reply) {
+            self.model.entries.insert(self.now_ms, values);
+            self.model.pending.retain(|id, _| Some(*id) != done);
+        }
+    }
+
+    /// How many of the wanted deliveries the pause and the rate allow.
+    fn allowed(&self, wanted: usize) -> usize {
+        if self.is_paused() { 0 } else { wanted.min(self.model.allowance(self.now_ms)) }
+    }
+
+    fn claim(&mut self) {
+        let Some(id) =
+            self.any(self.model.pending.keys()).filter(|id| self.model.entries.contains_key(id))
+        else {
+            return;
+        };
+        let Reply::AutoClaimed { claimed: Claimed::Entries(claimed), .. } =
+            self.run(&format!("xautoclaim s g ann 0 {id} count 1"))
+        else {
+            panic!()
+        };
+        assert_eq!(claimed.len(), self.allowed(1));
+        if !claimed.is_empty() {
+            self.model.pending.insert(id, Pending::default());
+            self.model.delivered_ms.push(self.now_ms);
+        }
+    }
+
+    /// Retention removes whole blocks, so the stream tells the model which entries are gone.
+    fn retain(&mut self) {
+        for entries in [20, 0] {
+            self.upkeep();
+            self.run(&format!("xretain s keeplen {entries}"));
+        }
+        let Reply::Count(length) = self.ask("xlen s") else { panic!() };
+        let gone = self.model.entries.keys().rev().skip(length as usize).copied();
+        Vec::from_iter(gone).into_iter().for_each(|id| self.model.remove(id));
+        self.upkeep();
     }
 
     fn read(&mut self) {
@@ -135,8 +204,8 @@ impl Test {
             Reply::Streams(streams) => streams[0].1.iter().map(|entry| entry.id.ms).collect(),
             _ => Vec::new(),
         };
-        let expected = if self.is_paused() { Vec::new() } else { self.model.read(count, no_ack) };
-        assert_eq!(delivered, expected);
+        assert_eq!(delivered, self.model.read(self.allowed(count), no_ack, &delivered));
+        self.model.delivered_ms.extend(delivered.iter().map(|_| self.now_ms));
         if delivered.is_empty() {
             assert_eq!(self.ask(&would), Reply::Count(0), "a reader would spin")
         } else {
@@ -158,7 +227,9 @@ impl Test {
             self.model.pending.remove(&id);
             self.dead.push((self.now_ms, id));
         } else {
-            self.run(&format!("xnack s g silent {id}"));
+            let reason = self.under_rules_13(&[None, Some(format!("at-{}", self.now_ms))]);
+            self.run(&format!("xnack s g silent {id} {}", option("reason", reason.as_ref())));
+            self.model.reasons.extend(reason.map(|reason| (id, reason)));
             self.model.pending.get_mut(&id).unwrap().due_ms = Some(self.now_ms);
         }
     }
@@ -176,6 +247,8 @@ impl Test {
         self.upkeep();
         let Some(id) = self.any(self.model.entries.keys()) else { return };
         let before = self.model.entries.range(..id).map(|(id, _)| *id);
+        let keeps_blocked = self.rules >= Rules::V12 && id <= self.model.position;
+        let before = before.take_while(|id| !(keeps_blocked && self.model.blocked.contains(id)));
         let acknowledged = before.clone().filter(|id| !self.model.needs(*id));
         let (line, removed) = match self.random.below(8) {
             0 => (format!("xtrim s minid {id}"), before.collect()),
@@ -211,10 +284,25 @@ impl Test {
     fn set_policy(&mut self) {
         let field = [Some(0), Some(0), Some(1), None][self.random.below(4) as usize];
         let pending_max = [None, None, Some(3), Some(6)][self.random.below(4) as usize];
-        let order = field.map_or_else(String::new, |at| format!("orderby {}", FIELDS[at]));
-        let limit = pending_max.map_or_else(String::new, |max| format!("maxpending {max}"));
-        self.run(&format!("xgroup setpolicy s g {POLICY} {order} {limit}"));
-        self.model.set_field(field);
+        let per_key =
+            field.and(self.under_rules_13(&[None, Some(1), Some(2), Some(1000), Some(1000)]));
+        let rate = self.under_rules_13(&[None, Some(3)]);
+        let backlog_max = self.under_rules_13(&[None, Some(12), Some(40)]);
+        let name = field.map(|at| FIELDS[at]);
+        let options = [
+            option("orderby", name.filter(|_| per_key.is_none())),
+            option("maxpending", pending_max),
+            option("fairby", per_key.and(name)),
+            option("perkey", per_key),
+            option("rate", rate.map(|count| format!("{count} {WINDOW_MS}"))),
+            option("maxbacklog", backlog_max),
+        ];
+        self.run(&format!("xgroup setpolicy s g {POLICY} {}", options.join(" ")));
+        self.model.set_field(field, per_key);
+        if std::mem::replace(&mut self.model.rate, rate).is_none() {
+            self.model.delivered_ms.clear();
+        }
+        self.model.backlog_max = backlog_max;
         self.model.pending_max = pending_max;
     }
 
@@ -238,7 +326,7 @@ impl Test {
 
     fn restore(&mut self) {
         let pieces = self.replicas[1].export();
-        self.replicas = [empty_shard(), empty_shard()];
+        self.replicas = [self.rules; 2].map(empty_shard);
         for piece in pieces {
             assert_eq!(self.apply(&Command::Restore { attempt: 1, piece }), Reply::Count(1));
         }
@@ -259,6 +347,14 @@ impl Test {
         assert_eq!(Vec::from_iter(pending.iter().map(|it| it.id)), Vec::from_iter(expected));
         let Reply::Holds(holds) = self.ask("xholds s g count 0") else { panic!() };
         assert_eq!(holds.blocked_count, self.model.blocked.len() as u64);
+        let backlog = self.model.backlog_max.map(|_| self.model.backlog() as u64);
+        assert_eq!(holds.quotas.and_then(|usage| usage.backlog), backlog);
+        let reasons = self
+            .model
+            .reasons
+            .iter()
+            .map(|(ms, reason)| (EntryId::new(*ms, 0), reason.clone().into()));
+        assert_eq!(self.ask("xreasons s g"), Reply::Reasons(reasons.collect()));
         let query = Query::GroupPage { key: "s".into(), from: "".into(), count: 1 };
         let Reply::GroupPage(page) = self.replicas[0].answer(self.stamp(), &query) else {
             panic!()
@@ -275,7 +371,8 @@ impl Test {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn random_use_of_a_group_with_controls_agrees_with_a_plain_model() {
     let mut blocked_max = 0;
-    for seed in 0..test_size::of(25, 3_000) {
+    for seed in 0..test_size::of(45, 3_000) {
+        println!("seed {seed}");
         let mut test = Test::new(seed);
         for _ in 0..400 {
             test.step();

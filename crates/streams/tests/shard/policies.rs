@@ -9,6 +9,7 @@ use bytes::Bytes;
 use streams::command::{Add, Command, GroupStart, Nack, NackMode, ReadFrom, ReadGroup, Stamp};
 use streams::policy::{DeadLetter, Policy};
 use streams::query::Query;
+use streams::quotas::Quotas;
 use streams::reply::{Entry, Reply};
 use streams::{Texts, UpkeepPosition};
 
@@ -63,6 +64,7 @@ impl Test {
             dead_letter: Some(DeadLetter { deliveries_max: DELIVERIES_MAX, key: b("{s}:dead") }),
             protect: false,
             controls: Default::default(),
+            quotas: Quotas::default(),
         };
         let start = GroupStart::Last;
         let entries_read = None;
@@ -176,7 +178,15 @@ impl Test {
             _ => (NackMode::Fail, before, self.now_ms + backoff_ms(before)),
         };
         let ids = vec![id];
-        let nack = Nack { key: b("s"), group: b("g"), mode, ids, deliveries: None, force: false };
+        let nack = Nack {
+            key: b("s"),
+            group: b("g"),
+            mode,
+            ids,
+            deliveries: None,
+            force: false,
+            reason: Bytes::new(),
+        };
         self.apply(Command::Nack(nack));
         if mode == NackMode::Fatal {
             self.pending.remove(&id);

@@ -346,6 +346,7 @@ impl Script {
             ids: self.ids(),
             deliveries: self.maybe(6, || self.below(5)),
             force: self.below(4) == 0,
+            reason: Bytes::new(),
         }
     }
 

@@ -8,6 +8,7 @@ pub(crate) mod keys;
 mod moves;
 pub(crate) mod policies;
 mod queues;
+pub(crate) mod quotas;
 pub(crate) mod rules_10;
 pub(crate) mod rules_11;
 mod rules_12;
@@ -70,6 +71,7 @@ pub(crate) fn commands() -> Vec<Command> {
         rules_12::commands(),
         collections::commands(),
         rules_13::commands(),
+        quotas::commands(),
     ]
     .concat()
 }
@@ -177,6 +179,7 @@ fn newer_commands() -> Vec<Command> {
             ids,
             deliveries: Some(3),
             force: true,
+            reason: Bytes::new(),
         }),
         Command::ConfigureProducers { key, duration_ms: Some(60_000), ids_max: None },
         add_once(b("payments"), b("42")),
@@ -272,6 +275,7 @@ pub(crate) fn queries() -> Vec<Query> {
         queues::queries(),
         collections::queries(),
         rules_13::queries(),
+        quotas::queries(),
     ]
     .concat()
 }
@@ -457,6 +461,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(queues::replies());
     replies.extend(scripting::replies());
     replies.extend(rules_13::replies(entries));
+    replies.extend(quotas::replies());
     replies
         .extend([Refusal::ScheduledNameInvalid, Refusal::ScheduledTooFarAhead].map(Reply::Refused));
     replies.extend(collections::replies());
@@ -584,6 +589,7 @@ pub(crate) fn state_marked() -> State {
         ids,
         deliveries: None,
         force: false,
+        reason: Bytes::new(),
     };
     apply(107, Command::Nack(nack(vec![id(102, 0)])));
     apply(108, Command::DeleteEntries { key, ids: vec![id(100, 0)] });

@@ -130,6 +130,12 @@ impl Words {
             | "ttl" | "pexpiretime" | "expiretime" | "xpolicy" => Request::Query(self.query(&name)),
             "keysahead" => Request::Query(Query::KeysAhead { position: 0 }),
             "xholds" => Request::Query(self.holds()),
+            "xreasons" => Request::Query(Query::Reasons {
+                key: self.bytes(),
+                group: self.bytes(),
+                start: EntryId::MIN,
+                end: EntryId::MAX,
+            }),
             "xscheduled" => Request::Query(self.scheduled()),
             _ => Request::Command(self.command(&name)),
         }
@@ -164,6 +170,7 @@ impl Words {
             "xschedule" => self.schedule(key),
             "xunschedule" => Command::Unschedule { key, name: self.bytes() },
             "xscheduledue" => Command::ScheduleDue { key },
+            "xcronsdue" => Command::CronsDue { key, times: vec![self.cron_time()] },
             "xaddall" => self.add_all(key),
             "xextend" => self.extend(key),
             "xretain" => self.retention(key),
@@ -260,11 +267,13 @@ impl Words {
             ids: self.ids(),
             deliveries: self.after("retrycount", Self::number),
             force: self.take("force"),
+            reason: self.reason(),
         };
-        match self.after("delay", Self::number) {
-            Some(delay_ms) => Command::NackFor { nack, delay_ms },
-            None => Command::Nack(nack),
-        }
+        nack.with_delay(self.after("delay", Self::number))
+    }
+
+    fn reason(&mut self) -> Bytes {
+        self.after("reason", Self::bytes).unwrap_or_default()
     }
 
     fn claim(&mut self, key: Bytes) -> Claim {
@@ -591,6 +600,8 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
             let keys = list(&keys, |(key, time)| format!("{} {}", text(key), time.name()));
             format!("ahead {} of {}: {keys}", page.ahead_ms, page.wrong_ms)
         }
+        Reply::Crons(crons) => format!("needs {}", list(crons, |it| it.expression.clone())),
+        Reply::Reasons(all) => list(all, |(id, reason)| format!("{id} {}", text(reason))),
         Reply::Holds(holds) => controls::shown_holds(holds),
         Reply::Policy(policy) => policies::shown(policy.as_deref()),
         Reply::Type(found) => {

@@ -2885,6 +2885,34 @@ pub struct Policy {
     /// them only if one is set. Servers before version 0.2.0 ignore this field.
     #[prost(message, optional, tag = "7")]
     pub controls: ::core::option::Option<Controls>,
+    /// If unset, an update keeps the group's quotas; an empty message removes them. A response has them
+    /// only if one is set. Servers before version 0.4.0 ignore this field.
+    #[prost(message, optional, tag = "8")]
+    pub quotas: ::core::option::Option<Quotas>,
+}
+/// The options of a policy that share a group among tenants, and limit its rate and its backlog.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Quotas {
+    /// The name of a field, as text or as bytes. Its values, the keys, take turns. Entries without the
+    /// field share one key. Refused beside `order_by`.
+    #[prost(string, tag = "1")]
+    pub fair_by: ::prost::alloc::string::String,
+    /// `fair_by` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub fair_by_bytes: ::prost::bytes::Bytes,
+    /// With `fair_by`, the most pending entries of one key. With 1, each keeps its order. 0 is no limit.
+    #[prost(uint64, tag = "3")]
+    pub per_key: u64,
+    /// The most deliveries in any `rate_window_ms`, retries included; up to 10,000. 0 is no limit.
+    #[prost(uint64, tag = "4")]
+    pub rate_deliveries: u64,
+    /// Required with `rate_deliveries`.
+    #[prost(uint64, tag = "5")]
+    pub rate_window_ms: u64,
+    /// With this many unread and pending entries, appends to the stream fail with RESOURCE_EXHAUSTED and
+    /// the reason `BACKLOG_FULL`. 0 is no limit.
+    #[prost(uint64, tag = "6")]
+    pub backlog_max: u64,
 }
 /// The options of a policy that hold deliveries back.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2912,12 +2940,24 @@ pub struct Holds {
     /// What is left of the pause. Unset if it lasts until `ResumeGroup`.
     #[prost(uint64, optional, tag = "2")]
     pub pause_left_ms: ::core::option::Option<u64>,
-    /// The number of entries that are blocked behind a pending entry of their key.
+    /// The number of entries that are blocked behind a pending entry of their key, or wait for its turn.
     #[prost(uint64, tag = "3")]
     pub blocked_count: u64,
     /// The keys that block most, the worst first. Only from `GetHolds`.
     #[prost(message, repeated, tag = "4")]
     pub blocking_keys: ::prost::alloc::vec::Vec<BlockingKey>,
+    /// With `fair_by`, the number of keys that wait for their turn.
+    #[prost(uint64, tag = "5")]
+    pub keys_in_line: u64,
+    /// The time until the rate allows a delivery; 0 if it does.
+    #[prost(uint64, tag = "6")]
+    pub rate_wait_ms: u64,
+    /// The number of unread and pending entries. Only with `backlog_max`.
+    #[prost(uint64, optional, tag = "7")]
+    pub backlog: ::core::option::Option<u64>,
+    /// Whether `backlog_max` refuses appends.
+    #[prost(bool, tag = "8")]
+    pub backlog_full: bool,
 }
 /// A value of the field `order_by`, behind whose pending entry others are blocked.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3287,10 +3327,12 @@ pub struct Settlement {
     /// What happens to its entry.
     #[prost(enumeration = "Action", tag = "2")]
     pub action: i32,
-    /// Only with RETRY. At most 30 days.
+    /// Only with RETRY, and from format 13 on with RELEASE. At most 30 days.
     #[prost(uint64, optional, tag = "3")]
     pub delay_ms: ::core::option::Option<u64>,
-    /// For the `weir-reason` of a DEAD_LETTER. It is cut to 1024 bytes.
+    /// Why the entry is given back or rejected; it is cut to 1024 bytes. The last one is listed with the
+    /// pending entry, and goes into the `weir-reason` of its dead letter. Before format 13, only DEAD_LETTER
+    /// uses it.
     #[prost(string, tag = "4")]
     pub reason: ::prost::alloc::string::String,
 }
@@ -3432,6 +3474,9 @@ pub struct PendingEntry {
     /// The delivery count; 2^63 - 1 for a rejected entry that no dead-letter stream took.
     #[prost(uint64, tag = "5")]
     pub deliveries: u64,
+    /// The last reason with which the entry was given back, if any.
+    #[prost(string, tag = "6")]
+    pub reason: ::prost::alloc::string::String,
 }
 /// The request of `Requeue`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3514,7 +3559,8 @@ pub enum Action {
     Extend = 3,
     /// Handling will never succeed. The entry moves to the dead-letter stream.
     DeadLetter = 4,
-    /// Handling has not begun. The entry is due at once, and the delivery does not count.
+    /// Handling has not begun. The entry is due at once or after `delay_ms`, and
+    /// the delivery does not count.
     Release = 5,
 }
 impl Action {
@@ -5172,13 +5218,13 @@ pub struct ScheduleRequest {
     #[prost(bool, tag = "9")]
     pub replace: bool,
     /// Required: when the entry is due, by the cluster's clock.
-    #[prost(oneof = "schedule_request::Due", tags = "5, 6")]
+    #[prost(oneof = "schedule_request::Due", tags = "5, 6, 10")]
     pub due: ::core::option::Option<schedule_request::Due>,
 }
 /// Nested message and enum types in `ScheduleRequest`.
 pub mod schedule_request {
     /// Required: when the entry is due, by the cluster's clock.
-    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Due {
         /// After this time, at most 10 years.
         #[prost(uint64, tag = "5")]
@@ -5186,7 +5232,24 @@ pub mod schedule_request {
         /// At this Unix time in milliseconds. If it has passed, the entry is due at once.
         #[prost(uint64, tag = "6")]
         TimeMs(u64),
+        /// Again and again, until it is cancelled. Needs a name, and format 13.
+        #[prost(message, tag = "10")]
+        Repeat(super::Repeat),
     }
+}
+/// When an entry is appended again: once for each time, and after an outage once for all that were missed.
+/// Scheduling it again with the same name and rule keeps its next time, also with `replace`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Repeat {
+    /// The interval, at least 10. Set either this or `cron`.
+    #[prost(uint64, tag = "1")]
+    pub every_ms: u64,
+    /// `\[second\] minute hour day month weekday`, such as `30 8 * * MON-FRI`.
+    #[prost(string, tag = "2")]
+    pub cron: ::prost::alloc::string::String,
+    /// With `cron`, the IANA name of a time zone. UTC if empty.
+    #[prost(string, tag = "3")]
+    pub zone: ::prost::alloc::string::String,
 }
 /// The response of `Schedule`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5265,6 +5328,9 @@ pub struct ScheduledEntry {
     /// The names and values of the entry, in their order.
     #[prost(message, repeated, tag = "4")]
     pub fields: ::prost::alloc::vec::Vec<Field>,
+    /// Unset if the entry is appended only once.
+    #[prost(message, optional, tag = "5")]
+    pub repeat: ::core::option::Option<Repeat>,
 }
 /// The request of `Range`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5702,7 +5768,7 @@ pub mod streams_client {
         /// appended in the order in which they were sent. An invalid append does not stop those after it;
         /// for all or none, use `AppendAll`. If one is refused for the moment, so are the later ones for its
         /// shard, until all are answered and a second has passed. The server stops reading while too many
-        /// bytes are unanswered.
+        /// bytes are unanswered. `BACKLOG_FULL` refuses only its own append, so a later one may pass.
         pub async fn append_many(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::AppendManyRequest>,
@@ -6126,7 +6192,7 @@ pub mod streams_server {
         /// appended in the order in which they were sent. An invalid append does not stop those after it;
         /// for all or none, use `AppendAll`. If one is refused for the moment, so are the later ones for its
         /// shard, until all are answered and a second has passed. The server stops reading while too many
-        /// bytes are unanswered.
+        /// bytes are unanswered. `BACKLOG_FULL` refuses only its own append, so a later one may pass.
         async fn append_many(
             &self,
             request: tonic::Request<tonic::Streaming<super::AppendManyRequest>>,

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use weir_client::{EntryId, When};
+use weir_client::{EntryId, Repeat, Schedule, When};
 
 use super::values::{duration, time};
 
@@ -18,6 +18,15 @@ pub(crate) struct Later {
     /// 1970.
     #[arg(long, value_name = "TIME", group = "when", value_parser = time)]
     pub(crate) at: Option<SystemTime>,
+    /// Append one entry again and again, at this interval. Needs --name.
+    #[arg(long, value_name = "DURATION", group = "when", requires = "name", value_parser = duration)]
+    pub(crate) every: Option<Duration>,
+    /// Append one entry at the times of a cron expression, such as '30 8 * * MON-FRI'. Needs --name.
+    #[arg(long, value_name = "EXPRESSION", group = "when", requires = "name")]
+    pub(crate) cron: Option<String>,
+    /// The time zone of --cron, such as Europe/Berlin [default: UTC].
+    #[arg(long, value_name = "ZONE", requires = "cron", conflicts_with_all = ["delay", "at", "every"])]
+    pub(crate) tz: Option<String>,
     /// The name of one scheduled entry. If an entry has it already, that one stays and nothing is
     /// added.
     #[arg(long, requires = "when", value_parser = NonEmptyStringValueParser::new())]
@@ -39,9 +48,22 @@ pub(crate) struct Together {
 }
 
 impl Later {
-    /// When the entries are due; `None` if they are appended now.
-    pub(crate) fn when(&self) -> Option<When> {
-        self.delay.map(When::In).or(self.at.map(When::At))
+    /// The entry to schedule, still without fields; `None` if entries are appended now.
+    pub(crate) fn schedule(&self, stream: &str) -> Option<Schedule> {
+        let stream = stream.to_owned();
+        let cron =
+            |expression| Repeat::Cron { expression, zone: self.tz.clone().unwrap_or_default() };
+        let entry = match self.every.map(Repeat::Every).or(self.cron.clone().map(cron)) {
+            Some(repeat) => {
+                Schedule::repeating(stream, self.name.clone().unwrap_or_default(), repeat)
+            }
+            None => Schedule::to(stream, self.delay.map(When::In).or(self.at.map(When::At))?),
+        };
+        Some(match self.name.clone() {
+            Some(name) if self.replace => entry.replacing(name),
+            Some(name) => entry.name(name),
+            None => entry,
+        })
     }
 }
 

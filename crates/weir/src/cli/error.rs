@@ -19,6 +19,8 @@ pub(crate) enum ValueError {
     Time,
     #[error("write a percentage from 0 to 100")]
     Percent,
+    #[error("write deliveries and a time, such as 100/1s or 500/10m, or 0")]
+    Rate,
     #[error("must be `tab` or a single ASCII character")]
     Separator,
     #[error("must be a WHATWG name such as windows-1252, shift_jis, utf-16le")]

@@ -7,7 +7,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use weir_client::EntryId;
 
 use super::connection::Common;
-use super::values::{duration, percent};
+use super::values::{duration, percent, rate};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -90,6 +90,22 @@ pub(crate) struct PolicyChanges {
     /// Lengthen each delay of --backoff by up to this share, such as 20%; 0 is none.
     #[arg(long, value_name = "PERCENT", value_parser = percent)]
     pub(crate) jitter: Option<u8>,
+    /// Let the values of this field, such as tenants, take turns.
+    #[arg(long, value_name = "FIELD", conflicts_with = "order_by")]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) fair_by: Option<String>,
+    /// With --fair-by, the most pending entries of one value. 1 keeps their order; 0 is no limit.
+    #[arg(long, value_name = "ENTRIES")]
+    pub(crate) per_key: Option<u64>,
+    /// Remove --fair-by and --per-key.
+    #[arg(long, conflicts_with_all = ["fair_by", "per_key"])]
+    pub(crate) no_fair_by: bool,
+    /// The most deliveries in any such time, retries included, such as 100/1s; 0 is no limit.
+    #[arg(long, value_name = "COUNT/DURATION", value_parser = rate)]
+    pub(crate) rate: Option<(u64, Duration)>,
+    /// Refuse appends while this many entries are unread or pending; 0 is no limit.
+    #[arg(long, value_name = "ENTRIES")]
+    pub(crate) max_backlog: Option<u64>,
 }
 
 /// Stop the deliveries of a group. Its workers find nothing, and can finish what they have.
@@ -113,9 +129,10 @@ pub(crate) struct Resume {
     pub(crate) common: Common,
 }
 
-/// Show what holds a group back: a pause, its pending entries, and the keys that block most.
+/// Show what holds a group back: a pause, its pending entries, its quotas, and the keys that block most.
 ///
 /// With --order-by in the policy, an entry is blocked while an earlier one of its key is pending.
+/// With --fair-by, it is blocked until its key's turn.
 #[derive(Args, Debug)]
 pub(crate) struct Holds {
     #[command(flatten)]

@@ -16,6 +16,16 @@ pub(crate) fn size(text: &str) -> Result<u64, ValueError> {
     units::size(text).ok_or(ValueError::Size)
 }
 
+/// Parses a rate such as `100/1s` or `100/s`. `0` is none.
+pub(crate) fn rate(text: &str) -> Result<(u64, Duration), ValueError> {
+    if text == "0" {
+        return Ok((0, Duration::ZERO));
+    }
+    let (count, window) = text.split_once('/').ok_or(ValueError::Rate)?;
+    let window = units::duration(window).or_else(|| units::duration(&format!("1{window}")));
+    count.parse().ok().filter(|count| *count > 0).zip(window).ok_or(ValueError::Rate)
+}
+
 /// Parses a share such as `20` or `20%`.
 pub(crate) fn percent(text: &str) -> Result<u8, ValueError> {
     let number = text.strip_suffix('%').unwrap_or(text).parse().ok();

@@ -28,8 +28,8 @@ pub(crate) fn run(args: &cli::Append) -> Result<(), CommandError> {
     let fields = fields_in_arguments(args)?;
     block_on(async {
         let client = cluster::connect(&args.cluster).await?;
-        match (args.later.when(), fields) {
-            (Some(when), fields) => later::run(&client, args, when, fields).await,
+        match (args.later.schedule(&args.stream), fields) {
+            (Some(blank), fields) => later::run(&client, args, &blank, fields).await,
             (None, fields) if args.together.atomic => atomic::run(&client, args, fields).await,
             (None, Some(fields)) => append_one(&client, args, fields).await,
             (None, None) => append_input(&client, args).await,

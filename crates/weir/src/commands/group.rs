@@ -6,7 +6,7 @@ mod rows;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use weir_client::{
-    Client, ConsumerGroup, Controls, Detail, Error, Policy, Position, Redriven, limits,
+    Client, ConsumerGroup, Controls, Detail, Error, Policy, Position, Quotas, Redriven, limits,
 };
 
 use super::cluster::with_client;
@@ -92,6 +92,7 @@ fn changed(mut policy: Policy, args: &cli::Policy) -> Result<Policy, Error> {
     policy.backoff = changes.backoff.clone().unwrap_or(policy.backoff);
     policy.protect = changes.protect.unwrap_or(policy.protect);
     policy.controls = changed_controls(policy.controls.unwrap_or_default(), changes);
+    policy.quotas = changed_quotas(policy.quotas.unwrap_or_default(), changes);
     let (count, stream) =
         policy.dead_letter.unwrap_or_else(|| (0, dead_letter_key(&args.names.stream)));
     policy.dead_letter = match (changes.max_deliver.unwrap_or(count), changes.dead_letter.clone()) {
@@ -116,6 +117,20 @@ fn changed_controls(mut controls: Controls, changes: &cli::PolicyChanges) -> Opt
     controls.pending_max = max_pending.or(controls.pending_max).filter(|max| *max > 0);
     controls.jitter_percent = jitter.unwrap_or(controls.jitter_percent);
     Some(controls)
+}
+
+/// `None` if no quota changes, so that the group keeps those that it has at that moment.
+fn changed_quotas(before: Quotas, changes: &cli::PolicyChanges) -> Option<Quotas> {
+    let mut quotas = before.clone();
+    if changes.no_fair_by {
+        quotas.fair_by = None;
+        quotas.per_key = None;
+    }
+    quotas.fair_by = changes.fair_by.clone().map(Bytes::from).or(quotas.fair_by);
+    quotas.per_key = changes.per_key.or(quotas.per_key).filter(|max| *max > 0);
+    quotas.rate = changes.rate.or(quotas.rate).filter(|(count, _)| *count > 0);
+    quotas.backlog_max = changes.max_backlog.or(quotas.backlog_max).filter(|max| *max > 0);
+    (quotas != before).then_some(quotas)
 }
 
 /// A key in the slot of `stream`, which may have a tag in braces already.

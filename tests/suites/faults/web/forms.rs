@@ -211,3 +211,29 @@ fn defaults_are_confirmed_and_audited() {
     console.wait_audited("defaults set chat: entries=9 idle_ms=2592000000", "OK");
     console.assert_says("action=delete-defaults&prefix=chat:&confirmed=1", 200, "None.");
 }
+
+#[test]
+#[ignore = "needs curl"]
+fn a_group_shows_its_quotas_and_why_each_entry_waits() {
+    let mut console = Console::start();
+    let lines = [
+        "XGROUP CREATE q g 0 MKSTREAM",
+        "XGROUP SETPOLICY q g FAIRBY user PERKEY 1 RATE 1 3600000 MAXBACKLOG 3",
+        "XADD q 1-0 user ada",
+        "XADD q 2-0 user ada",
+        "XADD q 3-0 user ben",
+        "XREADGROUP GROUP g ann STREAMS q >",
+        "XNACK q g FAIL IDS 1 1-0 REASON <b>503",
+    ];
+    console.client.ask_all(lines.map(str::to_owned)).unwrap();
+    for text in
+        ["MAXBACKLOG reached", "RATE reached", "&lt;b&gt;503", r#"name="fair_by" value="user""#]
+    {
+        console.assert_shows("group?key=q&group=g", text);
+    }
+    console.assert_shows("entry?key=q&id=1-0", "&lt;b&gt;503");
+    console.assert_shows("entry?key=q&id=2-0", "It waits behind entry");
+    console.assert_shows("entry?key=q&id=3-0", "rate allows the next delivery in");
+    console.assert_says("action=policy&key=q&group=g&ack_wait=1h", 200, "in turns by user");
+    console.assert_says("action=policy&key=q&group=g&ack_wait=1h&fair_by=", 202, "at any rate");
+}

@@ -43,6 +43,8 @@ pub(super) enum Input<'a, R> {
     Finished(ProposedRead, Option<Reply<Entry>>),
     /// Time has passed.
     Tick(Stamp),
+    /// The time of [`LeaderWaits::next_alarm_ms`] has come.
+    Alarm(Stamp),
     /// This node no longer leads; the given one may.
     Deposed(Option<NodeId>),
 }
@@ -115,6 +117,11 @@ impl<R> LeaderWaits<R> {
         self.nodes.is_empty()
     }
 
+    /// When a group's RATE allows more. Ticks are too coarse for a short window.
+    pub(super) fn next_alarm_ms(&self) -> Option<u64> {
+        self.registry.next_alarm_ms()
+    }
+
     pub(super) fn has_standing_reads(&self) -> bool {
         !self.standing.is_empty()
     }
@@ -150,6 +157,7 @@ impl<R> LeaderWaits<R> {
                 self.registry.time_passed(state, stamp.now_ms);
                 self.expire(view);
             }
+            Input::Alarm(stamp) => self.registry.ring_alarms(state, stamp.now_ms),
             Input::Deposed(leader) => {
                 let nodes = std::mem::replace(self, Self::new()).nodes;
                 let polls = nodes.into_values().filter_map(|node| node.poll);

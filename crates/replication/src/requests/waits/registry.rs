@@ -37,6 +37,8 @@ struct Queue {
     waiting: BTreeSet<Place>,
     /// Woken readers, and how many entries each may take.
     promised: BTreeMap<Place, u64>,
+    /// When the group's RATE allows entries that it holds back.
+    alarm_ms: Option<u64>,
 }
 
 /// All waits on a shard.
@@ -51,6 +53,8 @@ pub(crate) struct Registry {
     woken: Vec<WaitId>,
     /// Nodes that may be dead. Their readers of groups keep their places, but are passed over.
     absent: BTreeSet<NodeId>,
+    /// The queues with an alarm, by its time.
+    alarms: BTreeSet<(u64, QueueName)>,
 }
 
 impl Registry {
@@ -81,6 +85,7 @@ impl Registry {
                 queue.waiting.remove(&place);
                 queue.promised.remove(&place);
                 if queue.waiting.is_empty() && queue.promised.is_empty() {
+                    self.set_alarm(name, None);
                     self.queues.remove(name);
                 }
             }
@@ -200,6 +205,27 @@ impl Registry {
         }
     }
 
+    /// When the rate of a group with readers next allows entries that it holds back.
+    pub(crate) fn next_alarm_ms(&self) -> Option<u64> {
+        self.alarms.first().map(|(ms, _)| *ms)
+    }
+
+    /// Wakes the readers of the groups whose rates allow more by now.
+    pub(crate) fn ring_alarms(&mut self, state: &State, now_ms: u64) {
+        while let Some((_, name)) = self.alarms.first().filter(|(ms, _)| *ms <= now_ms).cloned() {
+            self.set_alarm(&name, None);
+            self.wake_for_entries(state, &name, now_ms);
+        }
+    }
+
+    fn set_alarm(&mut self, name: &QueueName, alarm_ms: Option<u64>) {
+        let Some(queue) = self.queues.get_mut(name) else { return };
+        if let Some(before_ms) = std::mem::replace(&mut queue.alarm_ms, alarm_ms) {
+            self.alarms.remove(&(before_ms, name.clone()));
+        }
+        self.alarms.extend(alarm_ms.map(|ms| (ms, name.clone())));
+    }
+
     /// The readers woken since the last call, in order.
     pub(crate) fn take_woken(&mut self) -> Vec<WaitId> {
         std::mem::take(&mut self.woken)
@@ -244,7 +270,13 @@ impl Registry {
             }
             Some(group) => match state.undelivered(key, group, now_ms, UNDELIVERED_MAX) {
                 Undelivered::Gone | Undelivered::Unknown => queue.waiting.iter().copied().collect(),
-                Undelivered::Entries { new, due, last } => self.first_served(queue, new, due, last),
+                Undelivered::Entries { new, due, last, more_ms } => {
+                    let served = self.first_served(queue, new, due, last);
+                    if more_ms.is_some() {
+                        self.set_alarm(name, more_ms);
+                    }
+                    served
+                }
             },
         };
         woken.into_iter().for_each(|place| self.wake(place));
@@ -375,6 +407,7 @@ mod tests {
     use streams::delivery::{Action, Fetch, Token};
     use streams::policy::{DeadLetter, Policy};
     use streams::query::After;
+    use streams::quotas::{Quotas, Rate};
     use streams::{NoBlocks, Rules, Texts};
 
     use super::*;
@@ -801,7 +834,7 @@ mod tests {
     fn undelivered_entries_are_counted_across_blocks_and_deletions() {
         let mut shard = Shard::with_group();
         (1..=250).for_each(|ms| shard.add_entry("s", ms));
-        let new = |new| Undelivered::Entries { new, due: 0, last: 0 };
+        let new = |new| Undelivered::Entries { new, due: 0, last: 0, more_ms: None };
         let left = |shard: &Shard| shard.state.undelivered(b"s", b"g", 1, 1000);
         assert_eq!(left(&shard), new(250));
         assert_eq!(shard.state.undelivered(b"s", b"g", 1, 7), new(7));
@@ -813,5 +846,25 @@ mod tests {
         shard.apply(&Command::ReadGroup(read("c", 1)));
         assert_eq!(left(&shard), new(0));
         assert_eq!(shard.state.undelivered(b"s", b"none", 1, 1), Undelivered::Gone);
+    }
+
+    #[test]
+    fn readers_are_woken_when_the_rate_allows_more_and_only_as_many() {
+        let mut shard = Shard::with_group();
+        let quotas =
+            Quotas { rate: Some(Rate { deliveries: 2, window_ms: 30 }), ..Quotas::default() };
+        let policy = Some(Box::new(Policy { quotas, ..Policy::default() }));
+        shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });
+        (1..=5).for_each(|id| shard.wait(id, in_group(1)));
+        (1..=9).for_each(|ms| shard.add_entry("s", ms));
+        assert_eq!(shard.woken(), [1, 2]);
+        (1..=2).for_each(|id| shard.serve(id, 1));
+        assert_eq!(shard.waits.next_alarm_ms(), Some(31));
+        for (now_ms, woken) in [(30, vec![]), (31, vec![3, 4])] {
+            shard.waits.ring_alarms(&shard.state, now_ms);
+            assert_eq!(shard.woken(), woken);
+        }
+        shard.waits.remove_node(&shard.state, NodeId(1));
+        assert_eq!(shard.waits.next_alarm_ms(), None);
     }
 }

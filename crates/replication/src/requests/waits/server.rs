@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use base::NodeId;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use openraft::async_runtime::watch::WatchReceiver;
@@ -103,9 +103,18 @@ impl WaitServer {
     /// Handles the next input, and returns the standing reads that it makes due. `None` once the group
     /// has ended on this node. Nothing is lost if the future is dropped.
     pub(crate) async fn next(&mut self) -> Option<Vec<QueuedRun>> {
+        let alarm =
+            self.waits.next_alarm_ms().map(|ms| ms.saturating_sub(self.clock.stamp().now_ms));
+        // Even a sleep of no time is pending at first, so steady requests would keep it from ending.
+        if alarm == Some(0) {
+            return Some(self.step(Input::Alarm(self.clock.stamp())));
+        }
+        let alarm =
+            OptionFuture::from(alarm.map(|ms| tokio::time::sleep(Duration::from_millis(ms))));
         Some(tokio::select! {
             biased;
             _ = self.tick.tick(), if !self.waits.is_idle() => self.step(Input::Tick(self.clock.stamp())),
+            Some(()) = alarm => Vec::new(),
             Some(events) = self.events.next() => self.step(Input::Applied(&events)),
             Some((read, reply)) = self.proposed.next() => self.step(Input::Finished(read, reply)),
             request = self.requests.recv() => self.receive(request?),

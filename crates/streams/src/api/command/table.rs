@@ -10,6 +10,8 @@ use base::Feature::{
 };
 use bytes::Bytes;
 
+use crate::api::delivery::{Action, Token};
+use crate::api::limits::CRON_BYTES_MAX;
 use crate::api::named_keys::Keys::{self, Many, One, Two};
 use crate::api::policy::Policy;
 use crate::api::request_size::{fields_bytes, producer_bytes};
@@ -32,10 +34,11 @@ impl Command {
                     .with_list(add)
                     .with_bytes(producer_bytes(add.producer.as_ref()))
             }
-            Self::Schedule(schedule) => grows(Schedules, One(&schedule.key))
+            Self::Schedule(schedule) => grows(schedule.when.feature(), One(&schedule.key))
                 .creating(&schedule.key)
                 .appending(slice::from_ref(&schedule.fields))
                 .with_bytes(schedule.naming.name().map_or(0, Bytes::len))
+                .with_bytes(schedule.when.repeat().map_or(0, |it| it.bytes()))
                 .with_bytes(schedule.fields.encoded_bytes()),
             Self::Unschedule { key, name } => changes(Schedules, One(key)).with(name),
             Self::Trim { key, .. } => changes(Streams, One(key)),
@@ -67,8 +70,8 @@ impl Command {
             Self::SetPolicy { key, group, policy: Some(policy) } => {
                 sets_policy(policy.feature(Policies), key, policy).with(group)
             }
-            Self::SetPolicyKeepingControls { key, group, policy } => {
-                sets_policy(Controls, key, policy).with(group)
+            Self::UpdatePolicy { key, group, policy, unstated } => {
+                sets_policy(unstated.feature(), key, policy).with(group)
             }
             Self::Pause { key, group, .. } => changes(Controls, One(key)).with(group),
 
@@ -95,10 +98,12 @@ impl Command {
             Self::Extend { key, group, consumer, ids } => {
                 changes(Extensions, One(key)).with(group).with(consumer).with_ids(ids)
             }
-            Self::Settle { key, group, settlements } => changes(Tokens, One(key))
-                .reaching(Reach::Acknowledges(key))
-                .with(group)
-                .with_list(settlements),
+            Self::Settle { key, group, settlements } => {
+                changes(of_settlements(settlements), One(key))
+                    .reaching(Reach::Acknowledges(key))
+                    .with(group)
+                    .with_list(settlements)
+            }
             Self::Redrive { key, ids, .. } => {
                 grows(Policies, One(key)).reaching(Reach::Origin(None)).with_ids(ids)
             }
@@ -159,6 +164,9 @@ impl Command {
             }
             Self::Retain { key, .. } => changes(Policies, One(key)),
             Self::ScheduleDue { key } => grows(Schedules, One(key)),
+            Self::CronsDue { key, times } => {
+                grows(Feature::Repeats, One(key)).with_bytes(times.len() * CRON_BYTES_MAX)
+            }
             Self::DeleteIdle { key } => changes(Defaults, One(key)),
             Self::SetSettings(_) => changes(Streams, Keys::None),
             Self::SetDefaults(defaults) => changes(Defaults, Keys::None).with_list(defaults),
@@ -189,7 +197,16 @@ fn delivers<'a>(feature: Feature, keys: Keys<'a>, consumer: &'a Bytes) -> Proper
 }
 
 fn releases(feature: Feature, nack: &Nack) -> Properties<'_> {
-    changes(feature, One(&nack.key)).with(&nack.group).with_ids(&nack.ids)
+    let feature = if nack.reason.is_empty() { feature } else { Feature::Reasons };
+    changes(feature, One(&nack.key)).with(&nack.group).with(&nack.reason).with_ids(&nack.ids)
+}
+
+fn of_settlements(settlements: &[(Token, Action)]) -> Feature {
+    if settlements.iter().any(|(_, action)| action.is_extended()) {
+        Feature::Reasons
+    } else {
+        Tokens
+    }
 }
 
 fn sets_policy<'a>(feature: Feature, key: &'a Bytes, policy: &'a Policy) -> Properties<'a> {
@@ -200,9 +217,9 @@ fn sets_policy<'a>(feature: Feature, key: &'a Bytes, policy: &'a Policy) -> Prop
     }
 }
 
-/// A group's creator may choose its timing. Only dead letters and protection affect streams.
+/// A group's creator may choose its timing. Only dead letters, protection and a bound affect streams.
 fn of_new_group<'a>(key: &'a Bytes, policy: &'a Policy) -> Reach<'a> {
-    if policy.dead_letter.is_some() || policy.protect {
+    if policy.dead_letter.is_some() || policy.protect || policy.quotas.backlog_max.is_some() {
         Reach::Policy(key, policy)
     } else {
         Reach::OwnKeys

@@ -35,6 +35,8 @@ impl Query {
             Self::Consumers { key, group } => reads(Streams, One(key)).with(group),
             Self::Policy { key, group } => reads(Policies, One(key)).with(group),
             Self::Holds { key, group, .. } => reads(Controls, One(key)).with(group),
+            Self::Blocker { key, group, .. } => reads(Feature::Quotas, One(key)).with(group),
+            Self::Reasons { key, group, .. } => reads(Feature::Reasons, One(key)).with(group),
             Self::OldestUnacknowledged { key, group } => reads(OldestEntries, One(key)).with(group),
             Self::PendingSummary { key, group } => {
                 reads(Streams, One(key)).on_followers().with(group)

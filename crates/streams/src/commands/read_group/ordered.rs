@@ -1,18 +1,20 @@
 //! The new entries of a read in a group with ORDERBY: first the blocked ones whose keys are free by
 //! now, then those ahead of the group. An entry ahead whose key is taken becomes blocked.
+//!
+//! With FAIRBY the steps are swapped: every entry ahead becomes blocked, and then the keys take turns.
 
 use base::EntryId;
 
 use crate::api::command::ReadGroup;
 use crate::api::error::Fault;
-use crate::api::limits::ORDER_SCAN_MAX;
+use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX};
 use crate::data::block::RawEntry;
 use crate::data::budget::BlockBudget;
 use crate::data::group::Pending;
-use crate::data::order::{Key, Stage};
+use crate::data::order::Stage;
 
 use super::super::claim::admits_entry;
-use super::{Reader, entries_read_after};
+use super::Reader;
 
 /// How far one read of one stream has come.
 struct OrderedRead {
@@ -25,7 +27,7 @@ struct OrderedRead {
 }
 
 impl Reader<'_> {
-    /// Delivers up to `entries_max` entries for the first time, at most one of each key unless the
+    /// Delivers up to `entries_max` entries for the first time, at most one or PERKEY of each key unless the
     /// read has NOACK.
     pub(super) fn deliver_in_order(
         &mut self,
@@ -44,7 +46,11 @@ impl Reader<'_> {
             scans_left: scans_max - scans,
             blocks,
         };
-        if !self.group.has_unknown_keys() {
+        if self.group.has_unknown_keys() {
+            // The group can't tell yet which keys are free.
+        } else if self.group.is_fair() {
+            self.deliver_in_turns(&mut progress)?;
+        } else {
             self.deliver_ready(&mut progress)?;
             if self.group.order_mut().ready_count() == 0 {
                 self.read_ahead(&mut progress)?;
@@ -54,12 +60,31 @@ impl Reader<'_> {
         Ok(progress.delivered)
     }
 
+    fn deliver_in_turns(&mut self, progress: &mut OrderedRead) -> Result<(), Fault> {
+        // The search has its own budget, so that it leaves some for the delivery.
+        let mut search = OrderedRead {
+            delivered: Vec::new(),
+            scans_left: progress
+                .scans_left
+                .max(progress.entries_max.min(FAIR_SCAN_MAX / self.streams as u64)),
+            blocks: BlockBudget::of_streams(self.streams),
+            ..*progress
+        };
+        self.read_ahead(&mut search)?;
+        if self.stream.last_live_id() > self.group.last_id && self.group.may_block() {
+            // The next read may find further keys, so each of the known ones gets a single turn.
+            let keys_count = self.group.order_mut().turns.line.len() as u64;
+            progress.entries_max = progress.entries_max.min(keys_count.max(1));
+        }
+        self.deliver_ready(progress)
+    }
+
     fn may_go_on(&self, progress: &OrderedRead) -> bool {
         let has_enough = progress.delivered.len() as u64 >= progress.entries_max;
         !has_enough && progress.scans_left > 0 && !self.budget.is_spent()
     }
 
-    /// Delivers blocked entries whose keys are free, the oldest first.
+    /// Delivers blocked entries whose keys are free.
     fn deliver_ready(&mut self, progress: &mut OrderedRead) -> Result<(), Fault> {
         while self.may_go_on(progress)
             && let Some(id) = self.group.order_mut().first_ready()
@@ -74,6 +99,7 @@ impl Reader<'_> {
             if !self.admit(id, 0)? {
                 break;
             }
+            self.group.order_mut().end_turn();
             if progress.no_ack {
                 self.group.order_mut().remove(id, Stage::Blocked)
             } else {
@@ -101,10 +127,7 @@ impl Reader<'_> {
                 self.may_read_ahead(progress)
             })?;
         }
-        let Some(last) = passed.last() else { return Ok(()) };
-        self.group.entries_read = entries_read_after(stream, self.group, &passed);
-        self.group.last_id = *last;
-        self.group.changed = true;
+        self.move_past(&passed);
         self.keys_read += passed.len();
         Ok(())
     }
@@ -117,8 +140,8 @@ impl Reader<'_> {
     /// spends the read's budget.
     fn pass(&mut self, entry: &RawEntry<'_>, progress: &mut OrderedRead) -> bool {
         let id = entry.id;
-        let key = Key::of(self.group.order_field().and_then(|field| entry.value(field)));
-        if self.group.order_mut().is_taken(key) {
+        let key = self.group.key_of(entry);
+        if self.group.is_fair() || self.group.order_mut().is_taken(key) {
             // The entry may be pending already, if the group was moved back. It starts anew.
             self.group.drop_pending(id);
             self.group.order_mut().insert(id, key, Stage::Blocked);

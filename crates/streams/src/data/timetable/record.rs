@@ -4,6 +4,8 @@
 //! key      due ms u64 BE | seq u64 BE                  the position; bytes sort as positions do
 //! value    given name? | 0 | fields                    or, if the fields are long:
 //!          given name? | 1 | part number | its size | its checksum u64 LE
+//!          a repeat has 2 | rule behind its name
+//! rule     3 | interval ms; or 4 | cron expression | zone
 //! fields   count | length, bytes of each text
 //! a part with long fields    version 1 u8 | kind 3 u8 | fields
 //! ```
@@ -12,15 +14,17 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::Fault;
+use crate::api::schedule::Repeat;
 use crate::api::texts::Texts;
 use crate::encoding::primitives::{Put, Reader};
-use crate::encoding::read_fields;
+use crate::encoding::{put_repeat, read_fields, read_repeat};
 
-use super::page::{Kind, VERSION};
+use super::page::{self, Kind, VERSION};
 use super::parts::PartRef;
 
 const INLINE: u8 = 0;
 const APART: u8 = 1;
+const REPEATS: u8 = 2;
 
 /// A name that the shard makes is this, followed by the position.
 const MADE_PREFIX: &str = "at-";
@@ -32,6 +36,7 @@ pub(crate) struct Record {
     /// `None` if the shard has made the name.
     pub(crate) given_name: Option<Bytes>,
     pub(crate) fields: Fields,
+    pub(crate) repeat: Option<Repeat>,
 }
 
 /// Where the fields of a scheduled entry are.
@@ -48,19 +53,27 @@ impl Record {
         let mut from = Reader::new(value, "scheduled entry");
         let position = position_of(key).ok_or_else(|| from.damaged("position"))?;
         let given_name = from.option(Reader::bytes)?;
-        let fields = match from.u8()? {
+        let (repeat, place) = match from.u8()? {
+            REPEATS => (Some(read_repeat(&mut from)?), from.u8()?),
+            place => (None, place),
+        };
+        let fields = match place {
             INLINE => Fields::Inline(read_fields(&mut from)?),
             APART => Fields::Apart(PartRef::read(&mut from)?),
             _ => return Err(from.damaged("unknown place of the fields")),
         };
         from.finish()?;
-        Ok(Self { position, given_name, fields })
+        Ok(Self { position, given_name, fields, repeat })
     }
 
     /// The value of its item.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut to = Vec::new();
         to.put_option(self.given_name.as_deref(), Put::put_bytes);
+        if let Some(repeat) = &self.repeat {
+            to.put_u8(REPEATS);
+            put_repeat(&mut to, repeat);
+        }
         match &self.fields {
             Fields::Inline(fields) => {
                 to.put_u8(INLINE);
@@ -121,4 +134,11 @@ pub(crate) fn decode_fields(part: &Bytes) -> Result<Texts, Fault> {
         from.expect_tag(Kind::Fields as u8)?;
         read_fields(from)
     })
+}
+
+/// Whether a part of a timetable is a page with an entry that repeats.
+pub(crate) fn has_repeat(part: &Bytes) -> bool {
+    let records =
+        page::items(part).map(|item| Record::decode(item.key, part.slice_ref(item.value)));
+    Kind::of(part) == Some(Kind::Entries) && records.flatten().any(|record| record.repeat.is_some())
 }

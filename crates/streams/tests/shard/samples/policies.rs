@@ -4,6 +4,7 @@ use streams::command::{AddId, Command, GroupStart, Nack, NackMode, ReadFrom, Rea
 use streams::error::Refusal;
 use streams::policy::{DeadLetter, Policy, Retention};
 use streams::query::Query;
+use streams::quotas::Quotas;
 use streams::reply::Reply;
 use streams::{NoBlocks, State};
 
@@ -16,6 +17,7 @@ fn policy() -> Policy {
         dead_letter: Some(DeadLetter { deliveries_max: 5, key: b("{orders}:dead") }),
         protect: true,
         controls: Default::default(),
+        quotas: Quotas::default(),
     }
 }
 
@@ -40,6 +42,7 @@ pub(crate) fn commands() -> Vec<Command> {
         ids: ids.clone(),
         deliveries: None,
         force: false,
+        reason: "".into(),
     };
     vec![
         Command::AddIfLast { last_id: id(7, 8), add: plain },

@@ -5,7 +5,7 @@ use streams::Texts;
 use streams::command::{AddAll, Command, Producer};
 use streams::controls::{BlockingKey, Controls, Holds, Pause};
 use streams::defaults::{Defaults, PrefixDefaults};
-use streams::policy::{Policy, Retention};
+use streams::policy::{Policy, Retention, Unstated};
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::schedule::{Naming, Schedule, Scheduled, ScheduledPage, When};
@@ -39,7 +39,12 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::Unschedule { key: b("s"), name: b("n") },
         Command::ScheduleDue { key: b("s") },
         Command::SetPolicy { key: b("s"), group: b("g"), policy: Some(policy) },
-        Command::SetPolicyKeepingControls { key: b("s"), group: b("g"), policy: Box::default() },
+        Command::UpdatePolicy {
+            key: b("s"),
+            group: b("g"),
+            policy: Box::default(),
+            unstated: Unstated::Both,
+        },
         pause(Pause::None),
         pause(Pause::ForMs(300)),
         pause(Pause::UntilResumed),
@@ -58,9 +63,14 @@ pub(crate) fn queries() -> Vec<Query> {
 
 pub(crate) fn replies<E>() -> Vec<Reply<E>> {
     let blocking = vec![BlockingKey { value: b("ann"), pending: ID, blocked_count: 4 }];
-    let entries = vec![Scheduled { position: ID, name: b("n"), fields: fields() }];
+    let entries = vec![Scheduled { position: ID, name: b("n"), fields: fields(), repeat: None }];
     vec![
-        Reply::Holds(Holds { pause: Pause::ForMs(300), blocked_count: 6, blocking }),
+        Reply::Holds(Holds {
+            pause: Pause::ForMs(300),
+            blocked_count: 6,
+            blocking,
+            ..Holds::default()
+        }),
         Reply::Scheduled(ScheduledPage { entries, next: Some(ID), total: 2 }),
     ]
 }

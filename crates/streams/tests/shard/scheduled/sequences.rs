@@ -9,10 +9,9 @@ use streams::command::{Command, Stamp};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::restore::Piece;
-use streams::schedule::{Naming, Schedule, When};
-use streams::{CheckpointParts, Texts};
+use streams::schedule::{Cron, CronTime, Naming, Repeat, Schedule, When};
+use streams::{CheckpointParts, Rules, Texts};
 
-use super::new_shard;
 use crate::stored::Stored;
 
 const KEY: Bytes = Bytes::from_static(b"s");
@@ -24,6 +23,21 @@ struct Planned {
     due_ms: u64,
     name: Bytes,
     fields: Texts,
+    repeat: Option<Repeat>,
+}
+
+fn new_shard() -> Stored {
+    let mut shard = Stored::default();
+    shard.state.adopt_rules(Rules::V13);
+    shard
+}
+
+/// What a leader fills in. These expressions are numbers, and match their multiples.
+fn time_after(cron: Cron, now_ms: u64) -> CronTime {
+    CronTime {
+        next_ms: Some((now_ms + 1).next_multiple_of(cron.expression.parse().unwrap())),
+        cron,
+    }
 }
 
 struct Test {
@@ -130,8 +144,8 @@ impl Test {
         };
         let value = "v".repeat([0, 230, 230, 230, 600][self.random.below(5) as usize]);
         let fields = Texts::of([self.random.below(u64::MAX).to_string(), value]);
-        let due_ms = self.now_ms + self.random.below(300) - 5;
-        let when = due_ms.checked_sub(self.now_ms).map_or(When::AtMs(due_ms), When::InMs);
+        let (mut due_ms, when) = self.any_time(naming != Naming::Made);
+        let repeat = when.repeat();
         let schedule = Schedule { key: KEY, when, naming: naming.clone(), fields: fields.clone() };
         let Reply::Text(name) = self.apply(&Command::Schedule(schedule)) else { panic!() };
 
@@ -139,11 +153,38 @@ impl Test {
         match (self.planned.iter().position(|it| it.name == name), naming) {
             (None, _) => {}
             (Some(_), Naming::Given(_)) => return,
-            (Some(at), Naming::Replacing(_)) => drop(self.planned.remove(at)),
+            (Some(at), Naming::Replacing(_)) => {
+                let old = self.planned.remove(at);
+                if repeat.is_some() && old.repeat == repeat {
+                    due_ms = old.due_ms;
+                }
+            }
             (Some(_), Naming::Made) => panic!("{name:?} is taken"),
         }
-        let at = self.planned.partition_point(|it| it.due_ms <= due_ms);
-        self.planned.insert(at, Planned { due_ms, name, fields });
+        self.plan(Planned { due_ms, name, fields, repeat });
+    }
+
+    fn any_time(&self, may_repeat: bool) -> (u64, When) {
+        let period_ms = [7, 90][self.random.below(2) as usize];
+        match self.random.below(8) {
+            0 if may_repeat => (self.now_ms + period_ms, When::EveryMs(period_ms)),
+            1 if may_repeat => {
+                let time = time_after(
+                    Cron { expression: period_ms.to_string(), zone: "z".repeat(250) },
+                    self.now_ms,
+                );
+                (time.next_ms.unwrap(), When::Cron(Box::new(time)))
+            }
+            _ => {
+                let due_ms = self.now_ms + self.random.below(300) - 5;
+                (due_ms, due_ms.checked_sub(self.now_ms).map_or(When::AtMs(due_ms), When::InMs))
+            }
+        }
+    }
+
+    fn plan(&mut self, entry: Planned) {
+        let at = self.planned.partition_point(|it| it.due_ms <= entry.due_ms);
+        self.planned.insert(at, entry);
     }
 
     fn unschedule(&mut self) {
@@ -156,10 +197,33 @@ impl Test {
     fn append_due(&mut self, passed_ms_max: u64) {
         self.now_ms += self.random.below(passed_ms_max);
         let due_count = self.planned.partition_point(|it| it.due_ms <= self.now_ms);
-        self.appended.extend(self.planned.drain(..due_count).map(|it| it.fields));
+        let due = Vec::from_iter(self.planned.drain(..due_count));
+        let from_cron =
+            due.iter().skip_while(|it| !matches!(it.repeat, Some(Repeat::Cron(_)))).count();
+        for mut entry in due {
+            self.appended.push(entry.fields.clone());
+            let period_ms = match &entry.repeat {
+                None => continue,
+                Some(Repeat::EveryMs(ms)) => *ms,
+                Some(Repeat::Cron(cron)) => cron.expression.parse().unwrap(),
+            };
+            while entry.due_ms <= self.now_ms {
+                entry.due_ms += period_ms;
+            }
+            self.plan(entry);
+        }
         let found = self.saved.state.search_scheduled(self.stamp());
         assert_eq!(found.len(), due_count.min(1));
-        assert_eq!(self.apply(&Command::ScheduleDue { key: KEY }), Reply::Count(due_count as u64));
+        match self.apply(&Command::ScheduleDue { key: KEY }) {
+            Reply::Crons(crons) => {
+                let times = crons.into_iter().map(|cron| time_after(cron, self.now_ms)).collect();
+                let command = Command::CronsDue { key: KEY, times };
+                assert_eq!(self.apply(&command), Reply::Count(from_cron as u64));
+                // As from a former leader.
+                assert_eq!(self.apply(&command), Reply::Count(0));
+            }
+            reply => assert_eq!(reply, Reply::Count(due_count as u64)),
+        }
     }
 
     fn compare_lists(&mut self) {
@@ -172,7 +236,12 @@ impl Test {
             assert_eq!(page.total, self.planned.len() as u64);
             for entry in page.entries {
                 let due_ms = entry.position.ms;
-                listed.push(Planned { due_ms, name: entry.name, fields: entry.fields });
+                listed.push(Planned {
+                    due_ms,
+                    name: entry.name,
+                    fields: entry.fields,
+                    repeat: entry.repeat,
+                });
             }
             after = page.next;
             assert_eq!(after.is_some(), listed.len() < self.planned.len());
@@ -204,6 +273,9 @@ impl Test {
         self.compare_lists();
         self.now_ms += 1000;
         self.append_due(1);
+        for Planned { name, .. } in std::mem::take(&mut self.planned) {
+            self.apply(&Command::Unschedule { key: KEY, name });
+        }
         let start = EntryId::MIN;
         let range =
             Query::Range { key: KEY, start, end: EntryId::MAX, count: None, reverse: false };

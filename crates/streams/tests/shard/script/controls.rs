@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use streams::command::Command;
 use streams::controls::{Controls, Holds, Pause};
+use streams::policy::Unstated;
 use streams::query::Query;
+use streams::quotas::{FairBy, Quotas, Rate};
 
 use super::{Words, list, or_nil, text};
 
@@ -14,6 +16,18 @@ impl Words {
             order_by: self.after("orderby", Self::bytes),
             pending_max: self.after("maxpending", Self::number),
             jitter_percent: self.after("jitter", Self::number).unwrap_or(0).try_into().unwrap(),
+        }
+    }
+
+    /// `fairby field perkey 2 rate 10 1000 maxbacklog 50`, in this order.
+    pub(super) fn quotas(&mut self) -> Quotas {
+        Quotas {
+            fair_by: self.after("fairby", |it| FairBy {
+                field: it.bytes(),
+                per_key: it.after("perkey", Self::number),
+            }),
+            rate: self.after("rate", |it| Rate { deliveries: it.number(), window_ms: it.number() }),
+            backlog_max: self.after("maxbacklog", Self::number),
         }
     }
 
@@ -28,7 +42,7 @@ impl Words {
             "resume" => Command::Pause { key, group, pause: Pause::None },
             "keepcontrols" => {
                 let policy = self.policy().unwrap_or_default();
-                Command::SetPolicyKeepingControls { key, group, policy }
+                Command::UpdatePolicy { key, group, policy, unstated: Unstated::Both }
             }
             _ => panic!("no such subcommand: {what}"),
         }

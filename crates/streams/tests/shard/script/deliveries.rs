@@ -45,8 +45,13 @@ impl Words {
         let token = (!self.is_empty()).then(|| Token { id: self.id(), number: self.number() })?;
         let action = match self.word().as_str() {
             "ack" => Action::Ack,
-            "retry" => Action::Retry { delay_ms: self.after("after", Self::number) },
-            "release" => Action::Release,
+            "retry" => {
+                Action::Retry { delay_ms: self.after("after", Self::number), reason: self.reason() }
+            }
+            "release" => Action::Release {
+                delay_ms: self.after("after", Self::number).unwrap_or(0),
+                reason: self.reason(),
+            },
             "extend" => Action::Extend,
             "dead" => Action::DeadLetter { reason: self.bytes() },
             other => panic!("no such action: {other}"),

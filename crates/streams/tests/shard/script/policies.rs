@@ -8,7 +8,7 @@ use streams::policy::{DeadLetter, Policy, Retention};
 use super::{Words, controls, list, or_nil, text};
 
 impl Words {
-    /// `ackwait 100 backoff 5,10 maxdeliver 3 deadletter key protect`, then the controls, in this
+    /// `ackwait 100 backoff 5,10 maxdeliver 3 deadletter key protect`, then the controls and quotas, in this
     /// order.
     pub(super) fn policy(&mut self) -> Option<Box<Policy>> {
         if self.is_empty() {
@@ -27,6 +27,7 @@ impl Words {
             }),
             protect: self.take("protect"),
             controls: self.controls(),
+            quotas: self.quotas(),
         }))
     }
 

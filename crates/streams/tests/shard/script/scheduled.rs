@@ -4,15 +4,20 @@ use bytes::Bytes;
 use streams::Texts;
 use streams::command::Command;
 use streams::query::Query;
-use streams::schedule::{Naming, Schedule, ScheduledPage, When};
+use streams::schedule::{Cron, CronTime, Naming, Schedule, ScheduledPage, When};
 
 use super::{Words, list, or_nil};
 
 impl Words {
-    /// `in 50 name n replace f v`, or `at 50 f v`.
+    /// `in 50 name n replace f v`, or `at 50 f v`. The time may also be `every 50` or `cron daily next 50`.
     pub(super) fn schedule(&mut self, key: Bytes) -> Command {
-        let delay = self.after("in", Self::number).map(When::InMs);
-        let when = delay.or_else(|| self.after("at", Self::number).map(When::AtMs)).unwrap();
+        let when = match self.word().as_str() {
+            "in" => When::InMs(self.number()),
+            "at" => When::AtMs(self.number()),
+            "every" => When::EveryMs(self.number()),
+            "cron" => When::Cron(Box::new(self.cron_time())),
+            other => panic!("no such time: {other}"),
+        };
         let naming = match self.after("name", Self::bytes) {
             Some(name) if self.take("replace") => Naming::Replacing(name),
             Some(name) => Naming::Given(name),
@@ -20,6 +25,14 @@ impl Words {
         };
         let fields = Texts::of([self.bytes(), self.bytes()]);
         Command::Schedule(Schedule { key, when, naming, fields })
+    }
+
+    /// An expression, and the time that a leader would fill in.
+    pub(super) fn cron_time(&mut self) -> CronTime {
+        CronTime {
+            cron: Cron { expression: self.word(), zone: "UTC".to_owned() },
+            next_ms: self.after("next", Self::number),
+        }
     }
 
     /// `key after 50-1 count 2`.

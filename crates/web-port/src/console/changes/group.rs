@@ -2,7 +2,7 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use port_common::checks::{self, StatedControls, StatedPolicy};
+use port_common::checks::{self, StatedControls, StatedPolicy, StatedQuotas};
 use port_common::failure::{CallFailure, Code};
 use port_common::limits::ITEMS_MAX;
 use port_common::rights::Operation;
@@ -54,9 +54,12 @@ pub(super) async fn set_policy(visit: &Visit<'_>) -> Result<Change, CallFailure>
     };
     let backend = backend_for(visit, Operation::SetPolicy, &setting(&new))?;
     let old = backend.policy(&key, &group).await?.unwrap_or_default();
-    // A form from before an upgrade has no inputs for the controls.
+    // A form from before an upgrade has no inputs for the newer options.
     if visit.params.all("order_by").next().is_none() {
         new.controls = old.controls.clone();
+    }
+    if visit.params.all("fair_by").next().is_none() {
+        new.quotas = old.quotas.clone();
     }
     Ok(Change {
         operation: Operation::SetPolicy,
@@ -72,6 +75,7 @@ fn stated_policy(visit: &Visit<'_>) -> Result<StatedPolicy, CallFailure> {
     let ack_wait_ms = params.get("ack_wait").map(|text| units::parse_ms("ack_wait", text));
     let steps = params.get("backoff").into_iter().flat_map(|text| text.split(','));
     let backoff_ms = steps.map(|text| units::parse_ms("backoff", text));
+    let rate_window_ms = params.get("rate_window").map(|text| units::parse_ms("rate_window", text));
     Ok(StatedPolicy {
         ack_wait_ms: ack_wait_ms.transpose()?.unwrap_or(0),
         backoff_ms: backoff_ms.collect::<Result<_, _>>()?,
@@ -82,6 +86,13 @@ fn stated_policy(visit: &Visit<'_>) -> Result<StatedPolicy, CallFailure> {
             order_by: form::new_name(visit, "order_by").unwrap_or_default(),
             pending_max: params.number("pending_max")?.unwrap_or(0),
             jitter_percent: params.number("jitter_percent")?.unwrap_or(0),
+        },
+        quotas: StatedQuotas {
+            fair_by: form::new_name(visit, "fair_by").unwrap_or_default(),
+            per_key: params.number("per_key")?.unwrap_or(0),
+            rate_deliveries: params.number("rate_deliveries")?.unwrap_or(0),
+            rate_window_ms: rate_window_ms.transpose()?.unwrap_or(0),
+            backlog_max: params.number("backlog_max")?.unwrap_or(0),
         },
     })
 }
@@ -95,11 +106,14 @@ fn policy_question(group: &[u8], old: &Policy, new: &Policy) -> Option<Question>
     if old.protect && !new.protect {
         losses.push("Retention then removes entries that the group has not handled.");
     }
-    if old.controls.order_by.is_some() && old.controls.order_by != new.controls.order_by {
+    if old.keeps_order() && (!new.keeps_order() || old.key_field() != new.key_field()) {
         losses.push("Entries then lose the order by their present key.");
     }
     if old.controls.pending_max.is_some() && new.controls.pending_max.is_none() {
         losses.push("Pending entries then have no limit.");
+    }
+    if old.quotas.rate.is_some() && new.quotas.rate.is_none() {
+        losses.push("Entries are then delivered at any rate.");
     }
     let verb = if *new == Policy::default() { "Remove" } else { "Change" };
     let text = format!("{verb} the policy of {name}? {}", losses.join(" "));
@@ -134,7 +148,8 @@ pub(super) fn seek(visit: &Visit<'_>) -> Result<Change, CallFailure> {
     let ask = |place: &str| {
         Question::new(format!(
             "Let {name} go on from {place}? It skips earlier entries, and gets later ones even if \
-             it has had them."
+             it has had them. Earlier entries that are blocked stay, unless a group with FAIRBY moves \
+             to the end."
         ))
     };
     let (start, question) = match visit.params.get("to").unwrap_or_default().trim() {
@@ -179,7 +194,15 @@ pub(super) fn requeue(visit: &Visit<'_>) -> Result<Change, CallFailure> {
     let group = visit.name("group")?;
     let ids = form::selected(visit, ITEMS_MAX.into())?;
     let back = Link::group(&key, &group);
-    let nack = Nack { key, group, mode: NackMode::Silent, ids, deliveries: Some(0), force: false };
+    let nack = Nack {
+        key,
+        group,
+        mode: NackMode::Silent,
+        ids,
+        deliveries: Some(0),
+        force: false,
+        reason: Bytes::new(),
+    };
     Ok(Change {
         operation: Operation::Requeue,
         command: Command::NackFor { nack, delay_ms: 0 },

@@ -1,13 +1,15 @@
 //! One entry: its fields, its story if it is a dead letter, and where it stands in each group.
 
 use acl::Object;
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 use maud::{Markup, html};
 use port_common::failure::CallFailure;
 use port_common::range::Cursor;
 use port_common::rights::{self, Operation};
-use streams::reply::GroupStatus;
+use streams::controls::Holds;
+use streams::query::Query;
+use streams::reply::{GroupStatus, Reply};
 use streams::{ReadStory, Texts};
 
 use super::group::lag;
@@ -173,15 +175,19 @@ impl Subject<'_> {
         let backend = self.visit.client.doing(Operation::ListPending)?;
         let pending = backend.pending(&self.key, &group.info.name, self.id, 1).await?;
         if let Some(entry) = pending.first().filter(|it| it.id == self.id) {
-            return Ok(
-                html! { span.tag.warn { "pending" } " " (sentences::waiting(entry, group)) },
-            );
-        }
-        if self.id > group.info.last_delivered_id {
-            return Ok(not_delivered(group));
+            let reasons = backend.reasons(&self.key, &group.info.name, &[self.id]).await?;
+            return Ok(html! {
+                span.tag.warn { "pending" } " " (sentences::waiting(entry, group))
+                (holds::reason(reasons.get(&self.id)))
+            });
         }
         let name = &group.info.name;
+        let holds = holds::read(self.visit, &self.key, name, 0).await?;
+        if self.id > group.info.last_delivered_id {
+            return Ok(html! { (not_delivered(group)) (holds::delay(&holds)) });
+        }
         let may_be_blocked = match self.blocked_in(group).await? {
+            Blocked::InLine => return Ok(in_line(&holds)),
             Blocked::Behind(pending) => return Ok(blocked(&self.key, pending)),
             Blocked::Perhaps => true,
             Blocked::No => false,
@@ -194,6 +200,22 @@ impl Subject<'_> {
     }
 
     async fn blocked_in(&self, group: &GroupStatus) -> Result<Blocked, CallFailure> {
+        if self.visit.has(Feature::Quotas) {
+            let query = Query::Blocker {
+                key: self.key.clone(),
+                group: group.info.name.clone(),
+                id: self.id,
+            };
+            return Ok(
+                match self.visit.client.doing(Operation::ListPending)?.read(query).await? {
+                    Reply::Ids(pending) => {
+                        pending.first().map_or(Blocked::InLine, |id| Blocked::Behind(*id))
+                    }
+                    _ => Blocked::No,
+                },
+            );
+        }
+        // Older programs list only the keys that block most.
         let holds = holds::read(self.visit, &self.key, &group.info.name, BLOCKING_KEYS_MAX).await?;
         Ok(match holds::order_field(group).zip(self.entry.as_ref()) {
             Some((field, entry)) => holds::blocked(&holds, field, self.id, entry),
@@ -245,6 +267,16 @@ fn blocked(key: &[u8], pending: EntryId) -> Markup {
         span.tag.warn { "blocked" } " It waits behind entry "
         a.name href=(Link::entry(key, pending)) { (pending) }
         ", which has the same key and is pending."
+    }
+}
+
+fn in_line(holds: &Holds) -> Markup {
+    html! {
+        span.tag { "not delivered" } " It waits for a worker, behind any earlier entries of its key."
+        @if let Some(usage) = holds.quotas.filter(|it| it.keys_in_line > 1) {
+            " " (units::count(usage.keys_in_line)) " keys take turns."
+        }
+        (holds::delay(holds))
     }
 }
 

@@ -11,6 +11,7 @@ use port_common::rights::Operation;
 use streams::controls::{Controls, Holds, Pause};
 use streams::limits::DELIVERIES_MAX;
 use streams::limits::PAGE_NAMES_BYTES;
+use streams::quotas::Quotas;
 use streams::reply::{ConsumerInfo, GroupStatus, PendingStatus};
 
 use super::holds;
@@ -117,6 +118,20 @@ fn controls_inputs(controls: &Controls) -> Markup {
     }
 }
 
+fn quotas_inputs(quotas: &Quotas) -> Markup {
+    let fair_by = quotas.fair_by.as_ref().map(|it| names::text(&it.field));
+    let per_key = quotas.fair_by.as_ref().and_then(|it| it.per_key);
+    let deliveries = quotas.rate.map(|it| it.deliveries);
+    let window = quotas.rate.map(|it| units::exact_span(it.window_ms));
+    html! {
+        (Input::new("In turns by the field", "fair_by").value(fair_by).example("none, or tenant"))
+        (Input::new("Pending of one key at most", "per_key").value(per_key).example("no limit"))
+        (Input::new("Rate: deliveries", "rate_deliveries").value(deliveries).example("no limit"))
+        (Input::new("Rate: in any", "rate_window").value(window).example("none, or 1s"))
+        (Input::new("Backlog at most", "backlog_max").value(quotas.backlog_max).example("no limit"))
+    }
+}
+
 impl Subject<'_> {
     fn may(&self, operation: Operation) -> bool {
         self.visit.client.may_use(operation, &self.key)
@@ -133,6 +148,9 @@ impl Subject<'_> {
         ];
         if holds::order_field(&self.status).is_some() {
             figures.push(("Blocked", units::count(self.holds.blocked_count)));
+        }
+        if let Some(usage) = self.holds.quotas.filter(|it| it.keys_in_line > 0) {
+            figures.push(("Keys in line", units::count(usage.keys_in_line)));
         }
         figures.push(("Dead letters", units::count(self.status.dead_letters_count)));
         figures.push(("Removed unhandled", units::count(self.status.lost_count)));
@@ -180,6 +198,7 @@ impl Subject<'_> {
                 .value(dead_letter_key)
                 .example(key_example))
             @if self.visit.has(Feature::Controls) { (controls_inputs(&policy.controls)) }
+            @if self.visit.has(Feature::Quotas) { (quotas_inputs(&policy.quotas)) }
             (form::checkbox(protection, "protect", policy.protect))
             small.muted { "With all of this empty, the group has no policy." }
         };
@@ -248,12 +267,17 @@ impl Subject<'_> {
         let count = PAGE_ENTRIES as u64 + 1;
         let start = from.unwrap_or(EntryId::MIN);
         let all = backend.pending(&self.key, &self.name, start, count).await?;
+        let ids = Vec::from_iter(all.iter().map(|it| it.id));
+        let reasons = backend.reasons(&self.key, &self.name, &ids).await?;
 
         let list = match (all.is_empty(), from) {
             (true, None) => parts::empty("Nothing waits for an acknowledgement.", None),
             (true, Some(id)) => parts::empty(&format!("Nothing is pending from {id} on."), None),
             (false, _) => {
-                let rows = all.iter().take(PAGE_ENTRIES).map(|it| self.pending_row(it));
+                let rows = all
+                    .iter()
+                    .take(PAGE_ENTRIES)
+                    .map(|it| self.pending_row(it, reasons.get(&it.id)));
                 table(&PENDING_COLUMNS, rows)
             }
         };
@@ -283,7 +307,7 @@ impl Subject<'_> {
         }
     }
 
-    fn pending_row(&self, entry: &PendingStatus) -> Markup {
+    fn pending_row(&self, entry: &PendingStatus, reason: Option<&Bytes>) -> Markup {
         let has_owner = entry.idle_ms.is_some();
         let is_rejected = entry.deliveries >= DELIVERIES_MAX;
         html! {
@@ -293,7 +317,7 @@ impl Subject<'_> {
             }
             td.wide { @if has_owner { (names::shown(&entry.consumer)) } }
             td.number.wide { @if !is_rejected { (entry.deliveries) } }
-            td { bdi { (sentences::waiting(entry, &self.status)) } }
+            td { bdi { (sentences::waiting(entry, &self.status)) } (holds::reason(reason)) }
         }
     }
 }

@@ -24,6 +24,8 @@ const COLUMNS: [Column; 3] =
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Blocked {
     Behind(EntryId),
+    /// Its key is free.
+    InLine,
     No,
     /// Its key is not among those that are listed, and further entries are blocked.
     Perhaps,
@@ -43,13 +45,14 @@ pub(super) async fn read(
     }
 }
 
-/// The field of ORDERBY.
+/// The field of ORDERBY or FAIRBY.
 pub(super) fn order_field(group: &GroupStatus) -> Option<&Bytes> {
-    group.policy.as_ref()?.controls.order_by.as_ref()
+    group.policy.as_ref()?.key_field()
 }
 
-/// A notice for each reason why the group delivers no new entries.
+/// A notice for each reason why the group delivers no new entries, or refuses appends.
 pub(super) fn notices(group: &GroupStatus, holds: &Holds) -> Markup {
+    let usage = holds.quotas.unwrap_or_default();
     html! {
         @if let Some(end) = end_of_pause(holds.pause) {
             p.notice.warn #paused { strong { "Paused" } " " (end) ". Its readers find nothing." }
@@ -60,11 +63,44 @@ pub(super) fn notices(group: &GroupStatus, holds: &Holds) -> Markup {
                 " pending, only retries are delivered."
             }
         }
+        @if usage.rate_wait_ms > 0 {
+            p.notice #rate { strong { "RATE reached." } " " (until_rate(usage.rate_wait_ms)) }
+        }
+        @if let Some(count) = usage.backlog.filter(|_| usage.is_full) {
+            p.notice.bad #backlog {
+                strong { "MAXBACKLOG reached." } " With " (units::entries(count))
+                " unread or pending, appends to the stream are refused."
+            }
+        }
         @if holds.blocked_count >= ORDER_BLOCKED_MAX {
             p.notice.bad #jammed {
                 strong { "Too many blocked entries." }
                 " The group reads no further until a key below is freed."
             }
+        }
+    }
+}
+
+/// The sentence to add for an entry that the pause or the rate of its group holds back.
+pub(super) fn delay(holds: &Holds) -> Markup {
+    html! {
+        @if let Some(end) = end_of_pause(holds.pause) {
+            " The group is paused " (end) "."
+        } @else if let Some(usage) = holds.quotas.filter(|it| it.rate_wait_ms > 0) {
+            " " (until_rate(usage.rate_wait_ms))
+        }
+    }
+}
+
+fn until_rate(wait_ms: u64) -> String {
+    format!("The group's rate allows the next delivery in {}.", units::span(wait_ms))
+}
+
+/// The line to add for a pending entry that was given back with a reason.
+pub(super) fn reason(reason: Option<&Bytes>) -> Markup {
+    html! {
+        @if let Some(reason) = reason {
+            div { span.muted { "Last reason: " } bdi { (String::from_utf8_lossy(reason)) } }
         }
     }
 }
@@ -77,13 +113,16 @@ fn end_of_pause(pause: Pause) -> Option<String> {
     }
 }
 
-/// The keys that block most. Empty for a group without ORDERBY.
+/// The keys that block most. Empty for a group without ORDERBY or FAIRBY.
 pub(super) fn card(visit: &Visit<'_>, key: &[u8], group: &GroupStatus, holds: &Holds) -> Markup {
     let Some(field) = order_field(group) else { return Markup::default() };
     let body = if !visit.client.may_use(Operation::ListHolds, key) {
         parts::empty("They need the permission for XGROUP HOLDS.", None)
     } else if holds.blocking.is_empty() && holds.blocked_count > 0 {
-        parts::empty("No key has a pending entry. The blocked entries wait for a worker.", None)
+        parts::empty(
+            "No key is held back by its pending entries. The blocked entries wait for a worker.",
+            None,
+        )
     } else if holds.blocking.is_empty() {
         parts::empty("No entry waits behind a pending one of its key.", None)
     } else {
@@ -127,7 +166,7 @@ mod tests {
         let id = |ms| EntryId::new(ms, 0);
         let of = |blocked_count, ms, entry: [&str; 2]| {
             let ann = BlockingKey { value: "ann".into(), pending: id(5), blocked_count: 2 };
-            let holds = Holds { pause: Pause::None, blocked_count, blocking: vec![ann] };
+            let holds = Holds { blocked_count, blocking: vec![ann], ..Holds::default() };
             blocked(&holds, b"user", id(ms), &Texts::of(entry))
         };
         assert_eq!(of(2, 6, ["user", "ann"]), Blocked::Behind(id(5)));

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use maud::{Markup, html};
 use port_common::failure::CallFailure;
 use port_common::rights::Operation;
-use streams::schedule::{Scheduled, ScheduledPage};
+use streams::schedule::{Repeat, Scheduled, ScheduledPage};
 
 use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
@@ -93,7 +93,14 @@ fn row(visit: &Visit<'_>, key: &[u8], entry: &Scheduled) -> Markup {
     let cancel = Link::change(Action::Unschedule, key).name("name", &entry.name);
     let may_cancel = visit.client.may_use(Operation::Unschedule, key);
     html! {
-        td.time { (due(entry.position.ms, visit.now_ms)) }
+        td.time {
+            (due(entry.position.ms, visit.now_ms))
+            @match &entry.repeat {
+                Some(Repeat::EveryMs(ms)) => div.muted { "every " (units::exact_span(*ms)) },
+                Some(Repeat::Cron(cron)) => div.muted { code { (cron.expression) } " " (cron.zone) },
+                None => {},
+            }
+        }
         td.wide.time.muted { (units::time(entry.position.ms)) }
         td.wide.name { (names::shown(&entry.name)) }
         td { (fields::preview(&entry.fields)) }

@@ -75,7 +75,8 @@ pub(crate) fn story(story: &ReadStory) -> Markup {
 }
 
 pub(crate) fn policy(policy: Option<&Policy>) -> String {
-    let Some(Policy { ack_wait_ms, backoff_ms, dead_letter, protect, controls }) = policy else {
+    let Some(Policy { ack_wait_ms, backoff_ms, dead_letter, protect, controls, quotas }) = policy
+    else {
         return "none; as in Redis, nothing is delivered again by itself".to_owned();
     };
     let Controls { order_by, pending_max, jitter_percent } = controls;
@@ -101,6 +102,24 @@ pub(crate) fn policy(policy: Option<&Policy>) -> String {
     if let Some(count) = pending_max {
         rules.push(format!("at most {} pending", units::count(*count)));
     }
+    if let Some(fair_by) = &quotas.fair_by {
+        rules.push(format!("in turns by {}", names::short(&fair_by.field)));
+        rules.extend(
+            fair_by
+                .per_key
+                .map(|count| format!("at most {} pending of one key", units::count(count))),
+        );
+    }
+    if let Some(rate) = quotas.rate {
+        rules.push(format!(
+            "at most {} in {}",
+            deliveries_text(rate.deliveries),
+            units::exact_span(rate.window_ms)
+        ));
+    }
+    rules.extend(
+        quotas.backlog_max.map(|count| format!("a backlog of at most {}", units::count(count))),
+    );
     rules.join(" · ")
 }
 
@@ -181,7 +200,7 @@ mod tests {
             backoff_ms: vec![5000],
             dead_letter,
             protect: false,
-            controls: Controls::default(),
+            ..Policy::default()
         };
         let mut state = group_with(policy);
         ann_fetches(&mut state, at(1));

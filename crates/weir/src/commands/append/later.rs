@@ -1,11 +1,11 @@
-//! `weir append --in` and `--at`: schedules entries, and prints their names.
+//! `weir append --in`, `--at`, `--every` and `--cron`: schedules entries, and prints their names.
 
 use std::pin::pin;
 use std::time::{Duration, UNIX_EPOCH};
 
 use base::{Clock, SystemClock};
 use futures::StreamExt;
-use weir_client::{Client, Error, Schedule, When};
+use weir_client::{Client, Error, Schedule};
 
 use super::input;
 use crate::cli;
@@ -14,11 +14,11 @@ use crate::commands::cluster;
 use crate::out::{self, word};
 use port_common::entry_json::Fields;
 
-/// Schedules the entry of the arguments, or else those of stdin.
+/// Schedules the entry of the arguments, or else those of stdin. `blank` has all but their fields.
 pub(super) async fn run(
     client: &Client,
     args: &cli::Append,
-    when: When,
+    blank: &Schedule,
     fields: Option<Fields>,
 ) -> Result<(), CommandError> {
     // A local time that is taken for UTC may have passed.
@@ -28,13 +28,13 @@ pub(super) async fn run(
         out::note(format!("--at has passed, so the entries are due at once: it is now {now}"));
     }
     match fields {
-        Some(fields) => schedule(client, args, when, fields).await,
+        Some(fields) => schedule(client, args, blank, fields).await,
         None if args.later.name.is_some() => {
             let too_many = "--name is for one entry, but the input has more";
             let mut entries = input::all(args, 1, too_many).await?;
-            schedule(client, args, when, entries.remove(0)).await
+            schedule(client, args, blank, entries.remove(0)).await
         }
-        None => schedule_input(client, args, when).await,
+        None => schedule_input(client, args, blank).await,
     }
 }
 
@@ -42,12 +42,12 @@ pub(super) async fn run(
 async fn schedule_input(
     client: &Client,
     args: &cli::Append,
-    when: When,
+    blank: &Schedule,
 ) -> Result<(), CommandError> {
     let (entries, mut input_error) = input::entries(args, Default::default());
     let mut entries = pin!(entries);
     while let Some((place, entry)) = entries.next().await {
-        let scheduled = schedule(client, args, when, entry.fields).await;
+        let scheduled = schedule(client, args, blank, entry.fields).await;
         scheduled.map_err(|failed| failed.with_context(&place.to_string()))?;
     }
     input_error.recv().await.map_or(Ok(()), |error| Err(CommandError::request(error.to_string())))
@@ -56,18 +56,13 @@ async fn schedule_input(
 async fn schedule(
     client: &Client,
     args: &cli::Append,
-    when: When,
+    blank: &Schedule,
     fields: Fields,
 ) -> Result<(), CommandError> {
-    let mut entry = Schedule::to(args.stream.clone(), when);
+    let mut entry = blank.clone();
     for (name, value) in fields {
         entry = entry.field(name, value);
     }
-    let entry = match args.later.name.clone() {
-        Some(name) if args.later.replace => entry.replacing(name),
-        Some(name) => entry.name(name),
-        None => entry,
-    };
     match cluster::report_delay(client.schedule(entry), cluster::obstacle(client)).await {
         Ok(name) => {
             out::print(word(&name));

@@ -1,5 +1,7 @@
 //! `weir group pause`, `resume` and `holds`.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use weir_client::{BlockingKey, ConsumerGroup, Error, Holds, Pause};
 
@@ -24,7 +26,17 @@ pub(super) async fn resume(group: ConsumerGroup, args: &cli::Resume) -> Result<(
 
 pub(super) async fn show(group: ConsumerGroup, args: &cli::Holds) -> Result<(), Error> {
     let status = group.status().await?;
-    let Holds { pause, blocked_count, blocking_keys, .. } = group.holds(args.limit).await?;
+    let Holds {
+        pause,
+        blocked_count,
+        blocking_keys,
+        keys_in_line,
+        rate_wait,
+        backlog,
+        backlog_full,
+        ..
+    } = group.holds(args.limit).await?;
+    let quotas = status.policy.as_ref().and_then(|it| it.quotas.clone()).unwrap_or_default();
     let pending_max = status.policy.and_then(|it| it.controls).and_then(|it| it.pending_max);
     if args.common.json {
         let mut line = pause_json(pause);
@@ -32,6 +44,10 @@ pub(super) async fn show(group: ConsumerGroup, args: &cli::Holds) -> Result<(), 
         line["pending_max"] = pending_max.into();
         line["blocked_count"] = blocked_count.into();
         line["blocking_keys"] = blocking_keys.iter().map(Row::json).collect();
+        line["keys_in_line"] = keys_in_line.into();
+        line["rate_wait_ms"] = ms(rate_wait).into();
+        line["backlog"] = backlog.into();
+        line["backlog_full"] = backlog_full.into();
         out::print(line);
         return Ok(());
     }
@@ -39,6 +55,21 @@ pub(super) async fn show(group: ConsumerGroup, args: &cli::Holds) -> Result<(), 
     let limit = pending_max.map(|max| format!(" of at most {max}")).unwrap_or_default();
     out::print(format!("pending: {}{limit}", status.pending_count));
     out::print(format!("blocked: {blocked_count}"));
+    if quotas.fair_by.is_some() {
+        out::print(format!("keys in line: {keys_in_line}"));
+    }
+    if let Some(rate) = quotas.rate {
+        let state = if rate_wait.is_zero() {
+            "not reached".to_owned()
+        } else {
+            format!("used up for {}", duration(rate_wait))
+        };
+        out::print(format!("rate: {}, {state}", rate_text(rate)));
+    }
+    if let Some((backlog, max)) = backlog.zip(quotas.backlog_max) {
+        let effect = if backlog_full { "; appends are refused" } else { "" };
+        out::print(format!("backlog: {backlog} of at most {max}{effect}"));
+    }
     if !blocking_keys.is_empty() {
         listing::print_rows(&blocking_keys, false);
     }
@@ -58,6 +89,10 @@ pub(super) fn pause_text(pause: Pause) -> String {
         Pause::For(left) => format!("for {}", duration(left)),
         Pause::UntilResumed => "until resumed".to_owned(),
     }
+}
+
+pub(super) fn rate_text((count, window): (u64, Duration)) -> String {
+    format!("{count}/{}", duration(window))
 }
 
 fn pause_json(pause: Option<Pause>) -> Value {

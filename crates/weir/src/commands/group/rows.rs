@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use weir_client::{GroupStatus, PendingEntry, Policy};
 
-use super::holds::{pause_left_ms, pause_text};
+use super::holds::{pause_left_ms, pause_text, rate_text};
 use crate::cli::values::ms;
 use crate::commands::listing::{Row, duration, or_dash};
 use crate::out::word;
@@ -35,6 +35,8 @@ impl Row for (Bytes, GroupStatus) {
         let policy = group.policy.as_ref();
         let controls = policy.and_then(|policy| policy.controls.as_ref());
         let is_ordered = controls.is_some_and(|controls| controls.order_by.is_some());
+        let is_fair =
+            policy.and_then(|it| it.quotas.as_ref()).is_some_and(|it| it.fair_by.is_some());
         let pending = match controls.and_then(|controls| controls.pending_max) {
             Some(max) if group.pending_count >= max => format!("{} (full)", group.pending_count),
             Some(_) | None => group.pending_count.to_string(),
@@ -49,13 +51,13 @@ impl Row for (Bytes, GroupStatus) {
             word(stream),
             word(&group.name),
             group.consumers_count.to_string(),
-            group.lag.to_string(),
+            format!("{}{}", group.lag, if group.holds.backlog_full { " (full)" } else { "" }),
             pending,
             dead_letters,
             or_dash(policy.and_then(|policy| policy.ack_wait).map(duration)),
             group.last_delivered_id.to_string(),
             or_dash((policy.is_some() || group.lost_count > 0).then_some(group.lost_count)),
-            or_dash(is_ordered.then_some(group.holds.blocked_count)),
+            or_dash((is_ordered || is_fair).then_some(group.holds.blocked_count)),
             or_dash(group.holds.pause.map(pause_text)),
         ]
     }
@@ -72,6 +74,7 @@ impl Row for (Bytes, GroupStatus) {
             "dead_letter_blocked": group.dead_letter_blocked,
             "lost_count": group.lost_count,
             "blocked_count": group.holds.blocked_count,
+            "backlog_full": group.holds.backlog_full,
             "paused": group.holds.pause.is_some(),
             "pause_left_ms": pause_left_ms(group.holds.pause),
             "last_delivered_id": group.last_delivered_id.to_string(),
@@ -90,12 +93,17 @@ impl Row for Policy {
         "order by",
         "max pending",
         "jitter",
+        "fair by",
+        "per key",
+        "rate",
+        "max backlog",
     ];
     const EMPTY: &str = "no policy";
 
     fn cells(&self) -> Vec<String> {
         let backoff: Vec<String> = self.backoff.iter().copied().map(duration).collect();
         let controls = self.controls.clone().unwrap_or_default();
+        let quotas = self.quotas.clone().unwrap_or_default();
         let jitter = controls.jitter_percent;
         vec![
             or_dash(self.ack_wait.map(duration)),
@@ -106,11 +114,16 @@ impl Row for Policy {
             or_dash(controls.order_by.map(|field| word(&field))),
             or_dash(controls.pending_max),
             or_dash((jitter > 0).then(|| format!("{jitter}%"))),
+            or_dash(quotas.fair_by.map(|field| word(&field))),
+            or_dash(quotas.per_key),
+            or_dash(quotas.rate.map(rate_text)),
+            or_dash(quotas.backlog_max),
         ]
     }
 
     fn json(&self) -> Value {
         let controls = self.controls.clone().unwrap_or_default();
+        let quotas = self.quotas.clone().unwrap_or_default();
         json!({
             "ack_wait_ms": self.ack_wait.map(ms),
             "backoff_ms": self.backoff.iter().copied().map(ms).collect::<Vec<_>>(),
@@ -120,12 +133,17 @@ impl Row for Policy {
             "order_by": controls.order_by.as_ref().map(Text),
             "pending_max": controls.pending_max,
             "jitter_percent": controls.jitter_percent,
+            "fair_by": quotas.fair_by.as_ref().map(Text),
+            "per_key": quotas.per_key,
+            "rate_deliveries": quotas.rate.map(|(count, _)| count),
+            "rate_window_ms": quotas.rate.map(|(_, window)| ms(window)),
+            "backlog_max": quotas.backlog_max,
         })
     }
 }
 
 impl Row for PendingEntry {
-    const HEAD: &[&str] = &["id", "consumer", "idle", "deliveries"];
+    const HEAD: &[&str] = &["id", "consumer", "idle", "deliveries", "reason"];
     const EMPTY: &str = "no pending entries";
 
     fn cells(&self) -> Vec<String> {
@@ -138,6 +156,7 @@ impl Row for PendingEntry {
             } else {
                 self.deliveries.to_string()
             },
+            or_dash(self.reason.as_ref().map(|reason| word(reason.as_bytes()))),
         ]
     }
 
@@ -147,6 +166,7 @@ impl Row for PendingEntry {
             "consumer": self.idle.map(|_| Text(&self.consumer)),
             "idle_ms": self.idle.map(ms),
             "deliveries": self.deliveries,
+            "reason": self.reason,
         })
     }
 }

@@ -4,7 +4,8 @@ use std::time::UNIX_EPOCH;
 
 use futures::{StreamExt, TryStreamExt};
 use serde::Serialize;
-use weir_client::{Client, Error, ScheduledEntry};
+use serde_json::{Value, json};
+use weir_client::{Client, Error, Repeat, ScheduledEntry};
 
 use crate::cli::stream as cli;
 use crate::cli::values::ms;
@@ -20,6 +21,8 @@ struct Line<'a> {
     name: Text<'a>,
     due_ms: u64,
     fields: WrittenFields<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    repeat: Option<Value>,
 }
 
 pub(super) async fn list(client: &Client, args: &cli::Scheduled) -> Result<(), Error> {
@@ -64,11 +67,26 @@ pub(super) fn cancel(args: &cli::Unschedule) -> Result<(), CommandError> {
 
 fn text(entry: &ScheduledEntry) -> String {
     let due = humantime::format_rfc3339_millis(entry.due);
-    format!("{due} {} {}", word(&entry.name), out::fields(&entry.fields))
+    let rule = match &entry.repeat {
+        Some(Repeat::Every(interval)) => {
+            format!(" (every {})", humantime::format_duration(*interval))
+        }
+        Some(Repeat::Cron { expression, zone }) => format!(" (cron {expression} in {zone})"),
+        Some(_) | None => String::new(),
+    };
+    format!("{due} {}{rule} {}", word(&entry.name), out::fields(&entry.fields))
 }
 
 fn json(entry: &ScheduledEntry) -> String {
     let due_ms = entry.due.duration_since(UNIX_EPOCH).map_or(0, ms);
-    let line = Line { name: Text(&entry.name), due_ms, fields: WrittenFields(&entry.fields) };
+    let repeat = match &entry.repeat {
+        Some(Repeat::Every(interval)) => Some(json!({ "every_ms": ms(*interval) })),
+        Some(Repeat::Cron { expression, zone }) => {
+            Some(json!({ "cron": expression, "zone": zone }))
+        }
+        Some(_) | None => None,
+    };
+    let line =
+        Line { name: Text(&entry.name), due_ms, fields: WrittenFields(&entry.fields), repeat };
     serde_json::to_string(&line).expect("strings and lists of strings are valid JSON")
 }

@@ -1,0 +1,47 @@
+//! The quotas of a group: turns among keys, a rate of deliveries, and a bound on its backlog.
+
+use bytes::Bytes;
+
+/// The options of a policy that need [`base::Feature::Quotas`]. The default has none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Quotas {
+    pub fair_by: Option<FairBy>,
+    pub rate: Option<Rate>,
+    /// MAXBACKLOG: with this many unread and pending entries, the appends of clients are refused.
+    pub backlog_max: Option<u64>,
+}
+
+/// FAIRBY: the values of a field take turns.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FairBy {
+    pub field: Bytes,
+    /// PERKEY: the most pending entries with one value; at least 1.
+    pub per_key: Option<u64>,
+}
+
+/// RATE: the most deliveries in any window of time. Both numbers are at least 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rate {
+    pub deliveries: u64,
+    pub window_ms: u64,
+}
+
+/// How much of its quotas a group uses at the moment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct QuotaUsage {
+    /// The keys that wait for their turn. Those at PERKEY don't.
+    pub keys_in_line: u64,
+    /// The time until RATE allows a delivery; 0 if it does.
+    pub rate_wait_ms: u64,
+    /// The unread and pending entries; `None` without MAXBACKLOG.
+    pub backlog: Option<u64>,
+    /// Whether MAXBACKLOG refuses appends.
+    pub is_full: bool,
+}
+
+impl Quotas {
+    /// Whether any option is set.
+    pub fn is_set(&self) -> bool {
+        *self != Self::default()
+    }
+}

@@ -1,0 +1,99 @@
+//! Whether MAXBACKLOG refuses a client's append. Dead letters, redrives and due entries are appended by
+//! other commands, so they pass. Nothing here changes the state.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::command::{Command, Stamp, Step};
+use crate::api::error::Refusal;
+use crate::api::scripting::Effect;
+use crate::data::stream::Stream;
+use crate::shard::state::State;
+
+use super::add_all::for_count;
+
+/// The pending entries that a transaction acknowledges, by stream and group.
+type Acknowledged<'a> = BTreeMap<(&'a Bytes, &'a Bytes), BTreeSet<EntryId>>;
+
+impl State {
+    /// Refuses an append to a stream with a full group, or a transaction that has one, unless the append's
+    /// request id was seen before.
+    pub(crate) fn check_backlog(&self, stamp: Stamp, command: &Command) -> Result<(), Refusal> {
+        // A stream with a policy has upkeep, and is never evicted.
+        if !self.has_upkeep() {
+            return Ok(());
+        }
+        let now_ms = self.clock.max(stamp).now_ms;
+        let acknowledged = LazyCell::new(|| self.acknowledged_by(command));
+        for append in with_steps(command) {
+            let Some(stream) = append.appends().and_then(|(key, _)| self.loaded(key)) else {
+                continue;
+            };
+            let freed =
+                |group| acknowledged.get(&(&stream.key, group)).map_or(0, |ids| ids.len() as u64);
+            if let Some((group, _)) =
+                stream.full_groups().find(|(group, excess)| *excess >= freed(group))
+                && !stream.is_expired(now_ms)
+                && !self.is_repeated(stream, append, now_ms)
+            {
+                return Err(Refusal::BacklogFull { key: stream.key.clone(), group: group.clone() });
+            }
+        }
+        Ok(())
+    }
+
+    /// The streams with a full group to which the scripts of a command may append. Only their run tells.
+    pub(crate) fn full_script_keys<'a>(&self, command: &'a Command) -> BTreeSet<&'a Bytes> {
+        let keys = with_steps(command).flat_map(|command| match command {
+            Command::Script(script) if script.effect == Effect::Grows => &script.keys[..],
+            _ => &[],
+        });
+        keys.filter(|key| self.loaded(key).is_some_and(|it| it.full_groups().next().is_some()))
+            .collect()
+    }
+
+    fn acknowledged_by<'a>(&self, command: &'a Command) -> Acknowledged<'a> {
+        let mut all = Acknowledged::new();
+        for step in with_steps(command) {
+            if let Command::Ack { key, group: name, ids }
+            | Command::AckDelete { key, group: name, ids, .. } = step
+                && let Some(group) = self.loaded(key).and_then(|stream| stream.groups.get(name))
+            {
+                all.entry((key, name))
+                    .or_default()
+                    .extend(ids.iter().filter(|id| group.pending.get(id).is_some()));
+            }
+        }
+        all
+    }
+
+    fn is_repeated(&self, stream: &Stream, append: &Command, now_ms: u64) -> bool {
+        let producer = match append {
+            Command::Add(add) | Command::AddIfLast { add, .. } => add.producer.clone(),
+            Command::AddAll(all) => {
+                all.producer.as_ref().map(|it| for_count(it, all.entries.len()))
+            }
+            _ => None,
+        };
+        let window = stream.idempotence.window(&self.settings);
+        producer.is_some_and(|it| {
+            it.names().any(|name| stream.idempotence.remembers(name, &it.id, now_ms, window))
+        })
+    }
+}
+
+/// A command, and the commands among its steps if it is a transaction.
+fn with_steps(command: &Command) -> impl Iterator<Item = &Command> {
+    let steps = match command {
+        Command::Transaction(transaction) => &transaction.steps[..],
+        _ => &[],
+    };
+    let commands = steps.iter().filter_map(|step| match step {
+        Step::Command(command) => Some(command),
+        Step::Query(_) => None,
+    });
+    std::iter::once(command).chain(commands)
+}

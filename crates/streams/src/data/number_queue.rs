@@ -1,0 +1,34 @@
+//! A queue of numbers that a checkpoint saves in chunks, so that a change at either end costs one chunk.
+
+use super::chunks::ChunkMap;
+
+/// Numbers in a chunk, which a checkpoint writes as a whole.
+const CHUNK_ITEMS: usize = 128;
+
+/// Numbers by their places, which ascend in the order of arrival.
+pub(crate) type NumberQueue = ChunkMap<u64, u64, CHUNK_ITEMS>;
+
+impl NumberQueue {
+    /// Returns the number's place.
+    pub(super) fn push_back(&mut self, number: u64) -> u64 {
+        let place = self.last().map_or(0, |(last, _)| last + 1);
+        self.insert(place, number);
+        place
+    }
+
+    pub(super) fn pop_front(&mut self) -> Option<u64> {
+        let place = *self.first()?.0;
+        self.remove(&place)
+    }
+
+    pub(super) fn numbers(&self) -> impl Iterator<Item = u64> {
+        self.iter().map(|(_, number)| *number)
+    }
+
+    /// Keeps at most the last `count` numbers.
+    pub(super) fn keep_last(&mut self, count: u64) {
+        while self.len() as u64 > count {
+            self.pop_front();
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! The line in which the ready keys of a group with FAIRBY wait for their turns. A key is its hash.
+
+use std::collections::BTreeMap;
+
+use super::number_queue::NumberQueue;
+
+/// The keys that may have an entry delivered, the next one first.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Turns {
+    pub(crate) line: NumberQueue,
+    /// The place of each key, derived from `line`.
+    places: BTreeMap<u64, u64>,
+}
+
+impl Turns {
+    /// Puts a key at the end of the line, unless it has a place.
+    pub(super) fn join(&mut self, key: u64) {
+        self.places.entry(key).or_insert_with(|| self.line.push_back(key));
+    }
+
+    pub(super) fn leave(&mut self, key: u64) {
+        if let Some(place) = self.places.remove(&key) {
+            self.line.remove(&place);
+        }
+    }
+
+    /// Moves the first key to the end of the line.
+    pub(super) fn rotate(&mut self) {
+        if self.line.len() > 1
+            && let Some(key) = self.line.pop_front()
+        {
+            self.places.insert(key, self.line.push_back(key));
+        }
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.line.keep_last(0);
+        self.places.clear();
+    }
+
+    /// Derives the places after the line was loaded. Returns `false` if it has a key twice.
+    pub(super) fn link(&mut self) -> bool {
+        self.places = self.line.iter().map(|(place, key)| (*key, *place)).collect();
+        self.places.len() == self.line.len()
+    }
+}
