@@ -29,8 +29,10 @@ mod counter;
 mod groups;
 mod jobs;
 mod ordered;
+mod repeats;
 mod schedule;
 mod scripts;
+mod tenants;
 mod workload;
 
 pub(crate) use workload::Workload;
@@ -72,6 +74,8 @@ pub(crate) struct Shared {
     scheduled: Mutex<Vec<checker::schedule::Op>>,
     ordered: Mutex<Vec<checker::ordered::Op>>,
     atomic: Mutex<Vec<checker::atomic::Op>>,
+    tenants: Mutex<Vec<checker::quotas::Read>>,
+    repeats: Mutex<Vec<checker::repeats::Sighting>>,
 }
 
 impl Shared {
@@ -94,6 +98,8 @@ impl Shared {
             scheduled: Mutex::default(),
             ordered: Mutex::default(),
             atomic: Mutex::default(),
+            tenants: Mutex::default(),
+            repeats: Mutex::default(),
         })
     }
 
@@ -195,7 +201,7 @@ impl Client {
         self.ops
     }
 
-    /// Schedules entries, appends atomically, works in the order of keys and uses collections, until
+    /// Schedules entries, appends atomically, works by keys and with quotas, and uses collections, until
     /// writing is stopped.
     pub(crate) async fn work_on_events(mut self) {
         while self.shared.writes() {
@@ -212,12 +218,22 @@ impl Client {
             if self.connect() {
                 self.use_collection().await;
             }
+            if self.connect() {
+                match self.entropy.below(8) {
+                    0 => self.declare_repeats().await,
+                    1..3 => self.add_for_tenant().await,
+                    3..6 => self.work_for_tenants().await,
+                    _ => {}
+                }
+            }
         }
     }
 
     /// Checks the histories of [`Client::work_on_events`] when there are no faults.
     pub(crate) async fn finish_events(mut self) {
         self.finish_ordered().await;
+        self.finish_tenants().await;
+        self.finish_repeats().await;
         self.check_schedule().await;
         self.check_atomic_appends().await;
         self.check_collections().await;
@@ -251,6 +267,12 @@ impl Client {
 
     async fn send(&mut self, request: Vec<String>) -> Option<Value> {
         self.send_all(vec![request]).await.pop()
+    }
+
+    /// The replies to the steps of a transaction, if it is known to have run.
+    async fn transact(&mut self, steps: Vec<Vec<String>>) -> Option<Vec<Value>> {
+        let requests = [vec![request!["MULTI"]], steps, vec![request!["EXEC"]]].concat();
+        Some(self.send_all(requests).await.pop()?.as_items()?.to_vec())
     }
 
     fn note(&mut self, stream: Stream, call: Duration, what: OpKind) {
@@ -512,6 +534,7 @@ impl Client {
         }
         self.make_jobs().await;
         self.make_ordered().await;
+        self.make_tenants().await;
     }
 
     /// Reads from this client's node every stream, its pending entries and its group.

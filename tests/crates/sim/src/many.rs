@@ -281,7 +281,7 @@ fn table(totals: &Totals, minutes: f64, arguments: &Arguments) -> String {
         ("simulated seconds per CPU second", format!("{:.1}", simulated / cpu.max(0.01))),
         ("faults", faults.to_string()),
         ("replies checked", operations.to_string()),
-        ("explained by one order", format!("{explained} ({left_out} in windows too large)")),
+        ("linearizable", format!("{explained} ({left_out} in windows too large)")),
         ("appends retried", retried.to_string()),
         ("replica states compared", compared.to_string()),
         ("nodes replaced", replaced.to_string()),

@@ -61,13 +61,11 @@ impl Client {
         let clock_ms = self.read_clock().await.expect("XADD succeeds without faults");
         sleep(APPEND_WITHIN).await;
         // In a transaction, so that no entry moves between the two lists.
-        let requests = vec![
-            request!["MULTI"],
+        let lists = vec![
             request!["XRANGE", LATER, "-", "+"],
             request!["XSCHEDULED", LATER, "COUNT", "1000"],
-            request!["EXEC"],
         ];
-        let reply = self.send_all(requests).await.pop();
+        let reply = self.transact(lists).await;
         let end = reply.as_ref().and_then(|reply| end_of(reply, clock_ms));
         let end = end.unwrap_or_else(|| panic!("the lists without faults are {reply:?}"));
         let violations = schedule::check(&self.shared.scheduled.lock(), &end);
@@ -75,8 +73,8 @@ impl Client {
     }
 }
 
-fn end_of(reply: &Value, clock_ms: u64) -> Option<End> {
-    let [range, scheduled] = reply.as_items()? else { return None };
+fn end_of(replies: &[Value], clock_ms: u64) -> Option<End> {
+    let [range, scheduled] = replies else { return None };
     let [_cursor, entries] = scheduled.as_items()? else { return None };
     // Each entry is named after its value.
     let value_of = |entry: &Value| entry.as_items()?.first()?.as_text()?.parse().ok();
