@@ -54,6 +54,14 @@ fn every_example_does_what_it_says() {
         &["reminding cy", "reminding ada"],
     );
 
+    let sent = [
+        "bulk: refused at a backlog of 200",
+        "shop: sent within the first ten",
+        "gone: max-deliveries: HTTP Error 503: Service Unavailable",
+        "ping: sent by its schedule",
+    ];
+    assert_prints(command(&cluster, &python).arg("webhooks.py"), &sent);
+
     let ordered = ["ada", "ben", "cy"].map(|name| format!("{name}: ordered, paid, shipped"));
     let ordered = ordered.each_ref().map(String::as_str);
     assert_prints(command(&cluster, "node").arg("order_by_key.cjs"), &ordered);

@@ -6,9 +6,10 @@ use tests::cluster::{Cluster, Options};
 
 use crate::Printed;
 
-const PAGES: [&str; 5] = [
+const PAGES: [&str; 6] = [
     "README.md",
     "docs/groups.md",
+    "docs/tenants.md",
     "docs/schedules.md",
     "docs/retention.md",
     "docs/atomic-appends.md",
