@@ -131,27 +131,6 @@ pub(super) fn page_size(requested: u32) -> u64 {
     u64::from(if requested == 0 { ITEMS_MAX } else { requested.min(ITEMS_MAX) })
 }
 
-/// The text of a token: its numbers with `-` between them.
-pub(super) fn token<const N: usize>(numbers: [u64; N]) -> String {
-    let mut text = String::with_capacity(32);
-    for number in numbers {
-        text.push_str(itoa::Buffer::new().format(number));
-        text.push('-');
-    }
-    text.pop();
-    text
-}
-
-/// Reads what [`token`] wrote.
-pub(super) fn token_numbers<const N: usize>(token: &[u8]) -> Option<[u64; N]> {
-    let mut parts = str::from_utf8(token).ok()?.split('-');
-    let mut numbers = [0; N];
-    for number in &mut numbers {
-        *number = parts.next()?.parse().ok()?;
-    }
-    parts.next().is_none().then_some(numbers)
-}
-
 pub(super) fn bad_page_token() -> CallFailure {
     CallFailure::invalid("BAD_PAGE_TOKEN", "`page_token` is not from this method")
 }

@@ -1,10 +1,8 @@
 //! The service `weir.v1.Groups`.
 
-mod call;
 mod consume;
 mod deliver;
 mod holds;
-mod last_delivery;
 mod list;
 mod manage;
 mod messages;
@@ -27,11 +25,10 @@ use weir_proto::v1::groups_server::Groups;
 use super::limits::CLIENT_MESSAGE_BYTES;
 use super::streams::Responses;
 use super::tonic_errors;
-use call::GroupCall;
 
 type Answer<T> = Result<Response<T>, Status>;
 
-/// The [`GroupCall`] that a request names, and the rest of its message. The messages have the same
+/// The `GroupCall` that a request names, and the rest of its message. The messages have the same
 /// four fields for the names, but no common type.
 macro_rules! open {
     ($service:expr, $request:expr) => {{
@@ -40,7 +37,7 @@ macro_rules! open {
         let mut message = $request.into_inner();
         let stream = (take(&mut message.stream), take(&mut message.stream_bytes));
         let group = (take(&mut message.group), take(&mut message.group_bytes));
-        (GroupCall::new(&backend, stream, group, deadline)?, message)
+        (messages::call(backend, stream, group, deadline)?, message)
     }};
 }
 
@@ -95,7 +92,7 @@ impl Groups for GroupsService {
         request: Request<v1::CreateGroupRequest>,
     ) -> Answer<v1::CreateGroupResponse> {
         let (group, request) = open!(self, request);
-        Ok(Response::new(group.create(request).await?))
+        Ok(Response::new(manage::create(group, request).await?))
     }
 
     async fn update_group(
@@ -103,7 +100,7 @@ impl Groups for GroupsService {
         request: Request<v1::UpdateGroupRequest>,
     ) -> Answer<v1::UpdateGroupResponse> {
         let (group, request) = open!(self, request);
-        Ok(Response::new(group.update(request).await?))
+        Ok(Response::new(manage::update(group, request).await?))
     }
 
     async fn get_group(&self, request: Request<v1::GetGroupRequest>) -> Answer<v1::Group> {
@@ -124,7 +121,7 @@ impl Groups for GroupsService {
         request: Request<v1::DeleteGroupRequest>,
     ) -> Answer<v1::DeleteGroupResponse> {
         let (group, _) = open!(self, request);
-        Ok(Response::new(group.delete().await?))
+        Ok(Response::new(manage::delete(group).await?))
     }
 
     async fn seek_group(
@@ -132,7 +129,7 @@ impl Groups for GroupsService {
         request: Request<v1::SeekGroupRequest>,
     ) -> Answer<v1::SeekGroupResponse> {
         let (group, request) = open!(self, request);
-        Ok(Response::new(group.seek(request).await?))
+        Ok(Response::new(manage::seek(group, request).await?))
     }
 
     async fn pause_group(
@@ -140,7 +137,7 @@ impl Groups for GroupsService {
         request: Request<v1::PauseGroupRequest>,
     ) -> Answer<v1::PauseGroupResponse> {
         let (group, request) = open!(self, request);
-        Ok(Response::new(group.pause(request).await?))
+        Ok(Response::new(holds::pause(group, request).await?))
     }
 
     async fn resume_group(
@@ -148,23 +145,23 @@ impl Groups for GroupsService {
         request: Request<v1::ResumeGroupRequest>,
     ) -> Answer<v1::ResumeGroupResponse> {
         let (group, _) = open!(self, request);
-        Ok(Response::new(group.resume().await?))
+        Ok(Response::new(holds::resume(group).await?))
     }
 
     async fn get_holds(&self, request: Request<v1::GetHoldsRequest>) -> Answer<v1::Holds> {
         let (group, request) = open!(self, request);
-        Ok(Response::new(group.holds(request).await?))
+        Ok(Response::new(holds::holds(group, request).await?))
     }
 
     async fn fetch(&self, request: Request<v1::FetchRequest>) -> Answer<v1::FetchResponse> {
         let (group, request) = open!(self, request);
-        Ok(Response::new(group.fetch(request, self.message_bytes_default).await?))
+        Ok(Response::new(deliver::fetch(group, request, self.message_bytes_default).await?))
     }
 
     async fn settle(&self, request: Request<v1::SettleRequest>) -> Answer<v1::SettleResponse> {
         let (group, request) = open!(self, request);
-        let results = group.settle(request.settlements)?.await?;
-        Ok(Response::new(v1::SettleResponse { results }))
+        let settled = group.settle(messages::settlements(request.settlements)?).await?;
+        Ok(Response::new(v1::SettleResponse { results: messages::results(settled) }))
     }
 
     async fn list_pending(
@@ -172,17 +169,17 @@ impl Groups for GroupsService {
         request: Request<v1::ListPendingRequest>,
     ) -> Answer<v1::ListPendingResponse> {
         let (group, request) = open!(self, request);
-        Ok(Response::new(group.pending(request).await?))
+        Ok(Response::new(pending::pending(group, request).await?))
     }
 
     async fn requeue(&self, request: Request<v1::RequeueRequest>) -> Answer<v1::RequeueResponse> {
         let (group, request) = open!(self, request);
-        Ok(Response::new(group.requeue(request).await?))
+        Ok(Response::new(pending::requeue(group, request).await?))
     }
 
     async fn redrive(&self, request: Request<v1::RedriveRequest>) -> Answer<v1::RedriveResponse> {
         let (group, request) = open!(self, request);
-        Ok(Response::new(group.redrive(request).await?))
+        Ok(Response::new(pending::redrive(group, request).await?))
     }
 
     type ConsumeStream = Responses<v1::ConsumeResponse>;

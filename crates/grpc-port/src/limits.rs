@@ -67,10 +67,6 @@ pub const RUST_CLIENT_MESSAGE_BYTES: usize = 64 << 20;
 /// below [`CLIENT_MESSAGE_BYTES`].
 pub const DETAILS_BYTES_MAX: usize = 512 << 10;
 
-/// The most bytes of entries in a response with several deliveries: well below
-/// [`CLIENT_MESSAGE_BYTES`].
-pub const DELIVERIES_BYTES_MAX: u64 = 1 << 20;
-
 /// A delivery in a response is at most this many times as large as the shard counts its entry. The
 /// smallest entry is the worst case, because of its token.
 pub const DELIVERY_GROWTH_MAX: u64 = 4;

@@ -3,11 +3,12 @@
 
 use base::EntryId;
 use bytes::Bytes;
+use port_common::append;
 use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
+use port_common::token;
 use streams::command::Command;
 use streams::limits::REPEAT_MS_MIN;
-use streams::reply::Reply;
 use streams::schedule::{Cron, Naming, Repeat, Schedule, Scheduled, ScheduledPage, When};
 use weir_proto::v1::schedule_request::Due;
 use weir_proto::{Message, v1};
@@ -28,14 +29,7 @@ impl StreamsService {
             naming: naming(name(request.name, request.name_bytes)?, request.replace)?,
             fields: convert::fields(request.fields, request.fields_text, self.entry_bytes_max)?,
         };
-        schedule.when.check()?;
-        if schedule.when.repeat().is_some() && schedule.naming == Naming::Made {
-            return Err(CallFailure::invalid("NO_NAME", "`repeat` needs a `name`"));
-        }
-        let Reply::Text(name) = self.backend.write(Command::Schedule(schedule), deadline).await?
-        else {
-            return Err(CallFailure::unexpected_reply("a scheduled entry"));
-        };
+        let name = append::schedule(&self.backend, schedule, deadline).await?;
         let (name, name_bytes) = convert::text_or_bytes(name);
         Ok(v1::ScheduleResponse { name, name_bytes })
     }
@@ -105,7 +99,7 @@ fn position(token: &[u8]) -> Result<Option<EntryId>, CallFailure> {
     if token.is_empty() {
         return Ok(None);
     }
-    let [ms, seq] = convert::token_numbers(token).ok_or_else(convert::bad_page_token)?;
+    let [ms, seq] = token::numbers(token).ok_or_else(convert::bad_page_token)?;
     Ok(Some(EntryId::new(ms, seq)))
 }
 
@@ -126,7 +120,7 @@ fn response(page: ScheduledPage) -> v1::ListScheduledResponse {
         entries.push(entry);
         last = Some(position);
     }
-    let token = next.map(|position| convert::token([position.ms, position.seq]));
+    let token = next.map(|position| token::text([position.ms, position.seq]));
     v1::ListScheduledResponse {
         entries,
         next_page_token: token.unwrap_or_default().into(),

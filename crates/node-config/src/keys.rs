@@ -407,6 +407,13 @@ pub(super) static WEB: SectionSpec = SectionSpec {
             "More host names under which browsers reach this node, such as that of a proxy. Needed \
              for [users without a password](security.md#browsers).",
         ),
+        key(
+            "origins",
+            Names,
+            Computed("none"),
+            "The origins whose [pages may use the HTTP API](http.md#from-a-web-page), such as \
+             `https://shop.example.com`.",
+        ),
     ],
 };
 

@@ -156,6 +156,8 @@ pub struct Web {
     pub is_enabled: bool,
     /// Host names by which they are reached, beside those in `cluster.toml`.
     pub hosts: Vec<String>,
+    /// The origins of other sites whose pages may use the API.
+    pub origins: Vec<String>,
 }
 
 /// The program's log.
@@ -310,7 +312,6 @@ impl Node {
         let archive = document.section(&keys::ARCHIVE)?;
         let archive_after_bytes = archive.get("after_bytes")?.bytes()?;
         let read = document.section(&keys::READ)?;
-        let web = document.section(&keys::WEB)?;
         let id = match by_name {
             Some(_) => tls::EVERY_NODE,
             None => NodeId(node.get("id")?.number()?),
@@ -333,14 +334,7 @@ impl Node {
                 "lease" => Reads::Lease,
                 _ => Reads::Quorum,
             },
-            web: Web {
-                is_enabled: web.get("enabled")?.flag()?,
-                hosts: web
-                    .given("hosts")
-                    .map(|found| found.names())
-                    .transpose()?
-                    .unwrap_or_default(),
-            },
+            web: web(&document.section(&keys::WEB)?)?,
             security: security::read(document, id, &listen, base)?,
             log: log(&document.section(&keys::LOG)?, base)?,
         })
@@ -420,6 +414,27 @@ pub fn names_nobody(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_matches(['[', ']']);
     host.parse::<IpAddr>().is_ok_and(|host| host.is_unspecified())
+}
+
+fn web(section: &Section<'_>) -> Result<Web, ConfigError> {
+    let names = |key| section.given(key).map_or(Ok(Vec::new()), |found| found.names());
+    let origins = names("origins")?;
+    if let Some(wrong) = origins.iter().find(|it| !is_origin(it)) {
+        return Err(section.get("origins")?.refuse(format!(
+            "has \"{wrong}\", but an origin looks like \"https://example.com\" or \
+             \"http://localhost:3000\": without a last /, a path, a * or the default port"
+        )));
+    }
+    Ok(Web { is_enabled: section.get("enabled")?.flag()?, hosts: names("hosts")?, origins })
+}
+
+/// Whether a browser could send this text in the header `Origin`.
+fn is_origin(text: &str) -> bool {
+    let Some((scheme, authority)) = text.split_once("://") else { return false };
+    let is_allowed = |char: char| char.is_ascii_alphanumeric() || ".-_:[]".contains(char);
+    let port = authority.rsplit(':').next();
+    let has_default_port = matches!((scheme, port), ("http", Some("80")) | ("https", Some("443")));
+    !authority.is_empty() && authority.chars().all(is_allowed) && !has_default_port
 }
 
 fn listen(section: &Section<'_>) -> Result<Listen, ConfigError> {

@@ -310,3 +310,15 @@ fn an_error_stays_one_line_whatever_a_name_has_in_it() {
     let error = load_with(CLUSTER, NODE, &[("WEIR_A__\nB", "1")]).unwrap_err();
     assert!(error.starts_with("WEIR_A__ B: unknown"), "{error}");
 }
+
+#[test]
+fn an_origin_that_no_browser_sends_is_refused() {
+    let load =
+        |origin: &str| load_with(CLUSTER, &format!("{NODE}\n[web]\norigins = [\"{origin}\"]"), &[]);
+    for origin in ["https://a.example", "http://localhost:3000", "http://[::1]:443"] {
+        assert_eq!(load(origin).unwrap().node.web.origins, [origin]);
+    }
+    for origin in ["*", "null", "a.example", "https://a/", "https://*.a", "https://a:443"] {
+        assert!(load(origin).unwrap_err().contains("an origin looks like"), "{origin}");
+    }
+}

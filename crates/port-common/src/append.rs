@@ -8,9 +8,11 @@ use serde_json::value::RawValue;
 use streams::Texts;
 use streams::command::{Add, AddAll, Command, Producer};
 use streams::reply::Reply;
+use streams::schedule::{Naming, Schedule};
 
 use super::backend::Backend;
 use super::checks;
+use super::deadline::Deadline;
 use super::failure::CallFailure;
 use super::limits::ITEMS_MAX;
 use crate::entry_json::{self, WithoutPosition};
@@ -45,6 +47,14 @@ impl Entries {
             all.push(fields(object, entry_bytes_max).map_err(placed)?);
         }
         Ok(Self { all, is_list })
+    }
+
+    /// The only entry, to be scheduled.
+    pub fn into_scheduled(self) -> Result<Texts, CallFailure> {
+        match <[Texts; 1]>::try_from(self.all) {
+            Ok([fields]) => Ok(fields),
+            Err(_) => Err(malformed("schedule one entry at a time, not a list")),
+        }
     }
 }
 
@@ -119,6 +129,22 @@ fn propose_each(
     entries.into_iter().enumerate().map(propose).collect()
 }
 
+/// Schedules an entry, and returns its name.
+pub async fn schedule(
+    backend: &Backend,
+    schedule: Schedule,
+    deadline: Option<Deadline>,
+) -> Result<Bytes, CallFailure> {
+    schedule.when.check()?;
+    if schedule.when.repeat().is_some() && schedule.naming == Naming::Made {
+        return Err(CallFailure::invalid("NO_NAME", "`repeat` needs a `name`"));
+    }
+    match backend.write(Command::Schedule(schedule), deadline).await? {
+        Reply::Text(name) => Ok(name),
+        _ => Err(CallFailure::unexpected_reply("a scheduled entry")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -130,7 +156,7 @@ mod tests {
             ("item=7", "expected JSON such as"),
             ("{\"a\": 1}\n{\"a\": 2}", "trailing characters at line 2"),
             ("{}", "at least one field"),
-            (r#"[{"a": 1}, {"b": {"c": 1}}]"#, "entry 1: `b`: a value may only be"),
+            (r#"[{"a": 1}, {"b": {"base64": "!"}}]"#, "entry 1: `b`: Invalid"),
             (r#"[{"a": "0123456789"}]"#, "entry 0: the entry has 11 bytes; at most 10"),
         ] {
             let failure = Entries::of_json(json.as_bytes(), 10).unwrap_err();

@@ -5,13 +5,13 @@ use bytes::Bytes;
 use shard_api::MemberChange;
 use shard_api::defaults::DefaultsChange;
 use streams::command::{Command, GroupStart, Keep};
-use streams::controls::{Controls, Pause};
+use streams::controls::Pause;
 use streams::policy::{Policy, Retention};
-use streams::quotas::Quotas;
 use streams::schedule::{Naming, Schedule};
 
 use super::rights::{Operation, Step};
 use crate::access::audit;
+use crate::policy_words;
 
 /// `None` for a step that neither destroys nor rearranges anything.
 pub(super) fn of(operation: Operation, step: Step<'_>) -> Option<String> {
@@ -140,37 +140,5 @@ fn limits(Retention { age_ms, bytes, entries }: Retention) -> String {
 }
 
 fn rules(policy: &Policy) -> String {
-    let mut words = Vec::new();
-    if let Some(ms) = policy.ack_wait_ms {
-        words.push(format!("ack_wait_ms={ms}"));
-    }
-    if !policy.backoff_ms.is_empty() {
-        let steps: Vec<String> = policy.backoff_ms.iter().map(u64::to_string).collect();
-        words.push(format!("backoff_ms={}", steps.join(",")));
-    }
-    if let Some(dead) = &policy.dead_letter {
-        words.push(format!("deliveries_max={}", dead.deliveries_max));
-        words.push(format!("dead_letter_stream={}", String::from_utf8_lossy(&dead.key)));
-    }
-    if policy.protect {
-        words.push("protect".to_owned());
-    }
-    let Controls { order_by, pending_max, jitter_percent } = &policy.controls;
-    if let Some(field) = order_by {
-        words.push(format!("order_by={}", String::from_utf8_lossy(field)));
-    }
-    if let Some(count) = pending_max {
-        words.push(format!("pending_max={count}"));
-    }
-    if *jitter_percent > 0 {
-        words.push(format!("jitter_percent={jitter_percent}"));
-    }
-    let Quotas { fair_by, rate, backlog_max } = &policy.quotas;
-    if let Some(fair_by) = fair_by {
-        words.push(format!("fair_by={}", String::from_utf8_lossy(&fair_by.field)));
-        words.extend(fair_by.per_key.map(|count| format!("per_key={count}")));
-    }
-    words.extend(rate.map(|it| format!("rate={}/{}ms", it.deliveries, it.window_ms)));
-    words.extend(backlog_max.map(|count| format!("backlog_max={count}")));
-    words.join(" ")
+    policy_words::of(policy).join(" ")
 }

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A name or value that is not UTF-8 is `{"base64": "..."}`. The order of the fields is kept. A
-//! field whose value is `null` is left out.
+//! field whose value is `null` is left out. Any other object, and a list, is stored as its JSON text.
 //!
 //! The second form is written only if names repeat or are not UTF-8, and is always accepted. The
 //! third form is accepted but never written: in an object without an object or list named `fields`,
@@ -216,49 +216,29 @@ impl<'de> Deserialize<'de> for Blob {
     }
 }
 
-/// Converts a JSON value into the bytes of a field.
-fn blob(text: &str) -> Result<Bytes, WithoutPosition> {
-    // Numbers keep their digits as written: 10.10 may be a price, and an account number may have
-    // thirty digits.
-    if text.starts_with(|first: char| first == '-' || first.is_ascii_digit()) {
-        return Ok(Bytes::copy_from_slice(text.as_bytes()));
-    }
-    let mut value = serde_json::Deserializer::from_str(text);
-    value.deserialize_any(BlobVisitor).map_err(WithoutPosition)
+#[derive(serde::Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Binary {
+    base64: String,
 }
 
-struct BlobVisitor;
-
-impl<'de> Visitor<'de> for BlobVisitor {
-    type Value = Bytes;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(r#"a string, a number, true, false or {"base64": "..."}"#)
+/// Converts a JSON value into the bytes of a field.
+fn blob(text: &str) -> Result<Bytes, WithoutPosition> {
+    let invalid = |why: &dyn Display| WithoutPosition(serde_json::Error::custom(why));
+    if text == "null" {
+        return Err(invalid(&"a name cannot be null"));
     }
-
-    fn visit_str<E>(self, text: &str) -> Result<Bytes, E> {
-        Ok(Bytes::copy_from_slice(text.as_bytes()))
+    if text.starts_with('"') {
+        return serde_json::from_str::<String>(text).map(Bytes::from).map_err(WithoutPosition);
     }
-
-    fn visit_bool<E>(self, value: bool) -> Result<Bytes, E> {
-        Ok(value.to_string().into())
+    // serde would take a list with one string for that struct, too.
+    if text.starts_with('{')
+        && let Ok(Binary { base64 }) = serde_json::from_str(text)
+    {
+        return STANDARD.decode(base64).map(Bytes::from).map_err(|error| invalid(&error));
     }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Bytes, A::Error> {
-        let other = || {
-            A::Error::custom(
-                r#"a value may only be an object as {"base64": "..."}; convert others to strings"#,
-            )
-        };
-        if map.next_key::<String>()?.as_deref() != Some("base64") {
-            return Err(other());
-        }
-        let bytes = STANDARD.decode(map.next_value::<String>()?).map_err(A::Error::custom)?;
-        if map.next_key::<String>()?.is_some() {
-            return Err(other());
-        }
-        Ok(bytes.into())
-    }
+    // All else stays as written: 10.10 may be a price, and an account number may have thirty digits.
+    Ok(Bytes::copy_from_slice(text.as_bytes()))
 }
 
 #[cfg(test)]
@@ -341,16 +321,27 @@ mod tests {
             ("7", "invalid type"),
             (r#"{"fields": {"a": null}}"#, "at least one field that is not null"),
             (r#"{"a": null}"#, "at least one field that is not null"),
-            (r#"{"fields": [[null, 1]]}"#, "invalid type: null, expected a string, a number"),
-            (r#"{"a": [1]}"#, "`a`: invalid type: sequence"),
-            (r#"{"a": {"b": 1}}"#, "`a`: a value may only be an object as"),
+            (r#"{"fields": [[null, 1]]}"#, "a name cannot be null"),
             (r#"{"fields": {"a": {"base64": "!"}}}"#, "Invalid"),
-            (r#"{"fields": {"a": {"hex": "00"}}}"#, "base64"),
             (r#"{"fields": {}, "field": 1}"#, "unknown field"),
             (r#"{"fields": {}, "id": "x"}"#, "invalid digit"),
         ] {
             let error = parse(line).unwrap_err().to_string();
             assert!(error.contains(word), "{line}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_nested_value_is_stored_as_it_was_written() {
+        for value in [
+            "{}",
+            r#"{"b": 1.10, "a": null}"#,
+            r#"["/w=="]"#,
+            r#"{"base64": "/w==", "n": 1}"#,
+            r#"{"base64": true}"#,
+        ] {
+            let parsed = parse(&format!(r#"{{"data": {value}}}"#)).unwrap();
+            assert_eq!(parsed.fields, [("data".into(), value.into())]);
         }
     }
 }

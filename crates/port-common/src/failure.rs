@@ -152,6 +152,11 @@ impl CallFailure {
         Self { outcome: Outcome::Unknown, ..self }
     }
 
+    /// Continues the message after a colon.
+    pub(crate) fn explained(self, more: &str) -> Self {
+        Self { message: format!("{}: {more}", self.message), ..self }
+    }
+
     pub fn with(mut self, name: &'static str, value: impl Into<String>) -> Self {
         self.metadata.insert(name, value.into());
         self

@@ -15,6 +15,7 @@ mod defaults;
 pub mod descriptors;
 pub mod entry_json;
 pub mod failure;
+pub mod group;
 #[cfg(feature = "grpc")]
 mod grpc;
 pub mod limits;
@@ -23,7 +24,9 @@ pub mod members;
 pub mod metrics;
 pub mod number;
 pub mod permit;
+mod policy_words;
 mod queries;
 pub mod range;
 pub mod rights;
 pub mod threads;
+pub mod token;

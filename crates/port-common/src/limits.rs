@@ -37,3 +37,7 @@ pub const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Added to `entry_bytes_max` for all entries of an atomic append. They become one log entry, as the
 /// commands of a transaction do.
 pub const ATOMIC_BYTES_ROOM: usize = 16 << 20;
+
+/// The most bytes of entries in a response with several deliveries: well below the 4 MiB that gRPC
+/// clients accept by default.
+pub const DELIVERIES_BYTES_MAX: u64 = 1 << 20;

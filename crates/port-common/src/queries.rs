@@ -43,7 +43,12 @@ impl Backend {
         else {
             return Err(CallFailure::unexpected_reply("a list of streams"));
         };
-        page.items.pop().filter(|it| it.key == key).ok_or_else(|| refusal_failure(&Refusal::NoKey))
+        if let Some(status) = page.items.pop().filter(|it| it.key == key) {
+            return Ok(status);
+        }
+        // The list leaves out a key of another type, whereas this fails for one.
+        self.last_id(key).await?;
+        Err(refusal_failure(&Refusal::NoKey))
     }
 
     /// The fields of an entry, if it exists.

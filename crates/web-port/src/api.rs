@@ -1,9 +1,12 @@
-//! The HTTP API: appending, reading and following a stream, and the status. `api/openapi.json`
-//! describes it.
+//! The HTTP API: appending, reading and following a stream, working in a group, and the status.
+//! `api/openapi.json` describes it.
 
 mod append;
 mod events;
+mod groups;
+mod new_group;
 mod read;
+mod request;
 mod response;
 mod status;
 
@@ -14,26 +17,27 @@ use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::Response;
-use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use port_common::access::caller::{Caller, Rejection};
 use port_common::failure::{CallFailure, Code};
 
+use super::cors;
 use super::params::Params;
 use super::site::{Client, Site};
+use request::{Names, Submission};
 
 pub(super) const PREFIX: &str = "/v1/";
 
 const OPENAPI: &str = include_str!("api/openapi.json");
-
-/// Stands for the key of a stream in a path.
-const NAME: &str = "{name}";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Handler {
     Append,
     Read,
     Follow,
+    CreateGroup,
+    Fetch,
+    Settle,
     Status,
     Description,
 }
@@ -47,13 +51,15 @@ struct Route {
     handler: Handler,
 }
 
-#[rustfmt::skip]
-static ROUTES: [Route; 5] = [
-    route(Method::POST, "/v1/streams/{name}/entries", &[],                 Handler::Append),
-    route(Method::GET,  "/v1/streams/{name}/entries", &["after", "limit"], Handler::Read),
-    route(Method::GET,  "/v1/streams/{name}/events",  events::PARAMS,      Handler::Follow),
-    route(Method::GET,  "/v1/status",                 &[],                 Handler::Status),
-    route(Method::GET,  "/v1/openapi.json",           &[],                 Handler::Description),
+static ROUTES: [Route; 8] = [
+    route(Method::POST, "/v1/streams/{name}/entries", append::PARAMS, Handler::Append),
+    route(Method::GET, "/v1/streams/{name}/entries", &["after", "limit"], Handler::Read),
+    route(Method::GET, "/v1/streams/{name}/events", events::PARAMS, Handler::Follow),
+    route(Method::PUT, "/v1/streams/{name}/groups/{group}", &[], Handler::CreateGroup),
+    route(Method::POST, "/v1/streams/{name}/groups/{group}/fetch", &[], Handler::Fetch),
+    route(Method::POST, "/v1/streams/{name}/groups/{group}/settle", &[], Handler::Settle),
+    route(Method::GET, "/v1/status", &[], Handler::Status),
+    route(Method::GET, "/v1/openapi.json", &[], Handler::Description),
 ];
 
 const fn route(
@@ -92,18 +98,25 @@ async fn answer(
     body: Body,
 ) -> Result<Response, CallFailure> {
     let Parts { method, uri, headers, .. } = head;
-    let (route, key) = find(method, uri.path())?;
+    let (route, names) = find(method, uri.path())?;
     let params = Params::of_query(uri.query());
     route.check_params(&params)?;
     let current_client = async || {
         site.wait_for_users().await;
         log_in(site, from, headers)
     };
-    match route.handler {
-        Handler::Append => {
+    let key = names.key.clone();
+    let submission = async || -> Result<_, CallFailure> {
+        if cors::listed_origin(headers, &site.settings.origins).is_none() {
             site.check_origin(headers)?;
-            append::run(site, &current_client().await?, key, headers, body).await
         }
+        Ok(Submission { site, client: current_client().await?, names, headers })
+    };
+    match route.handler {
+        Handler::Append => append::run(submission().await?, &params, body).await,
+        Handler::CreateGroup => groups::create(submission().await?, body).await,
+        Handler::Fetch => groups::fetch(submission().await?, body).await,
+        Handler::Settle => groups::settle(submission().await?, body).await,
         Handler::Read => read::page(&current_client().await?, key, &params).await,
         Handler::Follow => {
             events::follow(site, &current_client().await?, key, &params, headers).await
@@ -133,13 +146,13 @@ fn rejected(rejection: Rejection) -> CallFailure {
     }
 }
 
-/// The route of a request, and the key in its path.
-fn find(method: &Method, path: &str) -> Result<(&'static Route, Bytes), CallFailure> {
+/// The route of a request, and the names in its path.
+fn find(method: &Method, path: &str) -> Result<(&'static Route, Names), CallFailure> {
     // hyper sends no body in reply to HEAD.
     let served_as = if method == Method::HEAD { &Method::GET } else { method };
     for route in ROUTES.iter().filter(|route| route.method == served_as) {
-        if let Some(key) = route.key_in(path) {
-            return Ok((route, key));
+        if let Some(names) = route.names_in(path) {
+            return Ok((route, names));
         }
     }
     let methods = methods_of(path);
@@ -154,7 +167,7 @@ fn find(method: &Method, path: &str) -> Result<(&'static Route, Bytes), CallFail
 
 /// The methods that a path takes, as in the header `Allow`.
 fn methods_of(path: &str) -> String {
-    let routes = ROUTES.iter().filter(|route| route.key_in(path).is_some());
+    let routes = ROUTES.iter().filter(|route| route.names_in(path).is_some());
     let mut methods: Vec<&str> = routes.map(|route| route.method.as_str()).collect();
     if methods.contains(&Method::GET.as_str()) {
         methods.push(Method::HEAD.as_str());
@@ -163,14 +176,21 @@ fn methods_of(path: &str) -> String {
 }
 
 impl Route {
-    /// `None` if the path has another pattern. The key is empty for a pattern without one.
-    fn key_in(&self, path: &str) -> Option<Bytes> {
-        let Some((before, behind)) = self.pattern.split_once(NAME) else {
-            return (path == self.pattern).then(Bytes::new);
-        };
-        let name = path.strip_prefix(before)?.strip_suffix(behind)?;
-        let is_one_segment = !name.is_empty() && !name.contains('/');
-        is_one_segment.then(|| percent_decode_str(name).collect())
+    /// `None` if the path has another pattern.
+    fn names_in(&self, path: &str) -> Option<Names> {
+        let mut names = Names::default();
+        let mut segments = path.split('/');
+        for expected in self.pattern.split('/') {
+            let segment = segments.next()?;
+            let name = || (!segment.is_empty()).then(|| percent_decode_str(segment).collect());
+            match expected {
+                "{name}" => names.key = name()?,
+                "{group}" => names.group = name()?,
+                _ if segment == expected => {}
+                _ => return None,
+            }
+        }
+        segments.next().is_none().then_some(names)
     }
 
     /// Refuses a parameter that would be ignored: an unknown one, or a repeated one.
@@ -196,6 +216,7 @@ impl Route {
 mod tests {
     use std::collections::BTreeSet;
 
+    use bytes::Bytes;
     use serde_json::Value;
 
     use super::*;
@@ -220,7 +241,8 @@ mod tests {
 
     #[test]
     fn a_key_is_one_segment_of_any_bytes() {
-        let key = |path| find(&Method::GET, path).map(|(_, key)| key).map_err(|it| it.reason());
+        let key =
+            |path| find(&Method::GET, path).map(|(_, names)| names.key).map_err(|it| it.reason());
         assert_eq!(key("/v1/streams/a%2F+%ff/events"), Ok(Bytes::from_static(b"a/+\xff")));
         assert_eq!(key("/v1/streams/a/b/entries"), Err("NO_SUCH_PATH"));
         assert_eq!(key("/v1/streams//entries"), Err("NO_SUCH_PATH"));

@@ -30,7 +30,8 @@ pub(super) fn check_origin(headers: &HeaderMap, hosts: &[String]) -> Result<(), 
         return Ok(());
     }
     let message = "the request comes from a page of another site. Behind a proxy, pass on the \
-                   header Host, or add the proxy's name to web.hosts";
+                   header Host, or add the proxy's name to web.hosts. Pages that use the API \
+                   belong in web.origins";
     Err(CallFailure::refused(Code::PermissionDenied, "FOREIGN_ORIGIN", message))
 }
 

@@ -8,6 +8,7 @@ mod api;
 mod bodies;
 mod connection;
 mod console;
+mod cors;
 mod guard;
 mod limits;
 mod listener;
@@ -23,7 +24,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use axum::extract::{Request, State};
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
@@ -117,14 +118,16 @@ async fn web(
     Extension(peer): Extension<Peer>,
     request: Request,
 ) -> Response {
-    if pages.web.is_none() {
+    let Some(settings) = &pages.web else {
         return (StatusCode::NOT_FOUND, TURNED_OFF).into_response();
-    }
+    };
     let began = Instant::now();
     // Before `admit`, so that a stopping node either refuses the request or waits for it.
     let _running = pages.begin_request();
     let is_api = request.uri().path().starts_with(api::PREFIX);
+    let origin = cors::listed_origin(request.headers(), &settings.origins).filter(|_| is_api);
     let mut response = match admit(&pages, peer) {
+        _ if origin.is_some() && request.method() == Method::OPTIONS => cors::preflight(),
         Ok(console) if is_api => api::serve(console.site(), peer.address, request).await,
         Ok(console) => console.serve(peer.address, request).await,
         Err(failure) if is_api => api::refuse(&request.into_parts().0, &failure),
@@ -134,6 +137,9 @@ async fn web(
     };
     metrics::observe_request(Port::Http, Some(began.elapsed()));
     let headers = response.headers_mut();
+    if let Some(origin) = origin {
+        cors::allow(origin, headers);
+    }
     for (name, value) in guard::HEADERS {
         headers.insert(name, HeaderValue::from_static(value));
     }

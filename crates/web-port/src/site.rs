@@ -32,6 +32,8 @@ pub(super) struct Settings {
     pub(super) resp: String,
     pub(super) entry_bytes_max: usize,
     hosts: Vec<String>,
+    /// Other sites whose pages may use the API.
+    pub(super) origins: Vec<String>,
     /// The most responses that have no end in sight.
     places_count: usize,
     bodies_bytes: usize,
@@ -66,6 +68,7 @@ impl Settings {
             resp: advertised.outside.resp.unwrap_or(advertised.resp),
             entry_bytes_max: size(limits.entry_bytes_max),
             hosts: [&config.node.web.hosts[..], &[advertised.grpc]].concat(),
+            origins: config.node.web.origins.clone(),
             places_count: limits.connections_max - limits.connections_max / SHORT_REQUESTS_SHARE,
             bodies_bytes: size(limits.memory / BODIES_SHARE),
         }
@@ -134,8 +137,8 @@ impl Site {
         self.places.clone().try_acquire_owned().map_err(|_| {
             let count = self.settings.places_count;
             let message = format!(
-                "this node serves {count} followers and exports already; try another node, or \
-                 raise limits.connections_max"
+                "this node serves {count} followers, waiting fetches and exports already; try another \
+                 node, or raise limits.connections_max"
             );
             CallFailure::refused(Code::ResourceExhausted, "TOO_MANY_CALLS", message)
         })

@@ -10,6 +10,7 @@ mod port;
 mod proxy;
 mod schema;
 mod upgrade;
+mod workers;
 
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, Stdio};

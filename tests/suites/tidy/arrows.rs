@@ -56,7 +56,7 @@ const FENCED: &[(&str, &[&str])] = &[
     ("zstd", &["archive", "backup-repository"]),
     ("ottavino", &["script"]),
     ("croner", &["calendar"]),
-    ("jiff", &["calendar"]),
+    ("jiff", &["calendar", "weir"]),
     ("openraft", &["replica", "replication", "shards"]),
     (
         "tonic",

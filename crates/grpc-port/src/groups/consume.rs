@@ -10,11 +10,13 @@ use futures::future::OptionFuture;
 use futures::stream::{BoxStream, FuturesOrdered};
 use futures::{Stream, StreamExt};
 use port_common::failure::CallFailure;
+use port_common::group::GroupCall;
+use port_common::group::settle::Settling;
+use streams::delivery::Settled;
 use tonic::Status;
 use weir_proto::v1;
 
-use super::call::GroupCall;
-use super::deliver::{Fetching, Recipient, Settling};
+use super::deliver::{Client, Fetching};
 use super::messages;
 use crate::convert::fields_bytes;
 use crate::limits::{RUST_CLIENT_MESSAGE_BYTES, SETTLING_MAX};
@@ -23,7 +25,7 @@ type Requests = BoxStream<'static, Result<v1::ConsumeRequest, Status>>;
 
 struct Consume {
     group: GroupCall,
-    recipient: Recipient,
+    client: Client,
     requests: Requests,
     credit_entries: u64,
     /// Negative after an entry has overdrawn it.
@@ -59,7 +61,7 @@ pub(super) async fn start(
     let default = if is_rust_client { RUST_CLIENT_MESSAGE_BYTES } else { message_bytes_default };
     let mut call = Consume {
         group,
-        recipient: Recipient::new(take(&mut first.consumer), first.message_bytes_max, default),
+        client: Client::new(take(&mut first.consumer), first.message_bytes_max, default),
         requests,
         credit_entries: 0,
         credit_bytes: if first.credit_bytes == 0 { i64::MAX } else { 0 },
@@ -135,9 +137,9 @@ impl Consume {
     /// The response to the oldest proposed settlements.
     fn settled(
         &self,
-        results: Result<Vec<i32>, CallFailure>,
+        results: Result<Vec<Settled>, CallFailure>,
     ) -> Result<Option<v1::ConsumeResponse>, Status> {
-        match results {
+        match results.map(messages::results) {
             Ok(results) => Ok(Some(v1::ConsumeResponse { results, ..Default::default() })),
             Err(failure) if self.settling.is_empty() => Err(failure.into()),
             // Later settlements may still succeed.
@@ -150,12 +152,12 @@ impl Consume {
         self.credit_bytes = self.credit_bytes.saturating_add_unsigned(request.credit_bytes);
         if request.stop && self.delivering == Delivering::On {
             self.delivering = Delivering::Stopping;
-            self.recipient.stop.cancel();
+            self.client.recipient.stop.cancel();
         }
         if !request.settlements.is_empty() {
             let settlements = messages::settlements(request.settlements)?;
-            self.recipient.last_delivery.note_settlements(&settlements);
-            self.settling.push_back(self.group.propose(settlements));
+            self.client.recipient.last_delivery.note_settlements(&settlements);
+            self.settling.push_back(self.group.settle(settlements));
         }
         Ok(())
     }
@@ -163,8 +165,7 @@ impl Consume {
     fn fetch(&mut self) {
         let entries = self.credit_entries;
         let bytes = self.credit_bytes.unsigned_abs();
-        self.fetching =
-            Some(self.group.clone().start_fetch(self.recipient.clone(), entries, bytes, None));
+        self.fetching = Some(self.client.fetch(self.group.clone(), entries, bytes, None));
     }
 
     fn deliver(&mut self, fetched: v1::FetchResponse) -> v1::ConsumeResponse {

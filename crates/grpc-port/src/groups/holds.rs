@@ -4,57 +4,55 @@ use bytes::Bytes;
 use port_common::backend::Backend;
 use port_common::checks;
 use port_common::failure::{CallFailure, Code};
+use port_common::group::GroupCall;
 use streams::command::Command;
 use streams::controls::{BlockingKey, Holds, Pause};
 use streams::quotas::QuotaUsage;
 use streams::reply::GroupStatus;
 use weir_proto::v1;
 
-use super::call::GroupCall;
 use super::messages;
 use crate::convert;
 
 /// The blocking keys for a request that names no number: as many as a person reads at a glance.
 const BLOCKING_KEYS_DEFAULT: u64 = 10;
 
-impl GroupCall {
-    pub(super) async fn pause(
-        self,
-        request: v1::PauseGroupRequest,
-    ) -> Result<v1::PauseGroupResponse, CallFailure> {
-        let pause = match request.duration_ms {
-            None => Pause::UntilResumed,
-            // A computed time that has run out must not pause the group for good.
-            Some(0) => {
-                let message = "a pause lasts at least 1 ms; without a duration it has no end";
-                return Err(CallFailure::invalid("PAUSE_ZERO", message));
-            }
-            Some(ms) => checks::pause(ms)?,
-        };
-        self.set_pause(pause).await?;
-        Ok(v1::PauseGroupResponse {})
-    }
+pub(super) async fn pause(
+    call: GroupCall,
+    request: v1::PauseGroupRequest,
+) -> Result<v1::PauseGroupResponse, CallFailure> {
+    let pause = match request.duration_ms {
+        None => Pause::UntilResumed,
+        // A computed time that has run out must not pause the group for good.
+        Some(0) => {
+            let message = "a pause lasts at least 1 ms; without a duration it has no end";
+            return Err(CallFailure::invalid("PAUSE_ZERO", message));
+        }
+        Some(ms) => checks::pause(ms)?,
+    };
+    set_pause(call, pause).await?;
+    Ok(v1::PauseGroupResponse {})
+}
 
-    pub(super) async fn resume(self) -> Result<v1::ResumeGroupResponse, CallFailure> {
-        self.set_pause(Pause::None).await?;
-        Ok(v1::ResumeGroupResponse {})
-    }
+pub(super) async fn resume(call: GroupCall) -> Result<v1::ResumeGroupResponse, CallFailure> {
+    set_pause(call, Pause::None).await?;
+    Ok(v1::ResumeGroupResponse {})
+}
 
-    async fn set_pause(self, pause: Pause) -> Result<(), CallFailure> {
-        let Self { backend, key, group, deadline } = self;
-        backend.write(Command::Pause { key, group, pause }, deadline).await.map(drop)
-    }
+async fn set_pause(call: GroupCall, pause: Pause) -> Result<(), CallFailure> {
+    let GroupCall { backend, key, group, deadline } = call;
+    backend.write(Command::Pause { key, group, pause }, deadline).await.map(drop)
+}
 
-    pub(super) async fn holds(
-        self,
-        request: v1::GetHoldsRequest,
-    ) -> Result<v1::Holds, CallFailure> {
-        let keys_max = match request.keys_max {
-            0 => BLOCKING_KEYS_DEFAULT,
-            count => u64::from(count),
-        };
-        Ok(message(self.backend.holds(&self.key, &self.group, keys_max).await?))
-    }
+pub(super) async fn holds(
+    call: GroupCall,
+    request: v1::GetHoldsRequest,
+) -> Result<v1::Holds, CallFailure> {
+    let keys_max = match request.keys_max {
+        0 => BLOCKING_KEYS_DEFAULT,
+        count => u64::from(count),
+    };
+    Ok(message(call.backend.holds(&call.key, &call.group, keys_max).await?))
 }
 
 /// The message for a group of the stream `key`, with what holds it back.

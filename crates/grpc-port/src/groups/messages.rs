@@ -2,12 +2,17 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use port_common::checks::{StatedControls, StatedPolicy, StatedQuotas, at_most};
+use port_common::backend::Backend;
+use port_common::checks::{StatedControls, StatedPolicy, StatedQuotas};
+use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
+use port_common::group::GroupCall;
+use port_common::group::create::{ACK_WAIT_MS_DEFAULT, RequestedPolicy};
+use port_common::group::settle::{self, StatedAction, StatedSettlement};
+use port_common::token;
 use streams::command::GroupStart;
 use streams::controls::Controls;
-use streams::delivery::{Action, Fetched, Settled, Token, cut_reason};
-use streams::limits::POLICY_MS_MAX;
+use streams::delivery::{Action, Fetched, Settled, Token};
 use streams::policy::{Policy, Unstated};
 use streams::quotas::Quotas;
 use streams::reply::{Entry, GroupStatus};
@@ -15,22 +20,20 @@ use weir_proto::v1;
 use weir_proto::v1::position::Position;
 
 use crate::convert;
-use crate::limits::ITEMS_MAX;
 
-/// Without a limit, the entries of a lost response would stay pending for ever.
-const ACK_WAIT_MS_DEFAULT: u64 = 30_000;
-
-/// The policy in a request.
-pub(super) struct RequestedPolicy {
-    pub(super) policy: Box<Policy>,
-    pub(super) unstated: Option<Unstated>,
-}
-
-impl RequestedPolicy {
-    /// Whether a group with the policy `present` has all that was requested.
-    pub(super) fn matches(&self, present: &Policy) -> bool {
-        self.policy.completed(self.unstated, present) == *present
+/// Each name comes as text and as bytes, of which one must be set.
+pub(super) fn call(
+    backend: Backend,
+    stream: (String, Bytes),
+    group: (String, Bytes),
+    deadline: Option<Deadline>,
+) -> Result<GroupCall, CallFailure> {
+    let key = convert::key_with_bytes_twin(stream.0, stream.1)?;
+    let group = convert::name_with_bytes_twin("group", "TWO_GROUPS", group.0, group.1)?;
+    if group.is_empty() {
+        return Err(CallFailure::invalid("NO_GROUP", "`group` is empty"));
     }
+    Ok(GroupCall { backend, key, group, deadline })
 }
 
 pub(super) fn policy(policy: v1::Policy) -> Result<RequestedPolicy, CallFailure> {
@@ -147,51 +150,35 @@ pub(super) fn start(position: v1::Position) -> Result<GroupStart, CallFailure> {
 
 /// The message for a delivery; `None` if its entry has been deleted since.
 pub(super) fn delivery(fetched: Fetched<Entry>) -> Option<v1::Delivery> {
-    let token = convert::token([fetched.entry.id.ms, fetched.entry.id.seq, fetched.number]);
+    let token = settle::token_of(&fetched);
     let entry = Some(convert::entry_message(fetched.entry)?);
     Some(v1::Delivery { entry, token, deliveries: fetched.deliveries })
 }
 
 /// Fails if there are too many, or if one is invalid.
 pub(super) fn settlements(all: Vec<v1::Settlement>) -> Result<Vec<(Token, Action)>, CallFailure> {
-    at_most("the number of settlements", all.len() as u64, ITEMS_MAX.into())?;
-    all.into_iter().map(settlement).collect()
+    settle::checked(all.into_iter().map(settlement))
 }
 
-fn settlement(settlement: v1::Settlement) -> Result<(Token, Action), CallFailure> {
-    let [ms, seq, number] =
-        convert::token_numbers(settlement.token.as_bytes()).ok_or_else(|| {
-            CallFailure::invalid("BAD_TOKEN", "`token` is not the token of a delivery")
-        })?;
-    let reason = cut_reason(settlement.reason.as_bytes());
-    let checked = |delay_ms: Option<u64>| {
-        at_most("`delay_ms`", delay_ms.unwrap_or(0), POLICY_MS_MAX).map(|()| delay_ms)
+fn settlement(settlement: v1::Settlement) -> StatedSettlement {
+    let action = match settlement.action() {
+        v1::Action::Unspecified => None,
+        v1::Action::Ack => Some(StatedAction::Ack),
+        v1::Action::Retry => Some(StatedAction::Retry),
+        v1::Action::Release => Some(StatedAction::Release),
+        v1::Action::Extend => Some(StatedAction::Extend),
+        v1::Action::DeadLetter => Some(StatedAction::DeadLetter),
     };
-    let action = match (settlement.action(), settlement.delay_ms) {
-        (v1::Action::Unspecified, _) => {
-            return Err(CallFailure::invalid(
-                "NO_ACTION",
-                "a settlement needs an `action`, such as ACK",
-            ));
-        }
-        (v1::Action::Retry, delay_ms) => Action::Retry { delay_ms: checked(delay_ms)?, reason },
-        (v1::Action::Release, delay_ms) => {
-            Action::Release { delay_ms: checked(delay_ms)?.unwrap_or(0), reason }
-        }
-        (_, Some(_)) => {
-            return Err(CallFailure::invalid(
-                "DELAY_WITHOUT_RETRY",
-                "`delay_ms` needs RETRY or RELEASE",
-            ));
-        }
-        (v1::Action::Ack, _) => Action::Ack,
-        (v1::Action::Extend, _) => Action::Extend,
-        (v1::Action::DeadLetter, _) => Action::DeadLetter { reason },
-    };
-    Ok((Token { id: EntryId::new(ms, seq), number }, action))
+    let v1::Settlement { token, delay_ms, reason, .. } = settlement;
+    StatedSettlement { token, action, delay_ms, reason }
 }
 
-pub(super) fn result(settled: Settled) -> i32 {
+/// The numbers of [`v1::SettleResult`].
+pub(super) fn results(all: Vec<Settled>) -> Vec<i32> {
+    all.into_iter().map(result).collect()
+}
+
+fn result(settled: Settled) -> i32 {
     i32::from(match settled {
         Settled::Done => v1::SettleResult::Settled,
         Settled::NotYours => v1::SettleResult::NotYours,
@@ -202,13 +189,13 @@ pub(super) fn result(settled: Settled) -> i32 {
 /// The page token for the ids that are left; empty if there are none.
 pub(super) fn page_token(rest: Option<(EntryId, EntryId)>) -> Bytes {
     rest.map_or_else(Bytes::new, |(start, end)| {
-        convert::token([start.ms, start.seq, end.ms, end.seq]).into()
+        token::text([start.ms, start.seq, end.ms, end.seq]).into()
     })
 }
 
 /// The ids that a [`page_token`] names; all ids for the first page.
 pub(super) fn page_range(token: &[u8]) -> Result<(EntryId, EntryId), CallFailure> {
-    match convert::token_numbers(token) {
+    match token::numbers(token) {
         Some([ms, seq, end_ms, end_seq]) => {
             Ok((EntryId::new(ms, seq), EntryId::new(end_ms, end_seq)))
         }

@@ -1,18 +1,21 @@
-//! `POST /v1/streams/{name}/entries`: appends an entry, or a list of them.
+//! `POST /v1/streams/{name}/entries`: appends an entry or a list of them, or schedules one.
 
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use base::{EntryId, Feature, Format};
-use bytes::Bytes;
 use port_common::append::{self, Entries, RequestName};
+use port_common::entry_json::Text;
 use port_common::failure::{CallFailure, Outcome};
 use port_common::rights::Operation;
 use serde_json::json;
+use streams::schedule::{Naming, Schedule, When};
 
+use super::request::Submission;
 use super::response;
-use crate::guard;
-use crate::site::{Client, Site};
+use crate::params::Params;
+
+pub(super) const PARAMS: &[&str] = &["delay_ms", "time_ms"];
 
 /// A stream keeps request ids in memory.
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
@@ -21,22 +24,28 @@ const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 type Answer = Result<EntryId, CallFailure>;
 
 pub(super) async fn run(
-    site: &Site,
-    client: &Client,
-    key: Bytes,
-    headers: &HeaderMap,
+    request: Submission<'_>,
+    params: &Params,
     body: Body,
 ) -> Result<Response, CallFailure> {
-    let backend = client.doing(Operation::Append)?;
-    // Before the body, so that a user without the right occupies no memory.
-    backend.permit.check_keys([&key].into_iter())?;
-    check_encoding(headers)?;
-    let idempotency_key = idempotency_key(headers)?;
+    let when = when(params)?;
+    let backend =
+        request.doing(if when.is_some() { Operation::Schedule } else { Operation::Append })?;
+    let idempotency_key = idempotency_key(request.headers)?;
 
-    let body = site.receive(body).await?;
-    let Entries { all, is_list } = Entries::of_json(&body.bytes, site.settings.entry_bytes_max)?;
+    let body = request.site.receive(body).await?;
+    let entries = Entries::of_json(&body.bytes, request.site.settings.entry_bytes_max)?;
     let format = backend.shards.format();
-    let producer = idempotency_key.map(|it| producer(format, client.caller.name(), it, all.len()));
+    let user = request.client.caller.name();
+    let producer = idempotency_key.map(|it| producer(format, user, it, entries.all.len()));
+    let key = request.names.key;
+    if let Some(when) = when {
+        let naming = producer.map_or(Naming::Made, |it| Naming::Given(it.name));
+        let schedule = Schedule { key, when, naming, fields: entries.into_scheduled()? };
+        let name = append::schedule(&backend, schedule, None).await?;
+        return Ok(response::json(StatusCode::OK, json!({ "name": Text(&name) }).to_string()));
+    }
+    let Entries { all, is_list } = entries;
     let answers = append::run(&backend, &key, all, producer).await;
     if is_list {
         return Ok(respond_to_list(&answers));
@@ -45,14 +54,17 @@ pub(super) async fn run(
     Ok(response::json(StatusCode::OK, json!({ "id": id.to_string() }).to_string()))
 }
 
-fn check_encoding(headers: &HeaderMap) -> Result<(), CallFailure> {
-    match guard::text(headers, header::CONTENT_ENCODING.as_str()) {
-        None | Some("" | "identity") => Ok(()),
-        Some(other) => {
-            let message =
-                format!("`Content-Encoding` is \"{other:.100}\"; send the body uncompressed");
-            Err(CallFailure::invalid("MALFORMED", message))
-        }
+/// When a delayed entry is due.
+fn when(params: &Params) -> Result<Option<When>, CallFailure> {
+    match (params.number("delay_ms")?, params.number("time_ms")?, params.iter().count()) {
+        (None, None, 0) => Ok(None),
+        (Some(ms), None, _) => Ok(Some(When::InMs(ms))),
+        (None, Some(ms), _) => Ok(Some(When::AtMs(ms))),
+        // An empty value is a script's unset variable, and no wish to append at once.
+        _ => Err(CallFailure::invalid(
+            "BAD_PARAMETER",
+            "give either `delay_ms` or `time_ms` a number",
+        )),
     }
 }
 

@@ -7,7 +7,7 @@ use port_common::failure::CallFailure;
 use port_common::range::{Cursor, entry_bytes};
 use streams::{ReadStory, Texts};
 
-use super::view::{fields, names};
+use super::view::{fields, names, reasons};
 
 /// One request looks at this much at most: some tens of milliseconds, and of megabytes.
 pub(super) const ENTRIES_MAX: u64 = 20_000;
@@ -49,7 +49,7 @@ impl Filter {
 
     pub(super) fn matches(&self, fields: &Texts) -> bool {
         let has_reason = |reason: &String| {
-            ReadStory::of(fields).is_some_and(|it| names::short(&it.reason) == *reason)
+            ReadStory::of(fields).is_some_and(|it| reasons::headline(&it.reason) == *reason)
         };
         self.text.as_ref().is_none_or(|it| it.is_in(fields))
             && self.reason.as_ref().is_none_or(has_reason)

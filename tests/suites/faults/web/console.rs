@@ -60,3 +60,13 @@ fn names_stay_text_users_keep_to_their_rights_and_other_sites_change_nothing() {
         deployment.wait_logged(0, line).unwrap();
     }
 }
+
+#[test]
+#[ignore = "needs curl"]
+fn a_key_of_another_type_is_not_called_missing() {
+    let (cluster, _) = super::one_node("");
+    cluster.client(0).ask("HSET prices mug 8");
+    let (_, page) =
+        super::curl(&[&format!("http://{}/stream?key=prices", cluster.nodes[0].http())]);
+    assert!(page.contains("it is not a stream"), "{page}");
+}

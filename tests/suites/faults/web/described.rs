@@ -36,6 +36,15 @@ impl Api {
         self.ask("post", ENTRIES, &[&["--data-binary", body], options].concat())
     }
 
+    /// `method` is in lower case, as in the description.
+    pub(super) fn send(&self, method: &str, path: &str, body: &Value, options: &[&str]) -> Reply {
+        self.ask(
+            method,
+            path,
+            &[&["-X", &method.to_uppercase(), "-d", &body.to_string()], options].concat(),
+        )
+    }
+
     fn ask(&self, method: &str, path: &str, options: &[&str]) -> Reply {
         let url = format!("http://{}{path}", self.address);
         let (status, text) = curl(&[options, &[&url]].concat());
@@ -48,11 +57,14 @@ impl Api {
     }
 }
 
-/// A path as the description has it: without its query and the name of its stream.
+/// A path as the description has it: without its query and its names.
 fn pattern_of(path: &str) -> String {
     let path = path.split('?').next().unwrap();
     match path.split('/').collect::<Vec<_>>()[..] {
         ["", "v1", "streams", _, rest] => format!("/v1/streams/{{name}}/{rest}"),
+        ["", "v1", "streams", _, "groups", _, ref rest @ ..] => {
+            [&["/v1/streams/{name}/groups/{group}"], rest].concat().join("/")
+        }
         _ => path.to_owned(),
     }
 }

@@ -37,9 +37,7 @@ pub(super) async fn append(visit: &Visit<'_>) -> Result<Next, CallFailure> {
 fn schedule(visit: &Visit<'_>, key: Bytes, json: &str, due: &str) -> Result<Change, CallFailure> {
     let when = units::parse_when("due", due, visit.now_ms)?;
     let entries = Entries::of_json(json.as_bytes(), visit.site.settings.entry_bytes_max)?;
-    let Ok([fields]) = <[Texts; 1]>::try_from(entries.all) else {
-        return Err(CallFailure::invalid("MALFORMED", "schedule one entry at a time, not a list"));
-    };
+    let fields = entries.into_scheduled()?;
     // As a name, the producer lets a double click schedule once.
     let name = producer(visit, &format!("{due}\n{json}"));
     let name = name.map(|it| it.name.slice(..NAME_BYTES));

@@ -21,7 +21,7 @@ use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
 use crate::console::view::routes::{Action, View};
 use crate::console::view::table::{Column, table};
-use crate::console::view::{fields, names, parts, sentences, units};
+use crate::console::view::{fields, names, parts, reasons, sentences, units};
 use crate::console::visit::Visit;
 
 const PAGE_LETTERS: usize = 50;
@@ -30,7 +30,7 @@ const PAGE_LETTERS: usize = 50;
 const SAMPLED_MAX: u64 = 5000;
 
 /// The page offers this many reasons, the most frequent.
-const REASONS_MAX: usize = 12;
+const REASONS_MAX: usize = 8;
 
 const STREAM_COLUMNS: [Column; 3] =
     [Column::text("Dead-letter stream"), Column::text("Filled by"), Column::number("Dead letters")];
@@ -124,7 +124,7 @@ impl Subject<'_> {
         let mut counts: BTreeMap<String, u64> = BTreeMap::new();
         let count_and_skip = |letter: &Texts| {
             if let Some(story) = ReadStory::of(letter) {
-                *counts.entry(names::short(&story.reason)).or_default() += 1;
+                *counts.entry(reasons::headline(&story.reason)).or_default() += 1;
             }
             false
         };
@@ -224,7 +224,7 @@ fn entry_and_story(letter: &Texts) -> Markup {
     html! {
         (fields::preview(&story.fields))
         p.muted {
-            span.tag.bad { bdi { (names::short(&story.reason)) } } " "
+            span.tag.bad { bdi { (reasons::headline(&story.reason)) } } " "
             (sentences::story(&story))
         }
     }

@@ -19,7 +19,7 @@ use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
 use crate::console::view::routes::{Action, View};
 use crate::console::view::table::{Column, table};
-use crate::console::view::{fields, form, names, parts, sentences, units};
+use crate::console::view::{fields, form, parts, reasons, sentences, units};
 use crate::console::visit::{Visit, or_reason};
 
 /// The groups that the page asks. Each may take a search of its dead letters.
@@ -27,9 +27,6 @@ const GROUPS_MAX: u64 = 10;
 
 /// The blocking keys of a group among which the page looks for that of the entry.
 const BLOCKING_KEYS_MAX: u64 = 100;
-
-/// A longer reason is shown in part.
-const REASON_BYTES_MAX: usize = 4 << 10;
 
 const GROUP_COLUMNS: [Column; 2] = [Column::text("Group"), Column::text("The entry")];
 
@@ -128,13 +125,12 @@ impl Subject<'_> {
 
     fn story(&self, story: &ReadStory) -> Markup {
         let age = units::age(self.id, self.visit.now_ms);
-        let reason = names::cut(&story.reason, REASON_BYTES_MAX);
         html! {
             p {
                 (sentences::story(story))
                 @if !age.is_empty() { " That was " (age) "." }
             }
-            p { "Reason: " span.tag.bad { bdi { (reason) } } }
+            p { "Reason: " (reasons::whole(&story.reason)) }
             p.muted { "A redrive hands the entry to that group again, and deletes this letter." }
         }
     }

@@ -14,7 +14,7 @@ use streams::reply::GroupStatus;
 
 use crate::console::view::link::Link;
 use crate::console::view::table::{Column, table};
-use crate::console::view::{fields, names, parts, units};
+use crate::console::view::{fields, names, parts, reasons, units};
 use crate::console::visit::Visit;
 
 const COLUMNS: [Column; 3] =
@@ -100,7 +100,7 @@ fn until_rate(wait_ms: u64) -> String {
 pub(super) fn reason(reason: Option<&Bytes>) -> Markup {
     html! {
         @if let Some(reason) = reason {
-            div { span.muted { "Last reason: " } bdi { (String::from_utf8_lossy(reason)) } }
+            div { span.muted { "Last reason: " } bdi { (reasons::headline(reason)) } }
         }
     }
 }

@@ -17,7 +17,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The last delivery that a call has received and not settled, if any. Clones share it.
 #[derive(Clone, Default)]
-pub(super) struct LastDelivery(Arc<watch::Sender<Option<Unsettled>>>);
+pub struct LastDelivery(Arc<watch::Sender<Option<Unsettled>>>);
 
 #[derive(Clone, Copy)]
 struct Unsettled {
@@ -35,7 +35,7 @@ impl LastDelivery {
     }
 
     /// Notes the settlements that the call's client has sent.
-    pub(super) fn note_settlements(&self, settlements: &[(Token, Action)]) {
+    pub fn note_settlements(&self, settlements: &[(Token, Action)]) {
         let is_settled = |last: &mut Unsettled| {
             settlements
                 .iter()

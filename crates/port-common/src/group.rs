@@ -1,0 +1,9 @@
+//! `GroupCall`: a call about one group. Workers over gRPC and over HTTP create, fetch and settle with it.
+
+mod call;
+pub mod create;
+pub mod fetch;
+mod last_delivery;
+pub mod settle;
+
+pub use call::GroupCall;

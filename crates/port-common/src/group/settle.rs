@@ -1,0 +1,100 @@
+//! Settling deliveries by their tokens.
+
+use base::EntryId;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use serde::Deserialize;
+use streams::command::Command;
+use streams::delivery::{Action, Fetched, Settled, Token, cut_reason};
+use streams::limits::POLICY_MS_MAX;
+use streams::reply::{Entry, Reply};
+
+use super::call::GroupCall;
+use crate::checks::at_most;
+use crate::failure::CallFailure;
+use crate::limits::ITEMS_MAX;
+use crate::token;
+
+/// Settlements that were proposed.
+pub type Settling = BoxFuture<'static, Result<Vec<Settled>, CallFailure>>;
+
+/// A settlement as callers state it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with `token` and `action`")]
+pub struct StatedSettlement {
+    pub token: String,
+    pub action: Option<StatedAction>,
+    pub delay_ms: Option<u64>,
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// An [`Action`] without its details.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum StatedAction {
+    Ack,
+    Retry,
+    Release,
+    Extend,
+    DeadLetter,
+}
+
+/// The text by which a caller settles a delivery.
+pub fn token_of(fetched: &Fetched<Entry>) -> String {
+    token::text([fetched.entry.id.ms, fetched.entry.id.seq, fetched.number])
+}
+
+/// Fails if there are too many, or if one is invalid.
+pub fn checked(
+    all: impl ExactSizeIterator<Item = StatedSettlement>,
+) -> Result<Vec<(Token, Action)>, CallFailure> {
+    at_most("the number of settlements", all.len() as u64, ITEMS_MAX.into())?;
+    all.map(StatedSettlement::checked).collect()
+}
+
+impl StatedSettlement {
+    fn checked(self) -> Result<(Token, Action), CallFailure> {
+        let invalid = |reason, message| Err(CallFailure::invalid(reason, message));
+        let Some([ms, seq, number]) = token::numbers(self.token.as_bytes()) else {
+            return invalid("BAD_TOKEN", "`token` is not the token of a delivery");
+        };
+        let Some(action) = self.action else {
+            return invalid("NO_ACTION", "a settlement needs an `action`, such as ACK");
+        };
+        let reason = cut_reason(self.reason.as_bytes());
+        let action = match (action, self.delay_ms) {
+            (StatedAction::Retry, delay_ms) => Action::Retry { delay_ms, reason },
+            (StatedAction::Release, delay_ms) => {
+                Action::Release { delay_ms: delay_ms.unwrap_or(0), reason }
+            }
+            (_, Some(_)) => {
+                return invalid("DELAY_WITHOUT_RETRY", "`delay_ms` needs RETRY or RELEASE");
+            }
+            (StatedAction::Ack, None) => Action::Ack,
+            (StatedAction::Extend, None) => Action::Extend,
+            (StatedAction::DeadLetter, None) => Action::DeadLetter { reason },
+        };
+        at_most("`delay_ms`", self.delay_ms.unwrap_or(0), POLICY_MS_MAX)?;
+        Ok((Token { id: EntryId::new(ms, seq), number }, action))
+    }
+}
+
+impl GroupCall {
+    /// Proposes settlements at once.
+    pub fn settle(&self, settlements: Vec<(Token, Action)>) -> Settling {
+        if settlements.is_empty() {
+            // Polling workers settle after every fetch. That must not cost a log entry.
+            return std::future::ready(Ok(Vec::new())).boxed();
+        }
+        let key = self.key.clone();
+        let group = self.group.clone();
+        let answer = self.backend.write(Command::Settle { key, group, settlements }, self.deadline);
+        Box::pin(async move {
+            match answer.await? {
+                Reply::Settled(results) => Ok(results),
+                _ => Err(CallFailure::unexpected_reply("a settlement")),
+            }
+        })
+    }
+}

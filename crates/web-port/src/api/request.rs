@@ -1,0 +1,65 @@
+//! What the requests with a body have in common.
+
+use axum::body::Body;
+use axum::http::{HeaderMap, header};
+use bytes::Bytes;
+use port_common::backend::Backend;
+use port_common::failure::CallFailure;
+use port_common::rights::Operation;
+use serde::de::DeserializeOwned;
+
+use crate::guard;
+use crate::site::{Client, Site};
+
+/// The largest body that holds no entries: room for the most settlements, each with a long reason.
+const OPTIONS_BYTES_MAX: usize = 2 << 20;
+
+/// The names in a path. One that its pattern lacks is empty.
+#[derive(Debug, Default)]
+pub(super) struct Names {
+    pub(super) key: Bytes,
+    pub(super) group: Bytes,
+}
+
+/// A request that changes something, from an admitted caller and origin.
+pub(super) struct Submission<'a> {
+    pub(super) site: &'a Site,
+    pub(super) client: Client,
+    pub(super) names: Names,
+    pub(super) headers: &'a HeaderMap,
+}
+
+impl Submission<'_> {
+    /// The backend for the request. Asked before the body is read, so that a user without the right
+    /// occupies no memory.
+    pub(super) fn doing(&self, operation: Operation) -> Result<Backend, CallFailure> {
+        let backend = self.client.doing(operation)?;
+        backend.permit.check_keys([&self.names.key].into_iter())?;
+        check_encoding(self.headers)?;
+        Ok(backend)
+    }
+
+    /// Reads a body with one JSON object. An empty body counts as an empty object.
+    pub(super) async fn options<T: DeserializeOwned>(&self, body: Body) -> Result<T, CallFailure> {
+        let body = self.site.receive_at_most(OPTIONS_BYTES_MAX, body).await?;
+        let json = body.bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body.bytes);
+        let json = match json.trim_ascii().first() {
+            None => b"{}",
+            Some(b'{') => json,
+            Some(_) => return Err(CallFailure::invalid("MALFORMED", "the body is no JSON object")),
+        };
+        serde_json::from_slice(json)
+            .map_err(|error| CallFailure::invalid("MALFORMED", format!("in the body: {error}")))
+    }
+}
+
+fn check_encoding(headers: &HeaderMap) -> Result<(), CallFailure> {
+    match guard::text(headers, header::CONTENT_ENCODING.as_str()) {
+        None | Some("" | "identity") => Ok(()),
+        Some(other) => {
+            let message =
+                format!("`Content-Encoding` is \"{other:.100}\"; send the body uncompressed");
+            Err(CallFailure::invalid("MALFORMED", message))
+        }
+    }
+}
