@@ -34,7 +34,7 @@ pub(crate) use import::{Import, SourceLogin};
 /// Begin with `weir demo`, which kills a leader and shows that nothing is lost, or with `weir dev`,
 /// which runs a cluster on this machine for redis-cli on port 6379, 6389 or 6399.
 #[derive(Debug, Parser)]
-#[command(name = "weir", version, max_term_width = 100, disable_help_subcommand = true)]
+#[command(name = "weir", version, max_term_width = 100)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -56,10 +56,10 @@ pub(crate) enum Command {
     Status(Status),
     Append(Append),
     Read(Read),
-    /// List and trim streams, set their retention and defaults, see their scheduled entries.
+    /// List, trim and delete streams, set their retention and defaults, see their scheduled entries.
     #[command(subcommand)]
     Stream(stream::Command),
-    /// List consumer groups, set their policies, pause them, inspect and retry their entries.
+    /// Create, list, pause and delete consumer groups, set their policies, inspect and retry their entries.
     #[command(subcommand)]
     Group(group::Command),
     /// Add, list and remove users.
@@ -92,6 +92,8 @@ pub(crate) enum Command {
     Health(Health),
     /// Print a completion script for a shell, for example `weir completions bash`.
     Completions(Completions),
+    /// Print the version.
+    Version,
 }
 
 #[derive(Args, Debug)]
@@ -122,6 +124,12 @@ pub(crate) struct Dev {
     /// The directory for configuration, data and logs.
     #[arg(long, value_name = "DIR", default_value = "weir-data")]
     pub(crate) data_dir: PathBuf,
+    /// For tests: one node by default, on free ports, in a small directory that is removed at the end.
+    #[arg(long, conflicts_with_all = ["data_dir", "base_port"])]
+    pub(crate) temporary: bool,
+    /// Stop when the process with this id ends. The libraries' test helpers set this.
+    #[arg(long, value_name = "PID", hide = true)]
+    pub(crate) parent: Option<i32>,
     /// Restart a node when it dies.
     #[arg(long)]
     pub(crate) restart: bool,

@@ -35,6 +35,7 @@ mod upgrade;
 mod user;
 mod user_by_file;
 mod verify;
+mod version;
 
 use crate::cli::{Command, UpgradeCommand};
 use crate::command_error::CommandError;
@@ -68,5 +69,9 @@ pub(crate) fn run(command: Command) -> Result<(), CommandError> {
         Command::Repair(args) => repair::run(&args),
         Command::Health(args) => health::run(&args),
         Command::Completions(args) => completions::run(&args),
+        Command::Version => {
+            version::print();
+            Ok(())
+        }
     }
 }

@@ -25,6 +25,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::command_error::CommandError;
 use crate::local::cluster::{self, Cluster};
 use crate::local::files::Plan;
+use crate::local::temporary;
 use crate::out;
 use crate::runtime::StopSignals;
 use history::History;
@@ -45,9 +46,7 @@ pub(crate) async fn run(from: Option<&Path>, base_port: u16) -> Result<(), Comma
         None => history::read(Path::new(".")).unwrap_or_else(|error| generated::history(&error)),
     };
     let plan = free_plan(base_port)?;
-    let dir = tempfile::Builder::new().prefix("weir-demo-").tempdir().map_err(|error| {
-        CommandError::machine(format!("cannot create a temporary directory: {error}"))
-    })?;
+    let dir = temporary::directory("weir-demo-")?;
     out::print(format!("starting three nodes on 127.0.0.1 (data in {})", dir.path().display()));
     let nodes = cluster::nodes_of(dir.path(), &plan)?;
     let cluster = Rc::new(tokio::sync::Mutex::new(Cluster::start(&nodes)?));
@@ -66,10 +65,12 @@ pub(crate) async fn run(from: Option<&Path>, base_port: u16) -> Result<(), Comma
 
 /// A plan with free ports: those from `base_port` on or, after a notice, others.
 fn free_plan(base_port: u16) -> Result<Plan, CommandError> {
-    // Temporary directories are often small file systems in memory.
-    let extra = "\n[journal]\nsegment_bytes = \"16MiB\"\nballast_bytes = \"16MiB\"\n\
-                 [limits]\ndisk_free_min = \"64MiB\"\n";
-    let plan = Plan { nodes: 3, shards: SHARDS_DEFAULT, base_port, extra: extra.to_owned() };
+    let plan = Plan {
+        nodes: 3,
+        shards: SHARDS_DEFAULT,
+        base_port,
+        extra: temporary::SMALL_DISK.to_owned(),
+    };
     plan.check()?;
     let in_use = cluster::ports_in_use(plan.ports());
     let Some(port) = in_use.first() else { return Ok(plan) };

@@ -7,3 +7,4 @@ pub(crate) mod ports;
 pub(crate) mod process;
 pub(crate) mod running;
 pub(crate) mod sample;
+pub(crate) mod temporary;

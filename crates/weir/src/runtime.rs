@@ -66,3 +66,15 @@ pub(crate) fn block_on_with_io<T>(
     thread.join().expect("the thread only waits")?;
     result.expect("the runtime has started")
 }
+
+/// Makes the kernel send SIGTERM to this process when `parent` ends.
+pub(crate) fn end_with(parent: i32) -> Result<(), CommandError> {
+    let failed = |error| CommandError::machine(format!("cannot watch the parent process: {error}"));
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
+        .map_err(failed)?;
+    // The parent may have ended before the call above.
+    match rustix::process::getppid() {
+        Some(found) if found.as_raw_nonzero().get() == parent => Ok(()),
+        _ => Err(CommandError::machine("the parent process has ended")),
+    }
+}

@@ -143,3 +143,24 @@ fn a_retention_that_removes_entries_at_once_says_how_many() {
     assert!(warning("--keep-newest 0 --keep-bytes 0").contains("about 100 of the 1001 entries"));
     assert!(warning("--keep-for 1h").contains(" entries of s for good"));
 }
+
+#[test]
+fn groups_and_streams_are_deleted_only_with_consent_and_by_their_exact_name() {
+    let cluster = one_node();
+    let run = |line| json_of(&cluster, line);
+    printed(&cluster, &words("append -s doomed a=1 b=2"), "");
+    assert_eq!(run("read -s doomed")["fields"], json!({ "a=1": "b=2" }));
+    assert_eq!(run("group create -s doomed -g g --max-deliver 3")["deliveries_max"], 3);
+    for (line, cause) in [
+        ("group create -s doomed -g g", "only the group has deliveries_max=3"),
+        ("group rm -s doomed -g g", "0 pending and 1 unread"),
+        ("stream rm -s doomed", "add --yes"),
+        ("stream rm -s domed --yes", "does not exist"),
+    ] {
+        let (_, error) = refused(&cluster, &words(line), b"");
+        assert!(error.contains(cause), "{error}");
+    }
+    assert_eq!(run("group rm -s doomed -g g --yes"), json!({ "deleted": 1 }));
+    assert_eq!(run("stream rm -s doomed --yes"), json!({ "deleted": 1 }));
+    assert_eq!(cluster.client(0).text("EXISTS doomed"), ":0");
+}

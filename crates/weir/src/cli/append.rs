@@ -14,7 +14,8 @@ pub(crate) struct Later {
     /// Schedule the entries: append them after this time, such as 1h. Prints the name of each.
     #[arg(long = "in", value_name = "DURATION", group = "when", value_parser = duration)]
     pub(crate) delay: Option<Duration>,
-    /// Schedule the entries for a UTC time such as 2026-01-31T12:00:00Z, or for milliseconds since
+    /// Schedule the entries for a time such as 2026-01-31T13:00:00+01:00 (UTC without an offset),
+    /// or for milliseconds since
     /// 1970.
     #[arg(long, value_name = "TIME", group = "when", value_parser = time)]
     pub(crate) at: Option<SystemTime>,

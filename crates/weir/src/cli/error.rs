@@ -10,11 +10,11 @@ pub(crate) enum ValueError {
     Duration,
     #[error("write a size such as 500MB or 2GiB")]
     Size,
-    #[error("{0}, an age such as 2h, or a UTC time such as 2026-01-31T12:00:00Z")]
+    #[error("{0}, an age such as 2h, or a time such as 2026-01-31T12:00:00Z")]
     Position(#[source] EntryIdError),
     #[error(
-        "write a UTC time such as 2026-01-31T12:00:00Z, or milliseconds since 1970; a delay such as \
-         1h goes with --in"
+        "write a time such as 2026-01-31T12:00:00Z or 2026-01-31T13:00:00+01:00, or milliseconds \
+         since 1970; a delay such as 1h goes with --in"
     )]
     Time,
     #[error("write a percentage from 0 to 100")]

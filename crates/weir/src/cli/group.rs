@@ -12,6 +12,8 @@ use super::values::{duration, percent, rate};
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Ls(List),
+    Create(Create),
+    Rm(Remove),
     Policy(Policy),
     Pause(Pause),
     Resume(Resume),
@@ -38,6 +40,34 @@ pub(crate) struct List {
     /// Only the groups of this stream.
     #[arg(long, short, value_name = "KEY")]
     pub(crate) stream: Option<String>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Create a group, and its stream if that is missing.
+///
+/// Safe to repeat. Fails if the group has another policy. --ack-wait is 30s by default.
+#[derive(Args, Debug)]
+pub(crate) struct Create {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    /// Skip the entries that the stream has now.
+    #[arg(long)]
+    pub(crate) only_new: bool,
+    #[command(flatten)]
+    pub(crate) policy: PolicyChanges,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Delete a group, which forgets what is pending. The stream and the dead letters stay.
+#[derive(Args, Debug)]
+pub(crate) struct Remove {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    /// Don't ask.
+    #[arg(long)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) common: Common,
 }

@@ -14,6 +14,7 @@ pub(crate) enum Command {
     Ls(List),
     Set(Set),
     Trim(Trim),
+    Rm(Remove),
     Scheduled(Scheduled),
     Unschedule(Unschedule),
     /// Set retention and idle time for all streams under a key prefix.
@@ -26,6 +27,19 @@ pub(crate) enum Command {
 pub(crate) struct List {
     /// Only keys that begin with this.
     pub(crate) prefix: Option<String>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Delete a stream with its entries, groups and scheduled entries.
+#[derive(Args, Debug)]
+pub(crate) struct Remove {
+    /// The stream's key.
+    #[arg(long, short, value_name = "KEY")]
+    pub(crate) stream: String,
+    /// Don't ask.
+    #[arg(long)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) common: Common,
 }

@@ -32,11 +32,11 @@ pub(crate) fn percent(text: &str) -> Result<u8, ValueError> {
     number.filter(|percent| *percent <= 100).ok_or(ValueError::Percent)
 }
 
-/// Parses milliseconds since 1970, or a UTC time.
+/// Parses milliseconds since 1970, or a date and time.
 pub(crate) fn time(text: &str) -> Result<SystemTime, ValueError> {
     let time = match text.parse() {
         Ok(ms) => UNIX_EPOCH.checked_add(Duration::from_millis(ms)),
-        Err(_) => humantime::parse_rfc3339_weak(text).ok(),
+        Err(_) => date_and_time(text),
     };
     time.ok_or(ValueError::Time)
 }
@@ -53,7 +53,7 @@ fn position_at(text: &str, seq: u64, now_ms: u64) -> Result<EntryId, ValueError>
     }
 }
 
-/// Parses milliseconds since 1970, an age, or a UTC time.
+/// Parses milliseconds since 1970, an age, or a date and time.
 fn time_ms(text: &str, now_ms: u64) -> Option<u64> {
     if let Ok(ms) = text.parse() {
         return Some(ms);
@@ -61,8 +61,16 @@ fn time_ms(text: &str, now_ms: u64) -> Option<u64> {
     if let Ok(age) = duration(text) {
         return Some(now_ms.saturating_sub(ms(age)));
     }
-    let time = humantime::parse_rfc3339_weak(text).ok()?;
+    let time = date_and_time(text)?;
     time.duration_since(UNIX_EPOCH).ok().map(ms)
+}
+
+/// Without an offset, the time is UTC.
+fn date_and_time(text: &str) -> Option<SystemTime> {
+    match text.parse::<jiff::Timestamp>() {
+        Ok(time) => UNIX_EPOCH.checked_add(time.as_duration().try_into().ok()?),
+        Err(_) => humantime::parse_rfc3339_weak(text).ok(),
+    }
 }
 
 pub(crate) fn ms(duration: Duration) -> u64 {
@@ -74,12 +82,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_never_taken_from_a_delay_or_another_zone() {
+    fn a_time_follows_its_offset_and_is_never_taken_from_a_delay() {
         let minute = Ok(UNIX_EPOCH + Duration::from_secs(60));
-        for text in ["60000", "1970-01-01T00:01:00Z", "1970-01-01 00:01:00"] {
+        for text in [
+            "60000",
+            "1970-01-01T01:01:00+01:00",
+            "1969-12-31T19:01:00-05:00",
+            "1970-01-01T00:01:00Z",
+            "1970-01-01 00:01:00",
+        ] {
             assert_eq!(time(text), minute, "{text}");
         }
-        for text in ["", "1h", "12:00", "2026-01-31", "2026-01-31T12:00:00+02:00"] {
+        for text in ["", "1h", "12:00", "2026-01-31", "2026-01-31T12:00:00 CET"] {
             assert_eq!(time(text), Err(ValueError::Time), "{text}");
         }
     }
@@ -97,7 +111,7 @@ mod tests {
         ] {
             assert_eq!(position_at(text, 9, 10_000_000), Ok(EntryId::new(ms, seq)), "{text}");
         }
-        for text in ["", "2x", "2026-01-31", "2026-01-31T12:00:00+02:00"] {
+        for text in ["", "2x", "2026-01-31", "2026-01-31T12:00:00 CET"] {
             let error = position_at(text, 0, 0).unwrap_err().to_string();
             assert!(error.contains("such as 2h"), "{text}");
         }

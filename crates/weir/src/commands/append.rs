@@ -45,6 +45,12 @@ fn fields_in_arguments(args: &cli::Append) -> Result<Option<Fields>, CommandErro
             "`{name}` has no value: write names and values alternately"
         )));
     }
+    if let Some([name, value]) = pairs.iter().find(|pair| pair.iter().all(|it| it.contains('='))) {
+        out::note(format!(
+            "hint: `{name}` is taken as a name, and `{value}` as its value; for two fields, write a \
+             space instead of each ="
+        ));
+    }
     let fields = pairs.iter().map(|[name, value]| (name.clone().into(), value.clone().into()));
     Ok((!pairs.is_empty()).then(|| fields.collect()))
 }

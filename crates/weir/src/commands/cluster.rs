@@ -51,10 +51,10 @@ pub(super) async fn connect(args: &Cluster) -> Result<Client, CommandError> {
 }
 
 /// Connects, and does the whole work of a command with the client.
-pub(super) fn with_client(
+pub(super) fn with_client<T>(
     args: &Cluster,
-    work: impl AsyncFnOnce(&Client) -> Result<(), Error>,
-) -> Result<(), CommandError> {
+    work: impl AsyncFnOnce(&Client) -> Result<T, Error>,
+) -> Result<T, CommandError> {
     crate::runtime::block_on(async {
         work(&connect(args).await?).await.map_err(|error| failed(args, &error))
     })

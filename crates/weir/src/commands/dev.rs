@@ -1,6 +1,6 @@
 //! `weir dev`: runs a cluster on this machine until Ctrl-C.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use node_config::{Config, SHARDS_DEFAULT};
@@ -12,9 +12,9 @@ use crate::local::cluster::{self, Cluster};
 use crate::local::files::{self, Plan};
 use crate::local::process::Process;
 use crate::local::running::{self, Running};
-use crate::local::sample;
+use crate::local::{sample, temporary};
 use crate::out;
-use crate::runtime::{StopSignals, block_on};
+use crate::runtime::{StopSignals, block_on, end_with};
 
 const NODES_DEFAULT: u16 = 3;
 const BASE_PORT_DEFAULT: u16 = 6379;
@@ -24,6 +24,29 @@ const LIFE_SHORT: Duration = Duration::from_secs(5);
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) fn run(args: &Dev) -> Result<(), CommandError> {
+    block_on(async {
+        // First, so that no signal ends this process before it has removed a temporary directory.
+        let stop = StopSignals::listen()?;
+        if let Some(parent) = args.parent {
+            end_with(parent)?;
+        }
+        if !args.temporary {
+            return run_cluster(args, &args.data_dir, &checked_plan(args)?, stop).await;
+        }
+        let mut plan = Plan {
+            nodes: args.nodes.unwrap_or(1),
+            base_port: BASE_PORT_DEFAULT,
+            shards: SHARDS_DEFAULT,
+            extra: [files::WEB_SECTION, temporary::SMALL_DISK].concat(),
+        };
+        let _reserved = temporary::reserve_ports(&mut plan)?;
+        let dir = temporary::directory("weir-dev-")?;
+        run_cluster(args, dir.path(), &plan, stop).await
+    })
+}
+
+/// The plan for the cluster in `--data-dir`. Fails if it runs already, or one of its ports is taken.
+fn checked_plan(args: &Dev) -> Result<Plan, CommandError> {
     let found = files::read(&args.data_dir)?;
     let plan = plan(args, &found)?;
     let running = running::nodes();
@@ -40,20 +63,25 @@ pub(crate) fn run(args: &Dev) -> Result<(), CommandError> {
     if let Some(port) = cluster::ports_in_use(ports).first() {
         return Err(port_taken(args, &plan, *port, !found.is_empty(), &running));
     }
-    let nodes = cluster::nodes_of(&args.data_dir, &plan)?;
-    block_on(async {
-        let mut stop = StopSignals::listen()?;
-        let mut cluster = Cluster::start(&nodes)?;
-        let ended = tokio::select! {
-            ended = serve(args, &mut cluster) => ended,
-            () = stop.requested() => Ok(()),
-        };
-        if !args.json && ended.is_ok() {
-            out::print("stopping");
-        }
-        cluster.stop().await;
-        ended
-    })
+    Ok(plan)
+}
+
+async fn run_cluster(
+    args: &Dev,
+    dir: &Path,
+    plan: &Plan,
+    mut stop: StopSignals,
+) -> Result<(), CommandError> {
+    let mut cluster = Cluster::start(&cluster::nodes_of(dir, plan)?)?;
+    let ended = tokio::select! {
+    ended = serve(args, &mut cluster) => ended,
+    () = stop.requested() => Ok(()),
+    };
+    if !args.json && ended.is_ok() {
+        out::print("stopping");
+    }
+    cluster.stop().await;
+    ended
 }
 
 /// The plan from the arguments, or that of the existing cluster in the directory. An existing

@@ -1,4 +1,4 @@
-//! `weir group`: lists groups and their pending entries, sets policies, pauses, requeues and redrives.
+//! `weir group`: creates, lists and deletes groups, sets policies, pauses, requeues and redrives.
 
 mod holds;
 mod rows;
@@ -10,8 +10,8 @@ use weir_client::{
 };
 
 use super::cluster::with_client;
-use super::listing;
 use super::progress::Progress;
+use super::{confirm, listing};
 use crate::cli::group::{self as cli, Command};
 use crate::command_error::CommandError;
 use crate::out;
@@ -21,6 +21,10 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
         Command::Ls(args) => {
             with_client(&args.common.cluster, async |client| list(client, args).await)
         }
+        Command::Create(args) => {
+            with_group(&args.common, &args.names, async |it| create(it, args).await)
+        }
+        Command::Rm(args) => remove(args),
         Command::Policy(args) => {
             with_group(&args.common, &args.names, async |it| policy(it, args).await)
         }
@@ -47,11 +51,11 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
     }
 }
 
-fn with_group(
+fn with_group<T>(
     common: &crate::cli::Common,
     names: &cli::Names,
-    work: impl AsyncFnOnce(ConsumerGroup) -> Result<(), Error>,
-) -> Result<(), CommandError> {
+    work: impl AsyncFnOnce(ConsumerGroup) -> Result<T, Error>,
+) -> Result<T, CommandError> {
     let cli::Names { stream, group } = names;
     with_client(&common.cluster, async |client| {
         work(client.group(stream.clone(), group.clone())).await
@@ -67,34 +71,61 @@ async fn list(client: &Client, args: &cli::List) -> Result<(), Error> {
     listing::print(groups, args.common.json).await
 }
 
+async fn create(group: ConsumerGroup, args: &cli::Create) -> Result<(), Error> {
+    let position = if args.only_new { Position::End } else { Position::Start };
+    group.create(changed(Policy::default(), &args.names, &args.policy)?, position).await?;
+    print_policy(&group, args.common.json).await
+}
+
+fn remove(args: &cli::Remove) -> Result<(), CommandError> {
+    let cli::Remove { names, yes, common } = args;
+    let status = with_group(common, names, async |group| group.status().await)?;
+    if !yes {
+        confirm::ask(&format!(
+            "this deletes the group {}, with {} pending and {} unread entries",
+            names.group, status.pending_count, status.lag
+        ))?;
+    }
+    let existed = with_group(common, names, async |group| group.delete().await)?;
+    listing::print_counts(&[("deleted", existed.into())], common.json);
+    Ok(())
+}
+
 async fn policy(group: ConsumerGroup, args: &cli::Policy) -> Result<(), Error> {
+    let with_changes = |policy| changed(policy, &args.names, &args.changes);
     match group.status().await {
         Err(Error::NotFound(_)) if args.create => {
-            group.create(changed(Policy::default(), args)?, Position::Start).await?
+            group.create(with_changes(Policy::default())?, Position::Start).await?
         }
         Err(error) => return Err(error),
         Ok(_) if args.remove => group.set_policy(None).await?,
         Ok(_) if args.changes == cli::PolicyChanges::default() => {}
         Ok(status) => {
-            group.set_policy(Some(changed(status.policy.unwrap_or_default(), args)?)).await?
+            group.set_policy(Some(with_changes(status.policy.unwrap_or_default())?)).await?
         }
     }
+    print_policy(&group, args.common.json).await
+}
+
+async fn print_policy(group: &ConsumerGroup, is_json: bool) -> Result<(), Error> {
     match group.status().await?.policy {
-        Some(policy) => listing::print_rows(&[policy], args.common.json),
-        None => out::print(if args.common.json { "null" } else { <Policy as listing::Row>::EMPTY }),
+        Some(policy) => listing::print_rows(&[policy], is_json),
+        None => out::print(if is_json { "null" } else { <Policy as listing::Row>::EMPTY }),
     }
     Ok(())
 }
 
-fn changed(mut policy: Policy, args: &cli::Policy) -> Result<Policy, Error> {
-    let changes = &args.changes;
+fn changed(
+    mut policy: Policy,
+    names: &cli::Names,
+    changes: &cli::PolicyChanges,
+) -> Result<Policy, Error> {
     policy.ack_wait = changes.ack_wait.or(policy.ack_wait).filter(|wait| !wait.is_zero());
     policy.backoff = changes.backoff.clone().unwrap_or(policy.backoff);
     policy.protect = changes.protect.unwrap_or(policy.protect);
     policy.controls = changed_controls(policy.controls.unwrap_or_default(), changes);
     policy.quotas = changed_quotas(policy.quotas.unwrap_or_default(), changes);
-    let (count, stream) =
-        policy.dead_letter.unwrap_or_else(|| (0, dead_letter_key(&args.names.stream)));
+    let (count, stream) = policy.dead_letter.unwrap_or_else(|| (0, dead_letter_key(&names.stream)));
     policy.dead_letter = match (changes.max_deliver.unwrap_or(count), changes.dead_letter.clone()) {
         (0, None) => None,
         (0, Some(_)) => {

@@ -8,6 +8,7 @@ use server::node::{self, World};
 
 use crate::cli::Server;
 use crate::command_error::CommandError;
+use crate::runtime::end_with;
 
 pub(crate) fn run(args: &Server) -> Result<(), CommandError> {
     if let Some(parent) = args.parent {
@@ -24,18 +25,6 @@ pub(crate) fn run(args: &Server) -> Result<(), CommandError> {
         disk: Arc::new(base::RealDisk),
     };
     Ok(node::run(&config, &world)?)
-}
-
-/// Makes the kernel send SIGTERM to this process when `parent` ends.
-fn end_with(parent: i32) -> Result<(), CommandError> {
-    let failed = |error| CommandError::machine(format!("cannot watch the parent process: {error}"));
-    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
-        .map_err(failed)?;
-    // The parent may have ended before the call above.
-    match rustix::process::getppid() {
-        Some(found) if found.as_raw_nonzero().get() == parent => Ok(()),
-        _ => Err(CommandError::machine("the parent process has ended")),
-    }
 }
 
 /// Reads a node's files, with the overrides in this process's environment.

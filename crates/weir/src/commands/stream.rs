@@ -1,4 +1,4 @@
-//! `weir stream`: lists streams, sets their retention, trims them.
+//! `weir stream`: lists streams, sets their retention, trims and deletes them.
 
 pub(super) mod defaults;
 mod retention;
@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 use weir_client::{Retention, StreamStatus, Trim};
 
 use super::cluster::with_client;
+use super::confirm;
 use super::listing::{self, Row, duration, or_dash};
-use crate::cli::stream::Command;
+use crate::cli::stream::{Command, Remove};
 use crate::cli::values::ms;
 use crate::command_error::CommandError;
 use crate::out::word;
@@ -35,9 +36,25 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
         Command::Scheduled(args) => {
             with_client(&args.common.cluster, async |client| scheduled::list(client, args).await)
         }
+        Command::Rm(args) => remove(args),
         Command::Unschedule(args) => scheduled::cancel(args),
         Command::Defaults(command) => defaults::run(command),
     }
+}
+
+fn remove(args: &Remove) -> Result<(), CommandError> {
+    let Remove { stream, yes, common } = args;
+    let found = with_client(&common.cluster, async |client| client.describe(stream.clone()).await)?;
+    if !yes {
+        confirm::ask(&format!(
+            "this deletes {stream} for good: its entries ({}), groups and scheduled entries",
+            found.length
+        ))?;
+    }
+    let existed =
+        with_client(&common.cluster, async |client| client.delete_stream(stream.clone()).await)?;
+    listing::print_counts(&[("deleted", existed.into())], common.json);
+    Ok(())
 }
 
 fn retention_json(Retention { age, bytes, entries }: Retention) -> Value {

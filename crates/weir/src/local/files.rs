@@ -33,7 +33,7 @@ pub(crate) struct Plan {
 
 impl Plan {
     /// The first port of node `id`. Ids begin at 1.
-    fn first_port(&self, id: u16) -> u16 {
+    pub(super) fn first_port(&self, id: u16) -> u16 {
         self.base_port + PORTS_OF_NODE * (id - 1)
     }
 

@@ -1,6 +1,6 @@
 //! Reads entries from stdin on a thread of its own, up to the first invalid one.
 
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader, Cursor, Read};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -85,24 +85,48 @@ fn records<'a>(
     Ok(match (args.json, args.csv) {
         (true, _) => Box::new(Json::new(input, args.keep_ids)),
         (_, true) => Box::new(Table::new(input, args.separator)?),
-        _ => Box::new(Lines { input, line: 0, field: args.field.clone().into() }),
+        _ => Box::new(Lines::new(input, args.field.clone().into())),
     })
 }
 
 /// Plain text. Every line is an entry, also a blank one.
+///
+/// CR ends a line only in a text without LF. Elsewhere it is a part of its line, as in a log with a
+/// progress bar.
 struct Lines<R> {
     input: R,
+    /// What was read in the vain search for an LF.
+    ahead: Cursor<Vec<u8>>,
+    line_end: u8,
     line: u64,
     field: Bytes,
+}
+
+impl<R: BufRead> Lines<R> {
+    fn new(input: R, field: Bytes) -> Self {
+        Self { input, ahead: Cursor::default(), line_end: b'\n', line: 0, field }
+    }
+
+    /// The next line with its end.
+    fn read_line(&mut self) -> std::io::Result<Vec<u8>> {
+        let mut line = Vec::new();
+        let rest = (&mut self.ahead).chain(&mut self.input);
+        rest.take(ENTRY_BYTES_MAX).read_until(self.line_end, &mut line)?;
+        if self.line == 1 && line.last() != Some(&self.line_end) && line.contains(&b'\r') {
+            self.line_end = b'\r';
+            self.ahead = Cursor::new(line);
+            return self.read_line();
+        }
+        Ok(line)
+    }
 }
 
 impl<R: BufRead> Records for Lines<R> {
     fn next(&mut self) -> Result<Option<Record>, InputError> {
         self.line += 1;
         let number = self.line;
-        let mut line = Vec::new();
-        let read = (&mut self.input).take(ENTRY_BYTES_MAX).read_until(b'\n', &mut line);
-        let read = read.map_err(|error| Flaw::from(error).at(number))?;
+        let mut line = self.read_line().map_err(|error| Flaw::from(error).at(number))?;
+        let read = line.len();
         if read as u64 == ENTRY_BYTES_MAX {
             return Err(Flaw::LongLine.at(number));
         }
@@ -169,5 +193,12 @@ mod tests {
         };
         let mut records = records(&args, Unfinished(b"\n")).unwrap();
         assert_eq!(text_of(&[records.next().unwrap().unwrap()]), "line=");
+    }
+
+    #[test]
+    fn cr_ends_a_line_only_in_a_text_without_lf() {
+        assert_eq!(read(&[], b"a\r\rb"), "line=a\nline=\nline=b");
+        assert_eq!(read(&[], b"a\rb\r"), "line=a\nline=b");
+        assert_eq!(read(&[], b"a\rb\nc\rd").matches("line=").count(), 2);
     }
 }
