@@ -72,5 +72,5 @@ install_tools() {
     installing "redis-py and Valkey below $cache" python_libraries
     installing "redis-py's tests below $cache" tests/data/conformance/suites/install "$cache/suites" redis-py
     installing "client libraries below $cache" tests/clients/install "$cache/clients" "${libraries[@]}"
-    [ -d "$cache/clients/grpc-node/node_modules" ] || installing "gRPC's libraries below $cache" tests/clients/grpc/install "$cache/clients"
+    installing "gRPC's and Weir's libraries below $cache" tests/clients/grpc/install "$cache/clients"
 }

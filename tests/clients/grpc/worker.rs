@@ -31,7 +31,9 @@ async fn main() -> Result<(), Error> {
     let client = builder.build()?;
     let group = client.group("orders", "billing");
     let policy = Policy::default().ack_wait(Duration::from_secs(5)).dead_letter(5, "{orders}:dead");
-    group.create(policy, Position::Start).await?;
+    if let Err(Error::NotFound(_)) = group.status().await {
+        group.create(policy, Position::Start).await?;
+    }
 
     for item in ["7", "10", "poison"] {
         client.append_once(Append::to("orders").field("item", item), "shop", item).await?;

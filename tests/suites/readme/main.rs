@@ -5,6 +5,8 @@
 
 mod dependents;
 mod examples;
+mod installed;
+mod libraries;
 mod outage;
 mod queue;
 

@@ -11,13 +11,14 @@ use tests::patience::HANG_LIMIT;
 use tests::{patience, wait};
 use weir_client::Append;
 
-use crate::queue::{billed, has_libraries, start_grpc_workers};
+use crate::installed::has_libraries;
+use crate::queue::{billed, start_grpc_workers};
 use crate::{Printed, Program};
 
 /// Twice what the page promises, for a busy machine. A program that notices nothing waits for ever.
 const GOES_ON_WITHIN: Duration = Duration::from_secs(20);
 
-/// A program that spreads its calls has used every node when it has billed in so many rounds.
+/// One order may have been delivered before the fault, so the workers must bill in several rounds.
 const ROUNDS: usize = 3;
 
 /// Adds orders at the two healthy nodes.
@@ -70,11 +71,10 @@ fn the_grpc_programs_go_on_with_tls_and_host_names_while_their_node_is_frozen() 
     if !has_libraries() {
         return;
     }
-    let deployment = Deployment::start(3, "--shards 1 --tls --shared-name weir.internal").unwrap();
+    let deployment = Deployment::start(3, "--shards 1 --tls").unwrap();
     let variables = [
         ("WEIR_PASSWORD", deployment.login().password.unwrap()),
         ("WEIR_TLS_CA", deployment.path("ca.pem").display().to_string()),
-        ("WEIR_TLS_NAME", "weir.internal".to_owned()),
     ];
     survive(&deployment.nodes, deployment.login(), &variables, || deployment.nodes[0].freeze());
 }
@@ -88,6 +88,9 @@ fn the_grpc_programs_go_on_while_their_node_is_cut_off_from_the_others() {
     let options = Options::one_shard().with_configured_elections();
     let (mut cluster, proxies) = Cluster::prepare_proxied(&options).unwrap();
     cluster.start_all().unwrap();
+    // As after Getting started, the group has another policy than the programs state.
+    cluster.client(1).ask("XGROUP CREATE orders billing 0 MKSTREAM");
+    cluster.client(1).ask("XGROUP SETPOLICY orders billing ACKWAIT 4000");
     // Both other nodes dial the first one, so its proxy carries all of its links.
     let cut_off = || proxies[0].set(Rule { hold: Some(Direction::Both), ..Rule::default() });
     survive(&cluster.nodes, Login::default(), &[], cut_off);

@@ -7,47 +7,31 @@ use anyhow::{anyhow, ensure};
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
 use tests::patience::HANG_LIMIT;
-use tests::{skips, wait};
+use tests::wait;
 
-use crate::{Printed, Program, clients_dir, is_done, top, value};
-
-/// Whether the libraries of the programs are installed. If not, it reports a skipped test.
-pub(crate) fn has_libraries() -> bool {
-    let has = clients_dir().join("grpc-node/node_modules").exists();
-    if !has {
-        skips::skip("the programs of docs/grpc.md: run tests/clients/grpc/install");
-    }
-    has
-}
+use crate::installed::{self, has_libraries};
+use crate::{Printed, Program, is_done, value};
 
 /// Starts the programs of docs/grpc.md, which is the last page of `printed`.
 pub(crate) fn start_grpc_workers(
     printed: &Printed,
     variables: &[(&str, String)],
 ) -> BTreeMap<&'static str, Program> {
-    let command = |program: std::path::PathBuf| {
-        let mut command = Command::new(program);
-        command.current_dir(top()).envs(variables.iter().cloned());
-        command.env("NODE_PATH", clients_dir().join("grpc-node/node_modules"));
+    let configured = |mut command: Command| {
+        command.current_dir(&printed.dir).envs(variables.iter().cloned());
         command
     };
+    installed::link_modules(printed.dir.path());
     let [python, node, rust] = ["python", "js", "rust"].map(|it| printed.blocks(it).pop().unwrap());
     assert!(
         include_str!("../../clients/grpc/worker.rs").ends_with(rust),
         "the Rust program differs"
     );
-    assert!([python, node, rust].iter().all(|program| program.lines().count() < 70));
-    let rust = command(env!("CARGO_BIN_EXE_printed-worker").into());
+    assert!([python, node, rust].iter().all(|program| program.lines().count() < 50));
+    let rust = configured(Command::new(env!("CARGO_BIN_EXE_printed-worker")));
     BTreeMap::from([
-        (
-            "python",
-            printed.start(
-                command(clients_dir().join("grpc-python/bin/python")),
-                "python.py",
-                python,
-            ),
-        ),
-        ("node", printed.start(command("node".into()), "node.cjs", node)),
+        ("python", printed.start(configured(installed::python()), "python.py", python)),
+        ("node", printed.start(configured(installed::node()), "node.mjs", node)),
         ("rust", Program::start(rust, printed.dir.path().join("rust.out"))),
     ])
 }

@@ -1,0 +1,167 @@
+// `Client`: appending, scheduling and reading.
+
+import { randomBytes } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { Entry, type Fields, fieldMessages, idMessage, idOf, refuseUnknown, whole } from "./entry";
+import { UnknownOutcome } from "./errors";
+import type { AppendResponse__Output } from "./generated/weir/v1/AppendResponse";
+import type { ScheduleRequest } from "./generated/weir/v1/ScheduleRequest";
+import type { UnscheduleResponse__Output } from "./generated/weir/v1/UnscheduleResponse";
+import { Group } from "./group";
+import { type Attempt, MESSAGE_BYTES_MAX, type Node, Nodes, type Settings } from "./nodes";
+import { responses } from "./reading";
+
+const DEV_NODES = "127.0.0.1:6381,127.0.0.1:6391,127.0.0.1:6401";
+
+/** How long after the client's timeout an attempt may still take effect. */
+const LATE_WRITE_MS = 60_000;
+
+export interface ClientOptions extends Settings {
+  /**
+   * The nodes' gRPC addresses. Without them, the client reads `WEIR_NODE`, `WEIR_USER`, `WEIR_PASSWORD` and the paths
+   * `WEIR_TLS_CA`, `WEIR_TLS_CERT` and `WEIR_TLS_KEY`, and falls back to the nodes of `weir dev`.
+   */
+  nodes?: string | readonly string[];
+}
+
+export interface AppendOptions {
+  /** An id of your own, such as an order's number. A later append with it, by the same producer, adds nothing. */
+  requestId?: string;
+  /** Whose `requestId` it is; `app` by default. */
+  producer?: string;
+}
+
+/** One of `delayMs`, `at`, `everyMs` and `cron`. The last two need a name. */
+export interface When {
+  delayMs?: number;
+  at?: Date;
+  everyMs?: number;
+  cron?: string;
+  /** The time zone of `cron`; UTC by default. */
+  zone?: string;
+  /** An entry that waits under this name stays, unless you `replace` it. */
+  name?: string;
+  replace?: boolean;
+}
+
+export interface ReadOptions {
+  after?: string;
+  /** Ends the loop. */
+  signal?: AbortSignal;
+}
+
+/** A client of one cluster. */
+export class Client {
+  readonly #nodes: Nodes;
+  readonly #producer = randomName();
+
+  constructor(options: ClientOptions | string = {}) {
+    const stated = typeof options === "string" ? { nodes: options } : options;
+    const all: ClientOptions = stated.nodes === undefined ? { ...loginOfEnvironment(), ...stated } : stated;
+    const { nodes = process.env.WEIR_NODE || DEV_NODES, user, password, tls, timeoutMs, ...rest } = all;
+    refuseUnknown(rest);
+    const addresses = typeof nodes === "string" ? nodes.split(/[,\s]+/).filter(Boolean) : nodes;
+    this.#nodes = new Nodes(addresses, { user, password, tls, timeoutMs });
+  }
+
+  close(): void {
+    this.#nodes.close();
+  }
+
+  /**
+   * Appends an entry once, at whichever node serves, and returns its id when a majority has it on disk. The metadata of an
+   * `UnknownOutcome` has the `producer` and the `requestId` for another try.
+   */
+  async append(stream: string, fields: Fields, { requestId, producer = "app", ...rest }: AppendOptions = {}): Promise<string> {
+    refuseUnknown(rest);
+    const once = requestId === undefined ? { producer: this.#producer, requestId: randomName() } : { producer, requestId };
+    const request = { stream: Buffer.from(stream), fields: fieldMessages(fields), ...once };
+    const sent = this.#nodes.call<AppendResponse__Output>((node, ...rest) => node.streams.append(request, ...rest), true);
+    return idOf((await sent.catch(addIfUnknown(once))).id);
+  }
+
+  /** Appends an entry later, and returns its name. The metadata of an `UnknownOutcome` has that, too. */
+  async schedule(stream: string, fields: Fields, { name = "", replace = false, ...time }: When): Promise<string> {
+    const due = dueOf(time);
+    // The others need the caller's name, and the node says so.
+    const named = { name: name || replace || due.repeat ? name : randomName() };
+    const request = { stream, fields: fieldMessages(fields), replace, ...due, ...named };
+    // A name is free again once its entry is due, and a late replacement would undo a newer one.
+    const isFar = (time.delayMs ?? 0) >= this.#nodes.timeoutMs + LATE_WRITE_MS;
+    const repeatable = !replace && (isFar || due.repeat !== undefined);
+    await this.call((node, ...rest) => node.streams.schedule(request, ...rest), { repeatable }).catch(addIfUnknown(named));
+    return named.name;
+  }
+
+  /** Cancels a scheduled entry. Returns false if none has this name: it may have been appended. */
+  async unschedule(stream: string, name: string): Promise<boolean> {
+    const attempt: Attempt<UnscheduleResponse__Output> = (node, ...rest) => node.streams.unschedule({ stream, name }, ...rest);
+    return (await this.call(attempt)).existed;
+  }
+
+  /** The entries after an id, oldest first. If a node fails, they go on at another, without gap or repeat. */
+  async *read(stream: string, { after = "0", limit, signal, ...rest }: ReadOptions & { limit?: number } = {}): AsyncGenerator<Entry> {
+    refuseUnknown(rest);
+    if (limit === 0) return;
+    const request = { streamText: stream, after: idMessage(after), limit: whole("limit", limit), messageBytesMax: MESSAGE_BYTES_MAX };
+    const start = (node: Node) => node.streams.range(request, this.#nodes.login);
+    for await (const { entries } of responses(this.#nodes, start, signal)) {
+      yield* entries.map((entry) => new Entry(entry));
+      request.after = entries.at(-1)?.id ?? request.after;
+      if (limit === undefined) continue;
+      request.limit -= entries.length;
+      if (request.limit === 0) return;
+    }
+  }
+
+  /** As `read`, but without end. By default, the entries that are appended once the loop has begun. */
+  async *follow(stream: string, { after, signal, ...rest }: ReadOptions = {}): AsyncGenerator<Entry> {
+    refuseUnknown(rest);
+    const request = { stream, after: after === undefined ? null : idMessage(after), messageBytesMax: MESSAGE_BYTES_MAX };
+    const start = (node: Node) => node.streams.tail(request, this.#nodes.login);
+    for await (const response of responses(this.#nodes, start, signal)) {
+      yield* response.entries.map((entry) => new Entry(entry));
+      request.after = response.after;
+    }
+  }
+
+  /** A consumer group, which need not exist yet. */
+  group(stream: string, name: string): Group {
+    return new Group(this.#nodes, stream, name);
+  }
+
+  /**
+   * Calls any unary method: `(node, ...rest) => node.groups.pauseGroup(request, ...rest)`. Only a `repeatable` request is sent
+   * again after an attempt that may have taken effect.
+   */
+  call<T>(attempt: Attempt<T>, { repeatable = false } = {}): Promise<T> {
+    return this.#nodes.call(attempt, repeatable);
+  }
+}
+
+function dueOf({ delayMs, at, everyMs, cron, zone, ...rest }: When): ScheduleRequest {
+  refuseUnknown(rest);
+  if ([delayMs, at, everyMs, cron].filter((it) => it !== undefined).length !== 1 || (zone && !cron)) {
+    throw new TypeError("give one of delayMs, at, everyMs and cron; zone goes with cron");
+  }
+  if (delayMs !== undefined) return { delayMs: whole("delayMs", delayMs) };
+  if (at !== undefined) return { timeMs: whole("at", Number(at)) };
+  return { repeat: { everyMs: whole("everyMs", everyMs), cron, zone } };
+}
+
+function addIfUnknown(metadata: Record<string, string>): (error: unknown) => never {
+  return (error) => {
+    if (error instanceof UnknownOutcome) Object.assign(error.metadata, metadata);
+    throw error;
+  };
+}
+
+function randomName(): string {
+  return randomBytes(12).toString("hex");
+}
+
+function loginOfEnvironment(): Settings {
+  const { WEIR_USER, WEIR_PASSWORD, WEIR_TLS_CA, WEIR_TLS_CERT, WEIR_TLS_KEY } = process.env;
+  const [ca, cert, key] = [WEIR_TLS_CA, WEIR_TLS_CERT, WEIR_TLS_KEY].map((path) => (path ? readFileSync(path) : undefined));
+  return { user: WEIR_USER, password: WEIR_PASSWORD, tls: ca || cert || key ? { ca, cert, key } : undefined };
+}

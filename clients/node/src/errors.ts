@@ -1,0 +1,46 @@
+// The errors of a call, and what they say about repeating it.
+
+import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
+import { details, type ErrorInfo } from "./protos";
+
+const NO_ANSWER = [status.UNAVAILABLE, status.DEADLINE_EXCEEDED];
+// What grpc-js makes of a connection that breaks in the middle of a call.
+const BROKEN = [status.CANCELLED, status.INTERNAL, status.UNKNOWN];
+
+/** A call has failed. Unless this is an `UnknownOutcome`, it has changed nothing. */
+export class WeirError extends Error {
+  readonly code: status;
+  /** Such as `BACKLOG_FULL`; empty if no node has answered. */
+  readonly reason: string;
+  readonly metadata: Record<string, string>;
+
+  constructor(message: string, info: Partial<ErrorInfo & { code: status }> = {}) {
+    super(message);
+    this.name = new.target.name;
+    this.code = info.code ?? status.UNAVAILABLE;
+    this.reason = info.reason ?? "";
+    this.metadata = { ...info.metadata };
+  }
+
+  /** Whether another node, or a later attempt, may succeed. */
+  get isTemporary(): boolean {
+    const isBroken = this.reason === "" && BROKEN.includes(this.code);
+    return NO_ANSWER.includes(this.code) || isBroken || this.reason === "OVERLOADED";
+  }
+}
+
+/** No node has served the call within the client's timeout. */
+export class Unavailable extends WeirError {}
+
+/** The write may have happened, or may still happen. */
+export class UnknownOutcome extends WeirError {}
+
+/** Converts the status of a call, and throws anything else. */
+export function errorOf(failure: unknown): WeirError {
+  const { code, metadata, details: message } = failure as Partial<ServiceError>;
+  if (!(metadata instanceof Metadata)) throw failure;
+  const [trailer] = metadata.get("grpc-status-details-bin");
+  const all = Buffer.isBuffer(trailer) ? details.Status.deserialize(trailer).details : [];
+  const info = all.find((detail) => detail.type.endsWith("/google.rpc.ErrorInfo"));
+  return new WeirError(message ?? "", { code, ...(info && details.ErrorInfo.deserialize(info.value)) });
+}

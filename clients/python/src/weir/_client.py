@@ -1,0 +1,129 @@
+"""`Client`: appending, scheduling and reading."""
+
+import os
+import secrets
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, Self, Unpack
+
+from google.protobuf.message import Message
+
+from ._entry import Fields, field_messages, id_message, id_of
+from ._errors import UnknownOutcome
+from ._group import Group
+from ._nodes import MESSAGE_BYTES_MAX, Method, Node, Nodes, Tls
+from ._reading import Entries
+from ._schedule import When, is_repeatable, schedule_request
+from .v1 import streams_pb2, types_pb2
+
+_DEV_NODES = "127.0.0.1:6381,127.0.0.1:6391,127.0.0.1:6401"
+
+
+class Client:
+    """A client of one cluster. Threads may share it; a forked process needs its own.
+
+    Without `nodes`, it reads `WEIR_NODE`, `WEIR_USER`, `WEIR_PASSWORD` and the paths `WEIR_TLS_CA`, `WEIR_TLS_CERT` and
+    `WEIR_TLS_KEY`, and falls back to the nodes of `weir dev`. `timeout` is the seconds for all attempts of a call.
+    """
+
+    def __init__(
+        self,
+        nodes: str | Sequence[str] | None = None,
+        *,
+        user: str | None = None,
+        password: str | None = None,
+        tls: Tls | None = None,
+        timeout: float = 15,
+    ) -> None:
+        if nodes is None:
+            nodes = os.environ.get("WEIR_NODE") or _DEV_NODES
+            user = user or os.environ.get("WEIR_USER")
+            password = password or os.environ.get("WEIR_PASSWORD")
+            tls = tls or _tls_of_environment()
+        addresses = nodes.replace(",", " ").split() if isinstance(nodes, str) else nodes
+        self._nodes = Nodes(addresses, user, password, tls, timeout)
+        self._producer = secrets.token_urlsafe(9)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._nodes.close()
+
+    def append(self, stream: str, fields: Fields, *, request_id: str | None = None, producer: str = "app") -> str:
+        """Appends an entry once, at whichever node serves, and returns its id when a majority has it on disk.
+
+        With a `request_id` of your own, such as an order's number, a later call of the same `producer` adds nothing
+        either. The metadata of an `UnknownOutcome` has both, for another try.
+        """
+        if request_id is None:
+            producer = self._producer
+            request_id = secrets.token_urlsafe(12)
+        request = streams_pb2.AppendRequest(
+            stream=stream.encode(), fields=field_messages(fields), producer=producer, request_id=request_id
+        )
+        try:
+            return id_of(self.call(lambda node: node.streams.Append, request, repeatable=True).id)
+        except UnknownOutcome as error:
+            error.metadata.update(producer=producer, request_id=request_id)
+            raise
+
+    def schedule(self, stream: str, fields: Fields, **when: Unpack[When]) -> str:
+        """Appends an entry after a `delay`, `at` a time, `every` so often, or by `cron` in a `zone`. Returns its name.
+
+        An entry that waits under the same `name` stays, unless you `replace` it. `every` and `cron` need a name. The
+        metadata of an `UnknownOutcome` has the name.
+        """
+        request = schedule_request(stream, fields, when)
+        repeatable = is_repeatable(request, self._nodes.timeout)
+        try:
+            self.call(lambda node: node.streams.Schedule, request, repeatable=repeatable)
+        except UnknownOutcome as error:
+            error.metadata["name"] = request.name
+            raise
+        return request.name
+
+    def unschedule(self, stream: str, name: str) -> bool:
+        """Cancels a scheduled entry. Returns False if none has this name: it may have been appended."""
+        request = streams_pb2.UnscheduleRequest(stream=stream, name=name)
+        return bool(self.call(lambda node: node.streams.Unschedule, request).existed)
+
+    def read(self, stream: str, *, after: str = "0", limit: int | None = None) -> Entries:
+        """The entries after an id, oldest first."""
+
+        def start(node: Node, after: types_pb2.EntryId | None, received: int) -> object:
+            left = None if limit is None else limit - received
+            request = streams_pb2.RangeRequest(
+                stream=stream.encode(), after=after, limit=left, message_bytes_max=MESSAGE_BYTES_MAX
+            )
+            return node.streams.Range(request, metadata=self._nodes.metadata)
+
+        return Entries(self._nodes, start, id_message(after), limit)
+
+    def follow(self, stream: str, *, after: str | None = None) -> Entries:
+        """The entries after an id, without end. By default, those that are appended once the loop has begun."""
+
+        def start(node: Node, after: types_pb2.EntryId | None, _received: int) -> object:
+            request = streams_pb2.TailRequest(stream=stream, after=after, message_bytes_max=MESSAGE_BYTES_MAX)
+            return node.streams.Tail(request, metadata=self._nodes.metadata)
+
+        return Entries(self._nodes, start, None if after is None else id_message(after), None)
+
+    def group(self, stream: str, name: str) -> Group:
+        """A consumer group, which need not exist yet."""
+        return Group(self._nodes, stream, name)
+
+    def call(self, method: Method, request: Message, *, repeatable: bool = False) -> Any:  # noqa: ANN401
+        """Calls any unary method, such as `lambda node: node.groups.PauseGroup`, with a message of `weir.v1`.
+
+        Only a `repeatable` request is sent again after an attempt that may have taken effect.
+        """
+        return self._nodes.call(method, request, repeatable=repeatable)
+
+
+def _tls_of_environment() -> Tls | None:
+    paths = [os.environ.get(f"WEIR_TLS_{part}") for part in ("CA", "CERT", "KEY")]
+    return Tls(*(Path(path).read_bytes() if path else None for path in paths)) if any(paths) else None

@@ -1,0 +1,55 @@
+"""The errors of a call, and what they say about repeating it."""
+
+from collections.abc import Mapping
+from typing import Self
+
+import grpc
+from google.rpc import error_details_pb2, status_pb2
+
+_NO_ANSWER = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
+# What grpcio makes of a connection that breaks in the middle of a call.
+_BROKEN = (grpc.StatusCode.CANCELLED, grpc.StatusCode.INTERNAL, grpc.StatusCode.UNKNOWN)
+
+
+class Error(Exception):
+    """A call has failed. Unless this is an `UnknownOutcome`, it has changed nothing."""
+
+    def __init__(
+        self,
+        message: str,
+        code: grpc.StatusCode = grpc.StatusCode.UNAVAILABLE,
+        reason: str = "",
+        metadata: Mapping[str, str] | None = None,
+    ) -> None:
+        super().__init__(message)
+        self.code = code
+        self.reason = reason
+        """Such as `BACKLOG_FULL`; empty if no node has answered."""
+        self.metadata = dict(metadata or {})
+
+    @classmethod
+    def after(cls, last: "Error", summary: str) -> Self:
+        """The error of a whole call, from that of its last attempt."""
+        return cls(f"{summary}: {last}", last.code, last.reason, last.metadata)
+
+    @property
+    def is_temporary(self) -> bool:
+        """Whether another node, or a later attempt, may succeed."""
+        is_broken = not self.reason and self.code in _BROKEN
+        return self.code in _NO_ANSWER or is_broken or self.reason == "OVERLOADED"
+
+
+class Unavailable(Error):
+    """No node has served the call within the client's timeout."""
+
+
+class UnknownOutcome(Error):
+    """The write may have happened, or may still happen."""
+
+
+def error_of(failure: grpc.RpcError) -> Error:
+    info = error_details_pb2.ErrorInfo()
+    trailers: dict[str, bytes] = dict(failure.trailing_metadata() or ())  # type: ignore[arg-type]
+    for detail in status_pb2.Status.FromString(trailers.get("grpc-status-details-bin", b"")).details:
+        detail.Unpack(info)
+    return Error(failure.details() or failure.code().name, failure.code(), info.reason, info.metadata)

@@ -1,0 +1,132 @@
+"""The connections to the nodes, and the attempts of a call at one after the other."""
+
+import base64
+import logging
+import random
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+import grpc
+from google.protobuf.message import Message
+
+from ._errors import Error, Unavailable, UnknownOutcome, error_of
+from .v1 import cluster_pb2_grpc, groups_pb2_grpc, streams_pb2_grpc
+
+log = logging.getLogger("weir")
+
+# Above the largest entry that a node can be configured for.
+MESSAGE_BYTES_MAX = 72 << 20
+
+# In seconds. The time doubles after each attempt that has used it up, for a slow line or a busy cluster.
+_FIRST_ATTEMPT = 2.0
+
+_CHANNEL_OPTIONS = [
+    ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
+    # Only a ping shows that the node of a call without a deadline is frozen.
+    ("grpc.keepalive_time_ms", 2000),
+    ("grpc.keepalive_timeout_ms", 5000),
+    ("grpc.http2.ping_timeout_ms", 5000),
+    ("grpc.http2.max_pings_without_data", 0),
+    # grpcio takes this for the timeout of connecting.
+    ("grpc.min_reconnect_backoff_ms", 5000),
+    ("grpc.max_reconnect_backoff_ms", 1000),
+]
+
+
+@dataclass(frozen=True)
+class Tls:
+    """Certificates in PEM. Without `ca`, the usual public authorities are trusted."""
+
+    ca: bytes | None = None
+    cert: bytes | None = None
+    key: bytes | None = field(default=None, repr=False)
+
+
+class Node:
+    """The generated stubs for one node."""
+
+    def __init__(self, address: str, tls: Tls | None) -> None:
+        self.address = address
+        if tls:
+            credentials = grpc.ssl_channel_credentials(tls.ca, tls.key, tls.cert)
+            self.channel = grpc.secure_channel(address, credentials, _CHANNEL_OPTIONS)
+        else:
+            self.channel = grpc.insecure_channel(address, _CHANNEL_OPTIONS)
+        self.streams = streams_pb2_grpc.StreamsStub(self.channel)
+        self.groups = groups_pb2_grpc.GroupsStub(self.channel)
+        self.cluster = cluster_pb2_grpc.ClusterStub(self.channel)
+
+
+Method = Callable[[Node], Any]
+
+
+class Nodes:
+    """All calls go to one node, until it fails."""
+
+    def __init__(
+        self, addresses: Sequence[str], user: str | None, password: str | None, tls: Tls | None, timeout: float
+    ) -> None:
+        if not addresses or any("://" in address or ":" not in address for address in addresses):
+            raise ValueError("name the gRPC ports of the nodes, such as '127.0.0.1:6381,127.0.0.1:6391'")
+        self._all = [Node(address, tls) for address in addresses]
+        self.current = self._all[0]
+        self.timeout = timeout
+        login = base64.b64encode(f"{user or 'default'}:{password or ''}".encode()).decode()
+        self.metadata = (("authorization", f"Basic {login}"),) if user or password else ()
+
+    def close(self) -> None:
+        for node in self._all:
+            node.channel.close()
+
+    def note_failure(self, node: Node, failure: grpc.RpcError) -> Error:
+        """Leaves a node that doesn't serve. Calls that fail there together move on by one node only."""
+        error = error_of(failure)
+        if error.is_temporary and error.reason != "OVERLOADED" and node is self.current:
+            log.info("leaving the node %s: %s", node.address, error)
+            self.current = self._all[(self._all.index(node) + 1) % len(self._all)]
+        return error
+
+    def call(self, method: Method, request: Message, *, repeatable: bool) -> Any:  # noqa: ANN401
+        """Sends a request until a node answers it, or it must not be sent again."""
+        deadline = time.monotonic() + self.timeout
+        limit = _FIRST_ATTEMPT
+        may_have_happened = False
+        for pause in pauses():
+            node = self.current
+            began = time.monotonic()
+            timeout = min(limit, deadline - began)
+            is_sent = False
+            try:
+                if not repeatable:
+                    self._probe(node, timeout)
+                    timeout = deadline - time.monotonic()
+                is_sent = True
+                return method(node)(request, timeout=timeout, metadata=self.metadata)
+            except grpc.RpcError as failure:
+                error = self.note_failure(node, failure)
+            outcome = error.metadata.get("outcome", "UNKNOWN" if error.is_temporary else "NONE")
+            may_have_happened |= is_sent and outcome != "NONE"
+            may_repeat = error.is_temporary and (repeatable or not may_have_happened)
+            if not may_repeat or time.monotonic() + pause >= deadline:
+                break
+            if time.monotonic() - began > limit / 2:
+                limit *= 2
+            time.sleep(pause)
+        if may_have_happened:
+            raise UnknownOutcome.after(error, "no node has confirmed the call, which may have taken effect")
+        raise Unavailable.after(error, "no node has served the call in time") if error.is_temporary else error
+
+    def _probe(self, node: Node, timeout: float) -> None:
+        """grpcio doesn't say whether a failed call was sent, so a node must first show that it is there."""
+        check = node.channel.unary_unary("/grpc.health.v1.Health/Check", bytes, bytes)
+        check(b"", timeout=timeout, metadata=self.metadata)
+
+
+def pauses() -> Iterator[float]:
+    """The seconds between attempts. They vary, so that clients don't return together."""
+    pause = 0.05
+    while True:
+        yield random.uniform(pause / 2, pause)
+        pause = min(2 * pause, 1)

@@ -1,0 +1,50 @@
+"""The request for a scheduled entry."""
+
+import secrets
+from datetime import datetime
+from typing import TypedDict
+
+from ._entry import Fields, Seconds, field_messages, ms
+from .v1 import streams_pb2
+
+# How many seconds after the client's timeout an attempt may still take effect.
+_LATE_WRITE = 60
+
+
+class When(TypedDict, total=False):
+    delay: Seconds
+    at: datetime
+    every: Seconds
+    cron: str
+    zone: str
+    name: str
+    replace: bool
+
+
+def schedule_request(stream: str, fields: Fields, when: When) -> streams_pb2.ScheduleRequest:
+    if unknown := when.keys() - When.__optional_keys__:
+        raise TypeError(f"unknown options: {', '.join(sorted(unknown))}")
+    if len(when.keys() & {"delay", "at", "every", "cron"}) != 1 or ("zone" in when and "cron" not in when):
+        raise TypeError("give one of delay, at, every and cron; zone goes with cron")
+    request = streams_pb2.ScheduleRequest(
+        stream=stream, fields=field_messages(fields), name=when.get("name"), replace=when.get("replace", False)
+    )
+    if "delay" in when:
+        request.delay_ms = ms(when["delay"])
+    elif "at" in when:
+        # `now()` and `utcnow()` both lack one, and mean different times.
+        if when["at"].utcoffset() is None:
+            raise ValueError("`at` needs a time zone, as in datetime.now(UTC)")
+        request.time_ms = ms(when["at"].timestamp())
+    else:
+        repeat = streams_pb2.Repeat(every_ms=ms(when.get("every", 0)), cron=when.get("cron"), zone=when.get("zone"))
+        request.repeat.CopyFrom(repeat)
+    # The others need the caller's name, and the node says so.
+    if not (request.name or request.replace or request.HasField("repeat")):
+        request.name = secrets.token_hex(16)
+    return request
+
+
+def is_repeatable(request: streams_pb2.ScheduleRequest, timeout: float) -> bool:
+    """A name is free again once its entry is due, and a late replacement would undo a newer one."""
+    return not request.replace and (request.HasField("repeat") or request.delay_ms >= (timeout + _LATE_WRITE) * 1000)

@@ -1,0 +1,521 @@
+from weir.v1 import types_pb2 as _types_pb2
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class Action(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    ACTION_UNSPECIFIED: _ClassVar[Action]
+    ACK: _ClassVar[Action]
+    RETRY: _ClassVar[Action]
+    EXTEND: _ClassVar[Action]
+    DEAD_LETTER: _ClassVar[Action]
+    RELEASE: _ClassVar[Action]
+
+class SettleResult(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    SETTLE_RESULT_UNSPECIFIED: _ClassVar[SettleResult]
+    SETTLED: _ClassVar[SettleResult]
+    NOT_YOURS: _ClassVar[SettleResult]
+    PARKED: _ClassVar[SettleResult]
+ACTION_UNSPECIFIED: Action
+ACK: Action
+RETRY: Action
+EXTEND: Action
+DEAD_LETTER: Action
+RELEASE: Action
+SETTLE_RESULT_UNSPECIFIED: SettleResult
+SETTLED: SettleResult
+NOT_YOURS: SettleResult
+PARKED: SettleResult
+
+class Policy(_message.Message):
+    __slots__ = ("ack_wait_ms", "backoff_ms", "deliveries_max", "dead_letter_stream", "dead_letter_stream_bytes", "protect", "controls", "quotas")
+    ACK_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    BACKOFF_MS_FIELD_NUMBER: _ClassVar[int]
+    DELIVERIES_MAX_FIELD_NUMBER: _ClassVar[int]
+    DEAD_LETTER_STREAM_FIELD_NUMBER: _ClassVar[int]
+    DEAD_LETTER_STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    PROTECT_FIELD_NUMBER: _ClassVar[int]
+    CONTROLS_FIELD_NUMBER: _ClassVar[int]
+    QUOTAS_FIELD_NUMBER: _ClassVar[int]
+    ack_wait_ms: int
+    backoff_ms: _containers.RepeatedScalarFieldContainer[int]
+    deliveries_max: int
+    dead_letter_stream: str
+    dead_letter_stream_bytes: bytes
+    protect: bool
+    controls: Controls
+    quotas: Quotas
+    def __init__(self, ack_wait_ms: _Optional[int] = ..., backoff_ms: _Optional[_Iterable[int]] = ..., deliveries_max: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., dead_letter_stream_bytes: _Optional[bytes] = ..., protect: bool = ..., controls: _Optional[_Union[Controls, _Mapping]] = ..., quotas: _Optional[_Union[Quotas, _Mapping]] = ...) -> None: ...
+
+class Quotas(_message.Message):
+    __slots__ = ("fair_by", "fair_by_bytes", "per_key", "rate_deliveries", "rate_window_ms", "backlog_max")
+    FAIR_BY_FIELD_NUMBER: _ClassVar[int]
+    FAIR_BY_BYTES_FIELD_NUMBER: _ClassVar[int]
+    PER_KEY_FIELD_NUMBER: _ClassVar[int]
+    RATE_DELIVERIES_FIELD_NUMBER: _ClassVar[int]
+    RATE_WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
+    BACKLOG_MAX_FIELD_NUMBER: _ClassVar[int]
+    fair_by: str
+    fair_by_bytes: bytes
+    per_key: int
+    rate_deliveries: int
+    rate_window_ms: int
+    backlog_max: int
+    def __init__(self, fair_by: _Optional[str] = ..., fair_by_bytes: _Optional[bytes] = ..., per_key: _Optional[int] = ..., rate_deliveries: _Optional[int] = ..., rate_window_ms: _Optional[int] = ..., backlog_max: _Optional[int] = ...) -> None: ...
+
+class Controls(_message.Message):
+    __slots__ = ("order_by", "order_by_bytes", "pending_max", "jitter_percent")
+    ORDER_BY_FIELD_NUMBER: _ClassVar[int]
+    ORDER_BY_BYTES_FIELD_NUMBER: _ClassVar[int]
+    PENDING_MAX_FIELD_NUMBER: _ClassVar[int]
+    JITTER_PERCENT_FIELD_NUMBER: _ClassVar[int]
+    order_by: str
+    order_by_bytes: bytes
+    pending_max: int
+    jitter_percent: int
+    def __init__(self, order_by: _Optional[str] = ..., order_by_bytes: _Optional[bytes] = ..., pending_max: _Optional[int] = ..., jitter_percent: _Optional[int] = ...) -> None: ...
+
+class Holds(_message.Message):
+    __slots__ = ("paused", "pause_left_ms", "blocked_count", "blocking_keys", "keys_in_line", "rate_wait_ms", "backlog", "backlog_full")
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
+    PAUSE_LEFT_MS_FIELD_NUMBER: _ClassVar[int]
+    BLOCKED_COUNT_FIELD_NUMBER: _ClassVar[int]
+    BLOCKING_KEYS_FIELD_NUMBER: _ClassVar[int]
+    KEYS_IN_LINE_FIELD_NUMBER: _ClassVar[int]
+    RATE_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    BACKLOG_FIELD_NUMBER: _ClassVar[int]
+    BACKLOG_FULL_FIELD_NUMBER: _ClassVar[int]
+    paused: bool
+    pause_left_ms: int
+    blocked_count: int
+    blocking_keys: _containers.RepeatedCompositeFieldContainer[BlockingKey]
+    keys_in_line: int
+    rate_wait_ms: int
+    backlog: int
+    backlog_full: bool
+    def __init__(self, paused: bool = ..., pause_left_ms: _Optional[int] = ..., blocked_count: _Optional[int] = ..., blocking_keys: _Optional[_Iterable[_Union[BlockingKey, _Mapping]]] = ..., keys_in_line: _Optional[int] = ..., rate_wait_ms: _Optional[int] = ..., backlog: _Optional[int] = ..., backlog_full: bool = ...) -> None: ...
+
+class BlockingKey(_message.Message):
+    __slots__ = ("value", "value_bytes", "pending_id", "blocked_count")
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    VALUE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    PENDING_ID_FIELD_NUMBER: _ClassVar[int]
+    BLOCKED_COUNT_FIELD_NUMBER: _ClassVar[int]
+    value: str
+    value_bytes: bytes
+    pending_id: _types_pb2.EntryId
+    blocked_count: int
+    def __init__(self, value: _Optional[str] = ..., value_bytes: _Optional[bytes] = ..., pending_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., blocked_count: _Optional[int] = ...) -> None: ...
+
+class Position(_message.Message):
+    __slots__ = ("start", "end", "after", "time_ms")
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    start: bool
+    end: bool
+    after: _types_pb2.EntryId
+    time_ms: int
+    def __init__(self, start: bool = ..., end: bool = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., time_ms: _Optional[int] = ...) -> None: ...
+
+class Group(_message.Message):
+    __slots__ = ("name", "name_bytes", "policy", "consumers_count", "pending_count", "lag", "last_delivered_id", "dead_letters_count", "dead_letter_blocked", "lost_count", "stream", "stream_bytes", "holds")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    NAME_BYTES_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    CONSUMERS_COUNT_FIELD_NUMBER: _ClassVar[int]
+    PENDING_COUNT_FIELD_NUMBER: _ClassVar[int]
+    LAG_FIELD_NUMBER: _ClassVar[int]
+    LAST_DELIVERED_ID_FIELD_NUMBER: _ClassVar[int]
+    DEAD_LETTERS_COUNT_FIELD_NUMBER: _ClassVar[int]
+    DEAD_LETTER_BLOCKED_FIELD_NUMBER: _ClassVar[int]
+    LOST_COUNT_FIELD_NUMBER: _ClassVar[int]
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    HOLDS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    name_bytes: bytes
+    policy: Policy
+    consumers_count: int
+    pending_count: int
+    lag: int
+    last_delivered_id: _types_pb2.EntryId
+    dead_letters_count: int
+    dead_letter_blocked: bool
+    lost_count: int
+    stream: str
+    stream_bytes: bytes
+    holds: Holds
+    def __init__(self, name: _Optional[str] = ..., name_bytes: _Optional[bytes] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., consumers_count: _Optional[int] = ..., pending_count: _Optional[int] = ..., lag: _Optional[int] = ..., last_delivered_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., dead_letters_count: _Optional[int] = ..., dead_letter_blocked: bool = ..., lost_count: _Optional[int] = ..., stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., holds: _Optional[_Union[Holds, _Mapping]] = ...) -> None: ...
+
+class CreateGroupRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "policy", "position")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    policy: Policy
+    position: Position
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., position: _Optional[_Union[Position, _Mapping]] = ...) -> None: ...
+
+class CreateGroupResponse(_message.Message):
+    __slots__ = ("created",)
+    CREATED_FIELD_NUMBER: _ClassVar[int]
+    created: bool
+    def __init__(self, created: bool = ...) -> None: ...
+
+class UpdateGroupRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "policy", "remove_policy")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_POLICY_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    policy: Policy
+    remove_policy: bool
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., remove_policy: bool = ...) -> None: ...
+
+class UpdateGroupResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class GetGroupRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ...) -> None: ...
+
+class ListGroupsRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "page_size", "page_token", "all_streams")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    ALL_STREAMS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    page_size: int
+    page_token: bytes
+    all_streams: bool
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., page_size: _Optional[int] = ..., page_token: _Optional[bytes] = ..., all_streams: bool = ...) -> None: ...
+
+class ListGroupsResponse(_message.Message):
+    __slots__ = ("groups", "next_page_token")
+    GROUPS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    groups: _containers.RepeatedCompositeFieldContainer[Group]
+    next_page_token: bytes
+    def __init__(self, groups: _Optional[_Iterable[_Union[Group, _Mapping]]] = ..., next_page_token: _Optional[bytes] = ...) -> None: ...
+
+class DeleteGroupRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ...) -> None: ...
+
+class DeleteGroupResponse(_message.Message):
+    __slots__ = ("existed",)
+    EXISTED_FIELD_NUMBER: _ClassVar[int]
+    existed: bool
+    def __init__(self, existed: bool = ...) -> None: ...
+
+class SeekGroupRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "position")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    position: Position
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., position: _Optional[_Union[Position, _Mapping]] = ...) -> None: ...
+
+class SeekGroupResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class PauseGroupRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "duration_ms")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    DURATION_MS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    duration_ms: int
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., duration_ms: _Optional[int] = ...) -> None: ...
+
+class PauseGroupResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ResumeGroupRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ...) -> None: ...
+
+class ResumeGroupResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class GetHoldsRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "keys_max")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    KEYS_MAX_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    keys_max: int
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., keys_max: _Optional[int] = ...) -> None: ...
+
+class Delivery(_message.Message):
+    __slots__ = ("entry", "token", "deliveries")
+    ENTRY_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    DELIVERIES_FIELD_NUMBER: _ClassVar[int]
+    entry: _types_pb2.Entry
+    token: str
+    deliveries: int
+    def __init__(self, entry: _Optional[_Union[_types_pb2.Entry, _Mapping]] = ..., token: _Optional[str] = ..., deliveries: _Optional[int] = ...) -> None: ...
+
+class FetchRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "consumer", "entries_max", "bytes_max", "wait_ms", "message_bytes_max")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    ENTRIES_MAX_FIELD_NUMBER: _ClassVar[int]
+    BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
+    WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    consumer: str
+    entries_max: int
+    bytes_max: int
+    wait_ms: int
+    message_bytes_max: int
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., consumer: _Optional[str] = ..., entries_max: _Optional[int] = ..., bytes_max: _Optional[int] = ..., wait_ms: _Optional[int] = ..., message_bytes_max: _Optional[int] = ...) -> None: ...
+
+class FetchResponse(_message.Message):
+    __slots__ = ("deliveries", "ack_wait_ms")
+    DELIVERIES_FIELD_NUMBER: _ClassVar[int]
+    ACK_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    deliveries: _containers.RepeatedCompositeFieldContainer[Delivery]
+    ack_wait_ms: int
+    def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ...) -> None: ...
+
+class Settlement(_message.Message):
+    __slots__ = ("token", "action", "delay_ms", "reason")
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    ACTION_FIELD_NUMBER: _ClassVar[int]
+    DELAY_MS_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    token: str
+    action: Action
+    delay_ms: int
+    reason: str
+    def __init__(self, token: _Optional[str] = ..., action: _Optional[_Union[Action, str]] = ..., delay_ms: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+
+class SettleRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "settlements")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SETTLEMENTS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    settlements: _containers.RepeatedCompositeFieldContainer[Settlement]
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., settlements: _Optional[_Iterable[_Union[Settlement, _Mapping]]] = ...) -> None: ...
+
+class SettleResponse(_message.Message):
+    __slots__ = ("results",)
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
+    results: _containers.RepeatedScalarFieldContainer[SettleResult]
+    def __init__(self, results: _Optional[_Iterable[_Union[SettleResult, str]]] = ...) -> None: ...
+
+class ConsumeRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "consumer", "credit_entries", "credit_bytes", "settlements", "message_bytes_max", "stop")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    CREDIT_ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    CREDIT_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SETTLEMENTS_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
+    STOP_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    consumer: str
+    credit_entries: int
+    credit_bytes: int
+    settlements: _containers.RepeatedCompositeFieldContainer[Settlement]
+    message_bytes_max: int
+    stop: bool
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., consumer: _Optional[str] = ..., credit_entries: _Optional[int] = ..., credit_bytes: _Optional[int] = ..., settlements: _Optional[_Iterable[_Union[Settlement, _Mapping]]] = ..., message_bytes_max: _Optional[int] = ..., stop: bool = ...) -> None: ...
+
+class ConsumeResponse(_message.Message):
+    __slots__ = ("deliveries", "ack_wait_ms", "results", "can_stop", "stopped")
+    DELIVERIES_FIELD_NUMBER: _ClassVar[int]
+    ACK_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
+    CAN_STOP_FIELD_NUMBER: _ClassVar[int]
+    STOPPED_FIELD_NUMBER: _ClassVar[int]
+    deliveries: _containers.RepeatedCompositeFieldContainer[Delivery]
+    ack_wait_ms: int
+    results: _containers.RepeatedScalarFieldContainer[SettleResult]
+    can_stop: bool
+    stopped: bool
+    def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ..., results: _Optional[_Iterable[_Union[SettleResult, str]]] = ..., can_stop: bool = ..., stopped: bool = ...) -> None: ...
+
+class ListPendingRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "consumer", "idle_ms_min", "page_size", "page_token")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    IDLE_MS_MIN_FIELD_NUMBER: _ClassVar[int]
+    PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    consumer: str
+    idle_ms_min: int
+    page_size: int
+    page_token: bytes
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., consumer: _Optional[str] = ..., idle_ms_min: _Optional[int] = ..., page_size: _Optional[int] = ..., page_token: _Optional[bytes] = ...) -> None: ...
+
+class ListPendingResponse(_message.Message):
+    __slots__ = ("entries", "next_page_token")
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    entries: _containers.RepeatedCompositeFieldContainer[PendingEntry]
+    next_page_token: bytes
+    def __init__(self, entries: _Optional[_Iterable[_Union[PendingEntry, _Mapping]]] = ..., next_page_token: _Optional[bytes] = ...) -> None: ...
+
+class PendingEntry(_message.Message):
+    __slots__ = ("id", "consumer", "consumer_bytes", "idle_ms", "deliveries", "reason")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_BYTES_FIELD_NUMBER: _ClassVar[int]
+    IDLE_MS_FIELD_NUMBER: _ClassVar[int]
+    DELIVERIES_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    id: _types_pb2.EntryId
+    consumer: str
+    consumer_bytes: bytes
+    idle_ms: int
+    deliveries: int
+    reason: str
+    def __init__(self, id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., consumer: _Optional[str] = ..., consumer_bytes: _Optional[bytes] = ..., idle_ms: _Optional[int] = ..., deliveries: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+
+class RequeueRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "ids")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    ids: _containers.RepeatedCompositeFieldContainer[_types_pb2.EntryId]
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., ids: _Optional[_Iterable[_Union[_types_pb2.EntryId, _Mapping]]] = ...) -> None: ...
+
+class RequeueResponse(_message.Message):
+    __slots__ = ("requeued",)
+    REQUEUED_FIELD_NUMBER: _ClassVar[int]
+    requeued: int
+    def __init__(self, requeued: _Optional[int] = ...) -> None: ...
+
+class RedriveRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "ids", "all", "add_missing", "page_token")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    ALL_FIELD_NUMBER: _ClassVar[int]
+    ADD_MISSING_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    ids: _containers.RepeatedCompositeFieldContainer[_types_pb2.EntryId]
+    all: bool
+    add_missing: bool
+    page_token: bytes
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., ids: _Optional[_Iterable[_Union[_types_pb2.EntryId, _Mapping]]] = ..., all: bool = ..., add_missing: bool = ..., page_token: _Optional[bytes] = ...) -> None: ...
+
+class RedriveResponse(_message.Message):
+    __slots__ = ("redriven", "kept", "next_page_token")
+    REDRIVEN_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    redriven: int
+    kept: int
+    next_page_token: bytes
+    def __init__(self, redriven: _Optional[int] = ..., kept: _Optional[int] = ..., next_page_token: _Optional[bytes] = ...) -> None: ...

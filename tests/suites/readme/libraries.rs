@@ -1,0 +1,262 @@
+//! One list of scenarios for the libraries in Python, Node.js and Rust, whose workers run side by side, each in its own
+//! group. Also runs the tests and the READMEs of the first two. See `tests/clients/libraries`.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Context, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+use tests::client::{Client, http_get};
+use tests::cluster::{Cluster, Options};
+use tests::patience::HANG_LIMIT;
+use tests::program::Program;
+use tests::wait;
+
+use crate::installed::{self, has_libraries};
+use crate::{Printed, top, value};
+
+/// That of each worker.
+const CONCURRENCY: usize = 3;
+
+fn source(name: &str) -> PathBuf {
+    top().join("tests/clients/libraries").join(name)
+}
+
+/// The numbers that a worker has printed behind `word`, in their order.
+fn said(worker: &Program, word: &str) -> Vec<usize> {
+    worker
+        .output()
+        .lines()
+        .filter_map(|line| line.strip_prefix(word)?.trim().parse().ok())
+        .collect()
+}
+
+fn assert_success(program: &mut Program) {
+    let ended =
+        wait::until("its end", HANG_LIMIT, || program.child.try_wait()?.context(program.output()));
+    assert!(ended.unwrap().success(), "{}", program.output());
+}
+
+struct Scene {
+    /// With the names of their groups.
+    workers: Vec<(&'static str, Program)>,
+    cluster: Cluster,
+    /// The node that the workers know first.
+    leader: usize,
+    jobs_count: usize,
+    dir: tempfile::TempDir,
+}
+
+impl Scene {
+    /// Returns when all handlers of every worker wait at the gate. `None` without the libraries.
+    fn start(options: &Options, ack_wait_ms: u128, padding: usize) -> Option<Self> {
+        let cluster = has_libraries().then(|| Cluster::start(options).unwrap())?;
+        let leader = cluster.leader_of_most().unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let mut scene = Self { workers: Vec::new(), cluster, leader, jobs_count: 0, dir };
+        scene.add_jobs(CONCURRENCY, padding);
+        for group in ["threads", "asyncio", "node", "rust"] {
+            scene.client().ask(&format!("XGROUP CREATE jobs {group} 0"));
+            scene.client().ask(&format!("XGROUP SETPOLICY jobs {group} ACKWAIT {ack_wait_ms}"));
+            scene.start_worker(group);
+        }
+        scene.until_each("begin", |_, worker| Ok(said(worker, "began").len() >= CONCURRENCY));
+        Some(scene)
+    }
+
+    fn start_worker(&mut self, group: &'static str) {
+        let (mut command, file) = match group {
+            "rust" => (Command::new(env!("CARGO_BIN_EXE_scenario-worker")), None),
+            "node" => (installed::node(), Some("worker.cjs")),
+            _ => (installed::python(), Some("worker.py")),
+        };
+        let mut nodes = Vec::from_iter(self.cluster.nodes.iter().map(|node| node.grpc()));
+        nodes.rotate_left(self.leader);
+        command.args(file.map(source)).args([group, "gate"]);
+        command.current_dir(&self.dir).env("WEIR_NODE", nodes.join(","));
+        self.workers.push((group, Program::start(command, self.dir.path().join(group))));
+    }
+
+    /// A client of a node that no scenario takes away.
+    fn client(&self) -> Client {
+        self.cluster.client((self.leader + 1) % self.cluster.nodes.len())
+    }
+
+    fn add_jobs(&mut self, count: usize, padding: usize) {
+        for n in self.jobs_count..self.jobs_count + count {
+            let line = format!("XADD jobs IDMP test {n} * n {n} padding {padding}");
+            wait::until("an append", HANG_LIMIT, || self.ask(&line)).unwrap();
+        }
+        self.jobs_count += count;
+    }
+
+    /// Fails during an election.
+    fn ask(&self, line: &str) -> anyhow::Result<resp::Value> {
+        let reply = self.client().call(&Vec::from_iter(line.split(' ')))?;
+        ensure!(!matches!(reply, resp::Value::Error(_)), "{reply}");
+        Ok(reply)
+    }
+
+    fn open_gate(&self) {
+        fs::write(self.dir.path().join("gate"), "").unwrap();
+    }
+
+    fn until_each(&self, verb: &str, has: impl Fn(&str, &Program) -> anyhow::Result<bool>) {
+        for (group, worker) in &self.workers {
+            let check = || has(group, worker)?.then_some(()).with_context(|| worker.output());
+            wait::until(&format!("{group} to {verb}"), HANG_LIMIT, check).unwrap();
+        }
+    }
+
+    /// Waits until every job is acknowledged, and was followed without gap or repeat.
+    fn finish(&self) {
+        self.until_each("finish", |group, worker| {
+            let groups = self.ask("XINFO GROUPS jobs")?;
+            let is_it = |row: &&resp::Value| value(row, "name").as_text() == Some(group);
+            let row = groups.as_items().unwrap().iter().find(is_it).unwrap();
+            let left = ["pending", "lag"].map(|name| value(row, name).as_integer());
+            Ok(left == [Some(0); 2] && said(worker, "saw").into_iter().eq(0..self.jobs_count))
+        });
+    }
+
+    /// How often a group has appended the result of each job.
+    fn results(&self, group: &str) -> Vec<usize> {
+        let line = format!("XRANGE done:{group} - +");
+        let entries = wait::until("the results", HANG_LIMIT, || self.ask(&line)).unwrap();
+        let mut counts = vec![0; self.jobs_count];
+        for entry in entries.as_items().unwrap() {
+            let n = value(&entry.as_items().unwrap()[1], "n").as_text().unwrap();
+            counts[n.parse::<usize>().unwrap()] += 1;
+        }
+        counts
+    }
+
+    /// A job may run again after a fault, but none is lost, and no append is doubled.
+    fn assert_work_goes_on(&mut self) {
+        self.open_gate();
+        self.add_jobs(2 * CONCURRENCY, 0);
+        self.finish();
+        for (group, worker) in &self.workers {
+            for (n, count) in self.results(group).into_iter().enumerate() {
+                let runs = said(worker, "began").into_iter().filter(|it| *it == n).count();
+                assert!((1..=runs).contains(&count), "{group}, job {n}: {}", worker.output());
+            }
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs client libraries"]
+fn a_job_that_takes_longer_than_the_ack_wait_is_extended_and_none_is_taken_ahead() {
+    const ACK_WAIT_MS: u128 = 600;
+    let Some(mut scene) = Scene::start(&Options::one_node(), ACK_WAIT_MS, 0) else { return };
+    let began = wait::now();
+    scene.add_jobs(CONCURRENCY, 0);
+    scene.until_each("extend", |group, _| {
+        let is_long = (wait::now() - began).as_millis() > 3 * ACK_WAIT_MS;
+        let count = |filter: &str| {
+            let pending = scene.ask(&format!("XPENDING jobs {group} {filter}- + 10"));
+            pending.map(|it| it.as_items().unwrap().len())
+        };
+        assert_eq!(count("")?, CONCURRENCY, "{group}");
+        Ok(is_long && count(&format!("IDLE {ACK_WAIT_MS} "))? == 0)
+    });
+    scene.assert_work_goes_on();
+}
+
+#[test]
+#[ignore = "needs client libraries"]
+fn workers_go_on_when_their_node_is_killed() {
+    let Some(mut scene) = Scene::start(&Options::one_shard(), 10_000, 0) else { return };
+    scene.cluster.nodes[scene.leader].kill();
+    scene.assert_work_goes_on();
+}
+
+#[test]
+#[ignore = "needs client libraries"]
+fn overlapping_calls_leave_a_frozen_node() {
+    let Some(mut scene) = Scene::start(&Options::one_shard(), 10_000, 0) else { return };
+    scene.cluster.nodes[scene.leader].freeze();
+    scene.assert_work_goes_on();
+}
+
+#[test]
+#[ignore = "needs client libraries"]
+fn workers_wait_out_an_overload() {
+    let options = Options::one_shard().with("[limits]\nmemory = \"64MiB\"\n");
+    let Some(mut scene) = Scene::start(&options, 10_000, 3_000_000) else { return };
+    let nodes = &scene.cluster.nodes;
+    // Without its followers, the leader holds the large results until it has no room for more.
+    let followers = [1, 2].map(|step| &nodes[(scene.leader + step) % 3]);
+    followers.iter().for_each(|node| node.freeze());
+    scene.open_gate();
+    let is_overload = |line: &str| {
+        line.starts_with("weir_refusals_total")
+            && line.contains("overloaded")
+            && !line.ends_with(" 0")
+    };
+    let has_refused = || {
+        http_get(&nodes[scene.leader].http(), "/metrics")
+            .is_ok_and(|(_, text)| text.lines().any(is_overload))
+    };
+    wait::until_true("a refusal", HANG_LIMIT, has_refused).unwrap();
+    followers.iter().for_each(|node| node.thaw());
+    scene.assert_work_goes_on();
+}
+
+#[test]
+#[ignore = "needs client libraries"]
+fn at_sigterm_a_worker_finishes_what_it_has_begun_and_strands_nothing() {
+    let Some(mut scene) = Scene::start(&Options::one_node(), 3_600_000, 0) else { return };
+    scene.add_jobs(10 * CONCURRENCY, 0);
+    for (_, worker) in &scene.workers {
+        kill_process(Pid::from_child(&worker.child), Signal::TERM).unwrap();
+    }
+    scene.open_gate();
+    for (group, mut worker) in std::mem::take(&mut scene.workers) {
+        assert_success(&mut worker);
+        assert_eq!(scene.results(group).iter().sum::<usize>(), said(&worker, "began").len());
+        scene.start_worker(group);
+    }
+    scene.finish();
+    for (group, _) in &scene.workers {
+        assert_eq!(scene.results(group), vec![1; scene.jobs_count], "{group}");
+    }
+}
+
+/// Runs a library's tests, and the last program of its README, which is a test, too.
+fn run_tests(mut command: Command, library: &str, language: &str, readme_test: &str) {
+    if !has_libraries() {
+        return;
+    }
+    let printed = Printed::unchanged(&format!("clients/{library}/README.md"));
+    let temporary = tempfile::tempdir().unwrap();
+    installed::link_modules(printed.dir.path());
+    command.current_dir(&printed.dir).env("TMPDIR", temporary.path());
+    command.env("WEIR_PROGRAM", tests::cluster::weir().unwrap());
+    assert_success(&mut printed.start(
+        command,
+        readme_test,
+        printed.blocks(language).pop().unwrap(),
+    ));
+    assert_eq!(fs::read_dir(&temporary).unwrap().count(), 0, "a throwaway Weir has left files");
+}
+
+#[test]
+#[ignore = "needs client libraries"]
+fn the_python_library_passes_its_tests() {
+    let mut pytest = installed::python();
+    pytest
+        .args(["-m", "pytest", "-v", "-p", "no:cacheprovider", "--noconftest"])
+        .arg(source("test_python.py"));
+    run_tests(pytest, "python", "python", "test_readme.py");
+}
+
+#[test]
+#[ignore = "needs client libraries"]
+fn the_node_library_passes_its_tests() {
+    let mut node = installed::node();
+    node.arg("--test").arg(source("node.test.cjs"));
+    run_tests(node, "node", "js", "readme.test.mjs");
+}
