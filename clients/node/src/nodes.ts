@@ -54,6 +54,7 @@ export class Nodes {
   readonly login = new Metadata();
   readonly timeoutMs: number;
   readonly #all: Node[];
+  #hasAnswer = false;
 
   constructor(addresses: readonly string[], { user, password, tls, timeoutMs = 15_000 }: Settings) {
     const areValid = addresses.every((address) => address.includes(":") && !address.includes("://"));
@@ -91,7 +92,7 @@ export class Nodes {
       try {
         const timeoutMs = Math.min(limitMs, deadline - began);
         // grpc-js doesn't say whether a failed call was sent, so the node must first show that it is there.
-        if (!repeatable) await this.probe(node, timeoutMs);
+        if (!repeatable || !this.#hasAnswer) await this.probe(node, timeoutMs);
         isSent = true;
         return await this.#send(node, attempt, repeatable ? timeoutMs : deadline - performance.now());
       } catch (failure) {
@@ -101,7 +102,10 @@ export class Nodes {
       mayHaveHappened ||= isSent && outcome !== "NONE";
       const mayRepeat = error.isTemporary && (repeatable || !mayHaveHappened);
       const pause = pauseMs(failures);
-      if (!mayRepeat || performance.now() + pause >= deadline) throw lastError(error, mayHaveHappened);
+      if (!mayRepeat || performance.now() + pause >= deadline) {
+        if (this.#hasAnswer || !error.isTemporary) throw lastError(error, mayHaveHappened);
+        throw new Unavailable(`no node has answered; check TLS, and that these are gRPC ports (6381, not 6379): ${error.message}`, error);
+      }
       if (performance.now() - began > limitMs / 2) limitMs *= 2;
       await sleep(pause);
     }
@@ -113,6 +117,7 @@ export class Nodes {
     const check: Attempt<Buffer> = ({ streams }, ...rest) =>
       streams.makeUnaryRequest("/grpc.health.v1.Health/Check", same, same, Buffer.alloc(0), ...rest);
     await this.#send(node, check, timeoutMs);
+    this.#hasAnswer = true;
   }
 
   #send<T>(node: Node, attempt: Attempt<T>, timeoutMs: number): Promise<T> {

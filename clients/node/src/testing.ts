@@ -20,7 +20,9 @@ export interface Server {
  */
 export async function temporaryServer(test?: { after(hook: () => Promise<void>): void }): Promise<Server> {
   const program = process.env.WEIR_PROGRAM ?? "weir";
-  const child = spawn(program, ["dev", "--temporary", "--json", "--parent", `${process.pid}`], { stdio: ["ignore", "pipe", "inherit"] });
+  const words = ["dev", "--temporary", "--json", "--parent", `${process.pid}`];
+  // Detached, it can still clean up when this process's whole group is killed.
+  const child = spawn(program, words, { stdio: ["ignore", "pipe", "inherit"], detached: true });
   await once(child, "spawn").catch((cause) => {
     throw new Error(`cannot start ${program}: put it on the path, or set WEIR_PROGRAM`, { cause });
   });

@@ -3,6 +3,7 @@
 
 use std::pin::{Pin, pin};
 
+use futures::future::OptionFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::command_error::CommandError;
@@ -23,19 +24,21 @@ pub(crate) fn block_on<T>(
 pub(crate) struct StopSignals {
     interrupt: Signal,
     terminate: Signal,
+    hangup: Option<Signal>,
 }
 
 impl StopSignals {
     pub(crate) fn listen() -> Result<Self, CommandError> {
-        let listen = |kind| {
-            signal(kind).map_err(|error| {
-                CommandError::machine(format!("cannot listen for signals: {error}"))
-            })
-        };
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,
             terminate: listen(SignalKind::terminate())?,
+            hangup: None,
         })
+    }
+
+    /// Also SIGHUP, from a terminal that was closed. That would overrule `nohup`, so it is not the default.
+    pub(crate) fn with_hangup(self) -> Result<Self, CommandError> {
+        Ok(Self { hangup: Some(listen(SignalKind::hangup())?), ..self })
     }
 
     /// Waits for one of the signals.
@@ -43,8 +46,14 @@ impl StopSignals {
         tokio::select! {
             _ = self.interrupt.recv() => {}
             _ = self.terminate.recv() => {}
+            Some(_) = OptionFuture::from(self.hangup.as_mut().map(Signal::recv)) => {}
         }
     }
+}
+
+fn listen(kind: SignalKind) -> Result<Signal, CommandError> {
+    signal(kind)
+        .map_err(|error| CommandError::machine(format!("cannot listen for signals: {error}")))
 }
 
 /// As [`block_on`], for work that blocks on files or pipes. Its connections run on another thread,

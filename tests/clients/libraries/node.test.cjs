@@ -25,7 +25,7 @@ test("entries are appended once, scheduled and read", async (t) => {
 });
 
 test("slips are refused with their cause", async (t) => {
-  const { client, grpc } = await temporaryServer(t);
+  const { client, grpc, resp } = await temporaryServer(t);
   const group = client.group("jobs", "g");
   await assert.rejects(group.work(console.log), { reason: "STREAM_NOT_FOUND" });
   await group.create();
@@ -33,6 +33,9 @@ test("slips are refused with their cause", async (t) => {
   await assert.rejects(group.create({ ackWaitMs: 5000 }), /only the request has ack_wait_ms=5000/);
   await assert.rejects(group.create({ ackWait: 5 }), /ackWait/);
   await assert.rejects(client.append("s", { data: {} }), /data/);
+  const misled = new Client({ nodes: resp, timeoutMs: 200 });
+  await assert.rejects(misled.append("s", { n: 1 }), /gRPC ports/);
+  misled.close();
 
   await client.call((node, ...rest) => node.cluster.setUser({ name: "ann", rules: ["on", ">secret", "~mine", "+xadd"] }, ...rest));
   const ann = new Client({ nodes: grpc, user: "ann", password: "secret" });

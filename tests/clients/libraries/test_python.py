@@ -41,6 +41,8 @@ def test_slips_are_refused_with_their_cause(weir_client: weir.Client, weir_serve
         weir_client.append("s", {"data": {}})
     with pytest.raises(ValueError, match="zone"):
         weir_client.schedule("s", {"n": 1}, at=datetime.fromisoformat("2030-01-01T00:00"))
+    with pytest.raises(weir.Unavailable, match="gRPC ports"):
+        weir.Client(weir_server.resp, timeout=0.2).append("s", {"n": 1})
 
     user = cluster_pb2.SetUserRequest(name="ann", rules=["on", ">secret", "~mine", "+xadd"])
     weir_client.call(lambda node: node.cluster.SetUser, user)

@@ -22,6 +22,8 @@ MESSAGE_BYTES_MAX = 72 << 20
 # In seconds. The time doubles after each attempt that has used it up, for a slow line or a busy cluster.
 _FIRST_ATTEMPT = 2.0
 
+_NEVER_REACHED = "no node has answered; check TLS, and that these are gRPC ports (6381, not 6379)"
+
 _CHANNEL_OPTIONS = [
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
     # Only a ping shows that the node of a call without a deadline is frozen.
@@ -73,6 +75,7 @@ class Nodes:
         self._all = [Node(address, tls) for address in addresses]
         self.current = self._all[0]
         self.timeout = timeout
+        self._has_answer = False
         login = base64.b64encode(f"{user or 'default'}:{password or ''}".encode()).decode()
         self.metadata = (("authorization", f"Basic {login}"),) if user or password else ()
 
@@ -99,8 +102,9 @@ class Nodes:
             timeout = min(limit, deadline - began)
             is_sent = False
             try:
-                if not repeatable:
+                if not (repeatable and self._has_answer):
                     self._probe(node, timeout)
+                if not repeatable:
                     timeout = deadline - time.monotonic()
                 is_sent = True
                 return method(node)(request, timeout=timeout, metadata=self.metadata)
@@ -116,12 +120,14 @@ class Nodes:
             time.sleep(pause)
         if may_have_happened:
             raise UnknownOutcome.after(error, "no node has confirmed the call, which may have taken effect")
-        raise Unavailable.after(error, "no node has served the call in time") if error.is_temporary else error
+        summary = "no node has served the call in time" if self._has_answer else _NEVER_REACHED
+        raise Unavailable.after(error, summary) if error.is_temporary else error
 
     def _probe(self, node: Node, timeout: float) -> None:
         """grpcio doesn't say whether a failed call was sent, so a node must first show that it is there."""
         check = node.channel.unary_unary("/grpc.health.v1.Health/Check", bytes, bytes)
         check(b"", timeout=timeout, metadata=self.metadata)
+        self._has_answer = True
 
 
 def pauses() -> Iterator[float]:

@@ -22,7 +22,8 @@ def temporary_server() -> Iterator[Server]:
     """Runs an empty node on free ports. It leaves nothing behind, even if this process is killed."""
     command = [os.environ.get("WEIR_PROGRAM", "weir"), "dev", "--temporary", "--json", "--parent", str(os.getpid())]
     try:
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
+        # In its own session it can still clean up when this process's whole group is killed.
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, start_new_session=True)
     except FileNotFoundError:
         raise FileNotFoundError(f"cannot find {command[0]}: put it on the path, or set WEIR_PROGRAM") from None
     with process:

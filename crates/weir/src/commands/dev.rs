@@ -33,6 +33,7 @@ pub(crate) fn run(args: &Dev) -> Result<(), CommandError> {
         if !args.temporary {
             return run_cluster(args, &args.data_dir, &checked_plan(args)?, stop).await;
         }
+        let stop = stop.with_hangup()?;
         let mut plan = Plan {
             nodes: args.nodes.unwrap_or(1),
             base_port: BASE_PORT_DEFAULT,
