@@ -47,7 +47,7 @@ impl Backend {
             return Ok(status);
         }
         // The list leaves out a key of another type, whereas this fails for one.
-        self.last_id(key).await?;
+        self.read(Query::Length { key: key.clone() }).await?;
         Err(refusal_failure(&Refusal::NoKey))
     }
 
