@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::Entropy;
+
 /// A node of the cluster. The id of a removed node is never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u64);
@@ -43,6 +45,15 @@ impl ShardId {
 /// A cluster, identified by random bits chosen when it was formed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub u128);
+
+impl ClusterId {
+    /// The id of a new cluster. Never 0, which stands for none.
+    pub fn draw(entropy: &dyn Entropy) -> Self {
+        let high = u128::from(entropy.next_u64());
+        let low = u128::from(entropy.next_u64());
+        Self(((high << u64::BITS) | low).max(1))
+    }
+}
 
 /// One run of a node's process, from start to end. Incarnations are ordered by `count`. The random
 /// bits distinguish two incarnations with the same count, which occur if an old copy of the counter

@@ -28,6 +28,12 @@ impl MetaMachine {
     }
 }
 
+impl From<Meta> for MetaMachine {
+    fn from(meta: Meta) -> Self {
+        Self { meta: Arc::new(meta), changed: true }
+    }
+}
+
 impl From<Malformed> for Broken {
     fn from(malformed: Malformed) -> Self {
         Self::Decode(DecodeError { what: "meta group", detail: malformed.0 })

@@ -114,6 +114,12 @@ pub fn of(stored: &ClusterDefaults) -> Defaults {
     Defaults { revision: stored.revision, prefixes: prefixes.collect() }
 }
 
+/// The reverse of [`of`].
+pub fn stored(defaults: &Defaults) -> ClusterDefaults {
+    let by_prefix = defaults.prefixes.iter().map(|it| (it.prefix.to_vec(), limits(it)));
+    ClusterDefaults { revision: defaults.revision, by_prefix: by_prefix.collect() }
+}
+
 fn of_prefix(prefix: &[u8], limits: PrefixLimits) -> PrefixDefaults {
     let PrefixLimits { age_ms, bytes, entries, idle_ms } = limits;
     let retention = Retention { age_ms, bytes, entries };

@@ -67,6 +67,7 @@ pub use encoding::batch::{Batch, CommandRun};
 pub use machine::defaults::DefaultsDue;
 pub use machine::forecast::{Forecast, Need, Stretch};
 pub use machine::lookahead::{Lookahead, Unapplied};
+pub use machine::promotion::{PromotedSlots, Standing};
 pub use machine::readiness::Undelivered;
 pub use machine::step::Applied;
 pub use machine::upkeep::{PartlySearched, UpkeepPosition};

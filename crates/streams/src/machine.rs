@@ -9,6 +9,7 @@ mod exactly_once;
 mod finder;
 pub(crate) mod forecast;
 pub(crate) mod lookahead;
+pub(crate) mod promotion;
 pub(crate) mod readiness;
 mod reply_bytes;
 mod resolve;

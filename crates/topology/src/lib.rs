@@ -19,6 +19,7 @@ pub use defaults::{
 pub use map::{SHARDS_MAX, ShardMap};
 pub use meta::enrolment::Arrival;
 pub use meta::members::{MemberChange, Nodes, Placement};
+pub use meta::promotion::Survivor;
 pub use meta::refusal::NoMajority;
 pub use meta::splits::{Split, SplitChange, SplitStage};
 pub use meta::{Addresses, ClusterSettings, Meta, MetaCommand, MetaReply, NodeState};

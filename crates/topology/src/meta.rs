@@ -18,6 +18,7 @@ use crate::zone::Zone;
 mod encoding;
 pub(crate) mod enrolment;
 pub(crate) mod members;
+pub(crate) mod promotion;
 pub(crate) mod refusal;
 pub(crate) mod splits;
 mod write_offs;

@@ -92,6 +92,11 @@ impl Archive {
         Ok(archive)
     }
 
+    /// Whether the store lists a file that was not there when the archive was opened.
+    pub fn lacks_files(&self) -> bool {
+        !self.writing.lock().missing.is_empty()
+    }
+
     fn new(setup: Setup) -> Self {
         let files = Arc::new(Files::new(setup.disk, &setup.dir));
         let shared = Shared {

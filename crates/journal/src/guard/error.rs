@@ -39,6 +39,8 @@ pub enum GuardError {
         dir.display()
     )]
     Contradicted { dir: PathBuf, shard: ShardId, leader: NodeId },
+    #[error("the promotion of {} was interrupted: run `weir promote` again", dir.display())]
+    HalfPromoted { dir: PathBuf },
     #[error("{} is locked: another process uses this data directory; stop it first", file.display())]
     Locked { file: PathBuf },
     #[error(transparent)]
@@ -55,6 +57,7 @@ impl GuardError {
             | Self::OtherNode { .. }
             | Self::Missing { .. }
             | Self::Contradicted { .. }
+            | Self::HalfPromoted { .. }
             | Self::Emptied { .. } => 2,
             Self::Locked { .. } | Self::Disk(_) => 3,
         }

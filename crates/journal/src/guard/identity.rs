@@ -1,7 +1,7 @@
 //! `data/identity`: which node this is.
 //!
 //! ```text
-//! cluster 16 | node 8 | incarnation count 8, random 8 | formed 1
+//! cluster 16 | node 8 | incarnation count 8, random 8 | stage 1: 0 forming, 1 formed, 2 being promoted
 //! ```
 
 use std::path::Path;
@@ -15,6 +15,9 @@ use crate::error::{Damage, DiskError};
 /// The file's name.
 pub(crate) const FILE: &str = "identity";
 pub(crate) const KIND: Kind = Kind { magic: *b"WEIRIDEN", version: 1 };
+
+/// The stage during a promotion. Versions without promotions take it for damage, so none starts from it.
+const PROMOTING: u8 = 2;
 
 /// Whether the node's cluster is complete and accepts writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,20 +41,36 @@ impl Identity {
     /// Reads the identity in a data directory; `None` if there is none.
     ///
     /// # Errors
-    /// The file is damaged or can't be read.
+    /// The file is damaged or can't be read, or a promotion is unfinished.
     pub fn load(disk: &dyn Disk, dir: &Path) -> Result<Option<Self>, GuardError> {
+        match Self::load_with_stage(disk, dir)? {
+            Some((_, PROMOTING)) => Err(GuardError::HalfPromoted { dir: dir.to_owned() }),
+            found => Ok(found.map(|(identity, _)| identity)),
+        }
+    }
+
+    /// As [`Identity::load`], for tools that can read the data of an unfinished promotion.
+    ///
+    /// # Errors
+    /// The file is damaged or can't be read.
+    pub fn load_offline(disk: &dyn Disk, dir: &Path) -> Result<Option<Self>, GuardError> {
+        Ok(Self::load_with_stage(disk, dir)?.map(|(identity, _)| identity))
+    }
+
+    fn load_with_stage(disk: &dyn Disk, dir: &Path) -> Result<Option<(Self, u8)>, GuardError> {
         let path = dir.join(FILE);
         let Some(body) = load(disk, dir, FILE, &KIND)? else { return Ok(None) };
         let mut body = fields(&path, &body);
         let cluster = ClusterId(u128::from_le_bytes(body.array()?));
         let node = NodeId(body.u64()?);
         let incarnation = Incarnation { count: body.u64()?, random: body.u64()? };
-        let forming = match body.u8()? {
+        let stage = body.u8()?;
+        let forming = match stage {
             0 => Forming::Forming,
-            1 => Forming::Formed,
+            1 | PROMOTING => Forming::Formed,
             _ => return Err(Damage::new(&path, 0, "neither forming nor formed").into()),
         };
-        Ok(Some(Self { cluster, node, incarnation, forming }))
+        Ok(Some((Self { cluster, node, incarnation, forming }, stage)))
     }
 
     /// Writes the file durably.
@@ -62,15 +81,27 @@ impl Identity {
         replace(disk, dir, FILE, &KIND, &self.encode())
     }
 
+    /// As [`Identity::save`], but no node starts from the directory until that is called.
+    ///
+    /// # Errors
+    /// As for [`Identity::save`].
+    pub fn save_as_promoting(&self, disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
+        replace(disk, dir, FILE, &KIND, &self.encode_with(PROMOTING))
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
+        self.encode_with(match self.forming {
+            Forming::Forming => 0,
+            Forming::Formed => 1,
+        })
+    }
+
+    fn encode_with(&self, stage: u8) -> Vec<u8> {
         let mut body = self.cluster.0.to_le_bytes().to_vec();
         for number in [self.node.0, self.incarnation.count, self.incarnation.random] {
             body.extend_from_slice(&number.to_le_bytes());
         }
-        body.push(match self.forming {
-            Forming::Forming => 0,
-            Forming::Formed => 1,
-        });
+        body.push(stage);
         body
     }
 

@@ -9,6 +9,7 @@ use base::planted::{Bug, is_planted};
 use base::{Clock, ShardId};
 use bytes::Bytes;
 use store::{Store, Unwanted};
+use streams::PromotedSlots;
 use streams::command::{Command, ReadGroup, Stamp};
 use streams::error::Refusal;
 use streams::event::Event;
@@ -142,6 +143,11 @@ impl Data {
     /// Notified when the time changes at which the next scheduled entry is due.
     pub fn next_due_changed(&mut self) -> Arc<Notify> {
         self.next_due_changed.clone()
+    }
+
+    /// See [`State::promote`].
+    pub fn promote(&mut self, slots: PromotedSlots) -> Result<(), Broken> {
+        self.blocks.open(|blocks| self.state.promote(blocks, slots))
     }
 
     /// The streams after the last applied log entry.
