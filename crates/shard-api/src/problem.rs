@@ -335,8 +335,8 @@ pub fn of_link(node: NodeId, cause: String, has_majority: bool) -> Problem {
     let if_lost = if has_majority {
         format!("if it is lost for good, run `weir node replace {node}`")
     } else {
-        "if a majority of the nodes is lost for good, stop the others, save their data \
-                  with `weir backup --data-dir`, and restore it into a new cluster"
+        "if a majority of the nodes is lost for good, stop the others, and run `weir promote` at \
+         one; or save their data with `weir backup --data-dir`, and restore it into a new cluster"
             .to_owned()
     };
     let next_step = format!("start it, or check the network and its log; {if_lost}");

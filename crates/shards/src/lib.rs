@@ -25,7 +25,7 @@
 //! supervisor   the regular round of checks
 //! host         the requests of peers
 //! service      builds all parts, and is their interface to the rest of the program
-//! offline      reads the data of stopped nodes
+//! offline      reads the data of stopped nodes, and promotes one
 //! ```
 
 mod backup;
@@ -52,7 +52,9 @@ mod users;
 pub use archive::Options as ArchiveOptions;
 pub use environment::{DiskTime, Driver, Environment};
 pub use membership::enrolment::{EnrolError, Enrolled};
-pub use offline::{ArchiveReport, Finding, StoppedNodes, open_archive, verify_archive};
+pub use offline::{
+    ArchiveReport, Finding, Promotion, PromotionSurvey, StoppedNodes, open_archive, verify_archive,
+};
 pub use options::{Options, Unset, timeout_scale};
 pub use replica::fork::is_unfinished_fork;
 pub use replica::parts::is_archivable;

@@ -88,6 +88,7 @@ pub(crate) enum Command {
     /// the node repair it at its next start.
     Verify(Verify),
     Repair(Repair),
+    Promote(Promote),
     /// Exit with 0 if a node is ready, or safe to stop: for health checks and rolling restarts.
     Health(Health),
     /// Print a completion script for a shell, for example `weir completions bash`.
@@ -139,6 +140,26 @@ pub(crate) struct Dev {
     /// When the cluster is ready, print a line of JSON instead of a table.
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+/// Make a stopped node a new cluster of its own, after a majority was lost for good.
+///
+/// The node needs a replica of every shard. The command shows how recent each is and what may be
+/// lost, and asks. It copies no history, and can be repeated if it is interrupted.
+///
+/// Stop all other nodes first, and keep them stopped: they can never join the new cluster, but a
+/// majority of them would go on serving clients. Run this as the user who runs the node.
+#[derive(Args, Debug)]
+pub(crate) struct Promote {
+    /// The node's configuration file.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: PathBuf,
+    /// Where a copy of the store is kept meanwhile [default: the temporary directory].
+    #[arg(long, value_name = "DIR")]
+    pub(crate) scratch: Option<PathBuf>,
+    /// Don't ask.
+    #[arg(long)]
+    pub(crate) yes: bool,
 }
 
 /// Run one node.

@@ -24,12 +24,14 @@ mod import;
 mod listing;
 mod node;
 mod progress;
+mod promote;
 mod read;
 mod repair;
 mod restore;
 mod server;
 mod shards;
 mod status;
+mod stopped;
 mod stream;
 mod upgrade;
 mod user;
@@ -67,6 +69,7 @@ pub(crate) fn run(command: Command) -> Result<(), CommandError> {
         Command::Bench(args) => bench::run(&args),
         Command::Verify(args) => verify::run(&args),
         Command::Repair(args) => repair::run(&args),
+        Command::Promote(args) => promote::run(&args),
         Command::Health(args) => health::run(&args),
         Command::Completions(args) => completions::run(&args),
         Command::Version => {

@@ -1,4 +1,5 @@
 //! `weir backup --data-dir`: backups from the directories of stopped nodes, and their restores.
+//! `weir promote`, which makes a cluster of one such directory.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -237,4 +238,42 @@ fn replicas_from_before_and_after_a_split_give_each_key_once() {
     assert_eq!(answers(&restored(&deployment, "old")), before);
     back_up(&deployment, "new --data-dir node-3/data --data-dir node-1/data");
     assert_eq!(answers(&restored(&deployment, "new")), want);
+}
+
+#[test]
+fn a_promoted_survivor_keeps_all_that_it_had_admits_no_old_node_and_grows_again() {
+    let mut deployment = Deployment::start(3, "--shards 2").unwrap();
+    // From here on, every write needs node 1.
+    deployment.nodes[2].stop().unwrap();
+    append(&deployment, 1);
+    let lines = [
+        "ACL SETUSER u on >secret ~k* +@read",
+        "XDEFAULTS SET chat: KEEP-LEN 9",
+        "XGROUP CREATE k0 g 0",
+        "XREADGROUP GROUP g ann STREAMS k0 >",
+        "XSCHEDULE k3 IN 3600000 NAME later f v",
+    ];
+    client(&deployment, 0).ask_all(lines.map(String::from)).unwrap();
+    let before = answers(&deployment);
+    let promote = "promote --config node-1/node.toml";
+    deployment.assert_refused(promote, "stop it first");
+    deployment.nodes[..2].iter_mut().for_each(Node::kill);
+
+    let unchanged = contents(&deployment.path("node-1/data"));
+    deployment.assert_refused(promote, "nodes 2, 3 must stay stopped");
+    assert_eq!(contents(&deployment.path("node-1/data")), unchanged);
+    deployment.run(&format!("{promote} --yes")).unwrap();
+    deployment.nodes.iter_mut().for_each(|node| node.start().unwrap());
+    deployment.nodes.iter_mut().for_each(|node| node.wait_ready(HANG_LIMIT).unwrap());
+    client(&deployment, 1).ask("XADD k0 9-9 in the-old-cluster");
+    assert_eq!(answers(&deployment), before);
+    deployment.nodes[1..].iter_mut().for_each(Node::kill);
+
+    deployment.start_nodes(2, "add").unwrap();
+    deployment.run("node add --config node-4/node.toml --config node-5/node.toml").unwrap();
+    append(&deployment, 2);
+    let grown = answers(&deployment);
+    deployment.nodes[0].stop().unwrap();
+    deployment.nodes.swap(0, 3);
+    assert_eq!(answers(&deployment), grown);
 }

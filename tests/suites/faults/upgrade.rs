@@ -95,6 +95,23 @@ fn data_and_backup_of_the_third_release_are_read_completely() {
 
 #[test]
 #[ignore = "needs Python and libfaketime"]
+fn a_node_of_any_release_is_promoted_whole_and_keeps_its_format() {
+    for (release, format) in [(FIRST, 1), (SECOND, 7), (THIRD, 11), (FOURTH, 12)] {
+        let stored = Stored::unpack(release);
+        let mut cluster = stored.cluster();
+        cluster.nodes.truncate(1);
+        let file = cluster.nodes[0].file.to_str().unwrap();
+        let promoted = run(&["promote", "--yes", "--config", file]).unwrap();
+        assert!(promoted.status.success(), "{promoted:?}");
+        cluster.start_all().unwrap();
+        stored.check(&cluster);
+        assert_eq!(cluster.status().unwrap()["format"], format);
+        cluster.client(0).ask("XADD orders * f v");
+    }
+}
+
+#[test]
+#[ignore = "needs Python and libfaketime"]
 fn data_backup_and_repository_of_the_fourth_release_are_read_completely() {
     let stored = Stored::unpack(FOURTH);
     for backup in [stored.backup(), stored.repository()] {

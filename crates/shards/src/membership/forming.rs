@@ -192,7 +192,7 @@ impl Formation {
         if self.is_from_all(&replies) && self.data_dir.identity().is_none() {
             // The id is synced before any other node learns it. If a crash lost it, this node would
             // announce a different one.
-            self.set_first_identity(self.random_cluster_id(), guard::Forming::Forming)?;
+            self.set_first_identity(ClusterId::draw(&*self.entropy), guard::Forming::Forming)?;
         }
         Ok(None)
     }
@@ -210,17 +210,6 @@ impl Formation {
     /// The listed node with the lowest id: it forms the cluster.
     fn founder(&self) -> Option<NodeId> {
         self.options.members.keys().next().copied()
-    }
-
-    fn random_cluster_id(&self) -> ClusterId {
-        loop {
-            let high = u128::from(self.entropy.next_u64());
-            let low = u128::from(self.entropy.next_u64());
-            let drawn = (high << u64::BITS) | low;
-            if drawn != 0 {
-                return ClusterId(drawn);
-            }
-        }
     }
 
     fn set_first_identity(

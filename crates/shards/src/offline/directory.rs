@@ -15,7 +15,7 @@ use shard_api::NodeError;
 use shard_api::format::InUse;
 use store::Sled;
 
-use super::Finding;
+use super::finding::Finding;
 
 pub(super) struct Directory {
     pub(super) path: PathBuf,
@@ -26,7 +26,7 @@ pub(super) struct Directory {
     pub(super) journal: ReadOnlyJournal,
     /// Whether the journal is known to have every log entry that the node has acknowledged.
     pub(super) is_journal_whole: bool,
-    /// A copy, with the archive; empty if the store is unreadable.
+    /// A copy, with the archive; empty if the store is unreadable. A promotion puts the original here.
     pub(super) store: Arc<Archive>,
     _lock: Option<DataLock>,
 }
@@ -77,13 +77,13 @@ pub(super) fn open_all(
     locked.into_iter().map(open).collect()
 }
 
-fn identity_of(disk: &dyn Disk, dir: &Path) -> Result<Identity, NodeError> {
+pub(super) fn identity_of(disk: &dyn Disk, dir: &Path) -> Result<Identity, NodeError> {
     let refused = |why: String| NodeError::Config(format!("{}: {why}", dir.display()));
     let mut names = disk.list(dir).map_err(|error| refused(error.to_string()))?;
-    Identity::load(disk, dir)?.ok_or_else(|| {
+    Identity::load_offline(disk, dir)?.ok_or_else(|| {
         names.sort();
         let mut inner = names.iter().map(|name| dir.join(name));
-        let meant = inner.find(|it| matches!(Identity::load(disk, it), Ok(Some(_))));
+        let meant = inner.find(|it| matches!(Identity::load_offline(disk, it), Ok(Some(_))));
         let hint = meant.map(|it| format!("; {} is one", it.display())).unwrap_or_default();
         refused(format!("not a node's data directory (no identity){hint}"))
     })

@@ -1,4 +1,4 @@
-//! Chooses a shard's most up-to-date replica, and applies its log to the copy of its store.
+//! Chooses a shard's most up-to-date replica, and applies its log to its store: a copy, except in a promotion.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -8,20 +8,21 @@ use bytes::Bytes;
 use journal::LogId;
 use openraft::EntryPayload;
 use replica::log::to_journal;
-use replica::machine::data::ReplicaMachine;
+use replica::machine::data::{BlockCache, Data, ReplicaMachine, StreamsMemory};
 use replica::machine::{Broken, JournalFault};
 use replica::parts::with_all_parts;
 use replica::root_meta::RootMeta;
-use replica::runtime::types::{StoredMembership, decode_entry, is_quorum};
+use replica::runtime::types::{SnapshotMeta, StoredMembership, decode_entry, is_quorum, log_id};
 use replica::state::blocks_of;
 use shard_api::NodeError;
-use store::{PUT_PARTS_MAX, Part, Store, Switch};
-use streams::Batch;
+use store::Store;
 use streams::lost::LostEntries;
+use streams::{Batch, Dialect};
 use topology::Meta;
 
-use super::Finding;
+use super::checkpoint;
 use super::directory::Directory;
+use super::finding::Finding;
 use super::repair::repair;
 
 /// A replay writes a checkpoint when this much has changed, which bounds its memory.
@@ -29,6 +30,18 @@ const DIRTY_BYTES_MAX: usize = 64 << 20;
 
 /// The keys that a [`Finding::Unconfirmed`] names.
 const KEYS_NAMED_MAX: usize = 5;
+
+/// Memory for the blocks, and for the streams, of the one shard that is being replayed.
+const CACHE_BYTES: usize = 64 << 20;
+
+/// How a replay treats the archives.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Archives {
+    /// It reads them whole, and repairs or writes off what is damaged.
+    Checked,
+    /// It reads only what the log needs, and fails if that is damaged.
+    Trusted,
+}
 
 /// What one directory has of a shard.
 struct Candidate<'a> {
@@ -69,6 +82,17 @@ struct Surroundings<'a> {
     committed: Option<u64>,
     /// The directories that may supply lost blocks.
     sources: Vec<&'a Directory>,
+    archives: Archives,
+}
+
+/// The machine into which a data shard is replayed.
+pub(super) fn empty_shard(
+    shard: ShardId,
+    store: Arc<dyn Store>,
+    dialect: Option<&'static dyn Dialect>,
+) -> Data {
+    let cache = Arc::new(BlockCache::new(CACHE_BYTES));
+    Data::new(shard, store, cache, StreamsMemory::new(CACHE_BYTES)).with_dialect(dialect)
 }
 
 /// Replays a shard, and saves it in the copy of the chosen directory's store. Returns the place of
@@ -78,6 +102,7 @@ pub(super) fn most_up_to_date<M: ReplicaMachine>(
     meta: &Meta,
     shard: ShardId,
     new: impl Fn(Arc<dyn Store>) -> M,
+    archives: Archives,
     findings: &mut Vec<Finding>,
 ) -> Result<Option<(usize, M)>, NodeError> {
     let found = directories.iter().enumerate();
@@ -91,7 +116,7 @@ pub(super) fn most_up_to_date<M: ReplicaMachine>(
         let directory = candidate.directory;
         let others = candidates.iter().filter(|other| other.at != candidate.at);
         let sources = others.map(|it| it.directory).collect();
-        let around = Surroundings { meta, committed, sources };
+        let around = Surroundings { meta, committed, sources, archives };
         match candidate.replay(new(directory.store.clone()), &around) {
             Ok(replayed) => Ok(Some((candidate.at, replayed))),
             Err(broken @ Broken::Store(store::Error::Io(_))) => {
@@ -219,7 +244,8 @@ impl<'a> Candidate<'a> {
         around: &Surroundings<'_>,
     ) -> Result<Replayed<M>, Broken> {
         let (mut replayed, mut saved) = self.load(machine)?;
-        let lost = match replayed.machine.as_data() {
+        let is_checked = around.archives == Archives::Checked;
+        let lost = match replayed.machine.as_data().filter(|_| is_checked) {
             Some(data) => repair(self.directory, &around.sources, self.shard, data)?,
             None => Vec::new(),
         };
@@ -233,7 +259,7 @@ impl<'a> Candidate<'a> {
                 replayed.lost = data.write_off(&lost)?;
             }
             if index >= end || replayed.machine.dirty().bytes > DIRTY_BYTES_MAX {
-                saved = self.save(&mut replayed.machine, index)?;
+                saved = self.save(&mut replayed, index)?;
             }
             if index >= end {
                 return Ok(replayed);
@@ -311,24 +337,23 @@ impl<'a> Candidate<'a> {
         with_all_parts(store, self.shard, machine.unwanted(), |parts| machine.load(header, parts))
     }
 
-    /// Writes a machine's changes to the store. The checkpoint has no position: no node will load it.
-    fn save(&self, machine: &mut impl ReplicaMachine, next: u64) -> Result<Saved, Broken> {
-        let Self { directory: Directory { store, .. }, shard, .. } = *self;
-        let number = store.root(shard)?.map(|root| root.number).unwrap_or_default().next();
-        let contents = machine.checkpoint();
-        let parts: Vec<Part> =
-            contents.put.into_iter().map(|(key, value)| Part { key, value }).collect();
-        parts.chunks(PUT_PARTS_MAX).try_for_each(|some| store.put(shard, number, some))?;
-        let switch = Switch {
-            number,
-            meta: contents.header.clone(),
-            removed: contents.removed,
-            dropped_prefixes: contents.dropped_prefixes,
+    /// Writes a checkpoint with all log entries before `next`.
+    fn save<M: ReplicaMachine>(
+        &self,
+        replayed: &mut Replayed<M>,
+        next: u64,
+    ) -> Result<Saved, Broken> {
+        let Directory { store, journal, .. } = self.directory;
+        let id_of = |index| match self.checkpointed() {
+            Some(loaded) if loaded.index == index => Some(log_id(loaded.term, index)),
+            _ => Some(log_id(journal.term(self.shard, index)?, index)),
         };
-        store.switch(shard, switch)?;
-        machine.switched();
-        while machine.shrink() {}
-        Ok(Saved { next, header: contents.header })
+        let position = SnapshotMeta {
+            last_log_id: next.checked_sub(1).and_then(id_of),
+            last_membership: replayed.membership.clone(),
+        };
+        let header = checkpoint::save(&**store, self.shard, &mut replayed.machine, &position)?;
+        Ok(Saved { next, header })
     }
 }
 

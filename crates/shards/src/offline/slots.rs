@@ -9,7 +9,7 @@ use streams::State;
 use streams::split::SplitProgress;
 use topology::{Meta, ShardMap};
 
-use super::Finding;
+use super::finding::Finding;
 
 type Slots = RangeInclusive<SlotId>;
 

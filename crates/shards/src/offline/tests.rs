@@ -1,15 +1,21 @@
 //! Directories whose logs end at chosen points, which real nodes pass too quickly to be stopped at.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use base::{Incarnation, NodeId, RealDisk, SLOTS_COUNT, SlotId};
+use base::{
+    ClusterId, Incarnation, NodeId, OsEntropy, RealDisk, SLOTS_COUNT, ShardId, SlotId, SystemClock,
+};
+use bytes::Bytes;
 use journal::Witness;
-use journal::guard::{Forming, Identity, JOURNAL_DIR, save_witness};
+use journal::guard::{Forming, GuardError, Identity, JOURNAL_DIR, save_witness};
 use openraft::EntryPayload;
 use replica::log::to_record;
 use replica::runtime::types::{Entry, Membership, Proposal, log_id};
+use shard_api::NodeError;
 use streams::command::{Add, AddId, Command, Stamp};
 use streams::limits::SPLIT_END_KEYS_MAX;
+use streams::restore::Piece;
 use streams::split::SplitStep;
 use streams::{Batch, CommandRun, Origin, Texts};
 use tempfile::TempDir;
@@ -142,4 +148,40 @@ fn a_split_under_way_loses_no_key_silently() {
     let (keys, findings) = at(3);
     assert_eq!(keys, count - SPLIT_END_KEYS_MAX);
     assert!(matches!(&findings[..], [Finding::Missing { slots, .. }] if *slots == (CUT..=LAST)));
+}
+
+fn promotion(dir: &TempDir, scratch: &TempDir) -> Result<Promotion, NodeError> {
+    PromotionSurvey::read(Arc::new(RealDisk), None, dir.path(), scratch.path())?.into_promotion()
+}
+
+#[test]
+fn no_node_starts_from_an_interrupted_promotion_and_a_repetition_finishes_it() {
+    let dir = directory(1, vec![(1, add("a")), (1, add("b"))], 1);
+    let scratch = [(); 2].map(|()| TempDir::new().unwrap());
+    let interrupted = promotion(&dir, &scratch[0]).unwrap();
+    // With a file in the journal's place, it fails between the checkpoints and the logs.
+    let [journal, aside] = [JOURNAL_DIR, "aside"].map(|name| dir.path().join(name));
+    std::fs::rename(&journal, &aside).unwrap();
+    std::fs::write(&journal, "").unwrap();
+    interrupted.run(&OsEntropy, Arc::new(SystemClock)).unwrap_err();
+    std::fs::remove_file(&journal).unwrap();
+    std::fs::rename(&aside, &journal).unwrap();
+    assert!(matches!(Identity::load(&RealDisk, dir.path()), Err(GuardError::HalfPromoted { .. })));
+
+    let cluster =
+        promotion(&dir, &scratch[1]).unwrap().run(&OsEntropy, Arc::new(SystemClock)).unwrap();
+    assert_eq!(Identity::load(&RealDisk, dir.path()).unwrap().unwrap().cluster, cluster);
+    assert_eq!(read(&[&dir]), (vec!["a".into(), "b".into()], Vec::new()));
+}
+
+#[test]
+fn a_directory_that_lacks_slots_is_not_promoted() {
+    let steps = [
+        SplitStep::Begin { first: SlotId(0), cut: CUT, last: LAST },
+        SplitStep::Cut,
+        SplitStep::End,
+    ];
+    let dir = directory(1, steps.map(|step| (1, Command::Split { number: 1, step })).into(), 3);
+    let refusal = promotion(&dir, &TempDir::new().unwrap()).err().unwrap();
+    assert!(refusal.to_string().contains("lacks data"), "{refusal}");
 }

@@ -54,7 +54,7 @@ const STAGES: [ForkStage; 3] = [ForkStage::Copying, ForkStage::Ready, ForkStage:
 
 /// The position of a new shard's first checkpoint. No leader has this term, and no log has the entry:
 /// a replica without the checkpoint can only get a snapshot.
-fn first_position() -> LogId {
+pub(crate) fn first_position() -> LogId {
     log_id(0, 1)
 }
 

@@ -2,21 +2,18 @@
 //! on what may be missing. It never changes those directories.
 
 use std::fmt;
-use std::fs::Permissions;
 use std::io::{self, BufWriter, Write};
-use std::ops::RangeInclusive;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use backup_format::{Manifest, ShardWriter};
-use base::{Clock, Entropy, OsEntropy, RealDisk, ShardId, SlotId, SystemClock};
+use base::{Clock, Entropy, OsEntropy, RealDisk, ShardId, SystemClock};
 use bytes::Bytes;
 use dialect::RedisDialect;
-use shard_api::problem::named;
 use shards::{Finding, StoppedNodes};
 
 use super::backup_dir::{BackupDir, check_room};
-use super::backup_files::{MANIFEST_FILE, Source, Tally, is_pipe, shard_file, time};
+use super::backup_files::{MANIFEST_FILE, Source, Tally, is_pipe, shard_file};
+use super::stopped::{describe, scratch};
 use crate::cli::backup::Backup;
 use crate::command_error::CommandError;
 use crate::files::cannot_write;
@@ -47,16 +44,7 @@ pub(super) fn with_nodes(
     args: &Backup,
     copy: impl FnOnce(&StoppedNodes, Manifest, Verdict) -> Result<(), CommandError>,
 ) -> Result<(), CommandError> {
-    let parent = args.scratch.clone().unwrap_or_else(std::env::temp_dir);
-    let scratch = tempfile::Builder::new()
-        .prefix("weir-backup-")
-        .permissions(Permissions::from_mode(0o700))
-        .tempdir_in(&parent)
-        .map_err(|error| cannot_write(&parent, &error).with_hint("name another --scratch DIR"))?;
-    out::note(format!(
-        "reading the logs, with copies of the stores in {}",
-        scratch.path().display()
-    ));
+    let scratch = scratch(args.scratch.as_deref())?;
     let nodes = StoppedNodes::read(&RealDisk, Some(&RedisDialect), &args.data_dir, scratch.path())?;
     let mut findings = nodes.findings().to_vec();
     findings.retain(|finding| concerns(finding, &args.stream));
@@ -197,61 +185,4 @@ fn verdict(findings: &[Finding]) -> Verdict {
     } else {
         Verdict::Whole
     }
-}
-
-fn describe(finding: &Finding) -> String {
-    let range =
-        |slots: &RangeInclusive<SlotId>| format!("{} to {}", slots.start().0, slots.end().0);
-    match finding {
-        Finding::Damage { dir, what } => format!("{}: {what}", dir.display()),
-        Finding::Source { shard, node, written_ms: 0 } => {
-            format!("{}: from node {node}", name(*shard))
-        }
-        Finding::Source { shard, node, written_ms } => {
-            format!("{}: from node {node}, last written at {}", name(*shard), time(*written_ms))
-        }
-        Finding::NoMajority { shard, absent } => format!(
-            "{}: later writes may be missing, if {} acknowledged any",
-            name(*shard),
-            named("node", absent)
-        ),
-        Finding::LogLost { shard } => {
-            format!("{}: the end of its log is missing, with any writes in it", name(*shard))
-        }
-        Finding::EntriesLost { shard, entries } => {
-            format!("{}: damaged in every directory, and missing: {entries}", name(*shard))
-        }
-        Finding::Unconfirmed { shard, commands, keys } => {
-            let keys: Vec<String> = keys.iter().map(|key| out::word(key)).collect();
-            let which = match commands {
-                1 => "its last write is".to_owned(),
-                _ => format!("its last {commands} writes are"),
-            };
-            let named = if keys.is_empty() {
-                String::new()
-            } else {
-                format!("; among the keys: {}", keys.join(" "))
-            };
-            format!(
-                "{}: {which} included, but may never have been acknowledged{named}",
-                name(*shard)
-            )
-        }
-        Finding::BeforeSplit { shard, slots } => format!(
-            "{}: the keys of slots {} are from before they were split off; later writes to them \
-             may be missing",
-            name(*shard),
-            range(slots)
-        ),
-        Finding::Missing { shard, slots, nodes: holders } => format!(
-            "{}: the keys of slots {} are missing; its replicas were on {}",
-            name(*shard),
-            range(slots),
-            named("node", holders)
-        ),
-    }
-}
-
-fn name(shard: ShardId) -> String {
-    if shard.is_meta() { "users and settings".to_owned() } else { format!("shard {shard}") }
 }
