@@ -225,19 +225,22 @@ fn at_sigterm_a_worker_finishes_what_it_has_begun_and_strands_nothing() {
     }
 }
 
-/// Runs a library's tests, and the last program of its README, which is a test, too.
-fn run_tests(mut command: Command, library: &str, language: &str, readme_test: &str) {
+/// Runs a library's tests outside the checkout: those in `file`, and the last program of its README.
+fn run_tests(mut command: Command, library: &str, language: &str, file: &str) {
     if !has_libraries() {
         return;
     }
     let printed = Printed::unchanged(&format!("clients/{library}/README.md"));
     let temporary = tempfile::tempdir().unwrap();
     installed::link_modules(printed.dir.path());
+    fs::copy(source(file), printed.dir.path().join(file)).unwrap();
+    command.arg(file);
+    let readme_test = format!("readme_{}", file.replace(".cjs", ".mjs"));
     command.current_dir(&printed.dir).env("TMPDIR", temporary.path());
     command.env("WEIR_PROGRAM", tests::cluster::weir().unwrap());
     assert_success(&mut printed.start(
         command,
-        readme_test,
+        &readme_test,
         printed.blocks(language).pop().unwrap(),
     ));
     assert_eq!(fs::read_dir(&temporary).unwrap().count(), 0, "a throwaway Weir has left files");
@@ -247,16 +250,14 @@ fn run_tests(mut command: Command, library: &str, language: &str, readme_test: &
 #[ignore = "needs client libraries"]
 fn the_python_library_passes_its_tests() {
     let mut pytest = installed::python();
-    pytest
-        .args(["-m", "pytest", "-v", "-p", "no:cacheprovider", "--noconftest"])
-        .arg(source("test_python.py"));
-    run_tests(pytest, "python", "python", "test_readme.py");
+    pytest.args(["-m", "pytest", "-v"]);
+    run_tests(pytest, "python", "python", "test_python.py");
 }
 
 #[test]
 #[ignore = "needs client libraries"]
 fn the_node_library_passes_its_tests() {
     let mut node = installed::node();
-    node.arg("--test").arg(source("node.test.cjs"));
-    run_tests(node, "node", "js", "readme.test.mjs");
+    node.arg("--test");
+    run_tests(node, "node", "js", "node.test.cjs");
 }
