@@ -125,10 +125,11 @@ fn the_examples_of_the_manual_print_what_it_shows() {
     let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/http.md");
     let manual = fs::read_to_string(manual).unwrap();
     let examples = examples(&manual);
-    assert_eq!(examples.len(), 3);
+    assert_eq!(examples.len(), 6);
 
+    let mut id = String::new();
     for (script, shown) in examples {
-        let script = script.replace(SHOWN_ADDRESS, &cluster.nodes[0].http());
+        let script = script.replace(SHOWN_ADDRESS, &cluster.nodes[0].http()).replace(SHOWN_ID, &id);
         let mut shell = Command::new("sh");
         shell
             .args(["-c", &format!("exec {} --max-time 300", script.trim_end())])
@@ -137,8 +138,8 @@ fn the_examples_of_the_manual_print_what_it_shows() {
         let printed: Vec<String> = shown.lines().map(|_| running.line().unwrap()).collect();
 
         let page = api.get("/v1/streams/orders/entries", &[]).ok();
-        let id = page["entries"][0]["id"].as_str().unwrap();
-        assert_eq!(printed.join("\n"), shown.trim_end().replace(SHOWN_ID, id), "{script}");
+        page["entries"][0]["id"].as_str().unwrap().clone_into(&mut id);
+        assert_eq!(printed.join("\n"), shown.trim_end().replace(SHOWN_ID, &id), "{script}");
     }
 }
 
