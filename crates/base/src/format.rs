@@ -99,6 +99,8 @@ pub enum Feature {
     Reasons,
     /// Scripts that use quotas, repeats and reasons.
     ThirdEdition,
+    /// Nodes that have every shard and no vote, and a preferred zone for leaders.
+    Standbys,
 }
 
 impl Feature {
@@ -148,7 +150,8 @@ impl Feature {
             | Self::Quotas
             | Self::Repeats
             | Self::Reasons
-            | Self::ThirdEdition => const { Format::supported(13) },
+            | Self::ThirdEdition
+            | Self::Standbys => const { Format::supported(13) },
         }
     }
 }

@@ -64,6 +64,8 @@ bugs! {
     RepeatTwice "repeat-twice" "a repeat that was appended is due again at once"
     AppendTorn "append-torn" "an atomic append whose condition fails adds all entries but the first"
     LeasePassed "lease-passed" "followers elect at once although their leader reads under its lease"
+    StandbyEndsSplit "standby-ends-split" "a standby deletes the departed keys of a split before it has the new shard"
+    PromotedWithoutLog "promoted-without-log" "a promotion leaves out the log entries after the last checkpoint"
 }
 
 #[cfg(feature = "planted")]

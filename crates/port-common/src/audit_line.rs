@@ -4,6 +4,7 @@ use base::EntryId;
 use bytes::Bytes;
 use shard_api::MemberChange;
 use shard_api::defaults::DefaultsChange;
+use shard_api::problem::named;
 use streams::command::{Command, GroupStart, Keep};
 use streams::controls::Pause;
 use streams::policy::{Policy, Retention};
@@ -73,6 +74,10 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
 fn of_change(change: &MemberChange) -> String {
     match change {
         MemberChange::Add { node, .. } => format!("node add {node}"),
+        MemberChange::AddStandby { node, .. } => format!("node add standby {node}"),
+        MemberChange::Switch(voters) => format!("node switch to {}", named("node", voters)),
+        MemberChange::LeaderZone(Some(zone)) => format!("node leaders in {zone}"),
+        MemberChange::LeaderZone(None) => "node leaders anywhere".to_owned(),
         MemberChange::SkipTo(node) => format!("node skip to {node}"),
         MemberChange::Joined(node) => format!("node joined {node}"),
         MemberChange::Drain(node) => format!("node drain {node}"),

@@ -21,10 +21,11 @@ pub(crate) mod members;
 pub(crate) mod promotion;
 pub(crate) mod refusal;
 pub(crate) mod splits;
+mod standbys;
 mod write_offs;
 mod zones;
 
-use members::{MemberChange, Placement};
+use members::{MemberChange, Nodes, Placement};
 use refusal::Refusal;
 use splits::{Split, SplitChange};
 
@@ -110,6 +111,9 @@ pub struct Meta {
     /// The zones that nodes have reported.
     zones: BTreeMap<NodeId, Zone>,
     write_offs: Vec<WriteOff>,
+    /// The nodes that are to have every shard, and no vote.
+    standbys: Nodes,
+    leader_zone: Option<Zone>,
 }
 
 /// The settings that apply to all shards.
@@ -324,6 +328,9 @@ impl Meta {
             {
                 *successor = new;
             }
+        }
+        if self.is_standby(lost) {
+            self.standbys.insert(new);
         }
         self.set_state(lost, NodeState::Leaving { replaced_by: new });
         MetaReply::Node(new)

@@ -24,6 +24,7 @@ pub fn plan(meta: &Meta, connected: &Nodes) -> BTreeMap<ShardId, Nodes> {
     let shards: Vec<ShardId> =
         meta.placements().keys().copied().filter(|it| !meta.is_splitting(*it)).collect();
     for &shard in &shards {
+        plan.switch(shard);
         plan.evacuate(shard);
     }
     for &shard in &shards {
@@ -31,7 +32,7 @@ pub fn plan(meta: &Meta, connected: &Nodes) -> BTreeMap<ShardId, Nodes> {
     }
     // Moves that nothing forces wait for a healthy cluster.
     let is_healthy = plan.active().is_subset(connected)
-        && meta.nodes_that(|state| state.successor().is_some()).is_empty();
+        && meta.voters_that(|state| state.successor().is_some()).is_empty();
     if is_healthy {
         for &shard in &shards {
             plan.resize(shard);
@@ -74,7 +75,12 @@ impl Plan<'_> {
     }
 
     fn active(&self) -> Nodes {
-        self.meta.nodes_that(|state| state == NodeState::Active)
+        self.meta.voters_that(|state| state == NodeState::Active)
+    }
+
+    /// The most voters that a group can get from the present nodes. It always needs one.
+    fn voters_max(&self) -> usize {
+        self.meta.voters_that(|it| it.stays() || it.is_new()).len().max(1)
     }
 
     fn are_zones_known(&self) -> bool {
@@ -101,7 +107,7 @@ impl Plan<'_> {
         self.connected
             .difference(&self.wanted[&shard])
             .copied()
-            .filter(|node| self.state(*node) == state)
+            .filter(|node| self.state(*node) == state && !self.meta.is_standby(*node))
             .min_by_key(|node| (self.neighbours(shard, *node, from), self.load(*node)))
     }
 
@@ -117,12 +123,30 @@ impl Plan<'_> {
         nodes.extend(to);
     }
 
+    /// Takes the votes of a shard from standbys, all in one move: votes in two regions slow every write
+    /// down. It waits for nodes that are down or joining if it would end with fewer voters without them.
+    fn switch(&mut self, shard: ShardId) {
+        let before = self.wanted[&shard].clone();
+        for &standby in before.iter().filter(|it| self.meta.is_standby(**it)) {
+            let to = [NodeState::Active, NodeState::Draining]
+                .into_iter()
+                .find_map(|state| self.candidate(shard, state, Some(standby)));
+            self.exchange(shard, Some(standby), to);
+        }
+        if self.wanted[&shard].len() < before.len().min(self.voters_max()) {
+            self.wanted.insert(shard, before);
+        }
+    }
+
     /// Takes a shard off the nodes that are drained or on their way out.
     fn evacuate(&mut self, shard: ShardId) {
         for node in self.wanted[&shard].clone() {
             let state = self.state(node);
             let successor = state.successor().filter(|it| !self.wanted[&shard].contains(it));
-            if state == NodeState::Active || successor.is_some_and(|it| self.state(it).is_new()) {
+            if state == NodeState::Active
+                || self.meta.is_standby(node)
+                || successor.is_some_and(|it| self.state(it).is_new())
+            {
                 continue;
             }
             let staying =
@@ -132,7 +156,7 @@ impl Plan<'_> {
             } else {
                 self.meta.replicas()
             };
-            let is_spare = staying.count() >= needed;
+            let is_spare = staying.count() >= needed.min(self.voters_max());
             // The successor comes first, unless another node is in a better zone.
             let successor = successor.filter(|it| self.state(*it).stays());
             let other = self.candidate(shard, NodeState::Active, Some(node));

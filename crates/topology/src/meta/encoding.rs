@@ -2,7 +2,7 @@
 //! fails with [`Malformed`].
 //!
 //! ```text
-//! state    1 to 7, shards at forming u16, next node u64, count u32, nodes by id: id u64, node, addresses
+//! state    1 to 8, shards at forming u16, next node u64, count u32, nodes by id: id u64, node, addresses
 //!          from 2 on: revision u64, count u32, settings by name: text, u64
 //!          from 3 on: users, count u32, placements by shard: shard u16, revision u64, voters,
 //!          wanted and holders as ids, term u64, index u64
@@ -10,8 +10,9 @@
 //!          | 1 copying | 2 cancelling | 3 finishing, each with shard u16, new u16, cut u16
 //!          in 5: defaults
 //!          from 6 on: 0 | 1 and defaults; count u32, zones by node: id u64, text
-//!          in 7: count u32, write-offs: shard u16, index u64, count u32, each: stream, first and
+//!          from 7 on: count u32, write-offs: shard u16, index u64, count u32, each: stream, first and
 //!          last block as u64
+//!          in 8: standbys as ids; the zone of leaders: 0 | 1 and text
 //! node     1 active | 2 joining, replaces u64 | 3 leaving, replaced by u64 | 4 gone | 5 added
 //!          | 6 draining | 7 removing, successor u64 or 0
 //! ids      count u32, each: id u64
@@ -29,6 +30,7 @@
 //!                  17 defaults, based on u64, prefix as text, 0 | 1 and limits
 //!                  18 zone, id u64, 0 | 1 and text · 19 addresses, id u64, addresses
 //!                  20 renew, lost u64 · 21 write-off, as in the state
+//!                  22 add standby, id u64, addresses · 23 switch, ids · 24 zone of leaders, as in the state
 //! reply    1, tag: 1 done · 2 node, id u64 · 3 refused, text · 4 configured, revision u64
 //!                  5 outdated
 //! ```
@@ -69,6 +71,8 @@ const VERSION_DEFAULTS: u8 = 5;
 const VERSION_ZONES: u8 = 6;
 /// The version of a state with write-offs.
 const VERSION_WRITE_OFFS: u8 = 7;
+/// The version of a state with standbys, or with a zone for leaders.
+const VERSION_STANDBYS: u8 = 8;
 
 impl Writer {
     fn settings(&mut self, values: &BTreeMap<String, u64>) {
@@ -127,6 +131,18 @@ impl Writer {
                 self.tagged(6, node.0);
                 self.addresses(addresses);
                 self.u64(replaces.map_or(0, |it| it.0));
+            }
+            MemberChange::AddStandby { node, addresses } => {
+                self.tagged(22, node.0);
+                self.addresses(addresses);
+            }
+            MemberChange::Switch(voters) => {
+                self.u8(23);
+                self.nodes(voters);
+            }
+            MemberChange::LeaderZone(zone) => {
+                self.u8(24);
+                self.optional_zone(zone.as_ref());
             }
             MemberChange::Joined(node) => self.tagged(7, node.0),
             MemberChange::Drain(node) => self.tagged(8, node.0),
@@ -228,6 +244,9 @@ fn read_member_change(tag: u8, from: &mut Reader<'_>) -> Result<MemberChange, Ma
         19 => {
             MemberChange::SetAddresses { node: read_node(from)?, addresses: read_addresses(from)? }
         }
+        22 => MemberChange::AddStandby { node: read_node(from)?, addresses: read_addresses(from)? },
+        23 => MemberChange::Switch(read_all(from, read_node)?),
+        24 => MemberChange::LeaderZone(read_optional(from, zones::read_zone)?),
         _ => return Err(from.end_error()),
     })
 }
@@ -248,7 +267,9 @@ fn read_node_state(from: &mut Reader<'_>) -> Result<NodeState, Malformed> {
 impl Meta {
     /// The lowest version that can hold the state.
     fn version(&self) -> u8 {
-        if !self.write_offs.is_empty() {
+        if !self.standbys.is_empty() || self.leader_zone.is_some() {
+            VERSION_STANDBYS
+        } else if !self.write_offs.is_empty() {
             VERSION_WRITE_OFFS
         } else if !self.zones.is_empty() {
             VERSION_ZONES
@@ -312,6 +333,10 @@ impl Meta {
             out.count(self.write_offs.len());
             self.write_offs.iter().for_each(|write_off| out.write_off(write_off));
         }
+        if version >= VERSION_STANDBYS {
+            out.nodes(&self.standbys);
+            out.optional_zone(self.leader_zone());
+        }
         out.0
     }
 
@@ -321,7 +346,7 @@ impl Meta {
     /// The bytes are anything else.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut from = Fields::new(bytes, Malformed("the state"));
-        let version @ VERSION..=VERSION_WRITE_OFFS = from.u8()? else {
+        let version @ VERSION..=VERSION_STANDBYS = from.u8()? else {
             return Err(from.end_error());
         };
         let shards = from.u16()?;
@@ -357,6 +382,10 @@ impl Meta {
         }
         if version >= VERSION_WRITE_OFFS {
             meta.write_offs = read_all(&mut from, write_offs::read_write_off)?;
+        }
+        if version >= VERSION_STANDBYS {
+            meta.standbys = read_all(&mut from, read_node)?;
+            meta.leader_zone = read_optional(&mut from, zones::read_zone)?;
         }
         if meta.splits_begun == 0 && (version == VERSION_SPLITS || meta.split.is_some()) {
             return Err(from.end_error());

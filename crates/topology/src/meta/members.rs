@@ -51,6 +51,15 @@ pub enum MemberChange {
         addresses: Addresses,
         replaces: Option<NodeId>,
     },
+    /// Admits a standby under the next free id.
+    AddStandby {
+        node: NodeId,
+        addresses: Addresses,
+    },
+    /// Gives the votes to these nodes. All others become standbys.
+    Switch(Nodes),
+    /// Sets the zone whose nodes lead while they can.
+    LeaderZone(Option<Zone>),
     /// Makes this id the next free one. Those before it stay unused, for example because their
     /// nodes were set up with a wrong address.
     SkipTo(NodeId),
@@ -95,6 +104,7 @@ impl MemberChange {
     /// What the cluster's format must have before the change may enter the log.
     pub fn feature(&self) -> Feature {
         match self {
+            Self::AddStandby { .. } | Self::Switch(_) | Self::LeaderZone(_) => Feature::Standbys,
             Self::SkipTo(_) => Feature::SkippedIds,
             Self::Renew(_) => Feature::Enrolment,
             Self::SetZone { .. } => Feature::Zones,
@@ -148,7 +158,14 @@ impl Meta {
 
     /// Whether a node is to keep a replica of a shard. Every node has one of the meta group.
     pub fn holds(&self, node: NodeId, shard: ShardId) -> bool {
-        shard.is_meta() || self.placements.get(&shard).is_none_or(|it| it.holders.contains(&node))
+        shard.is_meta()
+            || self.placements.get(&shard).is_none_or(|it| it.holders.contains(&node))
+            || self.active_standbys().contains(&node)
+    }
+
+    /// Whether a node's replica of a shard is there to stay: it neither arrives nor leaves by a move.
+    pub fn keeps_replica(&self, node: NodeId, shard: ShardId) -> bool {
+        self.keeps_vote(node, shard) || self.active_standbys().contains(&node)
     }
 
     /// Whether a node is a voter of a shard, and no move is to change that.
@@ -200,6 +217,12 @@ impl Meta {
             return Err(Refusal::ReplacementBeforeUpgrade);
         }
         match change {
+            MemberChange::Add { node, .. } if self.is_standby(node) => {
+                return Err(Refusal::IsStandby(node));
+            }
+            MemberChange::AddStandby { node, addresses } => self.admit_standby(node, addresses)?,
+            MemberChange::Switch(voters) => self.switch(&voters)?,
+            MemberChange::LeaderZone(zone) => self.set_leader_zone(zone)?,
             MemberChange::Add { node, addresses, replaces } => {
                 self.admit(node, addresses, replaces)?
             }
@@ -211,6 +234,7 @@ impl Meta {
                 self.set_state(node, NodeState::Active)
             }
             MemberChange::Gone(node) if self.has_left(node) => {
+                self.standbys.remove(&node);
                 self.set_state(node, NodeState::Gone)
             }
             MemberChange::Joined(_) | MemberChange::Gone(_) => {}
@@ -251,7 +275,7 @@ impl Meta {
     }
 
     fn begin_move(&mut self, shard: ShardId, revision: u64, wanted: Nodes) -> Result<(), Refusal> {
-        let staying = self.nodes_that(NodeState::stays);
+        let staying = self.voters_that(NodeState::stays);
         let placement = self.placement_at(shard, revision)?;
         let added = &wanted - &placement.wanted;
         if wanted.is_empty() || !added.is_subset(&staying) {
@@ -291,7 +315,7 @@ impl Meta {
             .ok_or(Refusal::PlacementChanged)
     }
 
-    fn admit(
+    pub(super) fn admit(
         &mut self,
         node: NodeId,
         addresses: Addresses,
@@ -336,6 +360,9 @@ impl Meta {
         if !state.stays() {
             return Err(Refusal::Removed(node));
         }
+        if self.is_standby(node) {
+            return Err(Refusal::IsStandby(node));
+        }
         self.set_state(node, to);
         Ok(())
     }
@@ -350,9 +377,9 @@ impl Meta {
         if let Some(&old) = predecessors.difference(&returning).next() {
             return Err(Refusal::IsSuccessor { node, old });
         }
-        let others = self.nodes_that(NodeState::stays).len().saturating_sub(1);
+        let voters = self.voters_that(NodeState::stays);
         let replicas = self.replicas();
-        if state.stays() && returning.is_empty() && others < replicas {
+        if voters.contains(&node) && returning.is_empty() && voters.len() <= replicas {
             return Err(Refusal::TooFewNodes { node, replicas });
         }
         for old in returning {
@@ -375,7 +402,7 @@ impl Meta {
     /// It does; the error names the nodes to start first.
     pub fn check_removal(&self, node: NodeId, connected: &Nodes) -> Result<(), NoMajority> {
         let groups = self.placements.values().map(|it| &it.voters).filter(|it| it.contains(&node));
-        let mut rest = self.nodes_that(NodeState::stays);
+        let mut rest = self.voters_that(NodeState::stays);
         rest.extend(self.moving_to(node));
         rest.remove(&node);
         groups.chain([&rest]).try_for_each(|of| check_majority(of, connected, node))
@@ -399,7 +426,7 @@ impl Meta {
     pub fn check_drain(&self, node: NodeId, connected: &Nodes) -> Result<(), NoMajority> {
         let mut available = &self.nodes_that(|it| it == NodeState::Active) & connected;
         available.remove(&node);
-        check_majority(&self.nodes_that(NodeState::stays), &available, node)
+        check_majority(&self.voters_that(NodeState::stays), &available, node)
     }
 }
 

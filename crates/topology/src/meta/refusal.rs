@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use base::{NodeId, ShardId};
 
 use crate::map::SHARDS_MAX;
+use crate::zone::Zone;
 
 /// An answer, the same on every replica. Nothing has changed. Whoever proposed the change must
 /// correct it, or wait.
@@ -60,6 +61,20 @@ pub(super) enum Refusal {
          node first, lower `weir node replicas`, or use `weir node replace`"
     )]
     TooFewNodes { node: NodeId, replicas: usize },
+
+    // Standbys, and the zone of leaders.
+    #[error(
+        "node {0} is a standby: `weir node switch` changes that, and `weir node remove` removes it"
+    )]
+    IsStandby(NodeId),
+    #[error("node {0} is a member with a vote: `weir node switch` changes that")]
+    IsVoter(NodeId),
+    #[error("node {0} is joining or leaving: wait until that is done")]
+    SwitchDuringChange(NodeId),
+    #[error("node {0} is drained: first run `weir node drain {0} --undo`")]
+    Drained(NodeId),
+    #[error("no node with a vote is in zone {0}; `weir status` lists the zones")]
+    NoZone(Zone),
 
     // Moving replicas.
     #[error("the number of replicas must be odd, from 1 to {max}")]

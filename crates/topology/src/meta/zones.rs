@@ -5,13 +5,33 @@ use std::collections::BTreeMap;
 
 use base::NodeId;
 
-use super::Meta;
+use super::refusal::Refusal;
+use super::{Meta, NodeState};
 use crate::zone::Zone;
 
 impl Meta {
     /// The zone that a node has reported.
     pub fn zone_of(&self, node: NodeId) -> Option<&Zone> {
         self.zones.get(&node)
+    }
+
+    /// The zone whose nodes lead while they can.
+    pub fn leader_zone(&self) -> Option<&Zone> {
+        self.leader_zone.as_ref()
+    }
+
+    /// Whether no other zone than that of this node is preferred for leaders.
+    pub fn is_preferred_leader(&self, node: NodeId) -> bool {
+        self.leader_zone().is_none_or(|zone| self.zone_of(node) == Some(zone))
+    }
+
+    pub(super) fn set_leader_zone(&mut self, zone: Option<Zone>) -> Result<(), Refusal> {
+        let zones = self.count_by_zone(&self.voters_that(NodeState::stays));
+        if let Some(unknown) = zone.as_ref().filter(|it| !zones.contains_key(it)) {
+            return Err(Refusal::NoZone(unknown.clone()));
+        }
+        self.leader_zone = zone;
+        Ok(())
     }
 
     /// How many of these nodes each zone has. Nodes without a zone are left out.

@@ -1,5 +1,6 @@
 //! Plans and changes of members together, as a cluster carries them out.
 
+mod standbys;
 mod zones;
 
 use base::{Entropy, SeededEntropy};

@@ -1,0 +1,69 @@
+//! Which nodes are standbys, and the switch that changes it. The votes follow by ordinary moves: see
+//! [`plan`](mod@crate::plan).
+
+use base::NodeId;
+
+use super::members::Nodes;
+use super::refusal::Refusal;
+use super::{Addresses, Meta, NodeState};
+
+impl Meta {
+    /// Whether a node is to have every shard, and no vote. During a switch it may still have votes.
+    pub fn is_standby(&self, node: NodeId) -> bool {
+        self.standbys.contains(&node)
+    }
+
+    /// The standbys on whose vote no group counts any more.
+    pub fn settled_standbys(&self) -> Nodes {
+        self.standbys.iter().copied().filter(|node| !self.needs(*node)).collect()
+    }
+
+    /// The standbys that have joined and stay. Every group has them as learners.
+    pub fn active_standbys(&self) -> Nodes {
+        self.standbys
+            .iter()
+            .copied()
+            .filter(|node| self.state_of(*node) == Some(NodeState::Active))
+            .collect()
+    }
+
+    /// The nodes that are no standbys, and whose state meets a condition.
+    pub fn voters_that(&self, meet: impl Fn(NodeState) -> bool) -> Nodes {
+        &self.nodes_that(meet) - &self.standbys
+    }
+
+    pub(super) fn admit_standby(
+        &mut self,
+        node: NodeId,
+        addresses: Addresses,
+    ) -> Result<(), Refusal> {
+        if self.voters_that(|state| state.is_new() || state.stays()).contains(&node) {
+            return Err(Refusal::IsVoter(node));
+        }
+        self.admit(node, addresses, None)?;
+        self.standbys.insert(node);
+        Ok(())
+    }
+
+    pub(super) fn switch(&mut self, voters: &Nodes) -> Result<(), Refusal> {
+        if voters.is_empty() {
+            return Err(Refusal::EmptyCluster);
+        }
+        // A successor has the role of the node whose place it takes, so neither may change it.
+        if let Some(node) = self.nodes_that(|it| !it.stays() && it != NodeState::Gone).first() {
+            return Err(Refusal::SwitchDuringChange(*node));
+        }
+        for &node in voters {
+            match self.state_of(node) {
+                Some(NodeState::Active) => {}
+                Some(NodeState::Draining) => return Err(Refusal::Drained(node)),
+                Some(_) | None => return Err(Refusal::NoNode(node)),
+            }
+        }
+        self.standbys = &self.nodes_that(NodeState::stays) - voters;
+        for standby in self.standbys.clone() {
+            self.set_state(standby, NodeState::Active);
+        }
+        Ok(())
+    }
+}
