@@ -47,6 +47,23 @@ impl ClusterService {
         }
     }
 
+    /// Checks a new node, and records the change that admits it.
+    async fn admit(
+        &self,
+        permit: Permit,
+        verb: &str,
+        node: NodeId,
+        new: &shard_api::Member,
+        change: MemberChange,
+    ) -> Answer<v1::NodeChange> {
+        let work = async {
+            newcomers::check(self.node.as_deref(), node, new).await?;
+            self.members.change(change).await.map_err(CallFailure::from)
+        };
+        permit.audited(&format!("node {verb} {node} at {}", new.peer), work).await?;
+        Ok(Response::new(v1::NodeChange {}))
+    }
+
     async fn change(&self, permit: Permit, change: MemberChange) -> Answer<v1::NodeChange> {
         permit.change_nodes(&*self.members, change).await?;
         Ok(Response::new(v1::NodeChange {}))
@@ -74,6 +91,8 @@ impl Cluster for ClusterService {
             node_id: status.node.0,
             ready: status.ready && !self.backend.stopping.is_cancelled(),
             node_states: status.peers.iter().map(state_message).collect(),
+            standbys: status.peers.iter().filter_map(standby_message).collect(),
+            leader_zone: status.leader_zone.map(|zone| zone.to_string()),
             placements: status.placements.into_iter().map(placement_message).collect(),
             replicas: u32::try_from(status.replicas).unwrap_or(u32::MAX),
             nodes: status.peers.into_iter().map(node_message).collect(),
@@ -141,14 +160,32 @@ impl Cluster for ClusterService {
         let (node, new) = newcomer(node)?;
         let replaces = replaces_node_id.map(NodeId);
         let verb = replaces.map_or("add".to_owned(), |old| format!("replace living {old} by"));
-        let action = format!("node {verb} {node} at {}", new.peer);
-        let work = async {
-            newcomers::check(self.node.as_deref(), node, &new).await?;
-            let change = MemberChange::Add { node, addresses: new.clone().into(), replaces };
-            self.members.change(change).await.map_err(CallFailure::from)
-        };
-        Permit::of(&request).audited(&action, work).await?;
-        Ok(Response::new(v1::NodeChange {}))
+        let change = MemberChange::Add { node, addresses: new.clone().into(), replaces };
+        self.admit(Permit::of(&request), &verb, node, &new, change).await
+    }
+
+    async fn add_standby(&self, request: Request<v1::AddStandbyRequest>) -> Answer<v1::NodeChange> {
+        let (node, new) = newcomer(request.get_ref().node.clone())?;
+        let change = MemberChange::AddStandby { node, addresses: new.clone().into() };
+        self.admit(Permit::of(&request), "add standby", node, &new, change).await
+    }
+
+    async fn switch_voters(
+        &self,
+        request: Request<v1::SwitchVotersRequest>,
+    ) -> Answer<v1::NodeChange> {
+        let voters = request.get_ref().node_ids.iter().copied().map(NodeId).collect();
+        self.change(Permit::of(&request), MemberChange::Switch(voters)).await
+    }
+
+    async fn set_leader_zone(
+        &self,
+        request: Request<v1::SetLeaderZoneRequest>,
+    ) -> Answer<v1::NodeChange> {
+        let zone = request.get_ref().zone.as_deref().map(str::parse).transpose();
+        let zone =
+            zone.map_err(|why| CallFailure::invalid("INVALID_ZONE", format!("a zone {why}")))?;
+        self.change(Permit::of(&request), MemberChange::LeaderZone(zone)).await
     }
 
     async fn remove_node(&self, request: Request<v1::RemoveNodeRequest>) -> Answer<v1::NodeChange> {
@@ -407,6 +444,11 @@ fn member(node: v1::Node) -> shard_api::Member {
 
 fn state_message(peer: &PeerStatus) -> v1::NodeState {
     v1::NodeState { node_id: peer.node.0, state: peer.state_name().to_owned() }
+}
+
+fn standby_message(peer: &PeerStatus) -> Option<v1::Standby> {
+    let lag_ms = peer.standby_lag.map(|lag| u64::try_from(lag.as_millis()).unwrap_or(u64::MAX));
+    peer.is_active_standby().then_some(v1::Standby { node_id: peer.node.0, lag_ms })
 }
 
 fn placement_message(placed: ShardPlacement) -> v1::Placement {

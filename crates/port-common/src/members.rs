@@ -126,7 +126,7 @@ impl<R: Roster + ?Sized> Members for NodeMembers<R> {
 
     fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
         Box::pin(async move {
-            if let MemberChange::Add { node, .. } = change {
+            if let MemberChange::Add { node, .. } | MemberChange::AddStandby { node, .. } = change {
                 skip_to(&*self.0, node).await?;
             }
             self.0.change(change).await

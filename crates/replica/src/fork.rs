@@ -121,6 +121,11 @@ pub fn begin(replica: &Arc<Replica<Data>>, number: u64, new: ShardId) -> oneshot
     forked
 }
 
+/// Ends a replica's fork, if it has one. Blocks while a step runs.
+pub fn cancel(replica: &Replica) {
+    replica.set_fork(&mut replica.writing.lock(), None);
+}
+
 /// Does a bounded piece of a replica's fork, and returns whether there was one.
 pub fn step(replica: &Replica, space: DiskSpace) -> Result<bool, Broken> {
     let mut writing = replica.writing.lock();

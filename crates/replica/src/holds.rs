@@ -81,6 +81,13 @@ impl Holds {
 }
 
 impl Hold {
+    /// Lets every log entry be purged, while the transfer goes on.
+    pub(crate) fn keep_nothing(&self) {
+        if let Some(index) = self.holds.0.lock().indices.get_mut(&self.id) {
+            *index = u64::MAX;
+        }
+    }
+
     /// The peer has the snapshot: the log entries after it are kept until the peer has caught up
     /// with them ([`Holds::advance`]), or until this is dropped.
     pub fn until_caught_up(&self, peer: NodeId) {

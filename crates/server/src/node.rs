@@ -221,7 +221,7 @@ async fn no_successor(node: &shards::ShardService) {
     loop {
         let status = node.outline();
         let can_lead = |peer: &shard_api::PeerStatus| {
-            peer.connected && !peer.leaving && peer.node != status.node
+            peer.connected && !peer.leaving && !peer.is_standby && peer.node != status.node
         };
         if !status.peers.iter().any(can_lead) || !shard_api::reaches_majority(&status.peers) {
             return;

@@ -95,13 +95,15 @@ pub enum ProblemKind {
     JoinStuck,
     MoveStuck,
     SplitStuck,
+    /// A standby is far behind, silent, or has yet to catch up.
+    StandbyBehind,
     FewReplicas,
     /// A shard would stop with one zone, or a node lacks the zone that others have.
     Zone,
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 24] = [
         Self::Unreachable,
         Self::PeerCertificate,
         Self::Enrolment,
@@ -123,6 +125,7 @@ impl ProblemKind {
         Self::JoinStuck,
         Self::MoveStuck,
         Self::SplitStuck,
+        Self::StandbyBehind,
         Self::FewReplicas,
         Self::Zone,
     ];
@@ -151,6 +154,7 @@ impl ProblemKind {
             Self::JoinStuck => "join_stuck",
             Self::MoveStuck => "move_stuck",
             Self::SplitStuck => "split_stuck",
+            Self::StandbyBehind => "standby_behind",
             Self::FewReplicas => "few_replicas",
             Self::Zone => "zone",
         }
@@ -381,6 +385,11 @@ pub fn of_full_shards(shards: &[ShardStatus]) -> Vec<Problem> {
         }
     }
     problems
+}
+
+/// The lag of a standby, for people.
+pub fn lag_text(lag: Option<Duration>) -> String {
+    lag.map_or("lag unknown".to_owned(), |lag| format!("lag {:.1} s", lag.as_secs_f64()))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base::{ClusterId, Format, NodeId, ShardId, SlotId, majority_of};
 use streams::Activity;
-use topology::{NodeState, ShardMap, SplitStage};
+use topology::{NodeState, ShardMap, SplitStage, Zone};
 
 /// A replica counts as caught up if it has fewer than this many committed log entries left to
 /// apply: log entries are batches, and some are always in flight.
@@ -45,6 +45,8 @@ pub struct NodeStatus {
     pub split: Option<SplitStatus>,
     /// When the cluster was last backed up whole, in seconds since 1970; 0 if it has no record of that.
     pub last_backup_s: u64,
+    /// The zone whose nodes lead while they can.
+    pub leader_zone: Option<Zone>,
 }
 
 /// The archive of a node. Reads, compactions, scrubs and damaged files are counted since its start.
@@ -99,6 +101,18 @@ pub struct SplitStatus {
 }
 
 impl NodeStatus {
+    /// Whether this node is a standby.
+    pub fn is_standby(&self) -> bool {
+        self.peers.iter().any(|peer| peer.node == self.node && peer.is_standby)
+    }
+
+    /// Without the other nodes that no client should be sent to.
+    #[must_use]
+    pub fn without_standbys(mut self) -> Self {
+        self.peers.retain(|peer| peer.node == self.node || !peer.is_standby);
+        self
+    }
+
     /// Where every shard is, in any format.
     pub fn all_shards(&self) -> Vec<ShardPlacement> {
         let of_replica = |it: &ShardStatus| ShardPlacement {
@@ -160,12 +174,23 @@ pub struct PeerStatus {
     pub state: NodeState,
     /// The node has no vote in the meta group, and takes no voter's place.
     pub is_learner: bool,
+    /// The node is a standby, and no group counts on its vote.
+    pub is_standby: bool,
+    /// A standby has every write that was acknowledged longer ago. `None` if it is not known to have
+    /// caught up since it or this node has started.
+    pub standby_lag: Option<Duration>,
 }
 
 impl PeerStatus {
+    /// Whether the node is a standby that has joined and stays.
+    pub fn is_active_standby(&self) -> bool {
+        self.is_standby && self.state == NodeState::Active
+    }
+
     /// The node's place in the cluster, as a word for people and programs.
     pub fn state_name(&self) -> &'static str {
         match self.state {
+            NodeState::Active if self.is_standby => "standby",
             NodeState::Active => "active",
             NodeState::Added | NodeState::Joining { .. } => "joining",
             NodeState::Draining => "drained",

@@ -28,6 +28,7 @@ use crate::membership::forming::Formation;
 use crate::repair::repairer;
 use crate::repair::write_off::WriteOffs;
 use crate::split::fork::answer_stage;
+use crate::standby::splits::SplitGuard;
 use crate::status::figures::FiguresExchange;
 use crate::users::sync::UserSync;
 
@@ -42,6 +43,7 @@ pub(super) struct PeerRequests {
     pub(super) formation: Arc<Formation>,
     pub(super) users: Arc<UserSync>,
     pub(super) sessions: Arc<Sessions>,
+    pub(super) split_guard: Arc<SplitGuard>,
     pub(super) snapshots: Arc<IncomingSnapshots>,
     pub(super) refills: Arc<Refills>,
     pub(super) figures: Arc<FiguresExchange>,
@@ -67,6 +69,9 @@ impl Host for PeerRequests {
             Method::Parts => repairer::serve(&self.groups, call),
             Method::Position => self.write_offs.serve(call),
             Method::Figures => self.figures.clone().serve(call),
+            Method::SnapshotBegin if self.split_guard.guards(call.shard) => {
+                self.begin_snapshot_as_standby(call)
+            }
             Method::Vote
             | Method::PreVote
             | Method::Transfer
@@ -107,6 +112,16 @@ impl Host for PeerRequests {
 }
 
 impl PeerRequests {
+    fn begin_snapshot_as_standby(self: Arc<Self>, call: IncomingCall) {
+        shard_api::tasks::spawn(async move {
+            if self.split_guard.may_lose_keys(call.shard).await {
+                self.call_group(call);
+            } else {
+                call.responder.refuse("this standby first needs the new shard of a split");
+            }
+        });
+    }
+
     fn call_group(&self, call: IncomingCall) {
         let Some(group) = self.groups.get(call.shard) else {
             return call.responder.refuse(NOT_HERE);
@@ -135,7 +150,8 @@ impl PeerRequests {
         };
         let refills = self.refills.clone();
         let replica = group.replica.clone();
-        group.thread.spawn(async move { refills.serve(replica, call).await });
+        let is_standby = self.router.is_standby(call.from);
+        group.thread.spawn(async move { refills.serve(replica, call, is_standby).await });
     }
 
     fn tell_members(&self, call: IncomingCall) {

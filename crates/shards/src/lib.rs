@@ -13,6 +13,7 @@
 //! disk         the data directory and its free space
 //! common       the parts that exist before any group runs
 //! local        this node's replicas: their storage, their groups, and the way to them
+//! standby      what a node does only as a standby
 //! leadership   transferring leaderships
 //! repair       copying, repairing and deleting replicas
 //! users        keeping the users the same on all nodes
@@ -44,6 +45,7 @@ mod repair;
 mod service;
 mod settings;
 mod split;
+mod standby;
 mod status;
 mod supervisor;
 mod tasks;
@@ -53,7 +55,8 @@ pub use archive::Options as ArchiveOptions;
 pub use environment::{DiskTime, Driver, Environment};
 pub use membership::enrolment::{EnrolError, Enrolled};
 pub use offline::{
-    ArchiveReport, Finding, Promotion, PromotionSurvey, StoppedNodes, open_archive, verify_archive,
+    ArchiveReport, Finding, OfflineEnvironment, Promotion, PromotionSurvey, StoppedNodes,
+    open_archive, verify_archive,
 };
 pub use options::{Options, Unset, timeout_scale};
 pub use replica::fork::is_unfinished_fork;

@@ -13,7 +13,7 @@ mod stopped_nodes;
 mod tests;
 mod verify;
 
-pub use directory::open_archive;
+pub use directory::{OfflineEnvironment, open_archive};
 pub use finding::Finding;
 pub use promotion::{Promotion, PromotionSurvey};
 pub use stopped_nodes::StoppedNodes;

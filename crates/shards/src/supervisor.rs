@@ -132,7 +132,8 @@ impl Supervisor {
         if !self.clock.may_lead() {
             self.leader_transfers.give_up_one_for_clock(shards).await;
         } else if self.settled_since.elapsed() >= BALANCE_PAUSE {
-            let has_transferred = self.leader_transfers.balance(shards, &self.leaders).await;
+            let has_transferred = self.leader_transfers.return_to_zone(shards).await
+                || self.leader_transfers.balance(shards, &self.leaders).await;
             // A leader accepts no writes during a transfer, so a failed transfer costs an election.
             // The next one waits for `BALANCE_PAUSE` again, whether this one succeeds or not.
             if has_transferred {

@@ -246,6 +246,10 @@ pub trait Stores: Send + Sync + 'static {
     /// [`Error::Unreadable`].
     fn open(&self, dir: &Path) -> Result<Arc<dyn Store>, Error>;
 
+    /// Copies the store in `dir`, which no process may have open, to the missing directory `copy`, and
+    /// opens it there. The copy of a missing store is empty.
+    fn open_copy(&self, dir: &Path, copy: &Path) -> Result<Arc<dyn Store>, Error>;
+
     /// Renames an unreadable store, so that a new one can be created in its place, and returns its
     /// new name; `None` if it was set aside before. No process may have the store open. It is kept
     /// until every shard has been restored from a peer.

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use crate::api::{Error, Store, Stores};
 use crate::durable::sync_dir;
-use crate::on_sled::{Options, Sled, beside, finish_swap, parent};
+use crate::on_sled::{Options, Sled, beside, finish_swap, locate, parent};
+use crate::verify::open_copy;
 
 /// Opens every store in sled with these options.
 #[derive(Clone, Copy, Debug, Default)]
@@ -16,6 +17,10 @@ pub struct OnDisk(pub Options);
 impl Stores for OnDisk {
     fn open(&self, dir: &Path) -> Result<Arc<dyn Store>, Error> {
         Ok(Arc::new(Sled::open(dir, self.0)?))
+    }
+
+    fn open_copy(&self, dir: &Path, copy: &Path) -> Result<Arc<dyn Store>, Error> {
+        if locate(dir).exists() { Ok(Arc::new(open_copy(dir, copy)?)) } else { self.open(copy) }
     }
 
     fn set_aside(&self, dir: &Path) -> io::Result<Option<PathBuf>> {

@@ -70,7 +70,7 @@ enum Value {
     Damaged(Bytes),
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Shard {
     root: Option<Root>,
     /// Copied on write while a pin shares it.
@@ -83,6 +83,18 @@ impl Memory {
     /// An empty store.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// An independent copy, with the damage that reading finds and no other fault.
+    #[must_use]
+    pub fn fork(&self) -> Self {
+        let own = self.lock();
+        let copy = Contents {
+            shards: own.shards.clone(),
+            unreadable: own.unreadable,
+            ..Contents::default()
+        };
+        Self { disk: Arc::new(Mutex::new(copy)) }
     }
 
     /// Simulates a power cut: staged parts are lost.
@@ -245,6 +257,10 @@ impl Stores for Memory {
         // Parts that an earlier process staged and didn't switch to are discarded.
         self.crash();
         Ok(Arc::new(self.clone()))
+    }
+
+    fn open_copy(&self, dir: &Path, _copy: &Path) -> Result<Arc<dyn Store>, Error> {
+        self.fork().open(dir)
     }
 
     fn set_aside(&self, dir: &Path) -> io::Result<Option<PathBuf>> {

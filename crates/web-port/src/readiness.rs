@@ -18,6 +18,7 @@ pub(super) async fn of_node(State(pages): State<Pages>) -> Response {
     match pages.status().await {
         None => not_open(&pages),
         Some(_) if pages.stopping.is_cancelled() => unavailable("stopping"),
+        Some(status) if status.is_standby() => unavailable("standby: send clients to the voters"),
         Some(status) if status.is_in_service => "ready\n".into_response(),
         Some(status) => unavailable(&out_of_service_reason(&status)),
     }

@@ -52,7 +52,7 @@ pub use entry::{Append, Description, Entry, Group, IdChoice, Trim};
 pub use error::{Detail, Error};
 pub use groups::{ConsumerGroup, GroupStatus, PendingEntry, Redriven};
 pub use id::{EntryId, EntryIdError};
-pub use nodes::{NodeCheck, NodeState, Placement};
+pub use nodes::{NodeCheck, NodeState, Placement, Standby};
 pub use policy::{Policy, Position};
 pub use quotas::Quotas;
 pub use range::Range;

@@ -2,12 +2,15 @@
 //! move in the background, as [`Client::status`] shows.
 
 use weir_proto::v1;
-pub use weir_proto::v1::{CheckNodeResponse as NodeCheck, NodeState, Placement};
+pub use weir_proto::v1::{CheckNodeResponse as NodeCheck, NodeState, Placement, Standby};
 
 use crate::call::method;
 use crate::cluster::FORMAT_OPERATIONS;
 use crate::error::Effect;
 use crate::{Client, Error, Node};
+
+/// The first format with standbys, and with a zone for leaders.
+const FORMAT_STANDBYS: u32 = 13;
 
 impl Client {
     /// Checks that a new node and the members reach each other, and changes nothing.
@@ -69,5 +72,35 @@ impl Client {
         self.idempotent(v1::SetReplicasRequest { replicas }, method!(cluster, set_replicas))
             .await
             .map(drop)
+    }
+
+    /// Admits a new node that gets every shard and no vote.
+    ///
+    /// # Errors
+    /// The cluster refuses the change, or the call fails.
+    pub async fn add_standby(&self, node: Node) -> Result<(), Error> {
+        self.require_format(FORMAT_STANDBYS).await?;
+        let request = v1::AddStandbyRequest { node: Some(node) };
+        self.idempotent(request, method!(cluster, add_standby)).await.map(drop)
+    }
+
+    /// Gives the votes to these nodes, however few. All others become standbys.
+    ///
+    /// # Errors
+    /// The cluster refuses the change, or the call fails.
+    pub async fn switch_voters(&self, node_ids: Vec<u64>) -> Result<(), Error> {
+        self.require_format(FORMAT_STANDBYS).await?;
+        let request = v1::SwitchVotersRequest { node_ids };
+        self.idempotent(request, method!(cluster, switch_voters)).await.map(drop)
+    }
+
+    /// Sets the zone whose nodes lead while they can, or prefers none.
+    ///
+    /// # Errors
+    /// The cluster refuses the change, or the call fails.
+    pub async fn set_leader_zone(&self, zone: Option<String>) -> Result<(), Error> {
+        self.require_format(FORMAT_STANDBYS).await?;
+        let request = v1::SetLeaderZoneRequest { zone };
+        self.idempotent(request, method!(cluster, set_leader_zone)).await.map(drop)
     }
 }

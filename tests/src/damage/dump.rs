@@ -81,7 +81,8 @@ fn read(dir: &Path) -> Result<Dump> {
         opened => opened,
     };
     // With all the layers of a node's store: a block must look the same in a bundle and in the archive.
-    let store = store.and_then(|store| shards::open_archive(Arc::new(store), dir));
+    let store =
+        store.and_then(|store| shards::open_archive(Arc::new(RealDisk), Arc::new(store), dir));
     let mut dump = Dump { is_storeless: store.is_err(), ..Dump::default() };
     for shard in [ShardId(0), ShardId(1), ShardId(2), ShardId::META] {
         let log = journal.log_state(shard);

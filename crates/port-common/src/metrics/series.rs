@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use shard_api::problem::ProblemKind;
-use shard_api::{PeerStatus, ShardPlacement, ShardStatus};
+use shard_api::{NodeStatus, PeerStatus, ShardPlacement, ShardStatus};
 use streams::Activity;
 
 use super::facts::Facts;
@@ -35,6 +35,14 @@ pub(super) fn problems(facts: &Facts) -> Series {
 pub(super) fn peers(facts: &Facts, value: fn(&PeerStatus) -> Option<i128>) -> Series {
     let peers = facts.status.peers.iter().filter(|peer| peer.node != facts.status.node);
     peers.filter_map(|peer| Some((peer.node.to_string(), value(peer)?))).collect()
+}
+
+/// An unknown lag is infinite, so that any alert on the lag fires.
+pub(super) fn standby_lags(status: &NodeStatus) -> impl Iterator<Item = (String, String)> {
+    status.peers.iter().filter(|it| it.is_active_standby()).map(|standby| {
+        let seconds = standby.standby_lag.map(|lag| format!("{:.3}", lag.as_secs_f64()));
+        (standby.node.to_string(), seconds.unwrap_or_else(|| "+Inf".to_owned()))
+    })
 }
 
 pub(super) fn activity(facts: &Facts, value: fn(Activity) -> u64) -> Series {

@@ -36,6 +36,8 @@ pub(super) enum Source {
     Shard(fn(&ShardStatus) -> u64),
     /// The lag of each follower, known to the leader of a shard.
     Followers,
+    /// The lag of each standby, known to every node.
+    Standbys,
     Group(fn(&Backlog) -> u64),
     GroupCounter(fn(&Backlog) -> u64),
     Fact(fn(&Facts) -> u64),
@@ -479,6 +481,11 @@ pub(super) static METRICS: &[Metric] = &[
         }),
     },
     Metric {
+        name: "weir_standby_lag_seconds",
+        help: "That standby has all writes that are older. Grows while it is silent; +Inf if unknown.",
+        source: Source::Standbys,
+    },
+    Metric {
         name: "weir_peers_connected_count",
         help: "Nodes that this node is connected to, itself included.",
         source: Source::Node(|node| node.peers.iter().filter(|it| it.connected).count() as u64),
@@ -500,6 +507,7 @@ impl Source {
             | Self::Ready
             | Self::Shard(_)
             | Self::Followers
+            | Self::Standbys
             | Self::Group(_)
             | Self::Fact(_)
             | Self::Gauges(..) => "gauge",
@@ -512,6 +520,7 @@ impl Source {
             Self::Followers => &["shard", "node"],
             Self::Group(_) | Self::GroupCounter(_) => &["stream", "group"],
             Self::Gauges(label, _) | Self::Counters(label, _) => std::slice::from_ref(label),
+            Self::Standbys => &["node"],
             Self::RequestLatency => &["port"],
             Self::Counter(_)
             | Self::Gauge(_)
@@ -566,6 +575,11 @@ impl Metric {
             Source::Ready => add("", status.is_some_and(|status| status.ready).into()),
             Source::Shard(value) => {
                 shards.iter().for_each(|shard| add(&shard_label(shard), value(shard)));
+            }
+            Source::Standbys => {
+                for (node, lag) in status.into_iter().flat_map(series::standby_lags) {
+                    page.value(self, &label("node", &node), lag);
+                }
             }
             Source::Followers => {
                 for shard in shards {

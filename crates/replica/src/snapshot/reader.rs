@@ -45,6 +45,12 @@ impl SnapshotReader {
         Self { known, ..self }
     }
 
+    /// Keeps no more of the log for the receiver than for an absent follower. If that is too little, it
+    /// needs another transfer, without the blocks that this one has brought.
+    pub fn keep_no_log(&self) {
+        self.pinned.hold.keep_nothing();
+    }
+
     /// The hold on the log entries after the checkpoint, to keep them after the transfer until the
     /// follower has caught up.
     pub fn into_hold(self) -> Hold {

@@ -109,8 +109,8 @@ impl OutgoingCheckpoint {
 
 impl Refills {
     /// Answers a peer's request for chunks of a checkpoint of `replica`.
-    pub async fn serve(&self, replica: Arc<Replica>, call: IncomingCall) {
-        let chunks = self.answer(&replica, call.from, call.content).await;
+    pub async fn serve(&self, replica: Arc<Replica>, call: IncomingCall, is_standby: bool) {
+        let chunks = self.answer(&replica, call.from, is_standby, call.content).await;
         call.responder.send_result(chunks.map(|body| Content { body, ..Content::default() }));
     }
 
@@ -128,6 +128,7 @@ impl Refills {
         &self,
         replica: &Arc<Replica>,
         peer: NodeId,
+        is_standby: bool,
         request: Content,
     ) -> Result<Vec<Bytes>, RefillRefusal> {
         let at = (replica.shard(), peer);
@@ -153,6 +154,9 @@ impl Refills {
         }
         // The task ends without a result only if the node does.
         let (reader, chunks) = transfer.reading.await.map_err(|_| RefillRefusal::NotBegun)??;
+        if is_standby {
+            reader.keep_no_log();
+        }
         if !reader.is_held() {
             return Err(RefillRefusal::DiskSpaceLow);
         }
@@ -232,8 +236,9 @@ mod tests {
     #[test]
     fn a_checkpoint_that_its_peer_no_longer_requests_is_released() {
         with_checkpoint(async |process, refills| {
-            let request =
-                async |content| refills.answer(&process.replica.untyped(), PEER, content).await;
+            let request = async |content| {
+                refills.answer(&process.replica.untyped(), PEER, false, content).await
+            };
             assert_eq!(request(chunk(0)).await.unwrap().len(), 1);
             for _ in 0..5 {
                 sleep(ABANDONED_AFTER / 2).await;
@@ -248,12 +253,27 @@ mod tests {
         });
     }
 
+    #[test]
+    fn a_copy_for_a_standby_keeps_no_log_entry() {
+        with_checkpoint(async |process, refills| {
+            let replica = process.replica.untyped();
+            for number in 0.. {
+                let chunks = refills.answer(&replica, PEER, true, chunk(number)).await.unwrap();
+                assert_eq!(purge_upto(process, 99), 99);
+                if chunks.is_empty() {
+                    break;
+                }
+            }
+        });
+    }
+
     /// After a long copy the peer may need hours for the log entries that were written meanwhile.
     #[test]
     fn the_log_after_a_refill_is_kept_for_as_long_as_the_peer_catches_up() {
         with_checkpoint(async |process, refills| {
-            let request =
-                async |content| refills.answer(&process.replica.untyped(), PEER, content).await;
+            let request = async |content| {
+                refills.answer(&process.replica.untyped(), PEER, false, content).await
+            };
             let mut number = 0;
             while !request(chunk(number)).await.unwrap().is_empty() {
                 number += 1;

@@ -14,8 +14,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
+use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
+use replica::runtime::types::Entry;
 use tokio::sync::mpsc;
 use transport::{Lane, Link, Message};
 
@@ -37,9 +39,17 @@ const UNAPPLIED_BYTES_MAX: usize = 1 << 20;
 /// Interval at which a session checks whether appends that it holds back may continue.
 const CHECK_EVERY: Duration = Duration::from_millis(10);
 
+/// Lets the node keep log entries from a replica for reasons of its own.
+pub trait AppendGuard: Send + Sync {
+    /// What must end before a shard gets these log entries; `None` if it may get them now.
+    fn wait_for(&self, shard: ShardId, entries: &[Entry]) -> Option<BoxFuture<'_, ()>>;
+}
+
 /// Append sessions that peers have opened to this node.
-#[derive(Default)]
-pub struct Sessions(Mutex<BTreeMap<(NodeId, u64), OpenSession>>);
+pub struct Sessions {
+    open: Mutex<BTreeMap<(NodeId, u64), OpenSession>>,
+    guard: Arc<dyn AppendGuard>,
+}
 
 /// The receiving end of a peer's append session.
 struct OpenSession {
@@ -63,6 +73,10 @@ impl OpenSession {
 }
 
 impl Sessions {
+    pub fn new(guard: Arc<dyn AppendGuard>) -> Self {
+        Self { open: Mutex::default(), guard }
+    }
+
     /// Accepts an append. The first one opens its session. Returns false if the shard's group
     /// doesn't run here, has ended or receives no appends now, or if the sender exceeds
     /// `WAITING_BYTES_MAX`.
@@ -74,7 +88,7 @@ impl Sessions {
         group: impl FnOnce() -> Option<RaftGroup>,
     ) -> bool {
         let key = (session.from, session.session);
-        let mut all = self.0.lock();
+        let mut all = self.open.lock();
         if let Some(open) = all.get_mut(&key) {
             if open.shard != session.shard {
                 return false;
@@ -91,7 +105,7 @@ impl Sessions {
         open.push(arrived);
         all.insert(key, open);
         drop(all);
-        let held = HeldAppends::new(receiver, waiting_bytes, group.clone());
+        let held = HeldAppends::new(receiver, waiting_bytes, group.clone(), self.guard.clone());
         group.thread.clone().spawn(serve(self.clone(), link.clone(), group, session, held));
         true
     }
@@ -99,12 +113,12 @@ impl Sessions {
     /// Ends a session because its sender is done. Appends that were passed to openraft are still
     /// answered; those held back are dropped.
     pub fn end(&self, from: NodeId, session: u64) {
-        self.0.lock().remove(&(from, session));
+        self.open.lock().remove(&(from, session));
     }
 
     /// Ends the sessions of a peer whose connection is gone.
     pub fn forget(&self, peer: NodeId) {
-        let mut open = self.0.lock();
+        let mut open = self.open.lock();
         open.retain(|(from, _), _| *from != peer);
     }
 }
@@ -114,6 +128,7 @@ struct HeldAppends {
     arriving: mpsc::UnboundedReceiver<IncomingAppend>,
     waiting_bytes: Arc<AtomicUsize>,
     group: RaftGroup,
+    guard: Arc<dyn AppendGuard>,
     /// Last index and size in bytes of each append that was passed to openraft and, as far as is
     /// known, is not applied.
     unapplied: VecDeque<(u64, usize)>,
@@ -125,8 +140,9 @@ impl HeldAppends {
         arriving: mpsc::UnboundedReceiver<IncomingAppend>,
         waiting_bytes: Arc<AtomicUsize>,
         group: RaftGroup,
+        guard: Arc<dyn AppendGuard>,
     ) -> Self {
-        Self { arriving, waiting_bytes, group, unapplied: VecDeque::new(), committed: 0 }
+        Self { arriving, waiting_bytes, group, guard, unapplied: VecDeque::new(), committed: 0 }
     }
 
     fn into_stream(self) -> impl Stream<Item = Append> + Send {
@@ -140,6 +156,13 @@ impl HeldAppends {
         if let Err(why) = self.group.history.admit_append(&self.group, &append).await {
             tracing::debug!(shard = %self.group.shard, %why, "an append is refused");
             return None;
+        }
+        if let Some(mut wait) = self.guard.wait_for(self.group.shard, &append.entries) {
+            while tokio::time::timeout(CHECK_EVERY, &mut wait).await.is_err() {
+                if self.arriving.is_closed() {
+                    return None;
+                }
+            }
         }
         if let Some(last) = append.entries.last() {
             while self.holds_back() {

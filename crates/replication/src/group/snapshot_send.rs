@@ -57,6 +57,9 @@ pub(crate) async fn send(
 ) -> Result<Vote, SendFailure> {
     let head = wire::encode_snapshot(vote, &snapshot.meta);
     let reader = snapshot.snapshot.reader().map_err(|error| network(&error))?;
+    if router.is_standby(peer) {
+        reader.keep_no_log();
+    }
     let keeps_blocks = router.format.has(Feature::Archive);
     let follower = Follower { router, peer, replica, keeps_blocks };
     let known = follower.begin(head.clone()).await?;

@@ -156,9 +156,10 @@ impl LeaderClock {
         if upper.unsigned_abs() < lower.unsigned_abs() { upper } else { lower }
     }
 
-    /// The two middle values; with an odd number of clocks they are the same.
+    /// The two middle values; with an odd number of clocks they are the same. Standbys don't count.
     fn middle_ms(&self, wall_ms: u64) -> (u64, u64) {
-        let peers = self.router.peers();
+        let mut peers = self.router.peers();
+        peers.retain(|id, _| !self.router.is_standby(*id));
         let now = self.clock.monotonic();
         let connected = peers.values().filter(|peer| peer.connected);
         let mut clocks: Vec<u64> = connected.filter_map(|peer| peer.clock_ms(now)).collect();

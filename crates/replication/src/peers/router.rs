@@ -9,6 +9,7 @@ mod liveness;
 mod notice;
 pub mod peer;
 pub mod report;
+mod standbys;
 mod violation;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,6 +86,7 @@ pub struct Router {
     reported: Mutex<BTreeMap<NodeId, Bytes>>,
     /// Nodes that were replaced or are being replaced. Their frames are refused.
     replaced: Mutex<BTreeSet<NodeId>>,
+    standbys: RwLock<Nodes>,
     /// The next number for calls and sessions. Incarnations of this node share no numbers: a peer
     /// may still reply to a call of the previous one.
     next: AtomicU64,
@@ -118,6 +120,7 @@ impl Router {
             gone: watch::Sender::default(),
             reported: Mutex::default(),
             replaced: Mutex::default(),
+            standbys: RwLock::default(),
             next: AtomicU64::new(first_number(me.incarnation)),
             calls: Mutex::default(),
             mailboxes: Mutex::default(),

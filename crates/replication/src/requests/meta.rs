@@ -43,6 +43,8 @@ pub enum Harm {
          first"
     )]
     FormatUnknown { member: NodeId, known: Format, format: Format },
+    #[error("node {0} does not answer, so it can get no votes: start it first")]
+    AbsentVoter(NodeId),
     #[error(transparent)]
     NoMajority(#[from] NoMajority),
     #[error(transparent)]
@@ -152,6 +154,13 @@ fn check_majority(
     }
 }
 
+/// Refuses to switch to a standby that is down.
+fn check_switch(router: &Router, group: &MetaGroup, command: &MetaCommand) -> Result<(), Harm> {
+    let MetaCommand::Members(MemberChange::Switch(voters)) = command else { return Ok(()) };
+    let absent = &view(&group.replica).active_standbys() - &router.connected();
+    voters.intersection(&absent).next().map_or(Ok(()), |node| Err(Harm::AbsentVoter(*node)))
+}
+
 /// Refuses to let a node join, and so to give it votes, unless it and the members reach each other.
 async fn check_joining(
     router: &Router,
@@ -192,6 +201,7 @@ async fn check_harmless(
     check_joining(router, group, command).await?;
     check_relocation(router, group, command).await?;
     check_majority(router, group, command)?;
+    check_switch(router, group, command)?;
     if let Some(format) = format::raised_by(command) {
         check_format_known(router, format::members(&view(&group.replica)), format)?;
     }

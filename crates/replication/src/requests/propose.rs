@@ -275,9 +275,12 @@ fn fill_cron_times(batch: &mut Batch) {
     let now_ms = batch.stamp.now_ms;
     for command in batch.runs.iter_mut().flat_map(|run| &mut run.commands) {
         command.visit_cron_times(&mut |time| {
-let next_ms = calendar::next_ms(&time.cron, now_ms);
-if let Err(error) = &next_ms { tracing::warn!(cron = ?time.cron, %error, "cannot work out the next time of a scheduled entry"); }
-time.next_ms = next_ms.ok();
-});
+            let cron = &time.cron;
+            let next_ms = calendar::next_ms(cron, now_ms);
+            if let Err(error) = &next_ms {
+                tracing::warn!(?cron, %error, "cannot work out the next time of a scheduled entry");
+            }
+            time.next_ms = next_ms.ok();
+        });
     }
 }

@@ -58,13 +58,13 @@ pub(crate) fn master(status: &NodeStatus) -> Option<&PeerStatus> {
     let shards = status.all_shards();
     let leads = |peer: &&PeerStatus| shards.iter().any(|shard| shard.leader == Some(peer.node));
     let leader = status.peers.iter().filter(leads).find(|peer| is_usable(status, peer));
-    leader.or_else(|| can_serve(status).then_some(this))
+    leader.or_else(|| (can_serve(status) && !this.is_standby).then_some(this))
 }
 
 /// Whether clients may be sent to a node: it serves, as far as this node knows, and is meant to stay.
 pub(crate) fn is_usable(status: &NodeStatus, peer: &PeerStatus) -> bool {
     let serves = if peer.node == status.node { can_serve(status) } else { peer.connected };
-    serves && !peer.leaving && peer.state == NodeState::Active
+    serves && !peer.is_standby && !peer.leaving && peer.state == NodeState::Active
 }
 
 /// Whether this node is ready, or waits for an election. Clients ask for the master just when a

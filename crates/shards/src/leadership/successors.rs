@@ -1,18 +1,25 @@
 //! Which voters may get a leadership of this node.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use replication::group::shard::RaftGroup;
 use replication::peers::clock::LeaderClock;
 use replication::peers::router::Router;
-use topology::{Meta, NodeState};
+use tokio::time::{Instant, sleep};
+use topology::{Meta, NodeState, Nodes};
 
 use crate::common::CommonParts;
 use crate::disk::gauge::DiskGauge;
 
 /// A follower at most this many log entries behind may receive a leadership.
 const BEHIND_MAX: u64 = 16;
+
+/// Under load, a follower in another region is always many log entries behind. It keeps up if it gets
+/// them within this time, which covers a round trip between continents.
+const KEEP_UP_WITHIN: Duration = Duration::from_millis(400);
+const KEEP_UP_CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// Judges the voters of a group that this node leads by their logs, connections, disks and clocks.
 #[derive(Clone)]
@@ -45,10 +52,36 @@ impl Successors {
         voters
     }
 
+    /// The connected followers among `nodes` that get all but `behind_max` of the present log entries
+    /// within [`KEEP_UP_WITHIN`]. Returns as soon as all of them have.
+    pub(crate) async fn keeping_up(
+        &self,
+        group: &RaftGroup,
+        nodes: &Nodes,
+        behind_max: u64,
+    ) -> Nodes {
+        let deadline = Instant::now() + KEEP_UP_WITHIN;
+        let wanted = group.metrics().last_log_index.unwrap_or(0).saturating_sub(behind_max);
+        loop {
+            let mut followers = group.metrics().replication.unwrap_or_default();
+            followers.retain(|id, _| {
+                nodes.contains(&NodeId(*id)) && self.router.is_connected(NodeId(*id))
+            });
+            let count = followers.len();
+            followers.retain(|_, matched| matched.is_some_and(|it| it.index >= wanted));
+            if followers.len() == count || Instant::now() >= deadline {
+                return followers.into_keys().map(NodeId).collect();
+            }
+            sleep(KEEP_UP_CHECK_EVERY).await;
+        }
+    }
+
     /// Voters that have caught up, should lead the shard, and whose disks are no reason against it.
+    /// If some are in the preferred zone and have the right time, only those.
     pub(crate) fn suitable(&self, group: &RaftGroup, meta: &Meta) -> Vec<NodeId> {
         let mut voters = self.caught_up(group);
         voters.retain(|it| should_lead(meta, *it, group.shard) && !self.is_too_full(group, *it));
+        prefer(&mut voters, |it| meta.is_preferred_leader(it) && self.has_right_clock(it));
         voters
     }
 
@@ -92,6 +125,13 @@ pub(crate) fn should_lead(meta: &Meta, node: NodeId, shard: ShardId) -> bool {
     meta.placements().get(&shard).is_none_or(|it| {
         it.wanted.contains(&node) && meta.state_of(node) == Some(NodeState::Active)
     })
+}
+
+/// Keeps only the preferred voters, unless there are none.
+pub(super) fn prefer(voters: &mut Vec<NodeId>, is_preferred: impl Fn(NodeId) -> bool) {
+    if voters.iter().any(|voter| is_preferred(*voter)) {
+        voters.retain(|voter| is_preferred(*voter));
+    }
 }
 
 /// One of the candidates, so that consecutive turns are spread over all of them.

@@ -1,20 +1,21 @@
-//! Gives leaderships away: to balance the nodes, if this node's clock is off or its disk is full,
-//! and before it stops.
+//! Gives leaderships away: to the preferred zone, to balance the nodes, if this node's clock is off or
+//! its disk is full, and before it stops.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
+use futures::future::join_all;
 use replication::group::shard::RaftGroup;
 use replication::peers::clock::LeaderClock;
 use tokio::time::{Instant, sleep, timeout};
-use topology::Meta;
+use topology::{Meta, Nodes};
 
 use crate::common::CommonParts;
 use crate::disk::gauge::DiskGauge;
 use crate::leadership::stalls::has_large_entry_in_flight;
-use crate::leadership::successors::{Successors, request_transfer, should_lead, take_turn};
+use crate::leadership::successors::{Successors, prefer, request_transfer, should_lead, take_turn};
 use crate::local::shards::LocalShards;
 
 /// Time limit for transferring all leaderships at shutdown.
@@ -58,6 +59,9 @@ impl LeaderTransfers {
             let shard = group.shard;
             let mut followers = self.successors.caught_up(group);
             followers.retain(|it| self.may_lead_more(*it) && should_lead(&meta, *it, shard));
+            if meta.is_preferred_leader(self.me) {
+                followers.retain(|it| meta.is_preferred_leader(*it));
+            }
             let least_busy = followers.into_iter().min_by_key(|it| (led_by(*it), *it));
             // The next leader would have to resend a large log entry that is still in flight.
             if let Some(to) = least_busy
@@ -70,6 +74,33 @@ impl LeaderTransfers {
             }
         }
         false
+    }
+
+    /// Transfers every leadership that a voter in the preferred zone can take, if this node is in
+    /// another. Returns whether a transfer was requested.
+    pub(crate) async fn return_to_zone(&self, shards: &LocalShards) -> bool {
+        let meta = shards.meta().unwrap_or_default();
+        if meta.is_preferred_leader(self.me) {
+            return false;
+        }
+        let mut led = shards.groups();
+        led.retain(|group| group.leads() && !has_large_entry_in_flight(shards.storage(), group));
+        join_all(led.iter().map(|group| self.return_one(group, &meta))).await.contains(&true)
+    }
+
+    async fn return_one(&self, group: &RaftGroup, meta: &Meta) -> bool {
+        let shard = group.shard;
+        let mut voters = Nodes::from_iter(group.voters());
+        voters.retain(|it| {
+            meta.is_preferred_leader(*it)
+                && self.may_lead_more(*it)
+                && should_lead(meta, *it, shard)
+        });
+        let voters = Vec::from_iter(self.successors.keeping_up(group, &voters, 0).await);
+        let Some(to) = take_turn(&voters, usize::from(shard.0)) else { return false };
+        tracing::info!(%shard, %to, "transferring a leadership to the preferred zone");
+        request_transfer(group, to).await;
+        true
     }
 
     /// It needs spare disk space: a node whose free space hovers around the minimum would get and
@@ -147,6 +178,7 @@ impl LeaderTransfers {
 
     async fn transfer_all(&self, shards: &LocalShards) {
         let began = Instant::now();
+        let meta = shards.meta().unwrap_or_default();
         loop {
             let mut led = shards.groups();
             led.retain(RaftGroup::leads);
@@ -160,18 +192,12 @@ impl LeaderTransfers {
                 group.raft.runtime_config().elect(false);
                 let mut voters = self.successors.caught_up(group);
                 prefer(&mut voters, |it| !self.gauge.is_full(it));
+                prefer(&mut voters, |it| meta.is_preferred_leader(it));
                 if let Some(to) = take_turn(&voters, usize::from(group.shard.0) + seconds) {
                     request_transfer(group, to).await;
                 }
             }
             sleep(HAND_OVER_EVERY).await;
         }
-    }
-}
-
-/// Keeps only the preferred voters, unless there are none.
-fn prefer(voters: &mut Vec<NodeId>, is_preferred: impl Fn(NodeId) -> bool) {
-    if voters.iter().any(|voter| is_preferred(*voter)) {
-        voters.retain(|voter| is_preferred(*voter));
     }
 }

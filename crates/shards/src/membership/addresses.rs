@@ -37,17 +37,18 @@ impl AddressBook {
         }
     }
 
-    /// Gives the link the peers' addresses, and the router the replaced nodes, which it ignores.
-    /// Returns all nodes that aren't lost, including this one.
+    /// Gives the link the peers' addresses, and the router the replaced nodes and the standbys.
+    /// Returns all other nodes, including this one.
     pub(crate) fn update(&self) -> Vec<NodeId> {
         let mut addresses = match self.best_meta() {
             Some(meta) if meta.map().is_some() => {
                 self.router.set_replaced(meta.nodes_that(NodeState::is_lost));
+                self.router.set_standbys(meta.settled_standbys());
                 meta.peer_addresses()
             }
             Some(_) | None => self.options.peer_addresses(),
         };
-        let members = addresses.keys().copied().collect();
+        let members = addresses.keys().copied().filter(|it| !self.router.is_standby(*it)).collect();
         addresses.remove(&self.me);
         self.router.link.set_peers(addresses);
         members

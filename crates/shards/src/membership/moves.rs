@@ -62,7 +62,7 @@ impl GroupMembers {
     }
 
     /// `None` if the meta group has no opinion.
-    fn wanted(group: &RaftGroup, meta: &Meta) -> Option<Self> {
+    fn wanted(group: &RaftGroup, meta: &Meta, router: &Router) -> Option<Self> {
         let present = meta.nodes_that(|state| !state.is_lost());
         let mut voters = match meta.placements().get(&group.shard) {
             Some(placement) => placement.wanted.clone(),
@@ -74,15 +74,25 @@ impl GroupMembers {
                 matches!(meta.state_of(*it), Some(NodeState::Removing { .. } | NodeState::Gone))
             }));
         }
-        // Every node is at least a learner of the meta group.
-        let all = if group.shard.is_meta() { &present | &voters } else { voters.clone() };
+        let learners = if group.shard.is_meta() {
+            present
+        } else {
+            // Nothing waits for a standby that has yet to copy the shard.
+            let (members, _) = Self::of(group);
+            let mut standbys = meta.active_standbys();
+            standbys.retain(|it| {
+                members.all.contains(it) || runs_shard(router, *it, group.shard, meta)
+            });
+            standbys
+        };
+        let all = &learners | &voters;
         Some(Self { voters, all })
     }
 }
 
 /// Whether a group's committed members are the wanted ones.
-pub(super) fn is_in_place(group: &RaftGroup, meta: &Meta) -> bool {
-    let Some(wanted) = GroupMembers::wanted(group, meta) else { return true };
+pub(super) fn is_in_place(group: &RaftGroup, meta: &Meta, router: &Router) -> bool {
+    let Some(wanted) = GroupMembers::wanted(group, meta, router) else { return true };
     let (members, is_settled) = GroupMembers::of(group);
     is_settled && members == wanted
 }
@@ -116,10 +126,13 @@ impl Mover {
             return request_transfer(group, to).await;
         }
         let is_moving = meta.placements().get(&shard).is_some_and(Placement::is_moving);
-        if is_in_place(group, meta) && !is_moving {
+        if is_in_place(group, meta, &self.router) && !is_moving {
             return;
         }
-        if let Ok(Err(why)) = timeout(TIMEOUT, self.advance(group, term)).await {
+        let wanted =
+            GroupMembers::wanted(group, meta, &self.router).map(|it| it.voters).unwrap_or_default();
+        let near = self.successors.keeping_up(group, &wanted, BEHIND_MAX).await;
+        if let Ok(Err(why)) = timeout(TIMEOUT, self.advance(group, term, &near)).await {
             tracing::debug!(%shard, %why, "a move is delayed");
         }
     }
@@ -135,7 +148,8 @@ impl Mover {
         self.successors.caught_up(group).into_iter().find(|voter| wanted.contains(voter))
     }
 
-    async fn advance(&self, group: &RaftGroup, term: u64) -> Result<(), MoveDelay> {
+    /// `near` are the followers that have caught up.
+    async fn advance(&self, group: &RaftGroup, term: u64, near: &Nodes) -> Result<(), MoveDelay> {
         // This node has led since before it read the placement. No other leader can therefore have
         // finished a later move, and no later leader will work on an earlier one.
         let meta = self.groups.current_meta().await?;
@@ -143,11 +157,11 @@ impl Mover {
         if confirmed.is_err() || group.leading_term() != Some(term) {
             return Err(MoveDelay::NotLeader);
         }
-        let Some(wanted) = GroupMembers::wanted(group, &meta) else { return Ok(()) };
-        if !is_in_place(group, &meta) {
-            let change = self.next_change(group, &meta, &wanted)?;
-            // Former voters of the meta group stay as learners.
-            let keeps_learners = group.shard.is_meta();
+        let Some(wanted) = GroupMembers::wanted(group, &meta, &self.router) else { return Ok(()) };
+        if !is_in_place(group, &meta, &self.router) {
+            let change = self.next_change(group, &meta, &wanted, near)?;
+            // Former voters stay as learners if they are standbys, and in the meta group.
+            let keeps_learners = wanted.all != wanted.voters;
             group
                 .raft
                 .change_membership(change, keeps_learners)
@@ -185,11 +199,12 @@ impl Mover {
         group: &RaftGroup,
         meta: &Meta,
         wanted: &GroupMembers,
+        near: &Nodes,
     ) -> Result<ChangeMembers<u64, ()>, MoveDelay> {
         let (now, is_settled) = GroupMembers::of(group);
         let mut learners = &wanted.all - &now.all;
         // A node that is still copying the shard would be sent a snapshot of it, too.
-        learners.retain(|peer| self.runs_shard(*peer, group.shard, meta));
+        learners.retain(|peer| runs_shard(&self.router, *peer, group.shard, meta));
         if !learners.is_empty() {
             return Ok(ChangeMembers::AddNodes(learners.iter().map(|node| (node.0, ())).collect()));
         }
@@ -199,7 +214,8 @@ impl Mover {
         let mut voters = wanted.voters.clone();
         // A leader never removes itself. It hands over to one of the new voters.
         voters.insert(self.me);
-        let near = self.near_among(group, &voters);
+        let mut near = near & &voters;
+        near.insert(self.me);
         let new_voters = &voters - &now.voters;
         let is_ready = new_voters.is_subset(&near) && near.len() >= majority_of(voters.len());
         let is_needed = voters != now.voters || !is_settled;
@@ -209,27 +225,14 @@ impl Mover {
             Err(MoveDelay::VotersBehind)
         }
     }
+}
 
-    /// Whether a peer runs a shard's group. Without placements, every node runs every group.
-    fn runs_shard(&self, peer: NodeId, shard: ShardId, meta: &Meta) -> bool {
-        if shard.is_meta() || meta.placements().is_empty() {
-            return true;
-        }
-        let reports = self.router.reports.borrow();
-        reports.get(&peer).is_some_and(|report| report.replicas.contains_key(&shard))
+/// Whether a peer runs a shard's group. Without placements, every node runs every group.
+fn runs_shard(router: &Router, peer: NodeId, shard: ShardId, meta: &Meta) -> bool {
+    if shard.is_meta() || meta.placements().is_empty() {
+        return true;
     }
-
-    /// The members of `nodes` that are connected and have caught up with this leader, itself included.
-    fn near_among(&self, group: &RaftGroup, nodes: &Nodes) -> Nodes {
-        let metrics = group.metrics();
-        let last = metrics.last_log_index.unwrap_or(0);
-        let is_near = |peer: NodeId| {
-            let matched = metrics.replication.as_ref().and_then(|all| *all.get(&peer.0)?);
-            self.router.is_connected(peer)
-                && matched.is_some_and(|id| id.index + BEHIND_MAX >= last)
-        };
-        nodes.iter().copied().filter(|node| *node == self.me || is_near(*node)).collect()
-    }
+    router.reports.borrow().get(&peer).is_some_and(|report| report.replicas.contains_key(&shard))
 }
 
 fn raft_ids(nodes: &Nodes) -> BTreeSet<u64> {

@@ -177,8 +177,8 @@ impl MemberRounds {
     /// done.
     async fn finish_replacements(&self, shards: &LocalShards, meta_group: &MetaGroup, meta: &Meta) {
         for (lost, new) in meta.replacements() {
-            let is_done =
-                shards.is_whole() && shards.groups().iter().all(|group| is_in_place(group, meta));
+            let is_done = shards.is_whole()
+                && shards.groups().iter().all(|group| is_in_place(group, meta, &self.router));
             if !is_done {
                 continue;
             }

@@ -6,16 +6,44 @@ use std::sync::Arc;
 
 use archive::Archive;
 use base::{ClusterId, Disk, NodeId, RealDisk, ShardId};
-use journal::guard::{ARCHIVE_DIR, DataLock, Identity, JOURNAL_DIR, STORE_DIR, load_witness};
+use journal::guard::{
+    ARCHIVE_DIR, DataLock, GuardError, Identity, JOURNAL_DIR, STORE_DIR, load_witness,
+};
 use journal::{OpenError, ReadOnlyJournal, Witness};
 use replica::bundles::Bundled;
 use replica::machine::Broken;
 use replica::parts::is_archivable;
 use shard_api::NodeError;
 use shard_api::format::InUse;
-use store::Sled;
+use store::{OnDisk, Store, Stores};
+use streams::Dialect;
 
 use super::finding::Finding;
+
+/// What work on stopped nodes needs from its machine. Simulations replace it.
+#[derive(Clone)]
+pub struct OfflineEnvironment {
+    pub disk: Arc<dyn Disk>,
+    pub stores: Arc<dyn Stores>,
+    /// The syntax in which scripts call commands. `None` only in tests without scripts.
+    pub dialect: Option<&'static dyn Dialect>,
+}
+
+impl OfflineEnvironment {
+    /// This machine's disk, with stores in sled.
+    pub fn real(dialect: Option<&'static dyn Dialect>) -> Self {
+        Self { disk: Arc::new(RealDisk), stores: Arc::new(OnDisk::default()), dialect }
+    }
+}
+
+/// Why directories are read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// Their disks may be read-only. Archives are read whole, and damage is repaired or written off.
+    Backup,
+    /// The directory will be changed. Only what the log needs is read of the archive, and must be whole.
+    Promotion,
+}
 
 pub(super) struct Directory {
     pub(super) path: PathBuf,
@@ -26,7 +54,7 @@ pub(super) struct Directory {
     pub(super) journal: ReadOnlyJournal,
     /// Whether the journal is known to have every log entry that the node has acknowledged.
     pub(super) is_journal_whole: bool,
-    /// A copy, with the archive; empty if the store is unreadable. A promotion puts the original here.
+    /// With the archive. A copy until [`Directory::into_original`]; empty if the store is unreadable.
     pub(super) store: Arc<Archive>,
     _lock: Option<DataLock>,
 }
@@ -34,11 +62,13 @@ pub(super) struct Directory {
 /// Opens the directories of different nodes of one cluster. Checks and locks all of them before it
 /// copies any store.
 pub(super) fn open_all(
-    disk: &dyn Disk,
+    environment: &OfflineEnvironment,
+    purpose: Purpose,
     dirs: &[PathBuf],
     scratch: &Path,
     findings: &mut Vec<Finding>,
 ) -> Result<Vec<Directory>, NodeError> {
+    let disk = &*environment.disk;
     let mut locked: Vec<(&PathBuf, Identity, Option<DataLock>)> = Vec::new();
     for dir in dirs {
         let identity = identity_of(disk, dir)?;
@@ -56,12 +86,26 @@ pub(super) fn open_all(
                 dir.display()
             )));
         }
-        locked.push((dir, identity, DataLock::take_if_used(disk, dir)?));
+        let lock = match purpose {
+            Purpose::Backup => DataLock::take_if_used(disk, dir)?,
+            Purpose::Promotion => Some(DataLock::take(disk, dir)?),
+        };
+        locked.push((dir, identity, lock));
     }
     let open = |(dir, identity, lock): (&PathBuf, Identity, _)| {
+        let is_half_promoted =
+            matches!(Identity::load(disk, dir), Err(GuardError::HalfPromoted { .. }));
+        if is_half_promoted {
+            findings.push(Finding::HalfPromoted { dir: dir.clone() });
+        }
         let mut report = |what| findings.push(Finding::Damage { dir: dir.clone(), what });
         let witness = read_witness(disk, dir, &mut report);
-        let journal = open_journal(disk, dir, &witness.clone().unwrap_or_default(), &mut report)?;
+        // A promotion empties the witness once the checkpoints have everything, and replaces the journal.
+        let journal = if is_half_promoted && witness == Some(Witness::default()) {
+            Some(ReadOnlyJournal::default())
+        } else {
+            open_journal(disk, dir, &witness.clone().unwrap_or_default(), &mut report)?
+        };
         let copy = scratch.join(identity.node.to_string());
         Ok(Directory {
             path: dir.clone(),
@@ -70,7 +114,7 @@ pub(super) fn open_all(
             is_journal_whole: witness.is_some() && journal.is_some(),
             witness: witness.unwrap_or_default(),
             journal: journal.unwrap_or_default(),
-            store: copy_store(disk, dir, &copy, &mut report)?,
+            store: copy_store(environment, dir, &copy, &mut report)?,
             _lock: lock,
         })
     };
@@ -119,24 +163,21 @@ fn open_journal(
 }
 
 fn copy_store(
-    disk: &dyn Disk,
+    environment: &OfflineEnvironment,
     dir: &Path,
     copy: &Path,
     report: &mut impl FnMut(String),
 ) -> Result<Arc<Archive>, NodeError> {
     let original = dir.join(STORE_DIR);
-    let empty = || Sled::open(&copy.with_extension("empty"), store::Options::default());
-    let copied = disk.exists(&store::locate(&original)).then(|| store::open_copy(&original, copy));
-    let opened = match copied {
-        None => empty(),
-        Some(Err(store::Error::Unreadable(why))) => {
+    let opened = match environment.stores.open_copy(&original, copy) {
+        Err(store::Error::Unreadable(why)) => {
             report(format!("the store is not used: {why}"));
-            empty()
+            environment.stores.open(&copy.with_extension("empty"))
         }
-        Some(opened) => opened,
+        opened => opened,
     };
     match opened {
-        Ok(store) => match open_archive(Arc::new(store), dir) {
+        Ok(store) => match open_archive(environment.disk.clone(), store, dir) {
             Ok(archive) => Ok(Arc::new(archive)),
             Err(error) => Err(NodeError::Refused(error.to_string())),
         },
@@ -149,18 +190,32 @@ fn copy_store(
     }
 }
 
-/// The archive of a data directory, over a copy of its store. Like sled's files, it is on the real disk.
+/// The archive of a data directory, over its store or a copy of that. It changes no archived file.
 ///
 /// # Errors
 /// The archive's directory or the store cannot be read.
-pub fn open_archive(copy: Arc<Sled>, dir: &Path) -> Result<Archive, store::Error> {
-    let store = Arc::new(Bundled::new(copy, InUse::default()));
-    Archive::open_read_only(store, Arc::new(RealDisk), &dir.join(ARCHIVE_DIR), is_archivable)
+pub fn open_archive(
+    disk: Arc<dyn Disk>,
+    store: Arc<dyn Store>,
+    dir: &Path,
+) -> Result<Archive, store::Error> {
+    let store = Arc::new(Bundled::new(store, InUse::default()));
+    Archive::open_read_only(store, disk, &dir.join(ARCHIVE_DIR), is_archivable)
 }
 
 const FULL_DISK_HINT: &str = "if the disk is full, name another directory with --scratch DIR";
 
 impl Directory {
+    /// The directory with its own store instead of the copy.
+    pub(super) fn into_original(
+        self,
+        environment: &OfflineEnvironment,
+    ) -> Result<Self, store::Error> {
+        let store = environment.stores.open(&self.path.join(STORE_DIR))?;
+        let store = Arc::new(open_archive(environment.disk.clone(), store, &self.path)?);
+        Ok(Self { store, ..self })
+    }
+
     /// The failure with which reading ends after an error in one of this node's shards.
     pub(super) fn failure(&self, shard: ShardId, broken: &Broken) -> NodeError {
         let text = format!("{}: shard {shard}: {broken}", self.path.display());

@@ -12,6 +12,8 @@ use streams::lost::LostEntries;
 pub enum Finding {
     /// A part of a directory is not used. Other findings say whether data is missing because of it.
     Damage { dir: PathBuf, what: String },
+    /// A promotion has begun here, after which the directory no longer knows its former peers.
+    HalfPromoted { dir: PathBuf },
     /// A shard is read from this node. Its newest log entry has this time, or 0 if none has one.
     Source { shard: ShardId, node: NodeId, written_ms: u64 },
     /// The directories are no majority of the shard's replicas. The `absent` ones may have
@@ -25,6 +27,9 @@ pub enum Finding {
     /// A split gave these slots to a shard that no directory has. They are read from `shard`, which
     /// had them before.
     BeforeSplit { shard: ShardId, slots: RangeInclusive<SlotId> },
+    /// The shard is from before a split whose new shard is there. What has moved across the cut in
+    /// between is in both shards, or in neither.
+    SplitMissed { shard: ShardId },
     /// No directory can read the blocks with these entries. The rest of their stream is there.
     EntriesLost { shard: ShardId, entries: LostEntries },
     /// No directory has all keys of these slots. By the meta group, they belong to `shard`, on `nodes`.
@@ -37,6 +42,8 @@ impl Finding {
         match self {
             Self::LogLost { .. } | Self::EntriesLost { .. } | Self::Missing { .. } => true,
             Self::Damage { .. }
+            | Self::HalfPromoted { .. }
+            | Self::SplitMissed { .. }
             | Self::Source { .. }
             | Self::NoMajority { .. }
             | Self::Unconfirmed { .. }
@@ -47,10 +54,11 @@ impl Finding {
     /// The shard, and whether the finding is a remark on its source: the order of a report.
     pub(super) fn report_order(&self) -> Option<(ShardId, bool)> {
         match self {
-            Self::Damage { .. } => None,
+            Self::Damage { .. } | Self::HalfPromoted { .. } => None,
             Self::Source { shard, .. } => Some((*shard, false)),
             Self::NoMajority { shard, .. }
             | Self::LogLost { shard }
+            | Self::SplitMissed { shard }
             | Self::EntriesLost { shard, .. }
             | Self::Unconfirmed { shard, .. }
             | Self::BeforeSplit { shard, .. }

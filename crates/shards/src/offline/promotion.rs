@@ -7,13 +7,13 @@
 //! Every step leaves a directory that a survey reads like any other, so a repetition begins anew.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use base::{Clock, ClusterId, Disk, Entropy, NodeId, ShardId};
-use journal::guard::{
-    self, DataLock, Forming, GuardError, Identity, JOURNAL_DIR, Named, STORE_DIR, Stage,
-};
+use journal::Witness;
+use journal::guard::{self, Forming, GuardError, Identity, JOURNAL_DIR, Named, Stage};
 use replica::log::to_journal;
 use replica::machine::{Broken, Machine};
 use replica::meta::MetaMachine;
@@ -22,35 +22,33 @@ use replica::runtime::types::{
     LogId, Membership, SnapshotMeta, StoredMembership, Vote, decode_vote, encode_vote, log_id,
 };
 use shard_api::NodeError;
-use store::{Sled, Store};
-use streams::{Dialect, PromotedSlots};
+use store::Store;
+use streams::PromotedSlots;
 use topology::Meta;
 
 use super::checkpoint;
-use super::directory::{Directory, identity_of, open_archive};
+use super::directory::{Directory, OfflineEnvironment, Purpose, identity_of};
 use super::finding::Finding;
 use super::promotion_plan::{Obstacle, Plan, plan};
-use super::replay::{self, Archives};
+use super::replay;
 use super::stopped_nodes::StoppedNodes;
-use crate::split::fork::first_position;
 
 /// Only a vote and a position for each shard are written. The node begins a segment of its own size.
 const SEGMENT_BYTES: u64 = 1 << 20;
 
 /// What a directory has. It is locked, and unchanged.
 pub struct PromotionSurvey {
-    disk: Arc<dyn Disk>,
-    dialect: Option<&'static dyn Dialect>,
+    environment: OfflineEnvironment,
     read: StoppedNodes,
 }
 
 /// A promotion that is possible, and has not begun.
 pub struct Promotion {
-    disk: Arc<dyn Disk>,
-    dialect: Option<&'static dyn Dialect>,
+    environment: OfflineEnvironment,
     directory: Directory,
     old_meta: Meta,
     plan: Plan,
+    left_out: Vec<ShardId>,
 }
 
 impl PromotionSurvey {
@@ -59,22 +57,13 @@ impl PromotionSurvey {
     /// # Errors
     /// As for [`StoppedNodes::read`].
     pub fn read(
-        disk: Arc<dyn Disk>,
-        dialect: Option<&'static dyn Dialect>,
+        environment: OfflineEnvironment,
         dir: &Path,
         scratch: &Path,
     ) -> Result<Self, NodeError> {
-        // A copied directory may lack the file of its lock, and would then be read without one.
-        identity_of(&*disk, dir)?;
-        drop(DataLock::take(&*disk, dir)?);
-        let read = StoppedNodes::read_with(
-            &*disk,
-            dialect,
-            &[dir.to_owned()],
-            scratch,
-            Archives::Trusted,
-        )?;
-        Ok(Self { disk, dialect, read })
+        let read =
+            StoppedNodes::read_for(Purpose::Promotion, &environment, &[dir.to_owned()], scratch)?;
+        Ok(Self { environment, read })
     }
 
     /// How recent each shard is, and what may be missing.
@@ -88,15 +77,9 @@ impl PromotionSurvey {
     /// The directory is damaged or lacks slots: no peer could supply them afterwards.
     pub fn into_promotion(mut self) -> Result<Promotion, NodeError> {
         let directory = self.read.directories.remove(0);
-        guard::check_uncontradicted(&*self.disk, &directory.path)?;
-        let has_notes = !guard::damaged_parts(&*self.disk, &directory.path)?.is_empty();
-        let named = Named::load(&*self.disk, &directory.path)?;
-        let planned = if has_notes || directory.store.lacks_files() {
-            Err(Obstacle::Incomplete)
-        } else if named.is_some_and(|it| it.stage == Stage::Removed) {
-            Err(Obstacle::NoMember)
-        } else {
-            self.plan_for(&directory)
+        let planned = match self.obstacle_in(&directory)? {
+            Some(obstacle) => Err(obstacle),
+            None => plan(directory.node, &self.read.meta, &self.read.standings),
         };
         let plan = planned.map_err(|obstacle| {
             NodeError::Untrusted(format!(
@@ -105,8 +88,10 @@ impl PromotionSurvey {
                 directory.path.display()
             ))
         })?;
-        let Self { disk, dialect, read } = self;
-        let promotion = Promotion { disk, dialect, directory, old_meta: read.meta, plan };
+        let Self { environment, read } = self;
+        let left_out =
+            read.standings.into_keys().filter(|it| !plan.slots.contains_key(it)).collect();
+        let promotion = Promotion { environment, directory, old_meta: read.meta, plan, left_out };
         // A cut reads blocks. If one is damaged, that must show in the copy.
         for (shard, slots) in &promotion.plan.slots {
             if *slots == PromotedSlots::Cut {
@@ -116,21 +101,20 @@ impl PromotionSurvey {
         Ok(promotion)
     }
 
-    fn plan_for(&self, directory: &Directory) -> Result<Plan, Obstacle> {
-        let StoppedNodes { meta, standings, .. } = &self.read;
-        if self.read.findings().iter().any(|it| it.is_loss() || it.damage().is_some()) {
-            return Err(Obstacle::Incomplete);
-        }
-        // A later split would give its new shard this id, and find the old cluster's log there.
-        let has_only_log = |shard: &ShardId| {
-            let has_log =
-                directory.journal.log_state(*shard).last > Some(to_journal(first_position()));
-            has_log && !shard.is_meta() && !standings.contains_key(shard)
-        };
-        match directory.journal.shards().into_iter().find(has_only_log) {
-            Some(shard) => Err(Obstacle::NoShard(shard)),
-            None => plan(directory.node, meta, standings),
-        }
+    fn obstacle_in(&self, directory: &Directory) -> Result<Option<Obstacle>, NodeError> {
+        let disk = &*self.environment.disk;
+        guard::check_uncontradicted(disk, &directory.path)?;
+        let is_damage =
+            |it: &Finding| matches!(it, Finding::Damage { .. } | Finding::LogLost { .. });
+        Ok(if !guard::damaged_parts(disk, &directory.path)?.is_empty() {
+            Some(Obstacle::Unrepaired)
+        } else if directory.store.lacks_files() {
+            Some(Obstacle::NoFiles)
+        } else if Named::load(disk, &directory.path)?.is_some_and(|it| it.stage == Stage::Removed) {
+            Some(Obstacle::NoMember)
+        } else {
+            self.findings().iter().any(is_damage).then_some(Obstacle::Damaged)
+        })
     }
 }
 
@@ -138,6 +122,11 @@ impl Promotion {
     /// The node keeps its id.
     pub fn node(&self) -> NodeId {
         self.directory.node
+    }
+
+    /// The shards that are deleted, because the shards that they were split from still have their keys.
+    pub fn left_out(&self) -> &[ShardId] {
+        &self.left_out
     }
 
     /// The other nodes of the old cluster.
@@ -156,12 +145,13 @@ impl Promotion {
         clock: Arc<dyn Clock>,
     ) -> Result<ClusterId, NodeError> {
         let dir = self.directory.path.clone();
+        let disk = self.environment.disk.clone();
         let cluster = ClusterId::draw(entropy);
-        let identity =
-            Identity { cluster, forming: Forming::Formed, ..identity_of(&*self.disk, &dir)? };
-        identity.save_as_promoting(&*self.disk, &dir).map_err(GuardError::from)?;
+        let identity = Identity { cluster, forming: Forming::Formed, ..identity_of(&*disk, &dir)? };
+        identity.save_as_promoting(&*disk, &dir).map_err(GuardError::from)?;
 
-        self.open_original_store().map_err(refused)?;
+        self.directory = self.directory.into_original(&self.environment).map_err(refused)?;
+        self.forget_unplanned().map_err(refused)?;
         let mut positions = BTreeMap::new();
         for (shard, slots) in &self.plan.slots {
             positions.insert(*shard, self.promote_shard(*shard, *slots)?);
@@ -170,31 +160,30 @@ impl Promotion {
         let mut meta = MetaMachine::from(self.plan.meta.clone());
         positions
             .insert(ShardId::META, self.save_first(ShardId::META, &mut meta).map_err(refused)?);
-        self.restart_logs(&positions, entropy, clock)?;
+        self.replace_journal(&positions, entropy, clock)?;
 
-        identity.save(&*self.disk, &dir).map_err(GuardError::from)?;
+        identity.save(&*disk, &dir).map_err(GuardError::from)?;
         Ok(cluster)
     }
 
-    /// Also deletes inboxes and unfinished copies. Their blocks have numbers that will be used anew.
-    fn open_original_store(&mut self) -> Result<(), store::Error> {
-        let Directory { path, store, .. } = &mut self.directory;
-        let sled = Sled::open(&path.join(STORE_DIR), store::Options::default())?;
-        *store = Arc::new(open_archive(Arc::new(sled), path)?);
+    /// Deletes inboxes, unfinished copies and the shards that are left out. Their blocks have numbers that
+    /// will be used anew.
+    fn forget_unplanned(&self) -> Result<(), store::Error> {
+        let store = &self.directory.store;
         let is_kept = |id: &ShardId| id.is_meta() || self.plan.slots.contains_key(id);
         store.shards().into_iter().filter(|id| !is_kept(id)).try_for_each(|id| store.forget(id))
     }
 
     fn promote_shard(&self, shard: ShardId, slots: PromotedSlots) -> Result<LogId, NodeError> {
         let directories = std::slice::from_ref(&self.directory);
-        let new = |store| replay::empty_shard(shard, store, self.dialect);
+        let new = |store| replay::empty_shard(shard, store, self.environment.dialect);
         let mut findings = Vec::new();
         let replayed = replay::most_up_to_date(
             directories,
             &self.old_meta,
             shard,
             new,
-            Archives::Trusted,
+            Purpose::Promotion,
             &mut findings,
         )?;
         let Some((_, mut data)) = replayed else {
@@ -227,20 +216,28 @@ impl Promotion {
         Ok(position)
     }
 
-    /// Empties the logs, so that a new node can only begin with a copy of the checkpoints.
-    fn restart_logs(
+    /// Begins empty logs, so that a new node can only begin with a copy of the checkpoints, and a later
+    /// split finds no log under the id of its new shard.
+    fn replace_journal(
         &self,
         positions: &BTreeMap<ShardId, LogId>,
         entropy: &dyn Entropy,
         clock: Arc<dyn Clock>,
     ) -> Result<(), NodeError> {
-        let Directory { path, witness, node, .. } = &self.directory;
+        let Directory { path, node, .. } = &self.directory;
+        let disk = &self.environment.disk;
+        let dir = path.join(JOURNAL_DIR);
+        // While the witness is empty, a repetition ignores the journal.
+        let witness = Witness::default();
+        guard::save_witness(&**disk, path, &witness).map_err(refused)?;
+        empty_dir(&**disk, &dir).map_err(refused)?;
+
         let options = journal::Options {
             segment_bytes: SEGMENT_BYTES,
             salt: entropy.next_u64(),
             ..journal::Options::default()
         };
-        let opened = journal::open(self.disk.clone(), &path.join(JOURNAL_DIR), options, witness);
+        let opened = journal::open(disk.clone(), &dir, options, &witness);
         let (journal, mut committer) = opened.map_err(refused)?;
         committer.keep_witness(path, clock).map_err(refused)?;
         // The committer returns the error that these callbacks get.
@@ -258,6 +255,11 @@ impl Promotion {
         while committer.step().map_err(refused)? {}
         Ok(())
     }
+}
+
+fn empty_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+    disk.list(dir)?.iter().try_for_each(|name| disk.remove(&dir.join(name)))?;
+    disk.sync_dir(dir)
 }
 
 fn refused(error: impl std::error::Error) -> NodeError {

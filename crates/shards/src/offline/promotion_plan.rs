@@ -9,6 +9,8 @@ use streams::split::SplitProgress;
 use streams::{PromotedSlots, Rules, Standing};
 use topology::{Meta, ShardMap, Split, SplitStage, Survivor};
 
+use super::slots::owned_slots;
+
 pub(super) struct Plan {
     pub(super) meta: Meta,
     pub(super) slots: BTreeMap<ShardId, PromotedSlots>,
@@ -17,8 +19,12 @@ pub(super) struct Plan {
 /// Why a directory can't be promoted.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Obstacle {
-    #[error("it is damaged, or lacks data")]
-    Incomplete,
+    #[error("it is damaged, or the end of a log is missing")]
+    Damaged,
+    #[error("its node had found damage, and had not repaired it yet")]
+    Unrepaired,
+    #[error("files of its archive are missing")]
+    NoFiles,
     #[error("its node was removed, or had not finished joining")]
     NoMember,
     #[error("it lacks shard {0}")]
@@ -30,7 +36,27 @@ pub(super) enum Obstacle {
     BeforeSplit(ShardId),
 }
 
+/// A standby that has missed a split gets the new shard before the old one catches up. Until then the
+/// old one has all keys, so the newest shards are left out until the rest fit. A voter's never are: it
+/// may have the only copy of acknowledged writes.
 pub(super) fn plan(
+    node: NodeId,
+    meta: &Meta,
+    shards: &BTreeMap<ShardId, Standing>,
+) -> Result<Plan, Obstacle> {
+    let with_all = plan_with_all(node, meta, shards);
+    if with_all.is_err() && meta.settled_standbys().contains(&node) {
+        let mut older = shards.clone();
+        while older.pop_last().is_some() {
+            if let Ok(plan) = plan_with_all(node, meta, &older) {
+                return Ok(plan);
+            }
+        }
+    }
+    with_all
+}
+
+fn plan_with_all(
     node: NodeId,
     meta: &Meta,
     shards: &BTreeMap<ShardId, Standing>,
@@ -52,7 +78,7 @@ pub(super) fn plan(
     let mut slots = BTreeMap::new();
     for shard in survivor.map.shards() {
         let standing = shards.get(&shard).ok_or(Obstacle::NoShard(shard))?;
-        slots.insert(shard, fit(&mut survivor, &first_map, shard, standing)?);
+        slots.insert(shard, fit(&mut survivor, shard, standing)?);
     }
     Ok(Plan { meta: meta.clone().promoted(survivor), slots })
 }
@@ -87,17 +113,12 @@ fn learn(survivor: &mut Survivor, shard: &Standing) {
 /// How a shard gets the slots that the new map gives it.
 fn fit(
     survivor: &mut Survivor,
-    first_map: &ShardMap,
     shard: ShardId,
     standing: &Standing,
 ) -> Result<PromotedSlots, Obstacle> {
-    let last_in =
-        |map: &ShardMap| map.slots_of(shard).map(|(_, last)| last).ok_or(Obstacle::NoShard(shard));
-    let last = last_in(&survivor.map)?;
-    let last_owned = match &standing.owned {
-        Some(owned) => *owned.end(),
-        None => last_in(first_map)?,
-    };
+    let (_, last) = survivor.map.slots_of(shard).ok_or(Obstacle::NoShard(shard))?;
+    let owned = owned_slots(shard, standing, &survivor.map).ok_or(Obstacle::NoShard(shard))?;
+    let last_owned = *owned.end();
     match &standing.departing {
         _ if last == last_owned => Ok(PromotedSlots::Keep),
         Some((slots, SplitProgress::Begun)) if slots.start().0 == last.0 + 1 => {

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
+use base::planted::{Bug, is_planted};
 use base::{NodeId, ShardId};
 use bytes::Bytes;
 use journal::LogId;
@@ -21,7 +22,7 @@ use streams::{Batch, Dialect};
 use topology::Meta;
 
 use super::checkpoint;
-use super::directory::Directory;
+use super::directory::{Directory, Purpose};
 use super::finding::Finding;
 use super::repair::repair;
 
@@ -33,15 +34,6 @@ const KEYS_NAMED_MAX: usize = 5;
 
 /// Memory for the blocks, and for the streams, of the one shard that is being replayed.
 const CACHE_BYTES: usize = 64 << 20;
-
-/// How a replay treats the archives.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Archives {
-    /// It reads them whole, and repairs or writes off what is damaged.
-    Checked,
-    /// It reads only what the log needs, and fails if that is damaged.
-    Trusted,
-}
 
 /// What one directory has of a shard.
 struct Candidate<'a> {
@@ -68,7 +60,7 @@ struct Replayed<M> {
     lost: Vec<LostEntries>,
 }
 
-/// The last checkpoint in the copy of the store, from which a replay can begin again.
+/// The last checkpoint in the store, from which a replay can begin again.
 struct Saved {
     /// The index of the first log entry that it lacks.
     next: u64,
@@ -82,7 +74,7 @@ struct Surroundings<'a> {
     committed: Option<u64>,
     /// The directories that may supply lost blocks.
     sources: Vec<&'a Directory>,
-    archives: Archives,
+    purpose: Purpose,
 }
 
 /// The machine into which a data shard is replayed.
@@ -95,14 +87,14 @@ pub(super) fn empty_shard(
     Data::new(shard, store, cache, StreamsMemory::new(CACHE_BYTES)).with_dialect(dialect)
 }
 
-/// Replays a shard, and saves it in the copy of the chosen directory's store. Returns the place of
+/// Replays a shard, and saves it in the chosen directory's store. Returns the place of
 /// that directory and the machine; `None` if no directory has the shard.
 pub(super) fn most_up_to_date<M: ReplicaMachine>(
     directories: &[Directory],
     meta: &Meta,
     shard: ShardId,
     new: impl Fn(Arc<dyn Store>) -> M,
-    archives: Archives,
+    purpose: Purpose,
     findings: &mut Vec<Finding>,
 ) -> Result<Option<(usize, M)>, NodeError> {
     let found = directories.iter().enumerate();
@@ -116,7 +108,7 @@ pub(super) fn most_up_to_date<M: ReplicaMachine>(
         let directory = candidate.directory;
         let others = candidates.iter().filter(|other| other.at != candidate.at);
         let sources = others.map(|it| it.directory).collect();
-        let around = Surroundings { meta, committed, sources, archives };
+        let around = Surroundings { meta, committed, sources, purpose };
         match candidate.replay(new(directory.store.clone()), &around) {
             Ok(replayed) => Ok(Some((candidate.at, replayed))),
             Err(broken @ Broken::Store(store::Error::Io(_))) => {
@@ -244,12 +236,16 @@ impl<'a> Candidate<'a> {
         around: &Surroundings<'_>,
     ) -> Result<Replayed<M>, Broken> {
         let (mut replayed, mut saved) = self.load(machine)?;
-        let is_checked = around.archives == Archives::Checked;
+        let is_checked = around.purpose == Purpose::Backup;
         let lost = match replayed.machine.as_data().filter(|_| is_checked) {
             Some(data) => repair(self.directory, &around.sources, self.shard, data)?,
             None => Vec::new(),
         };
-        let end = self.end.index + 1;
+        let end = if is_planted(Bug::PromotedWithoutLog) && !self.shard.is_meta() {
+            saved.next
+        } else {
+            self.end.index + 1
+        };
         let mut write_off_before = end;
         let mut noted_before = saved.next;
         let mut index = saved.next;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use base::{SLOTS_COUNT, ShardId, SlotId};
-use streams::State;
+use streams::Standing;
 use streams::split::SplitProgress;
 use topology::{Meta, ShardMap};
 
@@ -13,9 +13,17 @@ use super::finding::Finding;
 
 type Slots = RangeInclusive<SlotId>;
 
+/// A shard knows its slots from its first split on. Before, it has those of the cluster's first map.
+pub(super) fn owned_slots(shard: ShardId, standing: &Standing, map: &ShardMap) -> Option<Slots> {
+    standing.owned.clone().or_else(|| {
+        let (first, last) = ShardMap::new(map.formed_with())?.slots_of(shard)?;
+        Some(first..=last)
+    })
+}
+
 /// The slots of which a replica has keys.
 #[derive(Clone, Debug)]
-pub(super) struct ShardSlots {
+struct ShardSlots {
     owned: Slots,
     /// The slots that have departed in a split, and how much is left of them.
     departed: Option<(Slots, SlotState)>,
@@ -32,18 +40,13 @@ enum SlotState {
 }
 
 impl ShardSlots {
-    pub(super) fn of(shard: ShardId, state: &State, map: &ShardMap) -> Option<Self> {
-        // A shard knows its slots from its first split on. Before, it has those of the first map.
-        let (first, last) = match state.owned_slots() {
-            Some(slots) => slots.into_inner(),
-            None => ShardMap::new(map.formed_with())?.slots_of(shard)?,
-        };
-        let departed = state.departing_slots().and_then(|(slots, progress)| match progress {
+    fn of(shard: ShardId, standing: &Standing, map: &ShardMap) -> Option<Self> {
+        let departed = standing.departing.clone().and_then(|(slots, progress)| match progress {
             SplitProgress::Cut => Some((slots, SlotState::Departed)),
             SplitProgress::Ending => Some((slots, SlotState::Remains)),
             SplitProgress::NotBegun | SplitProgress::Begun | SplitProgress::Over => None,
         });
-        Some(Self { owned: first..=last, departed })
+        Some(Self { owned: owned_slots(shard, standing, map)?, departed })
     }
 
     fn state_of(&self, slot: SlotId) -> Option<SlotState> {
@@ -61,8 +64,27 @@ type Source = Option<(ShardId, SlotState)>;
 pub(super) struct Sources(Vec<Source>);
 
 impl Sources {
+    pub(super) fn among(standings: &BTreeMap<ShardId, Standing>, map: &ShardMap) -> Self {
+        let slots = standings
+            .iter()
+            .filter_map(|(shard, standing)| Some((*shard, ShardSlots::of(*shard, standing, map)?)));
+        Self::choose(&slots.collect())
+    }
+
+    /// Whether another shard supplies slots that this one has not even begun to give up.
+    pub(super) fn has_missed_split(
+        &self,
+        shard: ShardId,
+        standing: &Standing,
+        map: &ShardMap,
+    ) -> bool {
+        let Some(owned) = owned_slots(shard, standing, map) else { return false };
+        let end = standing.departing.as_ref().map_or(owned.end().0 + 1, |(it, _)| it.start().0);
+        (owned.start().0..end).any(|slot| self.of(SlotId(slot)) != Some(shard))
+    }
+
     /// A split gives slots to a shard with a higher id, so the highest id has the newest keys.
-    pub(super) fn choose(shards: &BTreeMap<ShardId, ShardSlots>) -> Self {
+    fn choose(shards: &BTreeMap<ShardId, ShardSlots>) -> Self {
         let source = |slot| {
             shards.iter().rev().find_map(|(shard, it)| Some((*shard, it.state_of(SlotId(slot))?)))
         };
@@ -150,5 +172,18 @@ mod tests {
             let missing = Finding::Missing { shard, slots: UPPER, nodes: Vec::new() };
             assert_eq!(findings(stage, map), [missing]);
         }
+    }
+
+    #[test]
+    fn a_split_is_missed_only_by_a_shard_that_has_not_begun_it() {
+        let [_, map] = maps();
+        let before = streams::State::new().standing();
+        let begun = Standing { departing: Some((UPPER, SplitProgress::Begun)), ..before.clone() };
+        let new = Standing { owned: Some(UPPER), ..before.clone() };
+        let is_missed = |old: Standing| {
+            let sources = Sources::among(&[(OLD, old.clone()), (NEW, new.clone())].into(), &map);
+            sources.has_missed_split(OLD, &old, &map)
+        };
+        assert_eq!([before, begun].map(is_missed), [true, false]);
     }
 }

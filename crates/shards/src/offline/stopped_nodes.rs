@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use base::{ClusterId, Disk, Format, ShardId, slot_of};
+use base::{ClusterId, Format, ShardId, slot_of};
 use bytes::Bytes;
 use replica::machine::Broken;
 use replica::meta::MetaMachine;
@@ -19,13 +19,13 @@ use replica::runtime::types::DecodeError;
 use shard_api::{NodeError, defaults, format, settings};
 use store::Store;
 use streams::restore::Piece;
-use streams::{Dialect, Exporter, Standing};
+use streams::{Exporter, Standing};
 use topology::{Meta, ShardMap};
 
-use super::directory::{self, Directory};
+use super::directory::{self, Directory, OfflineEnvironment, Purpose};
 use super::finding::Finding;
-use super::replay::{self, Archives};
-use super::slots::{ShardSlots, Sources};
+use super::replay;
+use super::slots::Sources;
 
 /// Keys of parts that are listed at once.
 const LISTED_KEYS: usize = 256;
@@ -51,48 +51,45 @@ impl StoppedNodes {
     /// A directory is in use, has no node's data, or belongs to another cluster than the first; no
     /// directory has the meta group; or the copies fail.
     pub fn read(
-        disk: &dyn Disk,
-        dialect: Option<&'static dyn Dialect>,
+        environment: &OfflineEnvironment,
         dirs: &[PathBuf],
         scratch: &Path,
     ) -> Result<Self, NodeError> {
-        Self::read_with(disk, dialect, dirs, scratch, Archives::Checked)
+        Self::read_for(Purpose::Backup, environment, dirs, scratch)
     }
 
-    pub(super) fn read_with(
-        disk: &dyn Disk,
-        dialect: Option<&'static dyn Dialect>,
+    pub(super) fn read_for(
+        purpose: Purpose,
+        environment: &OfflineEnvironment,
         dirs: &[PathBuf],
         scratch: &Path,
-        archives: Archives,
     ) -> Result<Self, NodeError> {
         let mut findings = Vec::new();
-        let directories = directory::open_all(disk, dirs, scratch, &mut findings)?;
-        let (meta, map) = read_meta(&directories, &mut findings)?;
+        let directories = directory::open_all(environment, purpose, dirs, scratch, &mut findings)?;
+        let (meta, map) = read_meta(&directories, purpose, &mut findings)?;
         let mut replayed = BTreeMap::new();
         let mut standings = BTreeMap::new();
-        let mut slots_by_shard = BTreeMap::new();
         let mut last_write_ms = 0;
         // The meta group's replicas may not have heard of the latest splits.
         let logged = directories.iter().flat_map(|it| it.journal.shards());
         let shards: BTreeSet<ShardId> = map.shards().chain(logged).collect();
         for shard in shards.into_iter().filter(|it| !it.is_meta()) {
-            let new = |store| replay::empty_shard(shard, store, dialect);
+            let new = |store| replay::empty_shard(shard, store, environment.dialect);
             let Some((at, data)) =
-                replay::most_up_to_date(&directories, &meta, shard, new, archives, &mut findings)?
+                replay::most_up_to_date(&directories, &meta, shard, new, purpose, &mut findings)?
             else {
                 continue;
             };
             let written_ms = data.state().clock().now_ms;
             findings.push(Finding::Source { shard, node: directories[at].node, written_ms });
             last_write_ms = last_write_ms.max(written_ms);
-            if let Some(slots) = ShardSlots::of(shard, data.state(), &map) {
-                slots_by_shard.insert(shard, slots);
-            }
             replayed.insert(shard, at);
             standings.insert(shard, data.state().standing());
         }
-        let sources = Sources::choose(&slots_by_shard);
+        let sources = Sources::among(&standings, &map);
+        let missed =
+            standings.iter().filter(|(shard, it)| sources.has_missed_split(**shard, it, &map));
+        findings.extend(missed.map(|(shard, _)| Finding::SplitMissed { shard: *shard }));
         findings.extend(sources.findings(&map, &meta));
         findings.sort_by_key(Finding::report_order);
         let shards_count = replayed.keys().map(|it| it.0 + 1).fold(map.len(), u16::max);
@@ -201,6 +198,7 @@ fn add_part(
 
 fn read_meta(
     directories: &[Directory],
+    purpose: Purpose,
     findings: &mut Vec<Finding>,
 ) -> Result<(Meta, ShardMap), NodeError> {
     let new = |_: Arc<dyn Store>| MetaMachine::default();
@@ -209,7 +207,7 @@ fn read_meta(
         &Meta::default(),
         ShardId::META,
         new,
-        Archives::Trusted,
+        purpose,
         findings,
     )?;
     let meta = found.map(|(_, machine)| machine.meta().clone()).unwrap_or_default();

@@ -100,7 +100,7 @@ fn directory(node: u64, commands: Vec<(u64, Command)>, committed: u64) -> TempDi
 fn read(dirs: &[&TempDir]) -> (Vec<Bytes>, Vec<Finding>) {
     let scratch = TempDir::new().unwrap();
     let dirs: Vec<_> = dirs.iter().map(|it| it.path().to_owned()).collect();
-    let nodes = StoppedNodes::read(&RealDisk, None, &dirs, scratch.path()).unwrap();
+    let nodes = StoppedNodes::read(&OfflineEnvironment::real(None), &dirs, scratch.path()).unwrap();
     let mut keys = Vec::new();
     let add = |piece: Piece| {
         keys.push(piece.key);
@@ -151,7 +151,8 @@ fn a_split_under_way_loses_no_key_silently() {
 }
 
 fn promotion(dir: &TempDir, scratch: &TempDir) -> Result<Promotion, NodeError> {
-    PromotionSurvey::read(Arc::new(RealDisk), None, dir.path(), scratch.path())?.into_promotion()
+    PromotionSurvey::read(OfflineEnvironment::real(None), dir.path(), scratch.path())?
+        .into_promotion()
 }
 
 #[test]
@@ -183,5 +184,5 @@ fn a_directory_that_lacks_slots_is_not_promoted() {
     ];
     let dir = directory(1, steps.map(|step| (1, Command::Split { number: 1, step })).into(), 3);
     let refusal = promotion(&dir, &TempDir::new().unwrap()).err().unwrap();
-    assert!(refusal.to_string().contains("lacks data"), "{refusal}");
+    assert!(refusal.to_string().contains("lacks slots"), "{refusal}");
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use archive::{DamagedFile, FileFault, Verified};
-use base::{Disk, ShardId};
+use base::{Disk, RealDisk, ShardId};
 use bytes::Bytes;
 use store::{Sled, Store};
 use streams::id::StreamNumber;
@@ -37,7 +37,7 @@ pub fn verify_archive(
     mut progress: impl FnMut(u64, u64),
 ) -> Result<ArchiveReport, store::Error> {
     let store = Arc::new(store);
-    let archive = open_archive(store.clone(), dir)?;
+    let archive = open_archive(Arc::new(RealDisk), store.clone(), dir)?;
     let all_bytes = archive.status().parts_bytes;
     let mut verified = archive.verify(|checked_bytes| progress(checked_bytes, all_bytes))?;
     // The check of the store names a shard that it can't read at all.

@@ -148,7 +148,7 @@ impl ReplicaKeeper {
                 }
             };
         }
-        let is_replacement = meta.replacements().any(|(_, new)| new == me);
+        let is_replacement = meta.replacements().any(|(_, new)| new == me) && !meta.is_standby(me);
         let is_voter = meta.placements().get(&shard).is_none_or(|it| it.voters.contains(&me));
         match presence {
             Presence::Started => Ok(()),
@@ -158,7 +158,7 @@ impl ReplicaKeeper {
             Presence::Empty if meta.split().is_some_and(|it| it.new == shard) => Ok(()),
             // The leader fills an empty replica, as fast as it can: its group is a replica short.
             Presence::Empty if is_replacement || is_voter => shards.restart(shard).await,
-            Presence::Damaged(why) if shard.is_meta() || meta.keeps_vote(me, shard) => {
+            Presence::Damaged(why) if shard.is_meta() || meta.keeps_replica(me, shard) => {
                 let repaired = self.repairer().repair_stopped(shards, shard).await;
                 let from = match repaired.map_err(|it| self.data_dir.record_damage(shard, &it))? {
                     Remedy::Done => return shards.restart(shard).await,

@@ -12,6 +12,7 @@ use shard_api::Bus;
 use tokio::time::sleep;
 
 use crate::local::groups::Groups;
+use crate::standby::lag::LagMeter;
 
 /// How often this node looks for something to report while some node lacks a replica. A new
 /// leadership is reported at once.
@@ -21,7 +22,12 @@ const SPREAD_EVERY: Duration = Duration::from_millis(50);
 const EVERY: Duration = Duration::from_millis(500);
 
 /// Runs until the node stops.
-pub(crate) async fn run(groups: Arc<Groups>, router: Arc<Router>, bus: Arc<Bus>) {
+pub(crate) async fn run(
+    groups: Arc<Groups>,
+    router: Arc<Router>,
+    bus: Arc<Bus>,
+    lag: Arc<LagMeter>,
+) {
     let mut reports = router.reports.subscribe();
     loop {
         let is_spread = groups.meta().is_some_and(|meta| meta.is_spread());
@@ -30,7 +36,8 @@ pub(crate) async fn run(groups: Arc<Groups>, router: Arc<Router>, bus: Arc<Bus>)
             let wants_events = bus.listeners_want_events();
             let reads_by_quorum =
                 groups.reads == Reads::Quorum && router.format.has(Feature::QuickElections);
-            router.report(&Report { wants_events, reads_by_quorum, replicas });
+            let complete_ms = lag.complete_ms();
+            router.report(&Report { wants_events, reads_by_quorum, complete_ms, replicas });
         }
         let peers_want_events =
             is_spread && any_wants_events(&router, &reports.borrow_and_update());

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use replication::group::refills::Refills;
+use replication::group::sessions::Sessions;
 use replication::group::snapshot_receive::IncomingSnapshots;
 use shard_api::NodeError;
 
@@ -28,6 +29,8 @@ use crate::repair::reports;
 use crate::repair::write_off::WriteOffs;
 use crate::settings::SettingsSync;
 use crate::split::runner::Splitter;
+use crate::standby::lag::LagMeter;
+use crate::standby::splits::SplitGuard;
 use crate::status::diagnosis::Diagnoser;
 use crate::status::figures::FiguresExchange;
 use crate::status::reader::StatusReader;
@@ -39,6 +42,7 @@ use crate::users::sync::UserSync;
 struct BackgroundParts {
     addresses: Arc<AddressBook>,
     keeper: Arc<ReplicaKeeper>,
+    lag: Arc<LagMeter>,
     snapshots: Arc<IncomingSnapshots>,
 }
 
@@ -89,12 +93,14 @@ impl NodeParts {
         let members =
             MemberRounds::new(parts, groups.clone(), addresses.clone(), admission.clone());
 
+        let lag = Arc::new(LagMeter::new(parts, groups.clone()));
         let status = StatusReader::new(
             parts,
             groups.clone(),
             intake.clone(),
             users.clone(),
             formation.clone(),
+            lag.clone(),
         );
         let diagnoser = Diagnoser::new(
             parts,
@@ -131,14 +137,16 @@ impl NodeParts {
             tasks: Tasks::default(),
             skipped: Mutex::default(),
         };
-        (node, BackgroundParts { addresses, keeper, snapshots })
+        (node, BackgroundParts { addresses, keeper, lag, snapshots })
     }
 
     /// Connects to the peers, and starts the work that goes on until the node stops.
     fn start_tasks(&self, background: BackgroundParts) {
-        let BackgroundParts { addresses, keeper, snapshots } = background;
+        let BackgroundParts { addresses, keeper, lag, snapshots } = background;
         let CommonParts { router, bus, .. } = &*self.common;
         let refills = Arc::new(Refills::default());
+        let split_guard =
+            Arc::new(SplitGuard { groups: self.groups.clone(), router: router.clone() });
 
         addresses.update();
         router.start(Arc::new(PeerRequests {
@@ -147,7 +155,8 @@ impl NodeParts {
             groups: self.groups.clone(),
             formation: self.formation.clone(),
             users: self.users.clone(),
-            sessions: Arc::default(),
+            sessions: Arc::new(Sessions::new(split_guard.clone())),
+            split_guard,
             snapshots: snapshots.clone(),
             refills: refills.clone(),
             figures: self.figures.clone(),
@@ -169,7 +178,13 @@ impl NodeParts {
         if let Some(relocation) = Relocation::new(&self.common, self.groups.clone()) {
             self.tasks.spawn(relocation.run());
         }
-        self.tasks.spawn(reports::run(self.groups.clone(), router.clone(), bus.clone()));
+        self.tasks.spawn(reports::run(
+            self.groups.clone(),
+            router.clone(),
+            bus.clone(),
+            lag.clone(),
+        ));
+        self.tasks.spawn(lag.run());
         self.spawn_vital(Supervisor::new(&self.common, self.groups.clone(), checked).run());
         self.tasks.spawn(self.users.clone().run());
         self.spawn_vital(self.splitter.clone().run());

@@ -25,6 +25,7 @@ use replication::peers::router::Router;
 use replication::peers::router::call::{IncomingCall, Method};
 use shard_api::NodeError;
 use store::Switch;
+use streams::split::SplitProgress;
 use tokio::time::{sleep, timeout};
 use topology::Split;
 
@@ -54,7 +55,7 @@ const STAGES: [ForkStage; 3] = [ForkStage::Copying, ForkStage::Ready, ForkStage:
 
 /// The position of a new shard's first checkpoint. No leader has this term, and no log has the entry:
 /// a replica without the checkpoint can only get a snapshot.
-pub(crate) fn first_position() -> LogId {
+fn first_position() -> LogId {
     log_id(0, 1)
 }
 
@@ -151,6 +152,13 @@ async fn fork_once(shards: &LocalShards, old: &DataGroup, split: Split) -> Resul
         storage.wake_checkpointer();
         if let Ok(copied) = timeout(BUSY, &mut copying).await {
             break copied;
+        }
+        // A standby that has missed the cut gets no further until a peer has sent it the new shard.
+        if under_way(shards, split.number).is_none()
+            && progress(old, &split) == SplitProgress::Begun
+        {
+            let replica = old.replica.clone();
+            storage.offload().run(move || replica::fork::cancel(&replica)).await;
         }
     };
     let Ok(mut forked) = copied else { return storage.forget(split.new).await };

@@ -116,7 +116,19 @@ impl<'a> SplitLeader<'a> {
         }
         let since = *self.waits_since.get_or_insert_with(Instant::now);
         let answering = stages.iter().flatten().count();
-        ready == answering || since.elapsed() >= STRAGGLERS_TIMEOUT
+        since.elapsed() >= STRAGGLERS_TIMEOUT
+            || (ready == answering && self.are_standbys_ready(split, wanted).await)
+    }
+
+    /// The cut waits for no standby. The end, which no client waits for, gives those that answer time to
+    /// make the new shard themselves, instead of copying it from afar.
+    async fn are_standbys_ready(&self, split: Split, wanted: ForkStage) -> bool {
+        if wanted < ForkStage::Started {
+            return true;
+        }
+        let standbys = Vec::from_iter(self.shards.meta().unwrap_or_default().active_standbys());
+        let stages = fork::stages(self.groups, self.router, standbys, split).await;
+        stages.iter().flatten().all(|stage| *stage >= wanted)
     }
 
     /// Starts the new shard's first election, so that its clients need not wait for a timeout.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use parking_lot::Mutex;
@@ -23,6 +24,9 @@ use crate::repair::keeper::{ReplicaKeeper, all_shards};
 use crate::split::state::fork_of;
 use crate::status::delays::Delays;
 use crate::status::{storage, zones};
+
+/// Far more than an election or a restart of a leader adds to the lag of a standby.
+const STANDBY_LAG_MAX: Duration = Duration::from_secs(30);
 
 const FREE_SPACE: &str = "enlarge its volume, or delete data with XTRIM or DEL";
 
@@ -81,6 +85,7 @@ impl Diagnoser {
             problems.extend(self.unreachable(status, peer));
             problems.extend(loopback(status, peer));
             problems.extend(self.disk(peer));
+            problems.extend(standby_behind(peer));
         }
         problems.extend(clocks(status));
         problems.extend(self.clock.awaited_jump().map(problem::of_clock_jump));
@@ -159,12 +164,12 @@ impl Diagnoser {
         Some(ProblemKind::AppendsRefused.at(None, cause, "free disk space on the full nodes"))
     }
 
-    /// This node's replicas that should vote, and wait for a peer's checkpoint.
+    /// This node's replicas that should run, and wait for a peer's checkpoint.
     fn damage(&self, shards: &LocalShards, meta: &Meta) -> Option<Problem> {
         let unrepaired = self.keeper.unrepaired.all();
         let mut damaged = all_shards(meta);
         damaged.retain(|shard| {
-            meta.keeps_vote(self.me, *shard)
+            meta.keeps_replica(self.me, *shard)
                 && !unrepaired.contains_key(shard)
                 && matches!(shards.presence(*shard), Presence::Damaged(_))
         });
@@ -286,6 +291,23 @@ fn loopback(status: &NodeStatus, peer: &PeerStatus) -> Option<Problem> {
     None
 }
 
+fn standby_behind(peer: &PeerStatus) -> Option<Problem> {
+    if !peer.is_active_standby() {
+        return None;
+    }
+    let cause = match peer.standby_lag {
+        Some(lag) if lag <= STANDBY_LAG_MAX => return None,
+        Some(lag) => format!("this standby may lack the writes of the last {} s", lag.as_secs()),
+        None => "this standby is not known to have caught up, and may lack whole shards".to_owned(),
+    };
+    let next_step = if peer.connected {
+        "wait while it copies shards; otherwise see \"A standby is behind\" in recovery.md"
+    } else {
+        "bring it back, or remove it"
+    };
+    Some(ProblemKind::StandbyBehind.at(peer.node, cause, next_step))
+}
+
 fn archive_backlog(status: &NodeStatus) -> Option<Problem> {
     let lacking_mib = status.archive.lacking_bytes.div_ceil(1 << 20);
     if lacking_mib == 0 {
@@ -308,7 +330,7 @@ fn few_replicas(status: &NodeStatus, placements: &[ShardPlacement]) -> Vec<Probl
     let settled = placements.iter().filter(|it| !it.shard.is_meta() && it.moving_to.is_none());
     let voters: Vec<_> = settled.map(|it| (it.shard, it.voters.clone())).collect();
     let nodes = status.peers.iter().filter(|peer| peer.state.stays() || peer.state.is_new());
-    problem::of_replicas(status.replicas, nodes.count(), &voters)
+    problem::of_replicas(status.replicas, nodes.filter(|peer| !peer.is_standby).count(), &voters)
 }
 
 fn leaderless(placements: &[ShardPlacement]) -> Option<Problem> {

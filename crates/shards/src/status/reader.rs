@@ -23,6 +23,7 @@ use crate::local::storage::Storage;
 use crate::membership::forming::Formation;
 use crate::options::Options;
 use crate::split::state::fork_of;
+use crate::standby::lag::LagMeter;
 use crate::status::storage;
 use crate::users::sync::UserSync;
 
@@ -41,6 +42,7 @@ pub(crate) struct StatusReader {
     intake: Arc<Intake>,
     users: Arc<UserSync>,
     formation: Arc<Formation>,
+    lag: Arc<LagMeter>,
 }
 
 impl StatusReader {
@@ -50,6 +52,7 @@ impl StatusReader {
         intake: Arc<Intake>,
         users: Arc<UserSync>,
         formation: Arc<Formation>,
+        lag: Arc<LagMeter>,
     ) -> Self {
         Self {
             me: parts.me,
@@ -61,6 +64,7 @@ impl StatusReader {
             intake,
             users,
             formation,
+            lag,
         }
     }
 
@@ -89,8 +93,9 @@ impl StatusReader {
         let takes_part = shards.is_whole() && self.takes_part(&status, &meta);
         let votes = |it: &&ShardStatus| it.shard.is_meta() || meta.keeps_vote(self.me, it.shard);
         let voting = || status.shards.iter().filter(votes);
-        status.is_in_service =
-            takes_part && voting().all(|it| it.is_caught_up() || self.has_no_leader_anywhere(it));
+        status.is_in_service = takes_part
+            && !status.is_standby()
+            && voting().all(|it| it.is_caught_up() || self.has_no_leader_anywhere(it));
         status.ready = takes_part
             && voting().all(ShardStatus::is_caught_up)
             && status.placements.iter().all(|it| it.leader.is_some());
@@ -166,6 +171,7 @@ impl StatusReader {
             format: meta.format(),
             formed: self.formation.has_formed(),
             map: meta.map(),
+            leader_zone: meta.leader_zone().cloned(),
             last_backup_s: meta.settings().values.get(LAST_BACKUP).copied().unwrap_or(0),
             ..NodeStatus::default()
         }
@@ -195,6 +201,8 @@ impl StatusReader {
             replaced_by: meta.replacements().find(|(lost, _)| *lost == id).map(|(_, new)| new),
             state: meta.state_of(id).unwrap_or_default(),
             is_learner: !votes(id) && !replaces_voter,
+            is_standby: meta.settled_standbys().contains(&id),
+            standby_lag: if is_me { self.lag.lag() } else { self.router.reported_lag(id) },
         }
     }
 

@@ -15,7 +15,7 @@ pub(super) fn of_nodes(meta: &Meta) -> BTreeMap<NodeId, Zone> {
 /// A cluster without zones has none of these problems.
 pub(super) fn problems(meta: &Meta) -> Vec<Problem> {
     let (with_zone, without_zone): (Vec<_>, Vec<_>) =
-        meta.nodes_that(NodeState::stays).into_iter().partition(|it| meta.zone_of(*it).is_some());
+        meta.voters_that(NodeState::stays).into_iter().partition(|it| meta.zone_of(*it).is_some());
     if with_zone.is_empty() {
         return Vec::new();
     }
@@ -63,7 +63,7 @@ fn exposed(meta: &Meta) -> Vec<Problem> {
 
 /// The drained nodes of the zones that have no active one.
 fn in_drained_zones(meta: &Meta) -> Vec<NodeId> {
-    let active = meta.nodes_that(|state| state == NodeState::Active);
+    let active = meta.voters_that(|state| state == NodeState::Active);
     let is_served =
         |node: &NodeId| active.iter().any(|it| meta.zone_of(*it) == meta.zone_of(*node));
     let drained = meta.nodes_that(|state| state == NodeState::Draining);

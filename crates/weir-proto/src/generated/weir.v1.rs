@@ -85,6 +85,23 @@ pub struct StatusResponse {
     /// Unset if no split is under way.
     #[prost(message, optional, tag = "15")]
     pub split: ::core::option::Option<Split>,
+    /// The standbys that have joined.
+    #[prost(message, repeated, tag = "16")]
+    pub standbys: ::prost::alloc::vec::Vec<Standby>,
+    /// The zone whose nodes lead while they can. Unset if none is preferred.
+    #[prost(string, optional, tag = "17")]
+    pub leader_zone: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// A node that has every shard and no vote.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Standby {
+    /// The id of the node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// It has every write that was acknowledged longer ago. Grows while it is silent. Unset if it is
+    /// not known to have caught up since it or the answering node has started.
+    #[prost(uint64, optional, tag = "2")]
+    pub lag_ms: ::core::option::Option<u64>,
 }
 /// The request of `Diagnose`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -226,7 +243,7 @@ pub struct NodeState {
     /// The id of the node.
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
-    /// `joining`, `active`, `drained`, `leaving` or `lost`.
+    /// `joining`, `active`, `standby`, `drained`, `leaving` or `lost`.
     #[prost(string, tag = "2")]
     pub state: ::prost::alloc::string::String,
 }
@@ -368,6 +385,27 @@ pub struct DrainNodeRequest {
     /// Ends the drain: the node gets its share again.
     #[prost(bool, tag = "2")]
     pub undo: bool,
+}
+/// The request of `AddStandby`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddStandbyRequest {
+    /// As in AddNodeRequest.
+    #[prost(message, optional, tag = "1")]
+    pub node: ::core::option::Option<Node>,
+}
+/// The request of `SwitchVoters`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SwitchVotersRequest {
+    /// All nodes that are to have votes.
+    #[prost(uint64, repeated, tag = "1")]
+    pub node_ids: ::prost::alloc::vec::Vec<u64>,
+}
+/// The request of `SetLeaderZone`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetLeaderZoneRequest {
+    /// The zone of a node with votes. Unset to prefer none.
+    #[prost(string, optional, tag = "1")]
+    pub zone: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The request of `SetReplicas`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1065,6 +1103,73 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("weir.v1.Cluster", "SetReplicas"));
             self.inner.unary(req, path, codec).await
         }
+        /// As AddNode, for a node that gets every shard and no vote. Needs format 13.
+        pub async fn add_standby(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AddStandbyRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/AddStandby",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "AddStandby"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Gives the votes to these nodes, however few. All others become standbys. Returns when that is
+        /// recorded, and may be repeated safely. Needs format 13.
+        pub async fn switch_voters(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SwitchVotersRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/SwitchVoters",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "SwitchVoters"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets the zone whose nodes lead while they can. Needs format 13.
+        pub async fn set_leader_zone(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetLeaderZoneRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/SetLeaderZone",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "SetLeaderZone"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Begins to split a shard in two, while clients go on. Returns when the split is recorded: see
         /// `split` and `slots` of Status. May be repeated safely, also after the split has ended. Refused
         /// while the shard moves, and while another split is under way.
@@ -1535,6 +1640,22 @@ pub mod cluster_server {
         async fn set_replicas(
             &self,
             request: tonic::Request<super::SetReplicasRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
+        /// As AddNode, for a node that gets every shard and no vote. Needs format 13.
+        async fn add_standby(
+            &self,
+            request: tonic::Request<super::AddStandbyRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
+        /// Gives the votes to these nodes, however few. All others become standbys. Returns when that is
+        /// recorded, and may be repeated safely. Needs format 13.
+        async fn switch_voters(
+            &self,
+            request: tonic::Request<super::SwitchVotersRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
+        /// Sets the zone whose nodes lead while they can. Needs format 13.
+        async fn set_leader_zone(
+            &self,
+            request: tonic::Request<super::SetLeaderZoneRequest>,
         ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
         /// Begins to split a shard in two, while clients go on. Returns when the split is recorded: see
         /// `split` and `slots` of Status. May be repeated safely, also after the split has ended. Refused
@@ -2089,6 +2210,141 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetReplicasSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/AddStandby" => {
+                    #[allow(non_camel_case_types)]
+                    struct AddStandbySvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::AddStandbyRequest>
+                    for AddStandbySvc<T> {
+                        type Response = super::NodeChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AddStandbyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::add_standby(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AddStandbySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/SwitchVoters" => {
+                    #[allow(non_camel_case_types)]
+                    struct SwitchVotersSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::SwitchVotersRequest>
+                    for SwitchVotersSvc<T> {
+                        type Response = super::NodeChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SwitchVotersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::switch_voters(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SwitchVotersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/SetLeaderZone" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetLeaderZoneSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::SetLeaderZoneRequest>
+                    for SetLeaderZoneSvc<T> {
+                        type Response = super::NodeChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetLeaderZoneRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::set_leader_zone(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetLeaderZoneSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 
 use super::connection::Cluster;
 
@@ -42,6 +42,15 @@ pub(crate) enum Command {
     Replace(Replace),
     /// Set on how many nodes each shard is kept.
     Replicas(Replicas),
+    /// Give the votes to the named nodes, and make all others standbys.
+    ///
+    /// Writes continue, and none is lost. The cluster goes on if the command is interrupted; run it
+    /// again to watch. If the voters are lost, use `weir promote` instead.
+    Switch(Switch),
+    /// Prefer a zone for the leaders of all shards.
+    ///
+    /// Nodes in other zones lead only while none in this one can.
+    Leaders(Leaders),
 }
 
 /// A member, as an operator names it.
@@ -64,6 +73,9 @@ pub(crate) struct Add {
     /// A new node's configuration file. May be repeated.
     #[arg(long, value_name = "FILE", required = true)]
     pub(crate) config: Vec<PathBuf>,
+    /// Give the nodes every shard and no vote, as copies in another region.
+    #[arg(long)]
+    pub(crate) standby: bool,
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }
@@ -110,6 +122,31 @@ pub(crate) struct Replicas {
     /// An odd number. With 3 a shard survives the loss of one node, with 5 of two, with 1 of none.
     #[arg(value_name = "N")]
     pub(crate) count: u32,
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Switch {
+    /// The ids or host names of all nodes that are to vote, such as 4,5,6.
+    #[arg(long, value_name = "NODES", value_delimiter = ',', num_args = 1.., required = true)]
+    pub(crate) to: Vec<IdOrName>,
+    /// Don't ask before leaving fewer voters.
+    #[arg(long)]
+    pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
+}
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("place").required(true))]
+pub(crate) struct Leaders {
+    /// The `node.zone` of the nodes that should lead.
+    #[arg(long, group = "place")]
+    pub(crate) zone: Option<String>,
+    /// Prefer no zone, as in a new cluster.
+    #[arg(long, group = "place")]
+    anywhere: bool,
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }

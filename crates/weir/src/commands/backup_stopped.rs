@@ -6,14 +6,14 @@ use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
 use backup_format::{Manifest, ShardWriter};
-use base::{Clock, Entropy, OsEntropy, RealDisk, ShardId, SystemClock};
+use base::{Clock, Entropy, OsEntropy, ShardId, SystemClock};
 use bytes::Bytes;
-use dialect::RedisDialect;
+
 use shards::{Finding, StoppedNodes};
 
 use super::backup_dir::{BackupDir, check_room};
 use super::backup_files::{MANIFEST_FILE, Source, Tally, is_pipe, shard_file};
-use super::stopped::{describe, scratch};
+use super::stopped::{describe, environment, scratch};
 use crate::cli::backup::Backup;
 use crate::command_error::CommandError;
 use crate::files::cannot_write;
@@ -45,7 +45,7 @@ pub(super) fn with_nodes(
     copy: impl FnOnce(&StoppedNodes, Manifest, Verdict) -> Result<(), CommandError>,
 ) -> Result<(), CommandError> {
     let scratch = scratch(args.scratch.as_deref())?;
-    let nodes = StoppedNodes::read(&RealDisk, Some(&RedisDialect), &args.data_dir, scratch.path())?;
+    let nodes = StoppedNodes::read(&environment(), &args.data_dir, scratch.path())?;
     let mut findings = nodes.findings().to_vec();
     findings.retain(|finding| concerns(finding, &args.stream));
     findings.iter().map(describe).for_each(out::note);

@@ -3,6 +3,7 @@
 mod arrivals;
 mod named;
 mod newcomer;
+mod switch;
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use self::newcomer::{Newcomer, wait_until_reached};
 use super::cluster;
 use super::status::survey::state_of;
 use crate::cli::Cluster;
-use crate::cli::node::{Add, Command, Drain, IdOrName, Replace};
+use crate::cli::node::{Add, Command, Drain, IdOrName, Leaders, Replace};
 use crate::command_error::CommandError;
 use crate::out;
 use crate::runtime::block_on;
@@ -27,10 +28,15 @@ pub(super) const WATCH_EVERY: Duration = Duration::from_millis(500);
 /// How often the progress of copies is printed if there is no terminal.
 const PRINT_EVERY: Duration = Duration::from_secs(10);
 
+/// A standby with no more lag than this has caught up.
+const CAUGHT_UP_LAG_MS: u64 = 5000;
+
 pub(super) fn run(command: &Command) -> Result<(), CommandError> {
     match command {
         Command::Add(args) => add(args),
         Command::Drain(args) => drain(args),
+        Command::Switch(args) => switch::run(args),
+        Command::Leaders(args) => leaders(args),
         Command::Replace(args) => match (&args.config, &args.old) {
             (Some(config), _) => replace(args, config),
             (None, IdOrName::Name(name)) => change(&args.cluster, async |client| {
@@ -71,9 +77,16 @@ fn change(
     args: &Cluster,
     work: impl AsyncFnOnce(&Client) -> Result<String, Error>,
 ) -> Result<(), CommandError> {
+    with_client(args, work).map(out::print)
+}
+
+fn with_client<T>(
+    args: &Cluster,
+    work: impl AsyncFnOnce(&Client) -> Result<T, Error>,
+) -> Result<T, CommandError> {
     block_on(async {
         let client = connect_to_all(args).await?;
-        work(&client).await.map(out::print).map_err(|error| match error {
+        work(&client).await.map_err(|error| match error {
             Error::Unknown(detail) => CommandError::machine(format!(
                 "interrupted: {detail}; run the same command again to continue"
             )),
@@ -113,17 +126,39 @@ fn add(args: &Add) -> Result<(), CommandError> {
         for newcomer in &newcomers {
             newcomer.check_skipped_ids(client).await?;
             wait_until_reached(client, &args.cluster, &newcomer.node).await?;
-            client.add_node(newcomer.node.clone(), None).await?;
+            if args.standby {
+                client.add_standby(newcomer.node.clone()).await?;
+            } else {
+                client.add_node(newcomer.node.clone(), None).await?;
+            }
         }
         let status = watch(client, |status| {
-            nodes.iter().find_map(|node| joining(status, node.id)).or_else(|| absent(status))
+            let arriving = nodes
+                .iter()
+                .find_map(|node| joining(status, node.id).or_else(|| catching_up(status, node.id)));
+            arriving.or_else(|| absent(status).filter(|_| !args.standby))
         })
         .await?;
-        Ok(nodes
-            .iter()
-            .map(|node| format!("node {} is a member, {}", node.id, share(&status, node.id)))
-            .collect::<Vec<_>>()
-            .join("\n"))
+        let added = |node: &&Node| {
+            if args.standby {
+                format!("node {} is a standby, and has every shard", node.id)
+            } else {
+                format!("node {} is a member, {}", node.id, share(&status, node.id))
+            }
+        };
+        Ok(nodes.iter().map(added).collect::<Vec<_>>().join("\n"))
+    })
+}
+
+fn leaders(args: &Leaders) -> Result<(), CommandError> {
+    change(&args.cluster, async |client| {
+        client.set_leader_zone(args.zone.clone()).await?;
+        Ok(match &args.zone {
+            Some(zone) => {
+                format!("leaders now prefer zone {zone}; `weir status` shows them moving there")
+            }
+            None => "leaders now prefer no zone".to_owned(),
+        })
     })
 }
 
@@ -208,7 +243,9 @@ async fn watch(
         }
         let count = |count| u32::try_from(count).unwrap_or(u32::MAX);
         let total = status.placements.len();
-        let has_begun = !status.node_states.iter().any(|it| it.state == "joining") || moving > 0;
+        let has_begun = moving > 0
+            || (status.node_states.iter().all(|it| it.state != "joining")
+                && status.standbys.iter().all(|it| it.lag_ms.is_some()));
         let step = Progress {
             shards_done: if has_begun { count(total - moving) } else { 0 },
             shards_total: count(total),
@@ -236,6 +273,13 @@ fn joining(status: &NodeStatus, id: u64) -> Option<String> {
         }
         Some(_) => None,
     }
+}
+
+/// Names a standby that has yet to get every shard, or is far behind.
+fn catching_up(status: &NodeStatus, id: u64) -> Option<String> {
+    let standby = status.standbys.iter().find(|it| it.node_id == id)?;
+    let is_behind = standby.lag_ms.is_none_or(|lag_ms| lag_ms > CAUGHT_UP_LAG_MS);
+    is_behind.then(|| format!("node {id} is catching up"))
 }
 
 fn leaving(status: &NodeStatus, id: u64) -> Option<String> {

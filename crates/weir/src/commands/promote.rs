@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use base::{Clock, OsEntropy, RealDisk, SystemClock};
-use dialect::RedisDialect;
+use base::{Clock, OsEntropy, SystemClock};
 use shard_api::problem::named;
 use shards::{Promotion, PromotionSurvey};
 
@@ -17,10 +16,15 @@ pub(crate) fn run(args: &Promote) -> Result<(), CommandError> {
     let config = server::load(&args.config)?;
     let scratch = stopped::scratch(args.scratch.as_deref())?;
     let dir = &config.node.data_dir;
-    let survey =
-        PromotionSurvey::read(Arc::new(RealDisk), Some(&RedisDialect), dir, scratch.path())?;
+    let survey = PromotionSurvey::read(stopped::environment(), dir, scratch.path())?;
     survey.findings().iter().map(stopped::describe).for_each(out::note);
     let promotion = survey.into_promotion()?;
+    for shard in promotion.left_out() {
+        out::note(format!(
+            "shard {shard} is left out: its keys continue from before their split. To keep their later \
+             writes, first run `weir backup --data-dir`"
+        ));
+    }
     out::note(format!(
         "this machine's clock says {}: expiry, retention and dead letters will follow it alone",
         time(SystemClock.wall_ms())

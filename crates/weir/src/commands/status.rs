@@ -10,7 +10,7 @@ use std::time::Duration;
 use base::{NodeId, ShardId};
 use bytesize::ByteSize;
 use serde::{Serialize, Serializer};
-use shard_api::problem::{ProblemKind, agreed_clock_ms};
+use shard_api::problem::{ProblemKind, agreed_clock_ms, lag_text};
 use weir_client::{Node, Shard, ShardCopy, Split};
 
 use self::problems::ProblemView;
@@ -90,6 +90,8 @@ struct View {
     /// The split that is under way.
     #[serde(serialize_with = "split_json")]
     split: Option<Split>,
+    /// The zone whose nodes lead while they can.
+    leader_zone: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -110,8 +112,10 @@ struct NodeView {
     #[serde(skip)]
     problems: usize,
     leads: usize,
-    /// `joining`, `active`, `drained`, `leaving` or `lost`.
+    /// `joining`, `active`, `standby`, `drained`, `leaving` or `lost`.
     membership: String,
+    /// `None` if the node is no standby, or is not known to have caught up.
+    standby_lag_seconds: Option<f64>,
     version: Option<String>,
     /// The difference to the clock of the node that the command connected to.
     clock_offset_ms: Option<i64>,
@@ -223,6 +227,7 @@ impl View {
                 answered: answer.is_some(),
                 refuses_password: survey.silent.get(&node.id) == Some(&Silence::Password),
                 membership: state_of(first, node.id).unwrap_or("active").to_owned(),
+                standby_lag_seconds: survey.lag_of(node.id).map(|lag| lag.as_secs_f64()),
                 ready: answer.is_some_and(|answer| answer.ready) && !is_disk_full,
                 is_disk_full,
                 problems: own().count(),
@@ -246,6 +251,7 @@ impl View {
             format: first.format.max(FORMAT_FIRST),
             format_known: format_known.unwrap_or(0).max(FORMAT_FIRST),
             split: first.split.clone(),
+            leader_zone: first.leader_zone.clone(),
         }
     }
 
@@ -331,7 +337,8 @@ impl View {
         let copies = copies.map(|(node, copy)| copy_note(*node, copy));
         let archiving = self.nodes.iter().filter_map(|node| node.archive.as_ref()?.note(node.id));
         let of_shards = leaderless.chain(placed).chain(copies).chain(split);
-        of_shards.chain(archiving).chain(waiting).chain(upgrade).collect()
+        let zone = self.leader_zone.iter().map(|zone| format!("leaders prefer zone {zone}"));
+        of_shards.chain(zone).chain(archiving).chain(waiting).chain(upgrade).collect()
     }
 }
 
@@ -375,10 +382,13 @@ impl NodeView {
             self.resp.clone(),
             self.grpc.clone(),
             self.peer.clone(),
-            if self.membership == "active" {
-                state
-            } else {
-                format!("{state}, {}", self.membership)
+            match self.membership.as_str() {
+                "active" => state,
+                "standby" => format!(
+                    "{state}, standby, {}",
+                    lag_text(self.standby_lag_seconds.map(Duration::from_secs_f64))
+                ),
+                membership => format!("{state}, {membership}"),
             },
             self.leads.to_string(),
             clock,

@@ -6,14 +6,19 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use base::{ShardId, SlotId};
+use dialect::RedisDialect;
 use shard_api::problem::named;
-use shards::Finding;
+use shards::{Finding, OfflineEnvironment};
 use tempfile::TempDir;
 
 use super::backup_files::time;
 use crate::command_error::CommandError;
 use crate::files::cannot_write;
 use crate::out;
+
+pub(super) fn environment() -> OfflineEnvironment {
+    OfflineEnvironment::real(Some(&RedisDialect))
+}
 
 /// Creates and announces the directory for copies of the stores. `parent` is that of `--scratch`.
 pub(super) fn scratch(parent: Option<&Path>) -> Result<TempDir, CommandError> {
@@ -46,6 +51,15 @@ pub(super) fn describe(finding: &Finding) -> String {
             "{}: later writes may be missing, if {} acknowledged any",
             name(*shard),
             named("node", absent)
+        ),
+        Finding::HalfPromoted { dir } => format!(
+            "{}: a promotion was interrupted; later writes of the old cluster may be missing",
+            dir.display()
+        ),
+        Finding::SplitMissed { shard } => format!(
+            "{}: it is older than a shard that was split from it; a key that was renamed in between may \
+             be in both, or in neither",
+            name(*shard)
         ),
         Finding::LogLost { shard } => {
             format!("{}: the end of its log is missing, with any writes in it", name(*shard))

@@ -198,9 +198,8 @@ fn check_checkpoints(
         }
         let root = report.and_then(|report| report.root.as_ref());
         let witnessed = witness.checkpoints.get(shard).copied();
-        // A split prepares the new shard's log before its copy becomes a checkpoint.
-        let is_copy = report.is_some_and(is_only_a_fork);
-        let purged = logs.get(shard).and_then(|log| log.purged).filter(|_| !is_copy);
+        // A split prepares the new shard's log, in term 0, before that shard has a checkpoint.
+        let purged = logs.get(shard).and_then(|log| log.purged).filter(|it| it.term > 0);
         let short = shards::lost_checkpoint(root, witnessed, purged);
         damage.extend(short.map(|reason| format!("shard {shard}: {reason}")));
     }

@@ -12,7 +12,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("cluster_id", "node_id", "ready", "nodes", "shards", "node_id_next", "version", "format", "format_known", "waits_for", "placements", "node_states", "replicas", "slots", "split")
+    __slots__ = ("cluster_id", "node_id", "ready", "nodes", "shards", "node_id_next", "version", "format", "format_known", "waits_for", "placements", "node_states", "replicas", "slots", "split", "standbys", "leader_zone")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     READY_FIELD_NUMBER: _ClassVar[int]
@@ -28,6 +28,8 @@ class StatusResponse(_message.Message):
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     SLOTS_FIELD_NUMBER: _ClassVar[int]
     SPLIT_FIELD_NUMBER: _ClassVar[int]
+    STANDBYS_FIELD_NUMBER: _ClassVar[int]
+    LEADER_ZONE_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     node_id: int
     ready: bool
@@ -43,7 +45,17 @@ class StatusResponse(_message.Message):
     replicas: int
     slots: _containers.RepeatedCompositeFieldContainer[ShardSlots]
     split: Split
-    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., ready: bool = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., shards: _Optional[_Iterable[_Union[Shard, _Mapping]]] = ..., node_id_next: _Optional[int] = ..., version: _Optional[str] = ..., format: _Optional[int] = ..., format_known: _Optional[int] = ..., waits_for: _Optional[str] = ..., placements: _Optional[_Iterable[_Union[Placement, _Mapping]]] = ..., node_states: _Optional[_Iterable[_Union[NodeState, _Mapping]]] = ..., replicas: _Optional[int] = ..., slots: _Optional[_Iterable[_Union[ShardSlots, _Mapping]]] = ..., split: _Optional[_Union[Split, _Mapping]] = ...) -> None: ...
+    standbys: _containers.RepeatedCompositeFieldContainer[Standby]
+    leader_zone: str
+    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., ready: bool = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., shards: _Optional[_Iterable[_Union[Shard, _Mapping]]] = ..., node_id_next: _Optional[int] = ..., version: _Optional[str] = ..., format: _Optional[int] = ..., format_known: _Optional[int] = ..., waits_for: _Optional[str] = ..., placements: _Optional[_Iterable[_Union[Placement, _Mapping]]] = ..., node_states: _Optional[_Iterable[_Union[NodeState, _Mapping]]] = ..., replicas: _Optional[int] = ..., slots: _Optional[_Iterable[_Union[ShardSlots, _Mapping]]] = ..., split: _Optional[_Union[Split, _Mapping]] = ..., standbys: _Optional[_Iterable[_Union[Standby, _Mapping]]] = ..., leader_zone: _Optional[str] = ...) -> None: ...
+
+class Standby(_message.Message):
+    __slots__ = ("node_id", "lag_ms")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    LAG_MS_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    lag_ms: int
+    def __init__(self, node_id: _Optional[int] = ..., lag_ms: _Optional[int] = ...) -> None: ...
 
 class DiagnoseRequest(_message.Message):
     __slots__ = ()
@@ -256,6 +268,24 @@ class DrainNodeRequest(_message.Message):
     node_id: int
     undo: bool
     def __init__(self, node_id: _Optional[int] = ..., undo: bool = ...) -> None: ...
+
+class AddStandbyRequest(_message.Message):
+    __slots__ = ("node",)
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    node: Node
+    def __init__(self, node: _Optional[_Union[Node, _Mapping]] = ...) -> None: ...
+
+class SwitchVotersRequest(_message.Message):
+    __slots__ = ("node_ids",)
+    NODE_IDS_FIELD_NUMBER: _ClassVar[int]
+    node_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, node_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class SetLeaderZoneRequest(_message.Message):
+    __slots__ = ("zone",)
+    ZONE_FIELD_NUMBER: _ClassVar[int]
+    zone: str
+    def __init__(self, zone: _Optional[str] = ...) -> None: ...
 
 class SetReplicasRequest(_message.Message):
     __slots__ = ("replicas",)

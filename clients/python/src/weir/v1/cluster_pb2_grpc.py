@@ -75,6 +75,21 @@ class ClusterStub(object):
                 request_serializer=weir_dot_v1_dot_cluster__pb2.SetReplicasRequest.SerializeToString,
                 response_deserializer=weir_dot_v1_dot_cluster__pb2.NodeChange.FromString,
                 _registered_method=True)
+        self.AddStandby = channel.unary_unary(
+                '/weir.v1.Cluster/AddStandby',
+                request_serializer=weir_dot_v1_dot_cluster__pb2.AddStandbyRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_cluster__pb2.NodeChange.FromString,
+                _registered_method=True)
+        self.SwitchVoters = channel.unary_unary(
+                '/weir.v1.Cluster/SwitchVoters',
+                request_serializer=weir_dot_v1_dot_cluster__pb2.SwitchVotersRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_cluster__pb2.NodeChange.FromString,
+                _registered_method=True)
+        self.SetLeaderZone = channel.unary_unary(
+                '/weir.v1.Cluster/SetLeaderZone',
+                request_serializer=weir_dot_v1_dot_cluster__pb2.SetLeaderZoneRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_cluster__pb2.NodeChange.FromString,
+                _registered_method=True)
         self.SplitShard = channel.unary_unary(
                 '/weir.v1.Cluster/SplitShard',
                 request_serializer=weir_dot_v1_dot_cluster__pb2.SplitShardRequest.SerializeToString,
@@ -225,6 +240,28 @@ class ClusterServicer(object):
 
     def SetReplicas(self, request, context):
         """Sets the number of replicas of each shard.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def AddStandby(self, request, context):
+        """As AddNode, for a node that gets every shard and no vote. Needs format 13.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SwitchVoters(self, request, context):
+        """Gives the votes to these nodes, however few. All others become standbys. Returns when that is
+        recorded, and may be repeated safely. Needs format 13.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SetLeaderZone(self, request, context):
+        """Sets the zone whose nodes lead while they can. Needs format 13.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -397,6 +434,21 @@ def add_ClusterServicer_to_server(servicer, server):
             'SetReplicas': grpc.unary_unary_rpc_method_handler(
                     servicer.SetReplicas,
                     request_deserializer=weir_dot_v1_dot_cluster__pb2.SetReplicasRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_cluster__pb2.NodeChange.SerializeToString,
+            ),
+            'AddStandby': grpc.unary_unary_rpc_method_handler(
+                    servicer.AddStandby,
+                    request_deserializer=weir_dot_v1_dot_cluster__pb2.AddStandbyRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_cluster__pb2.NodeChange.SerializeToString,
+            ),
+            'SwitchVoters': grpc.unary_unary_rpc_method_handler(
+                    servicer.SwitchVoters,
+                    request_deserializer=weir_dot_v1_dot_cluster__pb2.SwitchVotersRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_cluster__pb2.NodeChange.SerializeToString,
+            ),
+            'SetLeaderZone': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetLeaderZone,
+                    request_deserializer=weir_dot_v1_dot_cluster__pb2.SetLeaderZoneRequest.FromString,
                     response_serializer=weir_dot_v1_dot_cluster__pb2.NodeChange.SerializeToString,
             ),
             'SplitShard': grpc.unary_unary_rpc_method_handler(
@@ -696,6 +748,87 @@ class Cluster(object):
             target,
             '/weir.v1.Cluster/SetReplicas',
             weir_dot_v1_dot_cluster__pb2.SetReplicasRequest.SerializeToString,
+            weir_dot_v1_dot_cluster__pb2.NodeChange.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def AddStandby(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Cluster/AddStandby',
+            weir_dot_v1_dot_cluster__pb2.AddStandbyRequest.SerializeToString,
+            weir_dot_v1_dot_cluster__pb2.NodeChange.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SwitchVoters(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Cluster/SwitchVoters',
+            weir_dot_v1_dot_cluster__pb2.SwitchVotersRequest.SerializeToString,
+            weir_dot_v1_dot_cluster__pb2.NodeChange.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetLeaderZone(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Cluster/SetLeaderZone',
+            weir_dot_v1_dot_cluster__pb2.SetLeaderZoneRequest.SerializeToString,
             weir_dot_v1_dot_cluster__pb2.NodeChange.FromString,
             options,
             channel_credentials,

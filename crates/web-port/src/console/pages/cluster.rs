@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use port_common::metrics::figures::{Figures, ShardFigures};
 use port_common::metrics::last_backup_s;
 use port_common::rights::Operation;
+use shard_api::problem::lag_text;
 use shard_api::{NodeState, NodeStatus, PeerStatus, ShardPlacement, SplitStage, Zone};
 
 use crate::console::history::Nodes;
@@ -101,6 +102,9 @@ fn node_state(peer: &PeerStatus, figures: Option<&Figures>) -> Markup {
             span.tag.good { "connected" }
         }
         @if peer.state != NodeState::Active { " " span.tag.warn { (peer.state_name()) } }
+        @if peer.is_active_standby() {
+            " " span.tag { "standby" } " " small.muted { (lag_text(peer.standby_lag)) }
+        }
     }
 }
 
@@ -133,7 +137,7 @@ fn certificate(figures: &Figures, now_ms: u64) -> Markup {
 fn drain_button(peer: &PeerStatus) -> Markup {
     let button = |action, text| form::button(&Link::action(action).with("node", peer.node), text);
     html! {
-        @if peer.state == NodeState::Active { (button(Action::Drain, "Drain")) }
+        @if peer.state == NodeState::Active && !peer.is_standby { (button(Action::Drain, "Drain")) }
         @if peer.state == NodeState::Draining { (button(Action::Undrain, "Undrain")) }
     }
 }

@@ -12,7 +12,7 @@ use crate::commands::status::survey::{copy_note, state_of};
 pub(super) async fn describe(client: &Client, status: &NodeStatus) -> Option<String> {
     let arrives = |node: &&Node| {
         let mut placements = status.placements.iter();
-        state_of(status, node.id) == Some("joining")
+        matches!(state_of(status, node.id), Some("joining" | "standby"))
             || placements.any(|it| it.moving_to.contains(&node.id) && !it.voters.contains(&node.id))
     };
     let asked = status.nodes.iter().filter(|node| node.connected).filter(arrives);

@@ -228,7 +228,8 @@ fn of_shards(first: &NodeStatus, shards: &[ShardView]) -> Vec<Problem> {
     let settled = shards.iter().filter(|it| !it.id.is_meta() && it.moving_to.is_empty());
     let settled: Vec<_> =
         settled.map(|it| (it.id, it.voters.iter().copied().map(NodeId).collect())).collect();
-    let stays = |node: &&Node| !matches!(state_of(first, node.id), Some("leaving" | "lost"));
+    let stays =
+        |node: &&Node| !matches!(state_of(first, node.id), Some("leaving" | "lost" | "standby"));
     let nodes = first.nodes.iter().filter(stays).count();
     problems.extend(problem::of_replicas(first.replicas as usize, nodes, &settled));
     problems

@@ -1,6 +1,7 @@
 //! `Survey`: what every node says about its status and its problems. It sends no request.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use base::ShardId;
 use bytesize::ByteSize;
@@ -39,6 +40,13 @@ impl Survey {
     pub(crate) fn zone_of(&self, node: u64) -> Option<&str> {
         let mut zones = self.diagnoses.values().flat_map(|diagnosis| &diagnosis.zones);
         zones.find(|it| it.node_id == node).map(|it| it.zone.as_str())
+    }
+
+    /// A standby's lag, by the node that has heard from it last.
+    pub(super) fn lag_of(&self, node: u64) -> Option<Duration> {
+        let standbys = self.answers().into_values().flat_map(|status| &status.standbys);
+        let lags = standbys.filter(|it| it.node_id == node).filter_map(|it| it.lag_ms);
+        lags.min().map(Duration::from_millis)
     }
 
     /// The status of each answering node.

@@ -1,0 +1,93 @@
+//! Keeps a standby fit for promotion through splits, which don't wait for it. The end of a split deletes
+//! keys from the old shard, and so may any snapshot. A standby takes neither before it has the new shard.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::planted::{Bug, is_planted};
+use base::{ShardId, SlotId};
+use futures::future::BoxFuture;
+use openraft::EntryPayload;
+use replica::runtime::types::Entry;
+use replication::group::sessions::AppendGuard;
+use replication::peers::router::Router;
+use streams::Batch;
+use streams::command::Command;
+use streams::split::SplitStep;
+use tokio::time::sleep;
+use topology::ShardMap;
+
+use crate::local::groups::Groups;
+
+/// Time between two checks while log entries wait. Each asks the meta group's leader.
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+
+/// Decides when a standby's replica may lose the keys that have departed from it.
+pub(crate) struct SplitGuard {
+    pub(crate) groups: Arc<Groups>,
+    pub(crate) router: Arc<Router>,
+}
+
+impl SplitGuard {
+    /// Whether this node's replica of a shard has to ask [`SplitGuard::may_lose_keys`].
+    pub(crate) fn guards(&self, shard: ShardId) -> bool {
+        !shard.is_meta()
+            && self.router.is_standby(self.router.me().node)
+            && !is_planted(Bug::StandbyEndsSplit)
+    }
+
+    /// The answer holds for everything that the leader has sent before the call: the meta group has a
+    /// new shard before the old one deletes any key.
+    pub(crate) async fn may_lose_keys(&self, shard: ShardId) -> bool {
+        let Some(map) = self.groups.current_meta().await.ok().and_then(|it| it.map()) else {
+            return false;
+        };
+        let is_offspring = |new: &ShardId| is_split_from(&map, *new, shard);
+        let missed: Vec<ShardId> = map.shards().filter(|new| self.has_missed(&map, *new)).collect();
+        // Splits are made up for in their order, since a promotion can leave out only the newest shards.
+        let is_turn = missed.iter().position(is_offspring).is_none_or(|place| place == 0);
+        is_turn && map.shards().filter(is_offspring).all(|new| self.has(new))
+    }
+
+    fn has(&self, shard: ShardId) -> bool {
+        self.groups.get(shard).is_some_and(|group| group.replica.checkpoint().is_some())
+    }
+
+    /// Whether a shard comes from a split of which this node lacks the cut, or the new shard.
+    fn has_missed(&self, map: &ShardMap, new: ShardId) -> bool {
+        let Some((old, (cut, _))) = map.parent_of(new).zip(map.slots_of(new)) else { return false };
+        !self.has(new) || !self.is_cut(old, cut)
+    }
+
+    fn is_cut(&self, shard: ShardId, cut: SlotId) -> bool {
+        let group = self.groups.data(shard);
+        let owned = group.and_then(|it| it.replica.with(|data| data.state().owned_slots()));
+        owned.is_some_and(|slots| !slots.contains(&cut))
+    }
+}
+
+impl AppendGuard for SplitGuard {
+    fn wait_for(&self, shard: ShardId, entries: &[Entry]) -> Option<BoxFuture<'_, ()>> {
+        if !self.guards(shard) || !entries.iter().any(ends_split) {
+            return None;
+        }
+        Some(Box::pin(async move {
+            while self.guards(shard) && !self.may_lose_keys(shard).await {
+                sleep(CHECK_EVERY).await;
+            }
+        }))
+    }
+}
+
+/// Directly, or by further splits.
+fn is_split_from(map: &ShardMap, new: ShardId, old: ShardId) -> bool {
+    std::iter::successors(map.parent_of(new), |it| map.parent_of(*it)).any(|it| it == old)
+}
+
+/// A log entry that does not decode is left to the replica, which ends the node.
+fn ends_split(entry: &Entry) -> bool {
+    let EntryPayload::Normal(proposal) = &entry.payload else { return false };
+    let Ok(batch) = Batch::decode(&proposal.0) else { return false };
+    let mut commands = batch.runs.iter().flat_map(|run| &run.commands);
+    commands.any(|it| matches!(it, Command::Split { step: SplitStep::End, .. }))
+}
