@@ -39,6 +39,7 @@ mod scripts;
 mod settings;
 mod slow_machine;
 mod splits;
+mod standby;
 mod status;
 mod stopped_nodes;
 mod stopping;

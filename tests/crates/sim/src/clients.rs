@@ -32,6 +32,7 @@ mod ordered;
 mod repeats;
 mod schedule;
 mod scripts;
+mod steps;
 mod tenants;
 mod workload;
 
@@ -76,6 +77,7 @@ pub(crate) struct Shared {
     atomic: Mutex<Vec<checker::atomic::Op>>,
     tenants: Mutex<Vec<checker::quotas::Read>>,
     repeats: Mutex<Vec<checker::repeats::Sighting>>,
+    steps: Mutex<Vec<steps::Step>>,
 }
 
 impl Shared {
@@ -100,6 +102,7 @@ impl Shared {
             atomic: Mutex::default(),
             tenants: Mutex::default(),
             repeats: Mutex::default(),
+            steps: Mutex::default(),
         })
     }
 

@@ -19,6 +19,8 @@ use crate::options::Options;
 use crate::trace::Trace;
 use network::SimNet;
 
+pub(crate) const DATA_DIR: &str = "/data";
+
 /// Wall-clock time at the start, in milliseconds.
 const START_MS: u64 = 1_700_000_000_000;
 
@@ -95,7 +97,7 @@ impl Cluster {
         shards::Options {
             node: id,
             zone: self.options.zone_of(id),
-            data_dir: "/data".into(),
+            data_dir: DATA_DIR.into(),
             members: self.members.clone(),
             shards: self.options.shards,
             replicas: self.options.replicas,

@@ -5,10 +5,12 @@ pub(crate) mod archive;
 mod damage;
 mod kind;
 mod members;
+mod network;
 mod replace;
 mod split;
+mod standbys;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base::{Entropy, NodeId, ShardId};
@@ -18,11 +20,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::clients::Shared;
 use crate::cluster::Cluster;
-use crate::cluster::network::Refusal;
 use crate::commits::CommitChecks;
 use crate::durability::DurabilityChecks;
 use crate::invariants::{Invariants, Statuses};
 use crate::machine::Process;
+use crate::promotion::Survivor;
 pub(crate) use kind::Kind;
 
 /// Time between two steps.
@@ -90,6 +92,10 @@ pub(crate) struct Faults {
     replacement: Option<replace::Replacement>,
     durability: DurabilityChecks,
     commits: CommitChecks,
+    /// The standbys that have once caught up, and have not been damaged since.
+    complete_standbys: BTreeSet<NodeId>,
+    /// What is left to promote.
+    pub(crate) survivors: Vec<Survivor>,
     /// Blocked links (from, to) by partition: partitions end independently.
     blocked_links: BTreeMap<u64, Vec<(NodeId, NodeId)>>,
     pub(crate) replaced: u64,
@@ -156,6 +162,7 @@ impl Faults {
         }
         self.replace_lost(cluster).await;
         self.follow_members(cluster);
+        self.follow_standbys(cluster);
     }
 
     /// Ends all faults and starts every node. Returns since when nothing has gone wrong.
@@ -357,6 +364,8 @@ impl Faults {
             Kind::AddNode | Kind::RemoveNode | Kind::DrainNode | Kind::MoveNode => {
                 self.change_members(cluster, kind, one)
             }
+            Kind::Promote => self.copy_survivor(cluster, one),
+            Kind::Switch => standbys::switch(cluster, one),
             Kind::Split => split::request(cluster, one),
             Kind::LoseBlocks => self.lose_blocks(cluster),
             Kind::Flip | Kind::OldFile | Kind::Wipe | Kind::Replace => {
@@ -439,96 +448,6 @@ impl Faults {
         for id in nodes {
             cluster.crash(*id);
             self.schedule(outage + cluster.below(2_000), Recovery::Start(*id));
-        }
-    }
-
-    fn partition(&mut self, cluster: &mut Cluster, side: &[NodeId]) {
-        cluster.trace.fault(format!("{side:?} are isolated from the others"));
-        let rest = cluster.all().into_iter().filter(|id| !side.contains(id));
-        let both = rest
-            .flat_map(|there| side.iter().flat_map(move |here| [(*here, there), (there, *here)]));
-        self.block(cluster, both.collect());
-    }
-
-    /// Faults of the network.
-    fn break_network(&mut self, cluster: &mut Cluster, kind: Kind, one: NodeId) {
-        let others: Vec<NodeId> = cluster.all().into_iter().filter(|id| *id != one).collect();
-        let Some(other) = cluster.one_of(&others) else { return };
-        match kind {
-            Kind::Isolate => {
-                cluster.trace.fault(format!("{one} is isolated from the others"));
-                let both = others.iter().flat_map(|other| [(one, *other), (*other, one)]);
-                self.block(cluster, both.collect());
-            }
-            Kind::Partition => {
-                // `one` and `other` are always on different sides.
-                let draw =
-                    |id: &NodeId| *id == one || *id != other && cluster.entropy.below(2) == 0;
-                let side: Vec<NodeId> = cluster.all().into_iter().filter(draw).collect();
-                self.partition(cluster, &side);
-            }
-            Kind::IsolateZone => self.partition(cluster, &cluster.zone_with(one)),
-            Kind::OneWay => {
-                cluster.trace.fault(format!("{other} doesn't receive messages of {one}"));
-                self.block(cluster, vec![(one, other)]);
-            }
-            Kind::Proxy => self.refuse(cluster, one, Refusal::Incoming),
-            Kind::Reject => self.refuse(cluster, one, Refusal::All),
-            Kind::CutClients => {
-                let count = cluster.process(one).cut_clients();
-                cluster.trace.fault(format!("{count} client connections of {one} are cut"));
-            }
-            Kind::CutTransfer if cluster.entropy.below(2) == 0 => {
-                let nth = 1 + cluster.entropy.below(30);
-                cluster
-                    .trace
-                    .fault(format!("message {nth} of a snapshot is lost with its connection"));
-                cluster.net.cut_transfer(nth);
-            }
-            Kind::CutTransfer => {
-                cluster.trace.fault(format!("the connections of {one} are cut repeatedly"));
-                self.cut_again(cluster, one, 12);
-            }
-            Kind::SlowLink => {
-                let by = cluster.below(300);
-                cluster.trace.fault(format!("messages of {one} are delayed by {by:?}"));
-                cluster.net.slow_down(one, by);
-                self.schedule(cluster.below(15_000), Recovery::FastLink(one));
-            }
-            Kind::Reorder => {
-                let most = Duration::from_millis(20) + cluster.below(150);
-                cluster.trace.fault(format!("messages take up to {most:?} and may be reordered"));
-                cluster.net.set_delay((Duration::ZERO, most));
-                self.schedule(cluster.below(10_000), Recovery::InOrder);
-            }
-            Kind::Cut => {
-                cluster.trace.fault(format!("the connection between {one} and {other} is cut"));
-                cluster.net.cut(one, other);
-            }
-            _ => unreachable!("{kind:?} isn't a fault of the network"),
-        }
-    }
-
-    /// Blocks messages on these links (from, to) for a while.
-    fn block(&mut self, cluster: &Cluster, pairs: Vec<(NodeId, NodeId)>) {
-        pairs.iter().for_each(|(from, to)| cluster.net.block(*from, *to));
-        self.schedule(cluster.below(8_000), Recovery::Heal(self.numbered + 1));
-        self.blocked_links.insert(self.numbered, pairs);
-    }
-
-    fn refuse(&mut self, cluster: &Cluster, one: NodeId, refusal: Refusal) {
-        cluster.trace.fault(format!("connections of {one} are refused: {refusal:?}"));
-        cluster.net.refuse(one, refusal);
-        self.schedule(down_time(cluster), Recovery::Admit(one));
-    }
-
-    fn cut_again(&mut self, cluster: &Cluster, one: NodeId, times: u32) {
-        for other in cluster.all().into_iter().filter(|id| *id != one) {
-            cluster.net.cut(one, other);
-        }
-        if times > 0 {
-            let after = Duration::from_millis(100) + cluster.below(300);
-            self.schedule(after, Recovery::CutAgain(one, times - 1));
         }
     }
 

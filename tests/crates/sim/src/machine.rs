@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use base::{Entropy, NodeId, SeededEntropy, SimDisk};
+use base::{Clock, Entropy, NodeId, SeededEntropy, SimDisk};
 use grpc_port::{GroupsService, StreamsService};
 use parking_lot::Mutex;
 use port_common::access::Access;
@@ -66,6 +66,26 @@ impl Machine {
             generation: 0,
             entropy,
         }
+    }
+
+    /// Another machine, with what a power cut would leave of this one's data.
+    pub(crate) fn fork(&self, seed: u64) -> Self {
+        let copy = Self {
+            disk: self.disk.fork(seed),
+            store: self.store.fork(),
+            ..Self::new(self.id, self.clock.wall_ms(), seed)
+        };
+        copy.recover_from_power_cut();
+        copy
+    }
+
+    /// Cuts the power of a machine without a process, and ends the faults of its disk.
+    pub(crate) fn recover_from_power_cut(&self) {
+        self.disk.crash();
+        self.disk.forget_accidents();
+        self.disk.set_capacity(u64::MAX);
+        self.store.crash();
+        self.store.clear_damage();
     }
 
     /// Replaces its disk with an empty one.

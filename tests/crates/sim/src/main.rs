@@ -15,6 +15,7 @@ mod many;
 mod options;
 mod pipe;
 mod planted;
+mod promotion;
 mod random;
 mod runtime;
 #[cfg(test)]

@@ -273,7 +273,16 @@ fn table(totals: &Totals, minutes: f64, arguments: &Arguments) -> String {
     let simulated = totals.report.simulated.as_secs_f64();
     let cpu = children_seconds().unwrap_or(0.0);
     let Report {
-        faults, operations, explained, left_out, retried, compared, replaced, split, ..
+        faults,
+        operations,
+        explained,
+        left_out,
+        retried,
+        compared,
+        replaced,
+        split,
+        promoted,
+        ..
     } = totals.report;
     let mut rows = vec![
         ("simulations", totals.runs.to_string()),
@@ -286,6 +295,7 @@ fn table(totals: &Totals, minutes: f64, arguments: &Arguments) -> String {
         ("replica states compared", compared.to_string()),
         ("nodes replaced", replaced.to_string()),
         ("shards split", split.to_string()),
+        ("nodes promoted", promoted.to_string()),
         ("failed simulations", totals.failed.len().to_string()),
     ];
     for seed in &totals.failed {
@@ -306,6 +316,7 @@ impl Report {
         self.compared += other.compared;
         self.replaced += other.replaced;
         self.split += other.split;
+        self.promoted += other.promoted;
     }
 }
 

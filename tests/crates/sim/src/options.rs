@@ -9,6 +9,9 @@ use shards::Reads;
 
 use crate::faults::Kind;
 
+/// One of this many seeds has a standby. Each promotion runs a cluster of its own, which takes time.
+const STANDBY_EVERY: u64 = 9;
+
 /// Options of one simulation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Options {
@@ -69,8 +72,14 @@ impl Options {
         // costs every node something, so larger clusters get fewer: a simulation of seven nodes
         // shall take no longer than one of three.
         let calls = one_of(&[300, 500, 900]) * 3 / nodes;
-        let mut kinds: Vec<Kind> =
-            Kind::ALL.iter().copied().filter(|_| entropy.below(3) > 0).collect();
+        let mut kinds: Vec<Kind> = Kind::ALL
+            .iter()
+            .copied()
+            .filter(|it| !Kind::WITH_STANDBY.contains(it) && entropy.below(3) > 0)
+            .collect();
+        if seed.is_multiple_of(STANDBY_EVERY) {
+            kinds.extend(Kind::WITH_STANDBY);
+        }
         if kinds.is_empty() {
             kinds = Kind::ALL.to_vec();
         }
@@ -98,6 +107,10 @@ impl Options {
             patient_nodes: 0,
             kinds: chosen.kinds.clone().unwrap_or(kinds),
         }
+    }
+
+    pub(crate) fn has_standby(&self) -> bool {
+        self.kinds.iter().any(|kind| Kind::WITH_STANDBY.contains(kind))
     }
 
     /// Two consecutive ids share a zone, so that a plan which goes by ids alone is a bad one.

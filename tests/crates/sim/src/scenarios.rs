@@ -31,6 +31,7 @@ mod scale;
 mod scripts;
 mod settings;
 mod splits;
+mod standbys;
 mod standing_reads;
 mod transfers;
 mod users;

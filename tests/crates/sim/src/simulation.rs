@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use base::{Entropy, SeededEntropy};
 use checker::history::{Final, Op};
+use futures::FutureExt;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -19,6 +20,7 @@ use crate::invariants::Invariants;
 use crate::machine::Process;
 use crate::options::{Options, Overrides};
 use crate::pipe;
+use crate::promotion::add_standby;
 use crate::runtime;
 use crate::trace::Trace;
 
@@ -55,6 +57,8 @@ pub(crate) struct Report {
     pub(crate) replaced: u64,
     /// Shards that splits have added.
     pub(crate) split: u64,
+    /// Copies of nodes that were promoted and judged.
+    pub(crate) promoted: u64,
     pub(crate) trace_sum: u64,
     pub(crate) trace_lines: u64,
 }
@@ -113,6 +117,9 @@ impl Simulation {
     async fn form(&mut self) {
         self.cluster.start_all().await;
         self.until("formed", FORM_TIMEOUT, Cluster::is_ready).await;
+        if self.cluster.options.has_standby() {
+            add_standby(&mut self.cluster).await;
+        }
         self.shared.publish(self.cluster.processes().cloned().collect());
         let first = self.cluster.processes().next().expect("there are nodes").clone();
         Client::at(usize::MAX, &first, &self.shared).make_groups().await;
@@ -140,6 +147,10 @@ impl Simulation {
                 worker.work_on_events().await;
                 Vec::new()
             }));
+        }
+        if options.has_standby() {
+            let steps = client(options.clients + 400).take_steps();
+            tasks.push(tokio::spawn(steps.map(|()| Vec::new())));
         }
         for (index, stream) in self.followed().flat_map(|stream| [stream; 3]).enumerate() {
             tasks.push(tokio::spawn(client(options.clients + index).follow(stream)));
@@ -247,6 +258,7 @@ impl Simulation {
         self.ops.sort_by_key(|op| op.call);
         let verdict = checker::check(&self.ops, &end);
         assert!(verdict.violations.is_empty(), "violations: {:#?}", verdict.violations);
+        let promoted = self.check_promotions().await;
         let (trace_sum, trace_lines) = self.cluster.trace.sum();
         Report {
             simulated: self.cluster.trace.now(),
@@ -258,8 +270,19 @@ impl Simulation {
             compared: self.invariants.compared,
             replaced: self.faults.replaced,
             split: u64::from(self.cluster.shards_count() - self.cluster.options.shards),
+            promoted,
             trace_sum,
             trace_lines,
         }
+    }
+
+    /// Ends the cluster, and promotes the copies of its nodes. Returns how many were not refused.
+    async fn check_promotions(&mut self) -> u64 {
+        self.cluster.up().into_iter().for_each(|id| self.cluster.kill(id));
+        let mut promoted = 0;
+        for survivor in std::mem::take(&mut self.faults.survivors) {
+            promoted += u64::from(survivor.judge(&self.cluster, &self.shared).await);
+        }
+        promoted
     }
 }

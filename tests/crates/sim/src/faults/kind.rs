@@ -57,4 +57,11 @@ kinds! {
     DrainNode "drain-node"
     MoveNode "move-node"
     Split "split"
+    Promote "promote"
+    Switch "switch"
+}
+
+impl Kind {
+    /// The kinds for which the cluster gets a standby.
+    pub(crate) const WITH_STANDBY: [Self; 2] = [Self::Promote, Self::Switch];
 }

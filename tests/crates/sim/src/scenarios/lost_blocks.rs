@@ -18,6 +18,7 @@ use super::load::{KEYS, Writes, key, whole};
 use super::{append, format_before, scenario_with};
 use crate::cluster::Cluster;
 use crate::faults::archive;
+use crate::promotion::{Survivor, add_standby};
 
 const DAMAGED: Reply<streams::reply::Entry> = Reply::Refused(Refusal::ArchiveDamaged);
 
@@ -187,6 +188,34 @@ fn a_write_off_survives_a_power_cut_before_any_replica_has_applied_it() {
             cluster.wait_longer("ready", deadline + WITHIN).await;
         }
         cluster.check_rest(&writes, &lost).await;
+    });
+}
+
+#[test]
+fn a_standby_that_is_promoted_during_a_write_off_is_refused_or_lacks_only_those_entries() {
+    scenario_with(all_archived, async |cluster| {
+        let standby = add_standby(cluster).await;
+        let writes = cluster.stuck().await;
+        let deadline = Instant::now() + 2 * WITHIN;
+        let mut lost = Vec::new();
+        let mut survivors = Vec::new();
+        while lost.is_empty() || !archive::is_repaired(cluster) || !cluster.has_equal_replicas() {
+            cluster.restart_ended().await;
+            let asked = cluster.one_of(&cluster.up()).unwrap();
+            lost.extend(cluster.write_off_at(asked).await.unwrap_or_default());
+            sleep(cluster.below(500)).await;
+            survivors.push(Survivor::of(cluster, standby, false));
+            cluster.wait_longer("written off", deadline).await;
+        }
+        sleep(Duration::from_secs(2)).await;
+        survivors.push(Survivor::of(cluster, standby, true));
+        cluster.all().into_iter().for_each(|id| cluster.crash(id));
+        for survivor in survivors {
+            if let Some(mut new) = survivor.promote(cluster).await {
+                new.check_rest(&writes, &lost).await;
+                new.kill(standby);
+            }
+        }
     });
 }
 

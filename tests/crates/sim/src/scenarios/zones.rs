@@ -103,3 +103,32 @@ fn a_zone_that_is_drained_is_named_as_the_cause() {
         assert!(problems[0].next_step.starts_with("end the drain of nodes 5, 6"), "{problems:?}");
     });
 }
+
+#[test]
+fn leaders_stay_in_the_preferred_zone_and_return_to_it() {
+    scenario_with(
+        |options| options.zones = 3,
+        async |cluster| {
+            let preferred = NodeId(3);
+            let leads_all = |it: &Cluster| {
+                it.node(preferred)
+                    .outline()
+                    .placements
+                    .iter()
+                    .all(|it| it.leader == Some(preferred))
+            };
+            cluster.spread().await;
+            cluster.change(MemberChange::LeaderZone(cluster.options.zone_of(preferred))).await;
+            cluster.until("led from the zone", Duration::from_secs(30), leads_all).await;
+            cluster.crash(preferred);
+            cluster.load(&cluster.up(), 2).end().await.without_errors(cluster);
+            cluster.start(preferred).await.unwrap();
+            cluster.ready().await;
+            cluster.until("led from the zone again", Duration::from_secs(30), leads_all).await;
+            for _ in 0..15 {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                assert!(leads_all(cluster));
+            }
+        },
+    );
+}
