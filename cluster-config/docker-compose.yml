@@ -16,6 +16,10 @@
 #
 # Monitoring: with `--profile monitoring` before `up`, Grafana is at http://127.0.0.1:3000 and Prometheus at port 9090.
 #
+# Standby: with `--profile standby` before each command, node-4 runs too, at the ports 6409 to 6413. Admit it with
+# `exec node-1 /weir node add --standby --config /etc/weir/node-4.toml`. To lose the other three for good: `stop`,
+# `run --rm node-4 promote --config /etc/weir/node-4.toml`, and `up node-4`. See docs/regions.md.
+#
 # Password: the nodes run as user 65532. Run `chown 65532 password && chmod 400 password`, mount the file into each node
 # (`./password:/password:ro`), and set WEIR_SECURITY__PASSWORD_FILE and WEIR_PASSWORD_FILE to /password. If you mount a host
 # directory at /data, it must also belong to this user.
@@ -47,6 +51,12 @@ services:
     command: ["server", "--config", "/etc/weir/node-3.toml"]
     volumes: ["node-3:/data"]
     ports: ["127.0.0.1:6399:7379", "127.0.0.1:6400:7380", "127.0.0.1:6401:7381", "127.0.0.1:6403:6383"]
+  node-4:
+    <<: *node
+    profiles: ["standby"]
+    command: ["server", "--config", "/etc/weir/node-4.toml"]
+    volumes: ["node-4:/data"]
+    ports: ["127.0.0.1:6409:7379", "127.0.0.1:6410:7380", "127.0.0.1:6411:7381", "127.0.0.1:6413:6383"]
   prometheus:
     profiles: ["monitoring"]
     image: prom/prometheus:v3.5.0
@@ -71,3 +81,4 @@ volumes:
   node-1:
   node-2:
   node-3:
+  node-4:

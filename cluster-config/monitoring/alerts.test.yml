@@ -241,3 +241,16 @@ tests:
             exp_annotations:
               summary: 'Scheduled entries of shard 0 are more than a minute late.'
               runbook: docs/recovery.md#scheduled-entries-are-late
+  - input_series:
+      - {series: 'weir_standby_lag_seconds{job="weir",instance="a",node="4"}', values: '0.3 0.3 60+60x10'}
+      - {series: 'weir_standby_lag_seconds{job="weir",instance="d",node="4"}', values: '0.3 0.3 stale'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirStandbyBehind, eval_time: 1m}
+      - alertname: WeirStandbyBehind
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", node: "4"}
+            exp_annotations:
+              summary: 'The standby node 4 is behind, or silent.'
+              runbook: docs/recovery.md#a-standby-is-behind

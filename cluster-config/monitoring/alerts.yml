@@ -79,7 +79,7 @@ groups:
           summary: "The archive of {{ $labels.instance }} has a damaged file."
           runbook: docs/recovery.md#a-file-of-the-archive-is-damaged
       - alert: WeirProblem
-        expr: weir_problems_count{kind!~"unreachable|no_leader|disk_full|appends_refused|archive_damage|shard_clock"} > 0
+        expr: weir_problems_count{kind!~"unreachable|no_leader|disk_full|appends_refused|archive_damage|shard_clock|standby_behind"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -98,6 +98,14 @@ groups:
         annotations:
           summary: "The last good backup is more than a day old."
           runbook: docs/recovery.md#the-last-backup-is-old
+      - alert: WeirStandbyBehind
+        # Every node reports the lag, so this also fires while the standby is silent.
+        expr: min by (job, node) (weir_standby_lag_seconds) > 30
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby node {{ $labels.node }} is behind, or silent."
+          runbook: docs/recovery.md#a-standby-is-behind
       - alert: WeirShardClockAhead
         expr: max by (job, shard) (weir_shard_clock_ahead_milliseconds) > 0
         for: 2m
