@@ -20,6 +20,9 @@ use crate::status::ShardStatus;
 /// far closer.
 pub const CLOCK_OFFSET_MAX_MS: u64 = 1000;
 
+/// A standby with more lag is behind. That is far more than an election or a restart of a leader adds.
+pub const STANDBY_LAG_MAX: Duration = Duration::from_secs(30);
+
 /// A text names this many shards or nodes, and counts the rest.
 const NAMED_MAX: usize = 8;
 

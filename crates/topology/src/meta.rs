@@ -113,6 +113,8 @@ pub struct Meta {
     write_offs: Vec<WriteOff>,
     /// The nodes that are to have every shard, and no vote.
     standbys: Nodes,
+    /// The former standbys that a switch is giving votes. They keep every shard until it is over.
+    switching: Nodes,
     leader_zone: Option<Zone>,
 }
 

@@ -51,6 +51,13 @@ pub fn plan(meta: &Meta, connected: &Nodes) -> BTreeMap<ShardId, Nodes> {
     plan.wanted
 }
 
+/// Whether no replica moves, and none would if all nodes were up and no shard were being split.
+pub fn is_at_rest(meta: &Meta) -> bool {
+    meta.split().is_none()
+        && meta.placements().values().all(|it| !it.is_moving())
+        && plan(meta, &meta.nodes_that(NodeState::stays)).is_empty()
+}
+
 struct Plan<'a> {
     meta: &'a Meta,
     connected: &'a Nodes,

@@ -26,6 +26,7 @@ const ORDERS: &[(&str, &[&str])] = &[
             "disk",
             "common",
             "local",
+            "standby",
             "leadership",
             "repair",
             "users",

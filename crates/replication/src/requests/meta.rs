@@ -8,6 +8,7 @@ use bytes::Bytes;
 use openraft::errors::{ClientWriteError, RaftError};
 use replica::meta::view;
 use replica::runtime::types::Proposal;
+use shard_api::problem::STANDBY_LAG_MAX;
 use shard_api::{AdminError, Unavailable, Unreached, format};
 use topology::{MemberChange, MetaCommand, MetaReply, NoMajority, NodeState};
 
@@ -45,6 +46,8 @@ pub enum Harm {
     FormatUnknown { member: NodeId, known: Format, format: Format },
     #[error("node {0} does not answer, so it can get no votes: start it first")]
     AbsentVoter(NodeId),
+    #[error("node {0} has not caught up: wait until `weir status` shows a small lag")]
+    StandbyBehind(NodeId),
     #[error(transparent)]
     NoMajority(#[from] NoMajority),
     #[error(transparent)]
@@ -154,11 +157,18 @@ fn check_majority(
     }
 }
 
-/// Refuses to switch to a standby that is down.
+/// Refuses to switch to a standby that is down, or may lack shards.
 fn check_switch(router: &Router, group: &MetaGroup, command: &MetaCommand) -> Result<(), Harm> {
     let MetaCommand::Members(MemberChange::Switch(voters)) = command else { return Ok(()) };
-    let absent = &view(&group.replica).active_standbys() - &router.connected();
-    voters.intersection(&absent).next().map_or(Ok(()), |node| Err(Harm::AbsentVoter(*node)))
+    for &node in voters.intersection(&view(&group.replica).settled_standbys()) {
+        if !router.is_connected(node) {
+            return Err(Harm::AbsentVoter(node));
+        }
+        if router.reported_lag(node).is_none_or(|lag| lag > STANDBY_LAG_MAX) {
+            return Err(Harm::StandbyBehind(node));
+        }
+    }
+    Ok(())
 }
 
 /// Refuses to let a node join, and so to give it votes, unless it and the members reach each other.

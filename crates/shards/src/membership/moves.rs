@@ -79,7 +79,7 @@ impl GroupMembers {
         } else {
             // Nothing waits for a standby that has yet to copy the shard.
             let (members, _) = Self::of(group);
-            let mut standbys = meta.active_standbys();
+            let mut standbys = meta.full_copies();
             standbys.retain(|it| {
                 members.all.contains(it) || runs_shard(router, *it, group.shard, meta)
             });

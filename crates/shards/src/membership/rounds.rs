@@ -156,6 +156,9 @@ impl MemberRounds {
             let revision = meta.placements()[&shard].revision;
             changes.push(MemberChange::Move { shard, revision, wanted });
         }
+        if !meta.switching().is_empty() && topology::is_at_rest(meta) {
+            changes.push(MemberChange::Switched(meta.switching().clone()));
+        }
         for node in meta.nodes().keys() {
             // A removed node answers its clients' last requests, and then stops by itself.
             if meta.has_left(*node) && !connected.contains(node) {

@@ -126,7 +126,7 @@ impl<'a> SplitLeader<'a> {
         if wanted < ForkStage::Started {
             return true;
         }
-        let standbys = Vec::from_iter(self.shards.meta().unwrap_or_default().active_standbys());
+        let standbys = Vec::from_iter(self.shards.meta().unwrap_or_default().full_copies());
         let stages = fork::stages(self.groups, self.router, standbys, split).await;
         stages.iter().flatten().all(|stage| *stage >= wanted)
     }

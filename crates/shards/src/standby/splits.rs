@@ -39,14 +39,29 @@ impl SplitGuard {
     /// The answer holds for everything that the leader has sent before the call: the meta group has a
     /// new shard before the old one deletes any key.
     pub(crate) async fn may_lose_keys(&self, shard: ShardId) -> bool {
-        let Some(map) = self.groups.current_meta().await.ok().and_then(|it| it.map()) else {
-            return false;
-        };
-        let is_offspring = |new: &ShardId| is_split_from(&map, *new, shard);
-        let missed: Vec<ShardId> = map.shards().filter(|new| self.has_missed(&map, *new)).collect();
-        // Splits are made up for in their order, since a promotion can leave out only the newest shards.
-        let is_turn = missed.iter().position(is_offspring).is_none_or(|place| place == 0);
-        is_turn && map.shards().filter(is_offspring).all(|new| self.has(new))
+        let Some(map) = self.current_map().await else { return false };
+        let offspring = || map.shards().filter(|new| is_split_from(&map, *new, shard));
+        let is_up_to_date = !offspring().any(|new| self.has_missed(&map, new));
+        is_up_to_date || (self.is_turn(&map, shard) && offspring().all(|new| self.has(new)))
+    }
+
+    async fn may_take(&self, shard: ShardId, step: SplitStep) -> bool {
+        match step {
+            SplitStep::Begin { .. } | SplitStep::Cancel => true,
+            SplitStep::Cut => self.current_map().await.is_some_and(|map| self.is_turn(&map, shard)),
+            SplitStep::End => self.may_lose_keys(shard).await,
+        }
+    }
+
+    async fn current_map(&self) -> Option<ShardMap> {
+        self.groups.current_meta().await.ok()?.map()
+    }
+
+    /// Missed splits are made up for in their order: a promotion can leave out only the newest shards,
+    /// and can finish only one split.
+    fn is_turn(&self, map: &ShardMap, shard: ShardId) -> bool {
+        let oldest = map.shards().find(|new| self.has_missed(map, *new));
+        oldest.is_none_or(|new| is_split_from(map, new, shard))
     }
 
     fn has(&self, shard: ShardId) -> bool {
@@ -68,12 +83,19 @@ impl SplitGuard {
 
 impl AppendGuard for SplitGuard {
     fn wait_for(&self, shard: ShardId, entries: &[Entry]) -> Option<BoxFuture<'_, ()>> {
-        if !self.guards(shard) || !entries.iter().any(ends_split) {
+        if !self.guards(shard) {
+            return None;
+        }
+        let mut steps: Vec<SplitStep> = entries.iter().flat_map(split_steps).collect();
+        steps.dedup();
+        if steps.is_empty() {
             return None;
         }
         Some(Box::pin(async move {
-            while self.guards(shard) && !self.may_lose_keys(shard).await {
-                sleep(CHECK_EVERY).await;
+            for step in steps {
+                while self.guards(shard) && !self.may_take(shard, step).await {
+                    sleep(CHECK_EVERY).await;
+                }
             }
         }))
     }
@@ -85,9 +107,12 @@ fn is_split_from(map: &ShardMap, new: ShardId, old: ShardId) -> bool {
 }
 
 /// A log entry that does not decode is left to the replica, which ends the node.
-fn ends_split(entry: &Entry) -> bool {
-    let EntryPayload::Normal(proposal) = &entry.payload else { return false };
-    let Ok(batch) = Batch::decode(&proposal.0) else { return false };
-    let mut commands = batch.runs.iter().flat_map(|run| &run.commands);
-    commands.any(|it| matches!(it, Command::Split { step: SplitStep::End, .. }))
+fn split_steps(entry: &Entry) -> Vec<SplitStep> {
+    let EntryPayload::Normal(proposal) = &entry.payload else { return Vec::new() };
+    let runs = Batch::decode(&proposal.0).map(|batch| batch.runs).unwrap_or_default();
+    let step_of = |command| match command {
+        Command::Split { step, .. } => Some(step),
+        _ => None,
+    };
+    runs.into_iter().flat_map(|run| run.commands).filter_map(step_of).collect()
 }

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use parking_lot::Mutex;
@@ -24,9 +23,6 @@ use crate::repair::keeper::{ReplicaKeeper, all_shards};
 use crate::split::state::fork_of;
 use crate::status::delays::Delays;
 use crate::status::{storage, zones};
-
-/// Far more than an election or a restart of a leader adds to the lag of a standby.
-const STANDBY_LAG_MAX: Duration = Duration::from_secs(30);
 
 const FREE_SPACE: &str = "enlarge its volume, or delete data with XTRIM or DEL";
 
@@ -296,7 +292,7 @@ fn standby_behind(peer: &PeerStatus) -> Option<Problem> {
         return None;
     }
     let cause = match peer.standby_lag {
-        Some(lag) if lag <= STANDBY_LAG_MAX => return None,
+        Some(lag) if lag <= problem::STANDBY_LAG_MAX => return None,
         Some(lag) => format!("this standby may lack the writes of the last {} s", lag.as_secs()),
         None => "this standby is not known to have caught up, and may lack whole shards".to_owned(),
     };

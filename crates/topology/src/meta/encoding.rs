@@ -12,7 +12,7 @@
 //!          from 6 on: 0 | 1 and defaults; count u32, zones by node: id u64, text
 //!          from 7 on: count u32, write-offs: shard u16, index u64, count u32, each: stream, first and
 //!          last block as u64
-//!          in 8: standbys as ids; the zone of leaders: 0 | 1 and text
+//!          in 8: standbys and switching nodes as ids; the zone of leaders: 0 | 1 and text
 //! node     1 active | 2 joining, replaces u64 | 3 leaving, replaced by u64 | 4 gone | 5 added
 //!          | 6 draining | 7 removing, successor u64 or 0
 //! ids      count u32, each: id u64
@@ -31,6 +31,7 @@
 //!                  18 zone, id u64, 0 | 1 and text · 19 addresses, id u64, addresses
 //!                  20 renew, lost u64 · 21 write-off, as in the state
 //!                  22 add standby, id u64, addresses · 23 switch, ids · 24 zone of leaders, as in the state
+//!                  25 switched, ids
 //! reply    1, tag: 1 done · 2 node, id u64 · 3 refused, text · 4 configured, revision u64
 //!                  5 outdated
 //! ```
@@ -140,6 +141,10 @@ impl Writer {
                 self.u8(23);
                 self.nodes(voters);
             }
+            MemberChange::Switched(nodes) => {
+                self.u8(25);
+                self.nodes(nodes);
+            }
             MemberChange::LeaderZone(zone) => {
                 self.u8(24);
                 self.optional_zone(zone.as_ref());
@@ -247,6 +252,7 @@ fn read_member_change(tag: u8, from: &mut Reader<'_>) -> Result<MemberChange, Ma
         22 => MemberChange::AddStandby { node: read_node(from)?, addresses: read_addresses(from)? },
         23 => MemberChange::Switch(read_all(from, read_node)?),
         24 => MemberChange::LeaderZone(read_optional(from, zones::read_zone)?),
+        25 => MemberChange::Switched(read_all(from, read_node)?),
         _ => return Err(from.end_error()),
     })
 }
@@ -267,7 +273,7 @@ fn read_node_state(from: &mut Reader<'_>) -> Result<NodeState, Malformed> {
 impl Meta {
     /// The lowest version that can hold the state.
     fn version(&self) -> u8 {
-        if !self.standbys.is_empty() || self.leader_zone.is_some() {
+        if !self.standbys.is_empty() || !self.switching.is_empty() || self.leader_zone.is_some() {
             VERSION_STANDBYS
         } else if !self.write_offs.is_empty() {
             VERSION_WRITE_OFFS
@@ -335,6 +341,7 @@ impl Meta {
         }
         if version >= VERSION_STANDBYS {
             out.nodes(&self.standbys);
+            out.nodes(&self.switching);
             out.optional_zone(self.leader_zone());
         }
         out.0
@@ -385,6 +392,7 @@ impl Meta {
         }
         if version >= VERSION_STANDBYS {
             meta.standbys = read_all(&mut from, read_node)?;
+            meta.switching = read_all(&mut from, read_node)?;
             meta.leader_zone = read_optional(&mut from, zones::read_zone)?;
         }
         if meta.splits_begun == 0 && (version == VERSION_SPLITS || meta.split.is_some()) {

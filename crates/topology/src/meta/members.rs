@@ -58,6 +58,8 @@ pub enum MemberChange {
     },
     /// Gives the votes to these nodes. All others become standbys.
     Switch(Nodes),
+    /// The switch that gives votes to these former standbys has no move left.
+    Switched(Nodes),
     /// Sets the zone whose nodes lead while they can.
     LeaderZone(Option<Zone>),
     /// Makes this id the next free one. Those before it stay unused, for example because their
@@ -104,7 +106,9 @@ impl MemberChange {
     /// What the cluster's format must have before the change may enter the log.
     pub fn feature(&self) -> Feature {
         match self {
-            Self::AddStandby { .. } | Self::Switch(_) | Self::LeaderZone(_) => Feature::Standbys,
+            Self::AddStandby { .. } | Self::Switch(_) | Self::Switched(_) | Self::LeaderZone(_) => {
+                Feature::Standbys
+            }
             Self::SkipTo(_) => Feature::SkippedIds,
             Self::Renew(_) => Feature::Enrolment,
             Self::SetZone { .. } => Feature::Zones,
@@ -160,12 +164,12 @@ impl Meta {
     pub fn holds(&self, node: NodeId, shard: ShardId) -> bool {
         shard.is_meta()
             || self.placements.get(&shard).is_none_or(|it| it.holders.contains(&node))
-            || self.active_standbys().contains(&node)
+            || self.full_copies().contains(&node)
     }
 
     /// Whether a node's replica of a shard is there to stay: it neither arrives nor leaves by a move.
     pub fn keeps_replica(&self, node: NodeId, shard: ShardId) -> bool {
-        self.keeps_vote(node, shard) || self.active_standbys().contains(&node)
+        self.keeps_vote(node, shard) || self.full_copies().contains(&node)
     }
 
     /// Whether a node is a voter of a shard, and no move is to change that.
@@ -222,6 +226,7 @@ impl Meta {
             }
             MemberChange::AddStandby { node, addresses } => self.admit_standby(node, addresses)?,
             MemberChange::Switch(voters) => self.switch(&voters)?,
+            MemberChange::Switched(nodes) if nodes == self.switching => self.switching.clear(),
             MemberChange::LeaderZone(zone) => self.set_leader_zone(zone)?,
             MemberChange::Add { node, addresses, replaces } => {
                 self.admit(node, addresses, replaces)?
@@ -237,7 +242,7 @@ impl Meta {
                 self.standbys.remove(&node);
                 self.set_state(node, NodeState::Gone)
             }
-            MemberChange::Joined(_) | MemberChange::Gone(_) => {}
+            MemberChange::Joined(_) | MemberChange::Gone(_) | MemberChange::Switched(_) => {}
             MemberChange::Drain(node) => self.change_staying(node, NodeState::Draining)?,
             MemberChange::Undrain(node) => self.change_staying(node, NodeState::Active)?,
             MemberChange::Remove(node) => self.remove(node)?,

@@ -46,6 +46,7 @@ impl Meta {
         // The checkpoints have those that the logs reached. The others name indexes that are used anew.
         self.write_offs.clear();
         self.standbys.clear();
+        self.switching.clear();
         self.leader_zone = None;
         self.placements.clear();
         self.begin_placing();

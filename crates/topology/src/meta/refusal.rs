@@ -64,7 +64,8 @@ pub(super) enum Refusal {
 
     // Standbys, and the zone of leaders.
     #[error(
-        "node {0} is a standby: `weir node switch` changes that, and `weir node remove` removes it"
+        "node {0} is a standby: `weir node switch` changes that. To move it, add another \
+         standby, and remove this one"
     )]
     IsStandby(NodeId),
     #[error("node {0} is a member with a vote: `weir node switch` changes that")]

@@ -18,13 +18,16 @@ impl Meta {
         self.standbys.iter().copied().filter(|node| !self.needs(*node)).collect()
     }
 
-    /// The standbys that have joined and stay. Every group has them as learners.
-    pub fn active_standbys(&self) -> Nodes {
-        self.standbys
-            .iter()
-            .copied()
-            .filter(|node| self.state_of(*node) == Some(NodeState::Active))
-            .collect()
+    /// The nodes that have every shard, as learners where they have no vote: the standbys that have
+    /// joined and stay, and those that are [switching](Meta::switching).
+    pub fn full_copies(&self) -> Nodes {
+        let all = self.standbys.union(&self.switching).copied();
+        all.filter(|node| self.state_of(*node) == Some(NodeState::Active)).collect()
+    }
+
+    /// The former standbys of a switch that is not over. Its moves will need their replicas.
+    pub fn switching(&self) -> &Nodes {
+        &self.switching
     }
 
     /// The nodes that are no standbys, and whose state meets a condition.
@@ -60,6 +63,7 @@ impl Meta {
                 Some(_) | None => return Err(Refusal::NoNode(node)),
             }
         }
+        self.switching = &self.full_copies() & voters;
         self.standbys = &self.nodes_that(NodeState::stays) - voters;
         for standby in self.standbys.clone() {
             self.set_state(standby, NodeState::Active);

@@ -25,9 +25,12 @@ pub(crate) enum ConfigCommand {
     Add {
         #[command(flatten)]
         machines: Machines,
-        /// The id of a lost node whose ports and data directory the new one may have.
-        #[arg(long, value_name = "ID")]
-        lost: Option<u64>,
+        /// The ids of lost nodes whose ports and data directories the new ones may have.
+        #[arg(long, value_name = "ID", value_delimiter = ',')]
+        lost: Vec<u64>,
+        /// The nodes are to be standbys. Their files are the same; the next command differs.
+        #[arg(long)]
+        standby: bool,
         /// Write the files of this node anew, to correct its host before it has joined [default:
         /// the id after the last in DIR/cluster.toml].
         #[arg(long, value_name = "ID", value_parser = value_parser!(u64).range(1..1 << 32))]

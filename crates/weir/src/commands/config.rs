@@ -23,7 +23,7 @@ use crate::{login, out};
 pub(super) fn run(command: &ConfigCommand) -> Result<(), CommandError> {
     match command {
         ConfigCommand::Init(args) => init(args),
-        ConfigCommand::Add { machines, lost, id } => add(machines, *lost, *id),
+        ConfigCommand::Add { machines, lost, id, standby } => add(machines, lost, *id, *standby),
         ConfigCommand::Grow(args) => grow::run(args),
         ConfigCommand::Move(args) => relocate::run(args),
     }
@@ -79,12 +79,17 @@ fn shards_advice(chosen: u16, nodes: usize, replicas: usize, cores: usize) -> St
     )
 }
 
-fn add(args: &Machines, lost: Option<u64>, id: Option<u64>) -> Result<(), CommandError> {
+fn add(
+    args: &Machines,
+    lost: &[u64],
+    id: Option<u64>,
+    is_standby: bool,
+) -> Result<(), CommandError> {
     let cluster = nodes::load_cluster(&args.dir)?;
     if let Some(id) = id {
         check_rewritten(args, id, lost)?;
     }
-    let dropped: Vec<u64> = lost.into_iter().chain(id).collect();
+    let dropped: Vec<u64> = lost.iter().copied().chain(id).collect();
     let next_id = cluster.members.last().map_or(1, |last| last.id.0 + 1);
     let nodes = nodes::place(args, nodes::taken(&cluster, &dropped), id.unwrap_or(next_id))?;
     let text = String::from_utf8_lossy(&files::read(&cluster.file)?).into_owned();
@@ -95,8 +100,9 @@ fn add(args: &Machines, lost: Option<u64>, id: Option<u64>) -> Result<(), Comman
     let kept: Vec<&str> = text.split("[[node]]").filter(|section| !is_dropped(section)).collect();
     write(&args.dir, kept.join("[[node]]"), &nodes, nodes::existing_issuer(&args.dir)?)?;
     let next = match lost {
-        Some(id) => format!(":\n  weir node replace {id}"),
-        None => ", unless they are for `weir node replace`:\n  weir node add".to_owned(),
+        _ if is_standby => ":\n  weir node add --standby".to_owned(),
+        [id] => format!(":\n  weir node replace {id}"),
+        _ => ", unless they are for `weir node replace`:\n  weir node add".to_owned(),
     };
     out::print(format!("\nThen{next}{}", nodes::config_options(&args.dir, &nodes)));
     zones::warn(&args.dir);
@@ -104,11 +110,11 @@ fn add(args: &Machines, lost: Option<u64>, id: Option<u64>) -> Result<(), Comman
 }
 
 /// Checks `--id`.
-fn check_rewritten(args: &Machines, id: u64, lost: Option<u64>) -> Result<(), CommandError> {
+fn check_rewritten(args: &Machines, id: u64, lost: &[u64]) -> Result<(), CommandError> {
     let data_dir = files::node_dir(&args.dir, NodeId(id)).join("data");
     let why = if args.hosts.len() > 1 {
         "it takes one host".to_owned()
-    } else if lost == Some(id) {
+    } else if lost.contains(&id) {
         "the id of a lost node is never used again".to_owned()
     } else if matches!(Identity::load(&RealDisk, &data_dir), Ok(Some(_))) {
         format!("node {id} has joined: change its host with `weir config move {id}`")

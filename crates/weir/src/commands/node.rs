@@ -15,7 +15,7 @@ use weir_client::{Client, Error, Node, NodeStatus, Progress, Replacement};
 
 use self::newcomer::{Newcomer, wait_until_reached};
 use super::cluster;
-use super::status::survey::state_of;
+use super::status::survey::{is_connected, state_of};
 use crate::cli::Cluster;
 use crate::cli::node::{Add, Command, Drain, IdOrName, Leaders, Replace};
 use crate::command_error::CommandError;
@@ -205,13 +205,17 @@ fn replace(args: &Replace, config: &Path) -> Result<(), CommandError> {
 }
 
 async fn replace_lost(client: &Client, replacement: Replacement) -> Result<String, Error> {
-    let done = replaced(replacement.old, replacement.new.id);
+    let new = replacement.new.id;
+    let done = replaced(replacement.old, new);
     let mut steps = client.replace_node(replacement).await?;
     let bar = bar();
     while let Some(step) = steps.try_next().await? {
         show(&bar, &step);
     }
     bar.finish_and_clear();
+    if catching_up(&client.status().await?, new).is_some() {
+        watch(client, |status| catching_up(status, new)).await?;
+    }
     Ok(done)
 }
 
@@ -265,9 +269,8 @@ async fn watch(
 }
 
 fn joining(status: &NodeStatus, id: u64) -> Option<String> {
-    let is_connected = status.nodes.iter().any(|node| node.id == id && node.connected);
     match state_of(status, id) {
-        None | Some("joining") if is_connected => Some(format!("node {id} is joining")),
+        None | Some("joining") if is_connected(status, id) => Some(format!("node {id} is joining")),
         None | Some("joining") => {
             Some(format!("waiting for node {id}: start it with `weir server`"))
         }
@@ -279,7 +282,9 @@ fn joining(status: &NodeStatus, id: u64) -> Option<String> {
 fn catching_up(status: &NodeStatus, id: u64) -> Option<String> {
     let standby = status.standbys.iter().find(|it| it.node_id == id)?;
     let is_behind = standby.lag_ms.is_none_or(|lag_ms| lag_ms > CAUGHT_UP_LAG_MS);
-    is_behind.then(|| format!("node {id} is catching up"))
+    let state =
+        if is_connected(status, id) { "is catching up" } else { "does not answer: start it" };
+    is_behind.then(|| format!("node {id} {state}"))
 }
 
 fn leaving(status: &NodeStatus, id: u64) -> Option<String> {

@@ -36,6 +36,7 @@ mod steps;
 mod tenants;
 mod workload;
 
+use workload::Step;
 pub(crate) use workload::Workload;
 
 const GROUP: &str = "g";
@@ -77,7 +78,7 @@ pub(crate) struct Shared {
     atomic: Mutex<Vec<checker::atomic::Op>>,
     tenants: Mutex<Vec<checker::quotas::Read>>,
     repeats: Mutex<Vec<checker::repeats::Sighting>>,
-    steps: Mutex<Vec<steps::Step>>,
+    steps: Mutex<Vec<Step>>,
 }
 
 impl Shared {

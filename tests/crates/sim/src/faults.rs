@@ -365,7 +365,7 @@ impl Faults {
                 self.change_members(cluster, kind, one)
             }
             Kind::Promote => self.copy_survivor(cluster, one),
-            Kind::Switch => standbys::switch(cluster, one),
+            Kind::Switch => Self::switch(cluster, one),
             Kind::Split => split::request(cluster, one),
             Kind::LoseBlocks => self.lose_blocks(cluster),
             Kind::Flip | Kind::OldFile | Kind::Wipe | Kind::Replace => {

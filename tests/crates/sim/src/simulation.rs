@@ -258,6 +258,7 @@ impl Simulation {
         self.ops.sort_by_key(|op| op.call);
         let verdict = checker::check(&self.ops, &end);
         assert!(verdict.violations.is_empty(), "violations: {:#?}", verdict.violations);
+        let split = u64::from(self.cluster.shards_count() - self.cluster.options.shards);
         let promoted = self.check_promotions().await;
         let (trace_sum, trace_lines) = self.cluster.trace.sum();
         Report {
@@ -269,7 +270,7 @@ impl Simulation {
             retried: self.shared.retried.load(Ordering::SeqCst),
             compared: self.invariants.compared,
             replaced: self.faults.replaced,
-            split: u64::from(self.cluster.shards_count() - self.cluster.options.shards),
+            split,
             promoted,
             trace_sum,
             trace_lines,

@@ -50,6 +50,17 @@ fn a_switch_is_one_move_for_each_group_and_waits_for_all_new_voters() {
 }
 
 #[test]
+fn a_standby_that_is_to_vote_keeps_every_shard_until_the_switch_is_over() {
+    let mut meta = two_regions();
+    let holds_all = |meta: &Meta| meta.placements().keys().all(|it| meta.holds(NodeId(4), *it));
+    assert!(change(&mut meta, MemberChange::Switch(ids(&[3, 4, 5, 6]))));
+    assert!(holds_all(&meta) && !is_at_rest(&meta));
+    settle(&mut meta);
+    assert!(is_at_rest(&meta) && change(&mut meta, MemberChange::Switched(ids(&[4, 5, 6]))));
+    assert!(!holds_all(&meta));
+}
+
+#[test]
 fn after_any_changes_no_standby_votes_and_shards_have_all_voters_that_they_can() {
     for seed in 0..200 {
         let entropy = SeededEntropy::new(seed);

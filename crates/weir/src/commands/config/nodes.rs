@@ -116,7 +116,8 @@ pub(super) fn place(
         let port = candidates.step_by(PORTS_OF_NODE.into()).find(is_free).ok_or_else(|| {
             CommandError::request(format!(
                 "the ports of node {id} at {name} overlap with those of another node, on \
-                 the command line or in cluster.toml; each needs five"
+                 the command line or in cluster.toml; each needs five. If that node is gone, name it \
+                 with --lost"
             ))
         })?;
         let is_packaged = neighbours.is_empty() && loopback(name).is_none();

@@ -6,11 +6,11 @@ use shard_api::problem::named;
 use weir_client::NodeStatus;
 
 use super::named::id_of;
-use super::{change, watch, with_client};
+use super::{catching_up, change, watch, with_client};
 use crate::cli::node::Switch;
 use crate::command_error::CommandError;
 use crate::commands::confirm;
-use crate::commands::status::survey::state_of;
+use crate::commands::status::survey::{is_connected, state_of};
 
 pub(super) fn run(args: &Switch) -> Result<(), CommandError> {
     let (voters, before) = with_client(&args.cluster, async |client| {
@@ -20,6 +20,11 @@ pub(super) fn run(args: &Switch) -> Result<(), CommandError> {
         }
         Ok((voters, client.status().await?))
     })?;
+    if let Some(missing) = &before.waits_for {
+        return Err(CommandError::machine(format!(
+            "a switch needs {missing}; if the voters are lost for good, use `weir promote`"
+        )));
+    }
     if let Some(danger) = danger(&before, &voters).filter(|_| !args.yes) {
         confirm::ask(&danger)?;
     }
@@ -39,20 +44,20 @@ pub(super) fn run(args: &Switch) -> Result<(), CommandError> {
 fn danger(status: &NodeStatus, voters: &BTreeSet<u64>) -> Option<String> {
     let before = status.nodes.len() - status.standbys.len();
     let after = voters.len();
-    let tolerated = after.min(status.replicas as usize).saturating_sub(1) / 2;
+    let risk = if after < 3 { ", and the loss of any would stop the cluster" } else { "" };
     let are_known = voters.iter().all(|id| state_of(status, *id).is_some());
-    let is_under_way = status.placements.iter().any(|it| !it.moving_to.is_empty());
-    // During a switch, both sides count as voters.
-    let before = if is_under_way { before.min(status.replicas as usize) } else { before };
-    (are_known && after < before).then(|| {
-format!("the voters would go from {before} to {after}, and a shard would survive the loss of {tolerated}")
-})
+    (are_known && after < before)
+        .then(|| format!("the voters would go from {before} to {after}{risk}"))
 }
 
-/// `None` once every node has its new role.
+/// `None` once every node has its new role, and the running standbys have every shard.
 fn unswitched(status: &NodeStatus, voters: &BTreeSet<u64>) -> Option<String> {
     let mut states = status.node_states.iter();
     let late = states
         .any(|it| it.state == if voters.contains(&it.node_id) { "standby" } else { "active" });
-    late.then(|| format!("the votes are moving to {}", named("node", voters)))
+    if late {
+        return Some(format!("the votes are moving to {}", named("node", voters)));
+    }
+    let mut running = status.standbys.iter().filter(|it| is_connected(status, it.node_id));
+    running.find_map(|standby| catching_up(status, standby.node_id))
 }

@@ -9,7 +9,7 @@ use shard_api::problem::{self, Problem, ProblemKind, named};
 use weir_client::{Node, NodeStatus};
 
 use super::ShardView;
-use super::survey::{Silence, Survey, state_of};
+use super::survey::{Silence, Survey, is_connected, state_of};
 
 /// The kinds that are judged here. The nodes' own verdicts on them are left out.
 const JUDGED: [ProblemKind; 5] = [
@@ -78,10 +78,6 @@ pub(super) fn clocks(survey: &Survey) -> Vec<(NodeId, i64)> {
 /// Whether any node that answers reaches a majority.
 fn has_majority(survey: &Survey) -> bool {
     survey.answers().values().any(|status| status.waits_for.is_none())
-}
-
-fn is_connected(status: &NodeStatus, to: u64) -> bool {
-    status.nodes.iter().any(|node| node.id == to && node.connected)
 }
 
 /// Why `from` cannot dial `to`, if it has said so.

@@ -61,6 +61,10 @@ pub(crate) fn state_of(status: &NodeStatus, id: u64) -> Option<&str> {
     status.node_states.iter().find(|it| it.node_id == id).map(|it| it.state.as_str())
 }
 
+pub(crate) fn is_connected(status: &NodeStatus, to: u64) -> bool {
+    status.nodes.iter().any(|node| node.id == to && node.connected)
+}
+
 /// Describes a copy that `node` is receiving.
 pub(crate) fn copy_note(node: u64, copy: &ShardCopy) -> String {
     format!(

@@ -9,7 +9,7 @@ use resp::Value;
 use shard_api::ClusterView;
 use tokio::time::sleep;
 
-use super::Client;
+use super::{Client, Step};
 
 /// Enough for most shards to have several.
 const QUEUES: u64 = 12;
@@ -27,14 +27,6 @@ const STEP: &str = "local n = redis.call('INCR', KEYS[2]) \
     if n > 2 then redis.call('XACK', KEYS[1], 'g', (n - 2) .. '-0') end \
     redis.call('XSCHEDULE', KEYS[1], 'IN', '2592000000', 'NAME', 'next', 'REPLACE', 'n', '<' .. n .. '>') \
     return n";
-
-/// An acknowledged step.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Step {
-    queue: u64,
-    number: i64,
-    acknowledged_at: Duration,
-}
 
 fn stream(queue: u64) -> String {
     format!("steps:{{{queue}}}")

@@ -1,5 +1,7 @@
 //! The workload of each stream.
 
+use std::time::Duration;
+
 use checker::history::Stream;
 
 /// How clients use a stream.
@@ -43,4 +45,12 @@ impl Workload {
         ];
         ALL[stream % ALL.len()]
     }
+}
+
+/// An acknowledged step of a numbered queue.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Step {
+    pub(super) queue: u64,
+    pub(super) number: i64,
+    pub(super) acknowledged_at: Duration,
 }

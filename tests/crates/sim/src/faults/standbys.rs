@@ -50,19 +50,19 @@ impl Faults {
             self.survivors.push(Survivor::of(cluster, one, self.complete_standbys.contains(&one)));
         }
     }
-}
 
-/// Asks a node to give the votes to random nodes: as many as a shard has replicas, or more.
-pub(super) fn switch(cluster: &Cluster, one: NodeId) {
-    let mut voters = cluster.all();
-    let spare_count = (voters.len() as u64).saturating_sub(cluster.options.replicas);
-    for _ in 0..spare_count.min(1 + cluster.entropy.below(3)) {
-        voters.remove(cluster.entropy.below(voters.len() as u64) as usize);
+    /// Asks a node to give the votes to random nodes: as many as a shard has replicas, or more.
+    pub(super) fn switch(cluster: &Cluster, one: NodeId) {
+        let mut voters = cluster.all();
+        let spare_count = (voters.len() as u64).saturating_sub(cluster.options.replicas);
+        for _ in 0..spare_count.min(1 + cluster.entropy.below(3)) {
+            voters.remove(cluster.entropy.below(voters.len() as u64) as usize);
+        }
+        cluster.trace.fault(format!("{one} is asked to switch to {voters:?}"));
+        let change = MemberChange::Switch(voters.into_iter().collect());
+        let node = cluster.node(one);
+        tokio::spawn(
+            cluster.process(one).gate.run(async move { drop(node.change_members(change).await) }),
+        );
     }
-    cluster.trace.fault(format!("{one} is asked to switch to {voters:?}"));
-    let change = MemberChange::Switch(voters.into_iter().collect());
-    let node = cluster.node(one);
-    tokio::spawn(
-        cluster.process(one).gate.run(async move { drop(node.change_members(change).await) }),
-    );
 }

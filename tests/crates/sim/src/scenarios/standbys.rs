@@ -33,6 +33,13 @@ impl Cluster {
             it.statuses().iter().flat_map(|it| &it.placements).all(|it| it.voters == voters)
         };
         self.until("switched", WITHIN, is_done).await;
+        let knows_lags = |it: &Self| {
+            it.statuses()
+                .iter()
+                .flat_map(|it| &it.peers)
+                .all(|it| it.is_standby == it.standby_lag.is_some())
+        };
+        self.until("caught up", WITHIN, knows_lags).await;
     }
 }
 
@@ -80,6 +87,7 @@ fn a_switch_and_the_way_back_give_no_error_under_load() {
             far.push(cluster.far_standby().await);
         }
         cluster.set_clocks();
+        sleep(Duration::from_secs(1)).await;
         let switch = async |cluster: &mut Cluster| {
             for voters in [&far[..], &far[..1], &near] {
                 cluster.switch_to(voters).await;

@@ -51,9 +51,11 @@ impl Cluster {
         new
     }
 
-    /// Waits until all transfers together have sent so many bytes.
+    /// Waits until all transfers together have sent so many bytes, and those have arrived.
     async fn wait_for_bytes(&self, bytes: u64) {
         self.until("sent", Duration::from_secs(30), |it| it.net.bulk_bytes() >= bytes).await;
+        // Otherwise a cut would lose the last chunk for some seeds only.
+        sleep(2 * self.options.delay.1).await;
     }
 
     /// Waits until a node runs the shard and has deleted its inbox, and all replicas agree.
