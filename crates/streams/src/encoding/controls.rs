@@ -54,8 +54,12 @@ pub(super) fn read_pause(from: &mut Reader) -> Result<Pause, Fault> {
     }
 }
 
+fn needs_later_tag(holds: &Holds) -> bool {
+    holds.quotas.is_some() || holds.reasons_count > 0
+}
+
 pub(super) fn put_holds(to: &mut impl Put, holds: &Holds) {
-    let has_more = holds.quotas.is_some() || holds.reasons_count > 0;
+    let has_more = needs_later_tag(holds);
     to.put_tag(if has_more { ReplyTag::HoldsWithQuotas } else { ReplyTag::Holds });
     put_pause(to, holds.pause);
     to.put_number(holds.blocked_count);
@@ -84,7 +88,12 @@ pub(super) fn read_holds(from: &mut Reader) -> Result<Holds, Fault> {
 
 pub(super) fn read_holds_with_quotas(from: &mut Reader) -> Result<Holds, Fault> {
     let holds = read_holds(from)?;
-    Ok(Holds { quotas: from.option(read_usage)?, reasons_count: from.number()?, ..holds })
+    let holds = Holds { quotas: from.option(read_usage)?, reasons_count: from.number()?, ..holds };
+    if needs_later_tag(&holds) {
+        Ok(holds)
+    } else {
+        Err(from.damaged("holds without quotas or reasons"))
+    }
 }
 
 pub(crate) fn put_reasons(to: &mut impl Put, reasons: &[(EntryId, Bytes)]) {

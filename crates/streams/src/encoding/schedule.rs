@@ -93,7 +93,8 @@ pub(super) fn read_page_with_repeats(from: &mut Reader) -> Result<ScheduledPage,
     for entry in &mut page.entries {
         entry.repeat = from.option(read_repeat)?;
     }
-    Ok(page)
+    let has_repeats = page.entries.iter().any(|entry| entry.repeat.is_some());
+    if has_repeats { Ok(page) } else { Err(from.damaged("a page without repeats")) }
 }
 
 fn put_ms(to: &mut impl Put, tag: u8, ms: u64) {
