@@ -7,6 +7,7 @@ pub mod commands;
 pub mod comparison;
 pub mod conditions;
 pub mod cycle;
+mod events;
 pub mod groups;
 pub mod history;
 pub mod long_stream;

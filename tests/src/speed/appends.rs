@@ -1,5 +1,6 @@
 //! A load of appends, in the protocol of each system.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -7,11 +8,14 @@ use resp_load::{Load, Report, Step, Turn};
 
 use super::commands::{is_text, remove};
 use super::side::Protocol;
-use super::{Measured, Requests, Side};
+use super::{Measured, Requests, Side, events};
 use crate::compared::{etcd, nats};
 use crate::grpc::block_on;
 
 const WARMUP: Duration = Duration::from_secs(1);
+
+/// The size of all different events. They repeat too seldom for a compressor to notice.
+const EVENTS_BYTES: usize = 1 << 20;
 
 /// The shape of a load.
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +43,22 @@ impl Appends {
         }
     }
 
+    /// Each append has an event of its own, and goes to the next stream.
+    fn turns(&self, side: &Side, events: &[String]) -> Vec<Turn> {
+        if side.protocol != Protocol::Resp {
+            return vec![Rc::new([Step::default().request("append", |_| true)])];
+        }
+        let streams = (0..self.streams).map(stream_of).cycle();
+        let lines = Vec::from_iter(
+            streams.zip(events).map(|(stream, event)| format!("XADD {stream} * data {event}")),
+        );
+        let turn = |lines: &[String]| -> Turn {
+            let step = lines.iter().fold(Step::default(), |step, line| step.request(line, is_text));
+            Rc::new([step.replicated(side)])
+        };
+        lines.chunks_exact(self.pipeline).map(turn).collect()
+    }
+
     /// Runs a load and deletes what it has appended. `goes_on` gets the number of a connection, which ends once it returns
     /// false.
     ///
@@ -51,26 +71,24 @@ impl Appends {
         goes_on: impl Fn(usize) -> bool,
     ) -> anyhow::Result<(Measured, Report)> {
         // Made in advance, since the load must cost little beside the servers.
-        let payload = "x".repeat(self.payload_bytes);
-        let batch = self.batch(side);
-        let append = |connection| -> Turn {
-            let words = format!("XADD {} * data {payload}", stream_of(connection % self.streams));
-            Rc::new([match side.protocol {
-                Protocol::Resp => {
-                    let add = |step: Step, _| step.request(&words, is_text);
-                    (0..batch).fold(Step::default(), add).replicated(side)
-                }
-                Protocol::Nats | Protocol::Etcd => Step::default().request("append", |_| true),
-            }])
+        let events = Vec::from_iter(
+            events::of_size(self.payload_bytes).take(EVENTS_BYTES / self.payload_bytes),
+        );
+        let turns = self.turns(side, &events);
+        let begun = Cell::new(0);
+        let turn = |connection, _| {
+            goes_on(connection)
+                .then(|| Rc::clone(&turns[begun.replace(begun.get() + 1) % turns.len()]))
         };
-        let turns: Vec<Turn> = (0..self.connections).map(append).collect();
-        let turn = |connection, _| goes_on(connection).then(|| Rc::clone(&turns[connection]));
+        // NATS and etcd compress nothing.
+        let payload = &events[0];
+        let batch = self.batch(side);
         let address = |index: usize| &side.addresses[index % side.addresses.len()];
         let open_nats = async |index: usize| {
             let subject = format!("bench.{}", index % self.streams);
-            nats::Producer::open(address(index), &index.to_string(), &subject, &payload).await
+            nats::Producer::open(address(index), &index.to_string(), &subject, payload).await
         };
-        let open_etcd = async |index| etcd::Producer::open(address(index), &payload, batch).await;
+        let open_etcd = async |index| etcd::Producer::open(address(index), payload, batch).await;
         let (measured, report) = Measured::of_load(side, || match side.protocol {
             Protocol::Resp => block_on(load.run(&turn)),
             Protocol::Nats => block_on(load.run_over(open_nats, &turn)),

@@ -4,7 +4,7 @@ use resp_load::Step;
 
 use super::commands::{gives_some, is_positive, is_text, remove};
 use super::measured::single;
-use super::{Measured, Plan, Requests, Side, Table, prepare};
+use super::{Measured, Plan, Requests, Side, Table, events, prepare};
 use crate::speed;
 
 const PAYLOAD_BYTES: usize = 100;
@@ -18,7 +18,7 @@ fn stream_of(connection: usize) -> String {
 /// The steps of one cycle of `entries` entries.
 fn steps(side: &Side, connection: usize, turn: usize, entries: usize) -> Vec<Step> {
     let stream = stream_of(connection);
-    let payload = "x".repeat(PAYLOAD_BYTES);
+    let payload = events::one(PAYLOAD_BYTES);
     let ids: Vec<String> =
         (0..entries).map(|at| format!("{}-0", turn * entries + at + 1)).collect();
     let add = |step: Step, id: &String| {

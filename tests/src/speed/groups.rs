@@ -10,7 +10,7 @@ use resp_load::{Load, Turn};
 use super::commands::{is_text, read};
 use super::measured::single;
 use super::table::{rate, ratio};
-use super::{Measured, Plan, Side, Table, tell};
+use super::{Measured, Plan, Side, Table, events, tell};
 use crate::client::Client;
 use crate::figures::median;
 use crate::{speed, wait};
@@ -61,7 +61,7 @@ fn measure(plan: &Plan<'_>, side: &Side) -> anyhow::Result<Found> {
     let mut client = Client::open(&side.addresses[0])?;
     client.call(&["DEL", STREAM])?;
     let turns = plan.groups.div_ceil(plan.connections);
-    let add = |_| format!("XADD {STREAM} * data {}", "x".repeat(PAYLOAD_BYTES));
+    let add = |_| format!("XADD {STREAM} * data {}", events::one(PAYLOAD_BYTES));
     let adds_turns = plan.turns.max(READ.div_ceil(plan.connections));
     let mut found = Found {
         adds_alone: step(plan, side, adds_turns, &add, is_text)?.per_second,

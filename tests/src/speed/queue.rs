@@ -11,7 +11,7 @@ use weir_client::{ConsumerOptions, Settled};
 
 use super::commands::read;
 use super::table::{rate, ratio};
-use super::{Measured, Plan, Side, Table, prepare, tell};
+use super::{Measured, Plan, Side, Table, events, prepare, tell};
 use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::{grpc, wait};
@@ -39,7 +39,7 @@ pub fn run(plan: &Plan<'_>, cluster: &Cluster) -> anyhow::Result<Table> {
     let entries = plan.turns * CONSUMERS * BATCH;
     let mut cases = Vec::new();
     for side in plan.sides {
-        let add = format!("XADD {STREAM} * data {}", "x".repeat(PAYLOAD_BYTES));
+        let add = format!("XADD {STREAM} * data {}", events::one(PAYLOAD_BYTES));
         prepare(side, 0, std::iter::repeat_n(add, entries))?;
         let all = [(None, false), (None, true), (Some(cluster), false), (Some(cluster), true)];
         let supported = all.into_iter().take(if side.is_weir() { all.len() } else { 1 });

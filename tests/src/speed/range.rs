@@ -5,7 +5,7 @@ use std::rc::Rc;
 use resp::Value;
 use resp_load::{Connection, Step, Turn};
 
-use super::{Measured, Plan, Requests, Side, Table, prepare};
+use super::{Measured, Plan, Requests, Side, Table, events, prepare};
 use crate::grpc::block_on;
 
 const STREAM: &str = "weir-range";
@@ -53,7 +53,7 @@ pub(super) fn with_stream<T>(
     sides: &[Side],
     work: impl FnOnce() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
-    let payload = "x".repeat(100);
+    let payload = events::one(100);
     let delete = || [format!("DEL {STREAM}")];
     for side in sides {
         let entries = (1..=ENTRIES).map(|id| format!("XADD {STREAM} {id}-0 data {payload}"));

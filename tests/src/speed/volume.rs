@@ -1,4 +1,4 @@
-//! Many bytes in a short time: entries that can't be compressed, in deep pipelines, to one stream of a new cluster.
+//! Many bytes in a short time: JSON events, in deep pipelines, to one stream of a new cluster.
 
 use std::cell::Cell;
 use std::io;
@@ -6,7 +6,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use base::SeededEntropy;
 use bytes::Bytes;
 use futures::channel::mpsc::{UnboundedSender, unbounded};
 use futures::{Stream, StreamExt};
@@ -14,10 +13,9 @@ use resp::Value;
 use resp_load::{Link, Load, Report, Step, Turn};
 use weir_client::{Append, EntryId};
 
-use super::history::Kind;
 use super::side::{io_counter, page_faults};
 use super::table::rate;
-use super::{Measured, Side, Table, tell};
+use super::{Measured, Side, Table, events, tell};
 use crate::cluster::{Cluster, Options};
 use crate::grpc::{self, block_on};
 
@@ -70,7 +68,7 @@ impl Request {
 /// A cluster failed, or an append was refused.
 pub fn run(bytes: u64) -> Result<Table> {
     let title = format!(
-        "The first {} MB of a cluster: {CONNECTIONS} connections x {} entries of 1 KiB, random",
+        "The first {} MB of a cluster: {CONNECTIONS} connections x {} JSON events of 1 KiB",
         bytes / 1_000_000,
         TURN_ENTRIES * PIPELINE
     );
@@ -85,9 +83,8 @@ pub fn run(bytes: u64) -> Result<Table> {
 }
 
 fn measure(request: Request, bytes: u64) -> Result<Vec<String>> {
-    let entropy = SeededEntropy::new(1);
-    let value = |number| Bytes::from(Kind::Random.value(number, &entropy));
-    let values: Rc<[Bytes]> = (0..).map(value).take(TURNS * TURN_ENTRIES).collect();
+    let values: Rc<[Bytes]> =
+        events::of_size(1024).map(Bytes::from).take(TURNS * TURN_ENTRIES).collect();
     let turn_bytes = (values[0].len() * TURN_ENTRIES) as u64;
 
     let mut cluster = Cluster::start(&Options::one_shard())?;

@@ -7,6 +7,8 @@ use base::{Entropy, SeededEntropy};
 use resp::Value;
 use resp_load::{Step, Turn};
 
+use crate::speed::events::event;
+
 /// The bytes of values in a batch, which is sent in one write.
 const BATCH_BYTES: usize = 256 << 10;
 
@@ -15,9 +17,6 @@ const BATCHES: usize = 32;
 
 const RANDOM_BYTES: usize = 1 << 10;
 const LARGE_BYTES: usize = 16 << 10;
-
-/// The time of the first JSON event, in milliseconds since 1970.
-const FIRST_EVENT_MS: u64 = 1_800_000_000_000;
 
 /// The content of the entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -68,7 +67,7 @@ pub(super) fn batches(kind: Kind, stream: &str) -> Vec<Batch> {
 }
 
 impl Kind {
-    pub(crate) fn value(self, number: u64, entropy: &dyn Entropy) -> Vec<u8> {
+    pub(super) fn value(self, number: u64, entropy: &dyn Entropy) -> Vec<u8> {
         match self {
             Self::Random => {
                 let words = (0..RANDOM_BYTES / size_of::<u64>()).map(|_| entropy.next_u64());
@@ -81,28 +80,4 @@ impl Kind {
             }
         }
     }
-}
-
-fn event(number: u64, entropy: &dyn Entropy) -> String {
-    let one_of = |words: &[&'static str]| words[entropy.below(words.len() as u64) as usize];
-    let id = uuid(entropy);
-    let order = uuid(entropy);
-    let kind = one_of(&["order.created", "order.paid", "order.shipped", "order.cancelled"]);
-    let time_ms = FIRST_EVENT_MS + number * 7 + entropy.below(7);
-    let customer = entropy.below(1_000_000);
-    let amount = format!("{}.{:02}", entropy.below(500), entropy.below(100));
-    let currency = one_of(&["EUR", "USD", "GBP"]);
-    let items = 1 + entropy.below(5);
-    let channel = one_of(&["web", "ios", "android"]);
-    format!(
-        "{{\"event_id\":\"{id}\",\"type\":\"{kind}\",\"schema_version\":2,\"source\":\"checkout\",\
-         \"occurred_at\":{time_ms},\"data\":{{\"order_id\":\"{order}\",\"customer_id\":{customer},\
-         \"amount\":{amount},\"currency\":\"{currency}\",\"items\":{items},\"channel\":\"{channel}\"}}}}"
-    )
-}
-
-/// A random UUID, of version 4.
-fn uuid(entropy: &dyn Entropy) -> String {
-    let hex = format!("{:016x}{:016x}", entropy.next_u64(), entropy.next_u64());
-    format!("{}-{}-4{}-a{}-{}", &hex[..8], &hex[8..12], &hex[13..16], &hex[17..20], &hex[20..])
 }
