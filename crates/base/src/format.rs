@@ -101,6 +101,8 @@ pub enum Feature {
     ThirdEdition,
     /// Nodes that have every shard and no vote, and a preferred zone for leaders.
     Standbys,
+    /// Consecutive plain appends of a pipeline are one command.
+    JoinedAppends,
 }
 
 impl Feature {
@@ -151,7 +153,8 @@ impl Feature {
             | Self::Repeats
             | Self::Reasons
             | Self::ThirdEdition
-            | Self::Standbys => const { Format::supported(13) },
+            | Self::Standbys
+            | Self::JoinedAppends => const { Format::supported(13) },
         }
     }
 }

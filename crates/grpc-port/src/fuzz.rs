@@ -154,7 +154,8 @@ impl Checker {
         assert!(counted >= many.appends.len() * limits::APPEND_ROOM_BYTES);
         let succeeded = many.appends.into_iter().map(|append| {
             let status = LazyStatus::of(&*self.streams.backend.shards);
-            let response = self.streams.propose(append, None).and_then(|(shard, pending)| {
+            let response = self.streams.admit(append).and_then(|(shard, command)| {
+                let pending = self.streams.backend.shards.write(shard, command);
                 self.streams.append_response(shard, ready(pending), &status)
             });
             checked(response.map_err(Status::from)).is_some()

@@ -11,7 +11,8 @@ use port_common::failure::{
     CallFailure, Code, Effect, LazyStatus, propose_failure, refusal_failure,
 };
 use port_common::rights::Step;
-use shard_api::{Outcome, Pending, Pipeline, Shards};
+use shard_api::{Outcome, Shards};
+use streams::command::Command;
 use streams::query::Query;
 use streams::reply::{GroupInfo, Reply};
 use tokio_util::sync::CancellationToken;
@@ -44,21 +45,15 @@ impl StreamsService {
         Self { backend: self.backend.of(request), entry_bytes_max: self.entry_bytes_max }
     }
 
-    /// Proposes an append without waiting for its result.
-    pub(super) fn propose(
+    /// The command of an append that is valid and permitted, and its shard.
+    pub(super) fn admit(
         &self,
         request: v1::AppendRequest,
-        pipeline: Option<&Pipeline>,
-    ) -> Result<(ShardId, Pending), CallFailure> {
+    ) -> Result<(ShardId, Command), CallFailure> {
         let command = convert::append(request, self.entry_bytes_max)?;
-        let shard = self.backend.shard_of(command.keys().next());
         self.backend.permit.admit(Step::Write(&command))?;
-        let shards = &self.backend.shards;
-        let pending = match pipeline {
-            Some(pipeline) => shards.write_next(pipeline, shard, command),
-            None => shards.write(shard, command),
-        };
-        Ok((shard, pending))
+        let shard = self.backend.shard_of(command.keys().next());
+        Ok((shard, command))
     }
 
     /// Converts the outcome of an append into a response.
@@ -78,19 +73,6 @@ impl StreamsService {
             Ok(_) => Err(CallFailure::unexpected_reply("an append")),
             Err(error) => Err(propose_failure(&error, Effect::Write, status, shard)),
         }
-    }
-
-    /// Waits for the result of a proposed append until shortly before the caller's deadline.
-    pub(super) async fn wait_for_append(
-        &self,
-        shard: ShardId,
-        pending: Pending,
-        deadline: Option<Deadline>,
-        status: &LazyStatus<'_>,
-    ) -> Result<v1::AppendResponse, CallFailure> {
-        let outcome = reply_before(pending, deadline).await;
-        let response = self.append_response(shard, outcome, status);
-        response.map_err(|failure| failure.at_deadline(deadline))
     }
 
     async fn description(
@@ -140,9 +122,11 @@ impl Streams for StreamsService {
         request: Request<v1::AppendRequest>,
     ) -> Result<Response<v1::AppendResponse>, Status> {
         let deadline = Deadline::of(&request);
-        let (shard, pending) = self.of(&request).propose(request.into_inner(), None)?;
+        let (shard, command) = self.of(&request).admit(request.into_inner())?;
+        let outcome = reply_before(self.backend.shards.write(shard, command), deadline).await;
         let status = LazyStatus::of(&*self.backend.shards);
-        Ok(Response::new(self.wait_for_append(shard, pending, deadline, &status).await?))
+        let response = self.append_response(shard, outcome, &status);
+        Ok(Response::new(response.map_err(|failure| failure.at_deadline(deadline))?))
     }
 
     type AppendManyStream = Responses<v1::AppendManyResponse>;

@@ -77,7 +77,7 @@ fn of_change(change: &MemberChange) -> String {
         MemberChange::AddStandby { node, .. } => format!("node add standby {node}"),
         MemberChange::Switch(voters) => format!("node switch to {}", named("node", voters)),
         MemberChange::Switched(_) => "node switched".to_owned(),
-MemberChange::LeaderZone(Some(zone)) => format!("node leaders in {zone}"),
+        MemberChange::LeaderZone(Some(zone)) => format!("node leaders in {zone}"),
         MemberChange::LeaderZone(None) => "node leaders anywhere".to_owned(),
         MemberChange::SkipTo(node) => format!("node skip to {node}"),
         MemberChange::Joined(node) => format!("node joined {node}"),

@@ -18,7 +18,9 @@ pub use disk::TimedDisk;
 pub use facts::{Facts, resident_bytes};
 pub use groups::{Groups, reached_pending_max};
 pub use metered::MeteredShards;
-pub use observations::{CERTIFICATE_EXPIRY, LATENCY_BOUNDS, Port, observe_backup, observe_request};
+pub use observations::{
+    CERTIFICATE_EXPIRY, LATENCY_BOUNDS, Port, observe_backup, observe_request, observe_requests,
+};
 pub use observations::{
     last_backup_s, observe_connection_closed, observe_connection_opened,
     observe_connection_refused, observe_good_backup,

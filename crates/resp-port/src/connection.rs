@@ -27,6 +27,8 @@ use crate::shared::inbox::CloseReason;
 use crate::shared::port::PortState;
 use crate::table::Row;
 
+mod appends;
+mod joining;
 pub(crate) mod listener;
 mod long_range;
 mod output;
@@ -40,6 +42,7 @@ pub(crate) mod socket;
 mod transactions;
 mod users;
 
+use appends::JoinedRequests;
 use long_range::RangeBroken;
 use reply_queue::ReplyQueue;
 use share::Share;
@@ -95,6 +98,8 @@ struct Connection<S> {
     /// The arguments of the latest request.
     args: Vec<Bytes>,
     waiting: Option<WaitingRequest>,
+    /// The appends that are being joined. `None` outside of [`Connection::start_requests`].
+    joined: Option<JoinedRequests>,
     replies: ReplyQueue,
     pipeline: Pipeline,
     share: Share,
@@ -131,6 +136,7 @@ impl<S: Socket> Connection<S> {
             output: BytesMut::new(),
             args: Vec::new(),
             waiting: None,
+            joined: None,
             phase: Phase::Serving,
             drain_deadline: None,
             has_buffered_requests: false,

@@ -23,13 +23,13 @@ pub type Outcome = Result<Reply<Entry>, ProposeError>;
 pub struct Pending {
     answer: oneshot::Receiver<Outcome>,
     send_state: Option<SendState>,
-    observer: Option<(Instant, Observer)>,
+    observer: Option<(Instant, u64, Observer)>,
     /// Counts the reply until it is written.
     _memory: Option<Arc<Mutex<MemoryShare>>>,
 }
 
-/// Called once, with the time that the reply took and its outcome.
-pub type Observer = fn(Duration, &Outcome);
+/// Called once, with the time that the reply took, the number of requests that it answers, and its outcome.
+pub type Observer = fn(Duration, u64, &Outcome);
 
 impl Pending {
     /// A pending reply and the sender that completes it.
@@ -73,15 +73,15 @@ impl Pending {
     }
 
     fn observe(&mut self, outcome: &Outcome) {
-        if let Some((started, observer)) = self.observer.take() {
-            observer(started.elapsed(), outcome);
+        if let Some((started, count, observer)) = self.observer.take() {
+            observer(started.elapsed(), count, outcome);
         }
     }
 
     /// Calls `observer` when the reply arrives, with the time since this call.
     #[must_use]
-    pub fn observed(mut self, observer: Observer) -> Self {
-        self.observer = Some((Instant::now(), observer));
+    pub fn observed(mut self, requests_count: u64, observer: Observer) -> Self {
+        self.observer = Some((Instant::now(), requests_count, observer));
         self
     }
 }
@@ -174,7 +174,7 @@ mod tests {
     fn an_observer_sees_a_write_that_was_given_up() {
         static CALLS: AtomicUsize = AtomicUsize::new(0);
         let (_sender, pending) = Pending::new();
-        let pending = pending.observed(|_, outcome| {
+        let pending = pending.observed(1, |_, _, outcome| {
             assert_eq!(*outcome, Err(ProposeError::Unknown));
             CALLS.fetch_add(1, Ordering::Relaxed);
         });

@@ -82,18 +82,19 @@ impl Pipeline {
         }
     }
 
-    /// Adds a write. It `is_append` if it may add to the shard, as a transaction or script may.
-    pub fn add(&self, shard: ShardId, is_append: bool) -> Turn {
-        let position = self.0.writes_count.fetch_add(1, Ordering::Relaxed);
+    /// Adds `count` writes that share a command. It `is_append` if it may add to the shard, as a
+    /// transaction or script may.
+    pub fn add(&self, count: usize, shard: ShardId, is_append: bool) -> Turn {
+        let position = self.0.writes_count.fetch_add(count, Ordering::Relaxed);
         Turn(Some(Place { shared: Arc::clone(&self.0), position, shard, is_append }))
     }
 }
 
 /// The place of a write in its [`Pipeline`]. The default is that of a write without one.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Turn(Option<Place>);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Place {
     shared: Arc<Shared>,
     position: usize,
@@ -147,26 +148,26 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_refusal_holds_for_later_appends_to_its_shard_until_the_pipeline_has_ended() {
         let pipeline = Pipeline::default();
-        let earlier = pipeline.add(SHARD, true);
-        pipeline.add(SHARD, true).note_failed(&BUSY);
+        let earlier = pipeline.add(1, SHARD, true);
+        pipeline.add(1, SHARD, true).note_failed(&BUSY);
         assert_eq!(earlier.refusal(), None);
-        assert_eq!(pipeline.add(SHARD, false).refusal(), None);
-        assert_eq!(pipeline.add(ShardId(1), true).refusal(), None);
+        assert_eq!(pipeline.add(1, SHARD, false).refusal(), None);
+        assert_eq!(pipeline.add(1, ShardId(1), true).refusal(), None);
         pipeline.note_caught_up();
         tokio::time::advance(REFUSING_MIN).await;
-        assert_eq!(pipeline.add(SHARD, true).refusal(), Some(BUSY));
+        assert_eq!(pipeline.add(1, SHARD, true).refusal(), Some(BUSY));
         assert!(!pipeline.is_overdue());
         tokio::time::advance(OVERDUE_AFTER).await;
         assert!(pipeline.is_overdue());
         pipeline.note_caught_up();
-        assert_eq!(pipeline.add(SHARD, true).refusal(), None);
+        assert_eq!(pipeline.add(1, SHARD, true).refusal(), None);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_client_that_waits_for_each_reply_may_retry_at_once() {
         let pipeline = Pipeline::default();
-        pipeline.add(SHARD, true).note_failed(&BUSY);
+        pipeline.add(1, SHARD, true).note_failed(&BUSY);
         pipeline.note_caught_up();
-        assert_eq!(pipeline.add(SHARD, true).refusal(), None);
+        assert_eq!(pipeline.add(1, SHARD, true).refusal(), None);
     }
 }

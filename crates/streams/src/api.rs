@@ -2,6 +2,7 @@
 //! and settings that bound them.
 
 pub(crate) mod activity;
+pub(crate) mod appends;
 pub(crate) mod budgets;
 pub mod clock;
 pub mod collection;

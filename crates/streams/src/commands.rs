@@ -2,7 +2,7 @@
 //! checked when the command was built.
 
 mod ack;
-mod add;
+pub(crate) mod add;
 mod add_all;
 mod backlog;
 mod claim;

@@ -1,5 +1,6 @@
 //! The entry points of the state machine.
 
+mod add_each;
 mod apply;
 mod call_steps;
 mod compound;

@@ -17,6 +17,13 @@ pub static DOC: Doc = Doc {
     complexity: "O(1), plus O(N) in the number of trimmed entries",
 };
 
+/// The key, and the names and values, if the request is valid and has an automatic id and no option.
+pub fn plain(args: Args<'_>) -> Option<(&Bytes, &[Bytes])> {
+    let [_, key, id, fields @ ..] = args else { return None };
+    (id[..] == *b"*" && !fields.is_empty() && fields.len().is_multiple_of(2))
+        .then_some((key, fields))
+}
+
 pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     let mut trim = TrimOptions::default();
     let mut must_exist = false;

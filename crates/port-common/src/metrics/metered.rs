@@ -34,9 +34,7 @@ impl MeteredShards {
     }
 
     fn note_write(&self, command: &Command) {
-        if let Some((key, count)) = command.appends() {
-            self.busiest.note(key, count);
-        }
+        command.count_appends(|key, count| self.busiest.note(key, count));
         match command {
             Command::ReadGroup(read) => self.note_read(read),
             Command::Fetch(fetch) => self.groups.note(&fetch.key),
@@ -95,13 +93,15 @@ impl Shards for MeteredShards {
     fn write(&self, shard: ShardId, command: Command) -> Pending {
         self.note_write(&command);
         let observer = observer_of(&command);
-        self.shards.write(shard, command).observed(observer)
+        let count = command.requests_count() as u64;
+        self.shards.write(shard, command).observed(count, observer)
     }
 
     fn write_next(&self, pipeline: &Pipeline, shard: ShardId, command: Command) -> Pending {
         self.note_write(&command);
         let observer = observer_of(&command);
-        self.shards.write_next(pipeline, shard, command).observed(observer)
+        let count = command.requests_count() as u64;
+        self.shards.write_next(pipeline, shard, command).observed(count, observer)
     }
 
     fn read(&self, shard: ShardId, query: Query) -> Pending {

@@ -104,11 +104,15 @@ impl Histogram {
     }
 
     pub(super) fn observe(&self, elapsed: Duration) {
+        self.observe_each(1, elapsed);
+    }
+
+    fn observe_each(&self, count: u64, elapsed: Duration) {
         let seconds = elapsed.as_secs_f64();
         let bucket = LATENCY_BOUNDS.partition_point(|bound| *bound < seconds);
-        self.counts[bucket].fetch_add(1, Ordering::Relaxed);
+        self.counts[bucket].fetch_add(count, Ordering::Relaxed);
         let ns = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
-        self.sum_ns.fetch_add(ns, Ordering::Relaxed);
+        self.sum_ns.fetch_add(ns.saturating_mul(count), Ordering::Relaxed);
     }
 
     /// The count of each bucket, and the sum in seconds.
@@ -122,41 +126,53 @@ impl Histogram {
 pub(super) fn observer_of(command: &Command) -> Observer {
     match command {
         Command::AddAll(_) => atomic_append_done,
+        Command::AddEach(_) => appends_done,
         Command::Extend { .. } => extension_done,
         Command::Script(_) => script_done,
         _ => write_done,
     }
 }
 
-fn atomic_append_done(elapsed: Duration, outcome: &Outcome) {
+fn atomic_append_done(elapsed: Duration, count: u64, outcome: &Outcome) {
     if let Ok(Reply::Ids(ids)) = outcome {
         ATOMIC_APPENDS.fetch_add(1, Ordering::Relaxed);
         APPENDS.fetch_add(ids.len() as u64, Ordering::Relaxed);
         APPEND_LATENCY.observe(elapsed);
     }
-    write_done(elapsed, outcome);
+    write_done(elapsed, count, outcome);
 }
 
-fn extension_done(elapsed: Duration, outcome: &Outcome) {
+fn appends_done(elapsed: Duration, count: u64, outcome: &Outcome) {
+    if let Ok(reply) = outcome {
+        let added = (0..count as usize)
+            .filter(|at| matches!(reply.of_append(*at), Reply::Added(_)))
+            .count() as u64;
+        APPENDS.fetch_add(added, Ordering::Relaxed);
+        APPEND_LATENCY.observe_each(added, elapsed);
+    }
+    write_done(elapsed, count, outcome);
+}
+
+fn extension_done(elapsed: Duration, count: u64, outcome: &Outcome) {
     if let Ok(Reply::Ids(ids)) = outcome {
         DELIVERIES_EXTENDED.fetch_add(ids.len() as u64, Ordering::Relaxed);
     }
-    write_done(elapsed, outcome);
+    write_done(elapsed, count, outcome);
 }
 
-fn script_done(elapsed: Duration, outcome: &Outcome) {
+fn script_done(elapsed: Duration, count: u64, outcome: &Outcome) {
     if outcome.is_ok() {
         SCRIPTS.fetch_add(1, Ordering::Relaxed);
     }
-    write_done(elapsed, outcome);
+    write_done(elapsed, count, outcome);
 }
 
-fn write_done(elapsed: Duration, outcome: &Outcome) {
+fn write_done(elapsed: Duration, count: u64, outcome: &Outcome) {
     if let Ok(Reply::Added(_)) = outcome {
         APPENDS.fetch_add(1, Ordering::Relaxed);
         APPEND_LATENCY.observe(elapsed);
     }
-    count_failure(outcome);
+    (0..count).for_each(|_| count_failure(outcome));
 }
 
 /// Counts a write that was refused, or whose outcome is unknown.
@@ -183,9 +199,14 @@ fn count_refusal(reason: Refusal) {
 
 /// A request was answered. It has no `elapsed` time if it may wait for entries.
 pub fn observe_request(port: Port, elapsed: Option<Duration>) {
-    REQUESTS[port as usize].fetch_add(1, Ordering::Relaxed);
+    observe_requests(port, 1, elapsed);
+}
+
+/// As [`observe_request`], for requests that were answered together.
+pub fn observe_requests(port: Port, count: u64, elapsed: Option<Duration>) {
+    REQUESTS[port as usize].fetch_add(count, Ordering::Relaxed);
     if let Some(elapsed) = elapsed {
-        REQUEST_LATENCY[port as usize].observe(elapsed);
+        REQUEST_LATENCY[port as usize].observe_each(count, elapsed);
     }
 }
 

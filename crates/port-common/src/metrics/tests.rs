@@ -84,12 +84,12 @@ async fn an_added_entry_is_counted_and_a_lost_answer_is_not() {
     let before = APPENDS.load(Ordering::Relaxed);
     let (sender, pending) = Pending::new();
     sender.send(Ok(Reply::Added(base::EntryId { ms: 1, seq: 1 }))).unwrap();
-    pending.observed(observer_of(&Command::Void)).await.unwrap();
+    pending.observed(1, observer_of(&Command::Void)).await.unwrap();
     assert_eq!(APPENDS.load(Ordering::Relaxed), before + 1);
 
     let unknown = WRITES_UNKNOWN.load(Ordering::Relaxed);
     let lost = Pending::ready(Err(ProposeError::Unknown));
-    lost.observed(observer_of(&Command::Void)).await.unwrap_err();
+    lost.observed(1, observer_of(&Command::Void)).await.unwrap_err();
     assert_eq!(APPENDS.load(Ordering::Relaxed), before + 1);
     assert_eq!(WRITES_UNKNOWN.load(Ordering::Relaxed), unknown + 1);
 
@@ -103,8 +103,8 @@ async fn an_added_entry_is_counted_and_a_lost_answer_is_not() {
 
     // Claims and extensions reply with ids, too.
     let two_ids = || Pending::ready(Ok(Reply::Ids(vec![base::EntryId::MIN; 2])));
-    two_ids().observed(observer_of(&Command::Void)).await.unwrap();
-    two_ids().observed(observer_of(&Command::AddAll(AddAll::default()))).await.unwrap();
+    two_ids().observed(1, observer_of(&Command::Void)).await.unwrap();
+    two_ids().observed(1, observer_of(&Command::AddAll(AddAll::default()))).await.unwrap();
     assert_eq!(APPENDS.load(Ordering::Relaxed), before + 3);
 }
 

@@ -33,7 +33,7 @@ use tokio::time::Instant;
 use crate::limits::MESSAGE_BYTES;
 use crate::peers::router::Router;
 use crate::requests::empty_reads::may_lack_log_entry;
-use crate::requests::gateway::handle::{Budget, GatewayRequest, NextMap, PENDING_OVERHEAD_BYTES};
+use crate::requests::gateway::handle::{Budget, GatewayRequest, NextMap, overhead_bytes};
 use crate::requests::pace::{Pace, Waiting};
 use crate::requests::queued::{ReadOutcome, RequestError, RunOutcome};
 use crate::requests::route::{Change, Route};
@@ -70,6 +70,8 @@ struct PendingWrite {
     bytes: usize,
     /// Bytes charged to the budget.
     charged_bytes: usize,
+    /// See [`Command::requests_count`]. It stays when the command is replaced.
+    requests_count: usize,
     waiter: Option<oneshot::Sender<Outcome>>,
     send_state: SendState,
     turn: Turn,
@@ -121,6 +123,8 @@ pub struct GatewaySetup {
 pub struct Gateway {
     setup: GatewaySetup,
     writes: VecDeque<PendingWrite>,
+    /// The requests that they stand for.
+    requests_count: usize,
     /// The sequence number of the first write.
     lowest: u64,
     /// The first sequence number not yet sent in this attempt.
@@ -154,6 +158,7 @@ impl Gateway {
             backlog: Backlog::new(setup.timeout),
             setup,
             writes: VecDeque::new(),
+            requests_count: 0,
             lowest: 1,
             unsent: 1,
             never_sent: 1,
@@ -219,16 +224,20 @@ impl Gateway {
         let deadline = now + self.setup.timeout;
         match request {
             GatewayRequest::Write { command, answer, bytes, send_state, turn } => {
+                let charged_bytes = bytes + overhead_bytes(&command);
                 if let Some(error) = self.refusal(&turn, now) {
-                    self.setup.budget.give_back(bytes + PENDING_OVERHEAD_BYTES);
+                    self.setup.budget.give_back(charged_bytes);
                     turn.note_failed(&error);
                     return drop(answer.send(Err(error)));
                 }
                 let waiter = Some(answer);
+                let requests_count = command.requests_count();
+                self.requests_count += requests_count;
                 self.writes.push_back(PendingWrite {
                     command,
                     bytes,
-                    charged_bytes: bytes + PENDING_OVERHEAD_BYTES,
+                    charged_bytes,
+                    requests_count,
                     waiter,
                     send_state,
                     turn,
@@ -252,7 +261,7 @@ impl Gateway {
 
     /// Why a further write can't be queued now.
     fn refusal(&self, turn: &Turn, now: Instant) -> Option<ProposeError> {
-        let pending = self.writes.len();
+        let pending = self.requests_count;
         let has_room =
             turn.is_in_pipeline() && pending < PIPELINED_MIN || self.backlog.admits(now, pending);
         let over = ProposeError::Overloaded("more commands wait than the shard answers in time");
@@ -462,13 +471,14 @@ impl Gateway {
     }
 
     fn drop_answered(&mut self) {
-        let pending_before = self.writes.len();
+        let pending_before = self.requests_count;
         while let Some(write) = self.writes.pop_front_if(|write| write.answered) {
             self.setup.budget.give_back(write.charged_bytes);
             self.lowest += 1;
+            self.requests_count -= write.requests_count;
         }
         self.unsent = self.unsent.max(self.lowest);
-        let pending = self.writes.len();
+        let pending = self.requests_count;
         self.backlog.note_answered(Instant::now(), pending_before - pending, pending);
     }
 
@@ -477,7 +487,13 @@ impl Gateway {
         let now = Instant::now();
         let numbered = to_index(self.never_sent - self.lowest);
         self.setup.budget.give_back(expire_writes(&mut self.writes, numbered, now));
+        self.count_requests();
         self.reads.expire(now);
+    }
+
+    /// Must follow the removal of writes that were never sent.
+    fn count_requests(&mut self) {
+        self.requests_count = self.writes.iter().map(|write| write.requests_count).sum();
     }
 }
 

@@ -2,14 +2,16 @@
 //! gateway and queuing it there happen under one lock, so no request can overtake an earlier one
 //! while a split changes the map.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use base::ShardId;
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::{RwLock, RwLockReadGuard};
-use shard_api::{Outcome, ProposeError};
-use streams::command::{Command, Step};
+use shard_api::{Outcome, ProposeError, SendState};
+use streams::command::{Appends, Command, Step};
 use streams::error::Refusal;
-use streams::reply::Reply;
+use streams::reply::{Entry, Reply};
 use tokio::sync::{oneshot, watch};
 use topology::ShardMap;
 
@@ -74,7 +76,7 @@ impl Table {
     }
 
     /// Passes a request to a shard's gateway. The caller may have chosen the shard before a split:
-    /// the request then follows its first key, and the keys of DEL each go their own way.
+    /// the request then follows its first key, and the keys of DEL and joined appends each go their own way.
     pub fn send(&self, shard: ShardId, request: Request) {
         if self.map.splits_of(shard) == 0 {
             return self.send_to(shard, request);
@@ -84,7 +86,13 @@ impl Table {
                 if self.has_moved(shard, keys.iter()) =>
             {
                 let parts = self.removals(keys);
-                return self.send_parts(request, parts);
+                return self.send_parts(request, parts, merged);
+            }
+            Request::Write { command: command @ Command::AddEach(appends), .. }
+                if self.has_moved(shard, command.keys()) =>
+            {
+                let appends = appends.clone();
+                return self.send_appends(request, &appends);
             }
             // A step without keys, such as DBSIZE, was allowed while there was one shard.
             Request::Write { command: Command::Transaction(transaction), .. }
@@ -106,7 +114,7 @@ impl Table {
                 ..
             } => {
                 let parts = vec![(old, command.clone()), (new, command.clone())];
-                self.send_parts(request, parts);
+                self.send_parts(request, parts, merged);
             }
             // Only the caller can merge the replies of two shards.
             Request::Read { query, .. } if query.keys().next().is_none() => {
@@ -125,36 +133,71 @@ impl Table {
 
     /// One DEL for each shard that has some of the keys.
     fn removals(&self, keys: &[Bytes]) -> Vec<(ShardId, Command)> {
-        let mut by_shard = std::collections::BTreeMap::<ShardId, Vec<Bytes>>::new();
+        let mut by_shard = BTreeMap::<ShardId, Vec<Bytes>>::new();
         for key in keys {
             by_shard.entry(self.map.shard_of(key)).or_default().push(key.clone());
         }
         by_shard.into_iter().map(|(shard, keys)| (shard, Command::DeleteKeys { keys })).collect()
     }
 
-    /// Sends commands in the place of one, and answers it once all are answered.
-    fn send_parts(&self, whole: Request, parts: Vec<(ShardId, Command)>) {
-        if let Request::Write { send_state, .. } = &whole {
-            let is_withdrawn = !send_state.begin_send();
-            if is_withdrawn {
-                return;
-            }
+    /// Gives each shard its own appends, and puts their replies back in order.
+    fn send_appends(&self, whole: Request, appends: &Appends) {
+        let owners = Vec::from_iter(appends.iter().map(|(key, _)| self.map.shard_of(key)));
+        let shards = Vec::from_iter(BTreeSet::from_iter(owners.iter().copied()));
+        let part = |shard: &ShardId| {
+            (*shard, Command::AddEach(appends.only(|key| self.map.shard_of(key) == *shard)))
+        };
+        self.send_parts(whole, shards.iter().map(part).collect(), move |replies| {
+            let replies = BTreeMap::from_iter(shards.into_iter().zip(replies));
+            let reply_at = |(place, owner): (usize, &ShardId)| {
+                replies[owner].of_append(owners[..place].iter().filter(|it| *it == owner).count())
+            };
+            Ok(Reply::Transaction(owners.iter().enumerate().map(reply_at).collect()))
+        });
+    }
+
+    /// Sends commands in the place of a write, in its turn, and answers it once all are answered. If one
+    /// fails, the others may have taken effect.
+    fn send_parts(
+        &self,
+        whole: Request,
+        parts: Vec<(ShardId, Command)>,
+        merge: impl FnOnce(Vec<Reply<Entry>>) -> Outcome + Send + 'static,
+    ) {
+        let Request::Write { send_state, turn, .. } = &whole else { return };
+        let is_withdrawn = !send_state.begin_send();
+        if is_withdrawn {
+            return;
+        }
+        if let Some(error) = turn.refusal() {
+            return whole.answer(Err(error));
         }
         let send = |(shard, command)| {
-            let (request, answered) = Request::own(command);
-            self.send_to(shard, request);
+            let (answer, answered) = oneshot::channel();
+            self.send_to(
+                shard,
+                Request::Write {
+                    command,
+                    answer,
+                    send_state: SendState::default(),
+                    turn: turn.clone(),
+                },
+            );
             answered
         };
         let answers: Vec<_> = parts.into_iter().map(send).collect();
-        shard_api::tasks::spawn(async move { whole.answer(merged(join_all(answers).await)) });
+        shard_api::tasks::spawn(async move {
+            let replies: Option<_> =
+                join_all(answers).await.into_iter().map(|it| it.ok()?.ok()).collect();
+            whole.answer(replies.map_or(Err(ProposeError::Unknown), merge));
+        });
     }
 }
 
-/// The sum of counts, or OK. If a part has failed, the others may have taken effect.
-fn merged(outcomes: Vec<Result<Outcome, oneshot::error::RecvError>>) -> Outcome {
+/// The sum of counts, or OK. If a part is refused, the others may have taken effect.
+fn merged(replies: Vec<Reply<Entry>>) -> Outcome {
     let mut total = Reply::Ok;
-    for outcome in outcomes {
-        let Ok(Ok(reply)) = outcome else { return Err(ProposeError::Unknown) };
+    for reply in replies {
         total = match (total, reply) {
             (Reply::Count(sum), Reply::Count(count)) => Reply::Count(sum + count),
             (Reply::Ok, first @ (Reply::Ok | Reply::Count(_))) => first,

@@ -59,12 +59,7 @@ impl PendingRequest {
     }
 
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        if self.outcome.is_none() {
-            // tokio's budget would otherwise interrupt a batch of answers that are ready.
-            let mut answer = tokio::task::unconstrained(&mut self.answer);
-            self.outcome = Some(ready!(Pin::new(&mut answer).poll(context)));
-        }
-        Poll::Ready(())
+        poll_into(&mut self.outcome, &mut self.answer, context)
     }
 
     /// What must follow [`PendingRequest::write`], if the answer has only the first entries of a range.
@@ -130,6 +125,25 @@ impl PendingRequest {
         }
         !failed
     }
+}
+
+/// The memory that a request's arguments take. Empty arguments take some, too.
+pub(super) fn memory_of(args: &[Bytes]) -> usize {
+    args.iter().map(|arg| arg.len() + size_of::<Bytes>()).sum()
+}
+
+/// Polls an answer until it has arrived, and keeps it.
+pub(super) fn poll_into(
+    outcome: &mut Option<Outcome>,
+    answer: &mut (impl Future<Output = Outcome> + Unpin),
+    context: &mut Context<'_>,
+) -> Poll<()> {
+    if outcome.is_none() {
+        // tokio's budget would otherwise interrupt a batch of answers that are ready.
+        let mut answer = tokio::task::unconstrained(answer);
+        *outcome = Some(ready!(Pin::new(&mut answer).poll(context)));
+    }
+    Poll::Ready(())
 }
 
 /// The number of changes behind the reply to a write, counted as Redis does: a group read with new

@@ -6,12 +6,13 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use bytes::{BufMut, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use shard_api::Shards;
 use shard_api::memory::MemoryShare;
 
+use super::appends::{JoinedRequests, PendingAppends};
 use super::long_range::{LongRange, RangeBroken};
-use super::pending_request::PendingRequest;
+use super::pending_request::{PendingRequest, memory_of};
 use super::publishing;
 use super::share::PendingWrites;
 use crate::dispatch::blocking_read::{StreamRead, Unblock};
@@ -24,6 +25,8 @@ use crate::table::{Control, Handler, Row};
 enum PendingReply {
     /// The shards have yet to answer, or the answer has yet to be written.
     Request(Box<PendingRequest>),
+    /// The same, for joined appends.
+    Appends(Box<PendingAppends>),
     /// Complete replies, from requests that the connection answered itself.
     Written(BytesMut),
     /// The rest of a reply whose beginning is in the output. It counts as a pending read.
@@ -35,6 +38,7 @@ impl PendingReply {
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         match self {
             Self::Request(request) => request.poll(context),
+            Self::Appends(appends) => appends.poll(context),
             Self::Begun(range) => range.poll(context),
             Self::Written(_) => Poll::Ready(()),
         }
@@ -42,7 +46,7 @@ impl PendingReply {
 
     fn written_bytes(&self) -> usize {
         match self {
-            Self::Request(_) | Self::Begun(_) => 0,
+            Self::Request(_) | Self::Appends(_) | Self::Begun(_) => 0,
             Self::Written(written) => written.len(),
         }
     }
@@ -50,14 +54,14 @@ impl PendingReply {
     fn into_request(self) -> Option<Box<PendingRequest>> {
         match self {
             Self::Request(request) => Some(request),
-            Self::Written(_) | Self::Begun(_) => None,
+            Self::Written(_) | Self::Appends(_) | Self::Begun(_) => None,
         }
     }
 
     fn request(&self) -> Option<&PendingRequest> {
         match self {
             Self::Request(request) => Some(request),
-            Self::Written(_) | Self::Begun(_) => None,
+            Self::Written(_) | Self::Appends(_) | Self::Begun(_) => None,
         }
     }
 }
@@ -72,6 +76,8 @@ pub(super) struct ReplyQueue {
     writes: usize,
     /// Pending requests behind which nothing starts: see [`PendingRequest::is_exclusive`].
     exclusive: usize,
+    /// The joined appends without a place of their own in `replies`.
+    unlisted: usize,
     /// Written bytes, except those of the last reply, which may still grow.
     written_bytes: usize,
     /// Reads that may be pending at once; it depends on the size of earlier replies.
@@ -97,6 +103,7 @@ impl ReplyQueue {
             reads: 0,
             writes: 0,
             exclusive: 0,
+            unlisted: 0,
             written_bytes: 0,
             reads_max: 1,
             request_memory: MemoryShare::of(&port.request_memory),
@@ -157,12 +164,14 @@ impl ReplyQueue {
 
     /// Whether a reply is written in part, or is written and waits for an earlier answer.
     pub(super) fn has_written(&self) -> bool {
-        self.replies.iter().any(|reply| reply.request().is_none())
+        self.replies
+            .iter()
+            .any(|reply| matches!(reply, PendingReply::Written(_) | PendingReply::Begun(_)))
     }
 
     /// Whether the limits on pending requests allow another one.
     pub(super) fn has_room(&self) -> bool {
-        self.replies.len() < limits::IN_FLIGHT_COUNT_MAX
+        self.replies.len() + self.unlisted < limits::IN_FLIGHT_COUNT_MAX
             && self.request_bytes < limits::IN_FLIGHT_BYTES_MAX
     }
 
@@ -221,6 +230,22 @@ impl ReplyQueue {
         self.replies.push_back(PendingReply::Request(Box::new(request)));
     }
 
+    /// Adds a request to joined appends. It counts against the limits from now on.
+    pub(super) fn join(&mut self, joined: &mut JoinedRequests, args: &mut Vec<Bytes>) {
+        let bytes = memory_of(args);
+        joined.push(args, bytes);
+        self.request_bytes += bytes;
+        self.writes += 1;
+        self.unlisted += 1;
+    }
+
+    pub(super) fn push_joined(&mut self, appends: PendingAppends) {
+        self.request_memory.set(self.request_bytes);
+        self.unlisted -= 1;
+        self.written_bytes = self.written_bytes();
+        self.replies.push_back(PendingReply::Appends(Box::new(appends)));
+    }
+
     /// The buffer for a reply that follows all pending ones: `output` if there are none.
     pub(super) fn tail<'a>(&'a mut self, output: &'a mut BytesMut) -> &'a mut BytesMut {
         if self.replies.is_empty() {
@@ -267,6 +292,13 @@ impl ReplyQueue {
                 }
                 Some(PendingReply::Request(request)) => {
                     self.write_answered(*request, output, port, client);
+                }
+                Some(PendingReply::Appends(appends)) => {
+                    self.request_bytes -= appends.requests.bytes;
+                    self.request_memory.set(self.request_bytes);
+                    self.writes -= appends.requests.count();
+                    self.unlisted -= appends.requests.count() - 1;
+                    appends.write(output, port, client);
                 }
                 Some(PendingReply::Begun(range)) => {
                     self.reads -= 1;

@@ -20,7 +20,7 @@ use streams::query::Query;
 use tokio::io::{AsyncReadExt, ReadBuf};
 use tokio::time::Instant;
 
-use super::pending_request::PendingRequest;
+use super::pending_request::{PendingRequest, memory_of};
 use super::route::{Route, check_command, route};
 use super::socket::Socket;
 use super::{Connection, Phase, WaitingRequest};
@@ -109,6 +109,11 @@ impl<S: Socket> Connection<S> {
         while !self.session.is_quitting && self.has_room() && !self.replies.has_exclusive() {
             let waiting = self.waiting.take().map(|waiting| waiting.row);
             let Some(row) = waiting.or_else(|| self.next_request()) else { break };
+            if self.join(row) {
+                started += 1;
+                continue;
+            }
+            self.end_joining();
             if !self.replies.may_start(row, self.proposes_at_once(row)) {
                 self.waiting = Some(WaitingRequest { row, paused_until: None });
                 break;
@@ -141,6 +146,13 @@ impl<S: Socket> Connection<S> {
                 break;
             }
         }
+        self.end_joining();
+        self.port.counters.commands.add(started);
+        self.note_limits();
+    }
+
+    /// Notes why no further request starts now, and since when.
+    fn note_limits(&mut self) {
         if self.args.is_empty() && self.args.capacity() > limits::IN_FLIGHT_COUNT_MAX {
             self.args = Vec::new();
         }
@@ -156,7 +168,6 @@ impl<S: Socket> Connection<S> {
         } else {
             self.unauthenticated_since.or_else(|| Some(Instant::now()))
         };
-        self.port.counters.commands.add(started);
     }
 
     /// Whether the request in `args` is a group read that is proposed without a probe.
@@ -250,19 +261,14 @@ impl<S: Socket> Connection<S> {
 
     /// Starts the request in `args`.
     fn start(&mut self, row: &'static Row) {
-        if redact::may_show(&row.spec) {
-            let clock = &self.port.clock;
-            let client = &self.session.client;
-            self.port.clients.send_to_monitors(|| {
-                redact::monitor_line(clock.wall_ms(), client.address, &self.args)
-            });
-        }
+        self.port.show_to_monitors(&row.spec, &self.session.client, &self.args);
         if let Some(role) = self.transaction_role(row) {
             return self.transact(row, role);
         }
         let request = match (route(&self.port, &self.session, row, &self.args), &row.handler) {
             (Err(error), _) => Err(error),
             (Ok(_), Handler::Local(run)) => return self.run_local(&row.spec, *run),
+            (Ok(_), Handler::Write(_)) if self.begin_joining(row) => return,
             (Ok(route), _) => self.shard_request(row, route),
         };
         match request {
@@ -427,6 +433,7 @@ impl<S: Socket> Connection<S> {
 
     /// Counts an error, and replies with it if the client wants a reply.
     fn reply_error(&mut self, text: &str) {
+        self.end_joining();
         self.port.record_error(text);
         debezium::check_error(&self.port, &self.session.client, text);
         self.session.is_quitting |= self.session.client.are_replies_withheld();
@@ -453,11 +460,6 @@ impl<S: Socket> Connection<S> {
             counters.record_rejected();
         }
     }
-}
-
-/// The memory that a request's arguments take. Empty arguments take some, too.
-fn memory_of(args: &[Bytes]) -> usize {
-    args.iter().map(|arg| arg.len() + size_of::<Bytes>()).sum()
 }
 
 /// Whether this is an HTTP request. As in Redis, such a connection is closed: a web page may have

@@ -93,6 +93,13 @@ impl<S: Socket> Connection<S> {
         (until > Instant::now()).then_some(until)
     }
 
+    /// Whether the user may make the request in `args`. A denial is not recorded.
+    pub(super) fn is_permitted(&self, spec: &Spec) -> bool {
+        self.session
+            .login()
+            .is_some_and(|login| permissions::check(&login.user, spec, &self.args).is_ok())
+    }
+
     /// Checks whether the request in `args` may start.
     pub(super) fn authorize(&self, spec: &Spec, is_current: bool) -> Result<(), SyntaxError> {
         if !is_current && !matches!(spec.name, "QUIT" | "DISCARD") {

@@ -202,27 +202,53 @@ impl PortState {
         self.statistics.record_error(text);
     }
 
+    pub(crate) fn show_to_monitors(&self, spec: &Spec, client: &Client, args: &[Bytes]) {
+        if redact::may_show(spec) {
+            self.clients.send_to_monitors(|| {
+                redact::monitor_line(self.clock.wall_ms(), client.address, args)
+            });
+        }
+    }
+
     /// Adds a request to the statistics, and to the slow log and LATENCY if it took long enough.
     pub(crate) fn record(&self, request: &AnsweredRequest<'_>) {
         let AnsweredRequest { spec, took, result, args, client } = request;
         client.audit(spec, args, result.text());
+        let failed_count = matches!(result, RequestResult::Failed(_)).into();
+        self.record_each(spec, std::iter::once(*args), failed_count, *took, client);
+    }
+
+    /// As [`PortState::record`] without the audit log, for requests that were answered together.
+    pub(crate) fn record_each<'a>(
+        &self,
+        spec: &'static Spec,
+        requests: impl Iterator<Item = &'a [Bytes]> + Clone,
+        failed_count: usize,
+        took: Duration,
+        client: &Client,
+    ) {
+        let count = requests.clone().count() as u64;
         if let Some(counters) = self.statistics.of(spec) {
-            counters.record(*took, matches!(result, RequestResult::Failed(_)));
+            counters.record(count, failed_count as u64, took);
         }
-        metrics::observe_request(Port::Resp, (!spec.flags.blocking).then_some(*took));
+        metrics::observe_requests(Port::Resp, count, (!spec.flags.blocking).then_some(took));
         let us = took.as_micros();
         let ms = took.as_millis();
         let settings = &self.settings;
         if us >= settings.slow_us.get().into() && redact::may_show(spec) {
-            let slow = SlowRequest {
-                id: 0,
-                at_ms: self.clock.wall_ms(),
-                took: *took,
-                args: redact::for_slow_log(args),
-                client_address: client.address,
-                client_name: client.name(),
-            };
-            self.slow_log.push(slow, settings.slow_count_max.get());
+            let at_ms = self.clock.wall_ms();
+            let client_name = client.name();
+            for args in requests {
+                let slow = SlowRequest {
+                    id: 0,
+                    at_ms,
+                    took,
+                    args: redact::for_slow_log(args),
+                    client_address: client.address,
+                    client_name: client_name.clone(),
+                };
+                self.slow_log.push(slow, settings.slow_count_max.get());
+            }
         }
         let threshold_ms = settings.latency_ms.get();
         if threshold_ms > 0 && ms >= threshold_ms.into() {

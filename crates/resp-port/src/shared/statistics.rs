@@ -39,14 +39,14 @@ pub(crate) struct CommandStats {
 }
 
 impl CommandCounters {
-    pub(crate) fn record(&self, took: Duration, failed: bool) {
+    pub(crate) fn record(&self, count: u64, failed_count: u64, took: Duration) {
         let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-        self.calls.fetch_add(1, Ordering::Relaxed);
-        self.us.fetch_add(us, Ordering::Relaxed);
-        self.failed.fetch_add(failed.into(), Ordering::Relaxed);
+        self.calls.fetch_add(count, Ordering::Relaxed);
+        self.us.fetch_add(us.saturating_mul(count), Ordering::Relaxed);
+        self.failed.fetch_add(failed_count, Ordering::Relaxed);
         // The smallest n with us <= 2^n.
         let bucket = (u64::BITS - us.saturating_sub(1).leading_zeros()) as usize;
-        self.buckets[bucket.min(BUCKETS_COUNT - 1)].fetch_add(1, Ordering::Relaxed);
+        self.buckets[bucket.min(BUCKETS_COUNT - 1)].fetch_add(count, Ordering::Relaxed);
     }
 
     pub(crate) fn record_rejected(&self) {
@@ -223,9 +223,9 @@ mod tests {
     fn calls_are_counted_in_the_smallest_bucket_that_holds_them() {
         let counters = CommandCounters::default();
         for us in [0, 1, 2, 3, 4, 5, 1000, 1024, 1025] {
-            counters.record(Duration::from_micros(us), us == 3);
+            counters.record(1, u64::from(us == 3), Duration::from_micros(us));
         }
-        counters.record(Duration::MAX, false);
+        counters.record(1, 0, Duration::MAX);
         let stats = counters.stats();
         assert_eq!((stats.calls, stats.failed), (10, 1));
         let expected = vec![(1, 2), (2, 3), (4, 5), (8, 6), (1024, 8), (2048, 9), (1 << 31, 10)];

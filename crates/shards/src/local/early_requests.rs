@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::ShardId;
 use parking_lot::Mutex;
-use replication::requests::gateway::handle::{PENDING_OVERHEAD_BYTES, Request};
+use replication::requests::gateway::handle::{PENDING_OVERHEAD_BYTES, Request, overhead_bytes};
 use replication::requests::routing::Table;
 use shard_api::ProposeError;
 use tokio::time::Instant;
@@ -42,14 +42,13 @@ impl EarlyRequests {
 
     pub(super) fn push(&self, shard: ShardId, request: Request) {
         let bytes = match &request {
-            Request::Write { command, .. } => command.approximate_bytes(),
-            Request::Read { query, .. } => query.approximate_bytes(),
+            Request::Write { command, .. } => command.approximate_bytes() + overhead_bytes(command),
+            Request::Read { query, .. } => query.approximate_bytes() + PENDING_OVERHEAD_BYTES,
         };
         let mut waiting = self.waiting.lock();
         if waiting.closed {
             return request.answer(Err(ProposeError::Expired));
         }
-        let bytes = bytes + PENDING_OVERHEAD_BYTES;
         if waiting.bytes + bytes > self.bytes_max {
             return request.answer(Err(ProposeError::Overloaded(
                 "too many requests wait for the cluster to form",

@@ -72,7 +72,7 @@ impl Shards for ShardService {
     }
 
     fn write_next(&self, pipeline: &Pipeline, shard: ShardId, command: Command) -> Pending {
-        let turn = pipeline.add(shard, command.needs_disk_space());
+        let turn = pipeline.add(command.requests_count(), shard, command.needs_disk_space());
         self.parts().intake.write(shard, command, turn)
     }
 

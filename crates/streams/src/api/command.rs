@@ -21,6 +21,7 @@ use super::texts::Texts;
 pub(crate) mod properties;
 mod table;
 
+pub use super::appends::Appends;
 pub use super::key::{ExpireCondition, ExpireTime};
 pub use super::read::{Prospect, ReadFrom, ReadGroup, ReadLimits};
 
@@ -35,6 +36,8 @@ pub enum Command {
     Add(Add),
     /// XADD with IFLAST: refused unless this is the stream's last id.
     AddIfLast { last_id: EntryId, add: Add },
+    /// Several XADD of a pipeline. [`Reply::of_append`](super::reply::Reply::of_append) divides the reply.
+    AddEach(Appends),
     /// XADDALL. The reply has the ids of the entries.
     AddAll(AddAll),
     /// XSCHEDULE.
@@ -418,4 +421,21 @@ impl Step {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stamp {
     pub now_ms: u64,
+}
+
+impl Add {
+    /// Whether it has an automatic id and no option, so that it can be one of [`Appends`].
+    pub fn is_plain(&self) -> bool {
+        matches!(
+            self,
+            Self {
+                key: _,
+                fields: _,
+                id: AddId::Auto,
+                must_exist: false,
+                trim: None,
+                producer: None
+            }
+        )
+    }
 }

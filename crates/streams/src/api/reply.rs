@@ -356,3 +356,17 @@ pub struct GroupStatus {
     /// Entries that were trimmed or deleted before the group had handled them, while it had a policy.
     pub lost_count: u64,
 }
+
+impl<E: Clone> Reply<E> {
+    /// The reply to one append of an [`AddEach`](super::command::Command::AddEach). That of the command has
+    /// all ids, or a reply for each append if any was refused, or one refusal for all.
+    #[must_use]
+    pub fn of_append(&self, place: usize) -> Self {
+        let own = match self {
+            Self::Ids(ids) => ids.get(place).copied().map(Self::Added),
+            Self::Transaction(replies) => replies.get(place).cloned(),
+            _ => None,
+        };
+        own.unwrap_or_else(|| self.clone())
+    }
+}

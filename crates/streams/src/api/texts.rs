@@ -7,37 +7,42 @@ use bytes::Bytes;
 
 use super::number::{number_len, read_number, write_number};
 
-/// A list of byte strings: name, value, name, value.
+/// A list of byte strings: name, value, name, value. `B` owns or borrows their bytes.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Texts {
+pub struct Texts<B = Bytes> {
     count: usize,
     /// The length and the bytes of each text.
-    encoded: Bytes,
+    encoded: B,
 }
 
 impl Texts {
     /// A copy of these texts.
     pub fn of(texts: impl IntoIterator<Item: AsRef<[u8]>, IntoIter: Clone>) -> Self {
         let texts = texts.into_iter();
-        let lengths = texts.clone().map(|text| text.as_ref().len());
-        let bytes = lengths.map(|length| number_len(length as u64) + length).sum();
-        let mut count = 0;
-        let mut encoded = Vec::with_capacity(bytes);
-        for text in texts {
-            write_number(text.as_ref().len() as u64, |byte| encoded.push(byte));
-            encoded.extend_from_slice(text.as_ref());
-            count += 1;
-        }
+        let mut encoded = Vec::with_capacity(encoded_bytes(texts.clone()));
+        let count = write_texts(&mut encoded, texts);
         Self { count, encoded: encoded.into() }
     }
 
+    /// Each name and value, as a slice that shares the memory of the list.
+    pub fn slices(&self) -> impl Iterator<Item = Bytes> {
+        self.iter().map(|text| self.encoded.slice_ref(text))
+    }
+}
+
+impl<B: AsRef<[u8]>> Texts<B> {
     /// `encoded` must contain exactly `count` texts.
-    pub(crate) fn of_encoded(count: usize, encoded: Bytes) -> Self {
+    pub(crate) fn of_encoded(count: usize, encoded: B) -> Self {
         Self { count, encoded }
     }
 
     pub(crate) fn encoded(&self) -> &[u8] {
-        &self.encoded
+        self.encoded.as_ref()
+    }
+
+    /// Whether the bytes are as many texts as the count says, and nothing else.
+    pub(super) fn is_whole(&self) -> bool {
+        self.iter().count() == self.count && encoded_bytes(self.iter()) == self.encoded_bytes()
     }
 
     /// The number of names and values together.
@@ -52,7 +57,7 @@ impl Texts {
 
     /// The bytes of all names and values, with their lengths.
     pub fn encoded_bytes(&self) -> usize {
-        self.encoded.len()
+        self.encoded().len()
     }
 
     /// The value of the first field with this name.
@@ -67,17 +72,26 @@ impl Texts {
 
     /// Each name and value.
     pub fn iter(&self) -> impl Iterator<Item = &[u8]> + Clone {
-        each_text(&self.encoded)
-    }
-
-    /// Each name and value, as a slice that shares the memory of the list.
-    pub fn slices(&self) -> impl Iterator<Item = Bytes> {
-        self.iter().map(|text| self.encoded.slice_ref(text))
+        each_text(self.encoded())
     }
 }
 
-/// The texts of an encoded list. Ends early if the list is damaged.
-#[inline]
+/// What [`write_texts`] writes.
+pub(super) fn encoded_bytes(texts: impl Iterator<Item: AsRef<[u8]>>) -> usize {
+    texts.map(|text| text.as_ref().len()).map(|length| number_len(length as u64) + length).sum()
+}
+
+/// Appends the length and the bytes of each text. Returns their number.
+pub(super) fn write_texts(to: &mut Vec<u8>, texts: impl Iterator<Item: AsRef<[u8]>>) -> usize {
+    let mut count = 0;
+    for text in texts {
+        write_number(text.as_ref().len() as u64, |byte| to.push(byte));
+        to.extend_from_slice(text.as_ref());
+        count += 1;
+    }
+    count
+}
+
 /// The value of the first field with this name, among encoded names and values.
 pub(crate) fn value_of<'a>(encoded: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
     let mut texts = each_text(encoded);
@@ -85,6 +99,8 @@ pub(crate) fn value_of<'a>(encoded: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
     fields.find(|(own, _)| *own == name).map(|(_, value)| value)
 }
 
+/// The texts of an encoded list. Ends early if the list is damaged.
+#[inline]
 pub(crate) fn each_text(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
     std::iter::from_fn(move || {
         let (length, used) = read_number(rest)?;

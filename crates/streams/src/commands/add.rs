@@ -109,7 +109,7 @@ impl Stream {
     }
 }
 
-pub(super) fn next_id(last: EntryId, now_ms: u64, wanted: AddId) -> Result<EntryId, Refusal> {
+pub(crate) fn next_id(last: EntryId, now_ms: u64, wanted: AddId) -> Result<EntryId, Refusal> {
     let after_last = last.next().ok_or(Refusal::IdsExhausted)?;
     let id = match wanted {
         AddId::Auto if now_ms > last.ms => EntryId::new(now_ms, 0),

@@ -8,8 +8,8 @@ use crate::api::reply::Reply;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    /// Applies a command. Transactions, scripts and splits do nothing here: the caller applies their
-    /// steps.
+    /// Applies a command. Transactions, joined appends, scripts and splits do nothing here: the caller
+    /// applies their steps.
     pub(crate) fn run(&mut self, command: &Command) -> Outcome {
         self.check_names(command)?;
         self.load_named(command)?;
@@ -97,6 +97,7 @@ impl ApplyContext<'_> {
             Command::ClampTimes => self.clamp_times(),
             Command::WriteOff(all) => self.write_off(all),
             Command::Transaction(_)
+            | Command::AddEach(_)
             | Command::Script(_)
             | Command::Split { .. }
             | Command::Void => Ok(Reply::Nil),

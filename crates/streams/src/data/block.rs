@@ -346,7 +346,7 @@ impl OpenBlock {
     }
 
     /// Appends an entry. Its id must be above the last one.
-    pub(crate) fn push(&mut self, id: EntryId, fields: &Texts) {
+    pub(crate) fn push(&mut self, id: EntryId, fields: &Texts<impl AsRef<[u8]>>) {
         debug_assert!(self.entries == 0 || id > self.last, "ids ascend");
         let ms = id.ms - self.base.ms;
         let seq = if ms == 0 { id.seq - self.base.seq } else { id.seq };
@@ -398,7 +398,7 @@ impl OpenBlock {
     }
 
     /// Whether these fields have the names of the first entry, in the same order.
-    pub(crate) fn has_names(&self, fields: &Texts) -> bool {
+    pub(crate) fn has_names(&self, fields: &Texts<impl AsRef<[u8]>>) -> bool {
         self.entries().next().is_some_and(|first| {
             first.texts_count == fields.count()
                 && each_text(first.texts).step_by(2).eq(fields.names())

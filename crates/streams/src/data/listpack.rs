@@ -13,7 +13,7 @@ use base::EntryId;
 use crate::api::texts::Texts;
 
 /// The size of a node with its first entry.
-pub(crate) fn node_bytes(fields: &Texts) -> u32 {
+pub(crate) fn node_bytes(fields: &Texts<impl AsRef<[u8]>>) -> u32 {
     const HEADER_AND_END: u32 = 7;
     const COUNTS: u32 = 2 * 2;
     const TERMINATOR: u32 = 2;
@@ -24,7 +24,12 @@ pub(crate) fn node_bytes(fields: &Texts) -> u32 {
 }
 
 /// The size that an entry adds to a node whose first entry ever had the id `base`.
-pub(crate) fn entry_bytes(fields: &Texts, same_names: bool, base: EntryId, id: EntryId) -> u32 {
+pub(crate) fn entry_bytes(
+    fields: &Texts<impl AsRef<[u8]>>,
+    same_names: bool,
+    base: EntryId,
+    id: EntryId,
+) -> u32 {
     const FLAGS: u32 = 2;
     let pairs = (fields.count() / 2) as i64;
     let ms = integer_bytes(id.ms.wrapping_sub(base.ms) as i64);

@@ -269,7 +269,12 @@ impl Stream {
     }
 
     /// Appends an entry, whose id must be above the last one. Returns whether that sealed a block.
-    pub(crate) fn append(&mut self, id: EntryId, fields: &Texts, settings: &ShardSettings) -> bool {
+    pub(crate) fn append(
+        &mut self,
+        id: EntryId,
+        fields: &Texts<impl AsRef<[u8]>>,
+        settings: &ShardSettings,
+    ) -> bool {
         self.raise_ahead_counts(id);
         let last_bytes = self.tail.as_ref().map_or(0, |tail| tail.open.bytes_count());
         let sealed = match &self.tail {

@@ -25,7 +25,7 @@ impl Tail {
     pub(super) fn with_first(
         number: BlockNumber,
         id: EntryId,
-        fields: &Texts,
+        fields: &Texts<impl AsRef<[u8]>>,
         last_bytes: usize,
     ) -> Self {
         let mut open = OpenBlock::after(last_bytes, id);
@@ -44,7 +44,7 @@ impl Tail {
     pub(super) fn is_full_for(
         &self,
         id: EntryId,
-        fields: &Texts,
+        fields: &Texts<impl AsRef<[u8]>>,
         settings: &ShardSettings,
     ) -> bool {
         u64::from(self.listpack_bytes) + fields.text_bytes() as u64 >= settings.block_bytes()
@@ -52,7 +52,7 @@ impl Tail {
             || id <= self.open.last()
     }
 
-    pub(super) fn push(&mut self, id: EntryId, fields: &Texts) {
+    pub(super) fn push(&mut self, id: EntryId, fields: &Texts<impl AsRef<[u8]>>) {
         let same = self.open.has_names(fields);
         let bytes = listpack::entry_bytes(fields, same, self.open.base(), id);
         self.listpack_bytes = self.listpack_bytes.saturating_add(bytes);

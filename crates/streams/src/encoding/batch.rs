@@ -123,8 +123,11 @@ const OTHER_BYTES: usize = 48;
 /// About the size of an encoded command. With this much room, a batch of appends is not copied as
 /// it grows, and takes no more memory in the journal's cache than it needs.
 fn likely_bytes(command: &Command) -> usize {
-    let Command::Add(add) = command else { return OTHER_BYTES };
-    add.key.len() + add.fields.encoded_bytes() + 10
+    match command {
+        Command::Add(add) => add.key.len() + add.fields.encoded_bytes() + 10,
+        Command::AddEach(_) => command.approximate_bytes(),
+        _ => OTHER_BYTES,
+    }
 }
 
 fn put_run(buffer: &mut Vec<u8>, run: &CommandRun, version: u8) {

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::api::command::{AutoClaim, Command, Nack, Step, Transaction};
+use crate::api::command::{Appends, AutoClaim, Command, Nack, Step, Transaction};
 use crate::api::delivery::Fetch;
 use crate::api::error::Fault;
 use crate::api::policy::RedriveRange;
@@ -248,6 +248,11 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_tag(Tag::Restore);
             put_piece(to, *attempt, piece);
         }
+        Command::AddEach(appends) => {
+            to.put_tag(Tag::AddEach);
+            to.put_list(appends.keys(), |to, key| to.put_bytes(key));
+            to.put_bytes(appends.encoded());
+        }
         Command::AddAll(add) => put_add_all(to, add),
         Command::Schedule(schedule) => {
             to.put_tag(Tag::Schedule);
@@ -452,6 +457,10 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             start: read_start(from)?,
             policy: Box::new(read_policy(from)?),
         },
+        Tag::AddEach => {
+            let appends = Appends::of_encoded(from.list(Reader::bytes)?, from.bytes()?);
+            Command::AddEach(appends.ok_or_else(|| from.damaged("appends"))?)
+        }
         Tag::AddAll => Command::AddAll(read_add_all(from)?),
         Tag::Schedule => Command::Schedule(read_schedule(from)?),
         Tag::Unschedule => Command::Unschedule { key: from.bytes()?, name: from.bytes()? },

@@ -70,7 +70,7 @@ pub(crate) trait Put {
     }
 
     /// The same bytes as a list of byte strings.
-    fn put_texts(&mut self, texts: &Texts) {
+    fn put_texts(&mut self, texts: &Texts<impl AsRef<[u8]>>) {
         self.put_size(texts.count());
         self.put_raw(texts.encoded());
     }

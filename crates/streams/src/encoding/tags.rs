@@ -104,6 +104,7 @@ tags! {
         UpdatePolicyWithQuotas = 203,
         NackWithReason = 204,
         CronsDue = 205,
+        AddEach = 206,
     }
 }
 

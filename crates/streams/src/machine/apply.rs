@@ -50,6 +50,9 @@ impl State {
         if self.slots.owned.is_some() && !self.owns(command.keys()) {
             return Ok(Applied { reply: Reply::Refused(Refusal::Misplaced), events: Vec::new() });
         }
+        if let Command::AddEach(appends) = command {
+            return self.add_each(blocks, stamp, appends);
+        }
         if let Err(full) = self.check_backlog(stamp, command) {
             return Ok(Applied { reply: Reply::Refused(full), events: Vec::new() });
         }

@@ -11,6 +11,7 @@ mod defaults;
 mod encodings;
 mod eviction;
 mod increments;
+mod joined_appends;
 mod long_ranges;
 mod lost_blocks;
 mod ordering;

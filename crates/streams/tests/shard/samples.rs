@@ -72,6 +72,7 @@ pub(crate) fn commands() -> Vec<Command> {
         collections::commands(),
         rules_13::commands(),
         quotas::commands(),
+        vec![crate::joined_appends::joined(&["a", "b", "a"].map(b), "v")],
     ]
     .concat()
 }

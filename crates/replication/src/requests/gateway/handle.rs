@@ -77,6 +77,11 @@ pub struct NextMap {
 /// connections: 1,404 bytes, the command included.
 pub const PENDING_OVERHEAD_BYTES: usize = 1_300;
 
+/// Joined appends count as they would one by one, so that the limits mean the same for them.
+pub fn overhead_bytes(command: &Command) -> usize {
+    command.requests_count() * PENDING_OVERHEAD_BYTES
+}
+
 /// With so many bytes pending, a gateway is *crowded*: some 3,600 small commands. They fill all calls that
 /// it may have in flight, and are fewer than its backlog ever refuses.
 const CROWDED_BYTES: usize = 5 << 20;
@@ -146,7 +151,8 @@ impl Handle {
         turn: Turn,
     ) {
         let bytes = command.approximate_bytes();
-        if !self.budget.take(bytes + PENDING_OVERHEAD_BYTES) {
+        let charged_bytes = bytes + overhead_bytes(&command);
+        if !self.budget.take(charged_bytes) {
             let over =
                 ProposeError::Overloaded("memory for pending commands is exhausted on this node");
             turn.note_failed(&over);
@@ -157,7 +163,7 @@ impl Handle {
         let request = GatewayRequest::Write { command, answer, bytes, send_state, turn };
         if self.requests.send(request).is_err() {
             // The node is stopping. The sender of the reply is dropped with the request.
-            self.budget.give_back(bytes + PENDING_OVERHEAD_BYTES);
+            self.budget.give_back(charged_bytes);
         }
     }
 

@@ -59,6 +59,7 @@ impl Gateway {
             write.answered = true;
         }
         self.writes.truncate(numbered);
+        self.count_requests();
         self.drop_answered();
         requests.extend(self.reads.take_requests());
         requests

@@ -8,6 +8,7 @@ use streams::Texts;
 use streams::command::{Add, AddId};
 use streams::query::Query;
 
+use super::handle::PENDING_OVERHEAD_BYTES;
 use super::*;
 use crate::requests::gateway::handle::Handle;
 use crate::requests::queued::{Caller, Queries};
@@ -35,6 +36,7 @@ fn write(uncertain_sends: u32, deadline: Instant) -> (PendingWrite, Answer) {
         command,
         bytes,
         charged_bytes,
+        requests_count: 1,
         waiter: Some(answer),
         send_state,
         turn: Turn::default(),
@@ -80,7 +82,7 @@ async fn the_later_appends_of_a_pipeline_expire_with_an_earlier_one() {
     let (mut writes, answers): (VecDeque<PendingWrite>, Vec<Answer>) = made.into_iter().unzip();
     let pipeline = Pipeline::default();
     for at in [0, 2] {
-        writes[at].turn = pipeline.add(ShardId(0), true);
+        writes[at].turn = pipeline.add(1, ShardId(0), true);
     }
     expire_writes(&mut writes, 0, now);
     let answers: Vec<_> = answers.into_iter().map(|mut answer| answer.try_recv().ok()).collect();

@@ -314,9 +314,7 @@ fn wake_nobody<R>(reply_to: R) -> Action<R> {
 /// Adds the entries that a command appends, if it succeeds, to the counts by key. Readers of entries
 /// that are not counted are woken when those are applied.
 pub(super) fn count_appends<'a>(command: &'a Command, counts: &mut BTreeMap<&'a Bytes, u64>) {
-    if let Some((key, count)) = command.appends() {
-        *counts.entry(key).or_default() += count;
-    }
+    command.count_appends(|key, count| *counts.entry(key).or_default() += count);
     let Command::Transaction(transaction) = command else { return };
     for step in &transaction.steps {
         if let Step::Command(command) = step {

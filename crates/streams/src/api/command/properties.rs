@@ -146,14 +146,28 @@ impl<'a> Properties<'a> {
 }
 
 impl Command {
-    /// The stream to which a plain append adds entries if it succeeds, and their number. `None` for any
+    /// The stream to which a single append adds entries if it succeeds, and their number. `None` for any
     /// other command, even a transaction or a script that appends.
-    pub fn appends(&self) -> Option<(&Bytes, u64)> {
+    pub(crate) fn appends(&self) -> Option<(&Bytes, u64)> {
         match self {
             Self::Add(add) | Self::AddIfLast { add, .. } => Some((&add.key, 1)),
             Self::AddAll(add) => Some((&add.key, add.entries.len() as u64)),
             _ => None,
         }
+    }
+
+    /// Calls `count` with the stream and the entries of each append, but not of steps or scripts.
+    pub fn count_appends<'a>(&'a self, mut count: impl FnMut(&'a Bytes, u64)) {
+        if let Self::AddEach(appends) = self {
+            appends.iter().for_each(|(key, _)| count(key, 1));
+        } else if let Some((key, entries)) = self.appends() {
+            count(key, entries);
+        }
+    }
+
+    /// The requests of clients that the command stands for.
+    pub fn requests_count(&self) -> usize {
+        if let Self::AddEach(appends) = self { appends.count() } else { 1 }
     }
 
     /// Every key that the command names, in its order.

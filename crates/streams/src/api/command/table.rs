@@ -27,6 +27,8 @@ impl Command {
             // Entries
             Self::Add(add) => appends(Streams, add),
             Self::AddIfLast { add, .. } => appends(Policies, add),
+            Self::AddEach(appends) => grows(Feature::JoinedAppends, Many(appends.keys()))
+                .with_bytes(appends.encoded().len()),
             Self::AddAll(add) => {
                 grows(unless_renamed(AtomicAppends, add.producer.as_ref()), One(&add.key))
                     .creating(&add.key)

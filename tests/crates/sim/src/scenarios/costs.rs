@@ -73,7 +73,7 @@ fn appends_cost_no_more_syncs_frames_and_allocations_than_they_did() {
         for (connections, pipeline, turns, limits) in [
             (1, 1, 300, Costs { syncs: 3.2, frames: 4.5, allocations: 152.0 }),
             (50, 1, 60, Costs { syncs: 0.27, frames: 0.6, allocations: 37.0 }),
-            (50, 16, 10, Costs { syncs: 0.03, frames: 0.04, allocations: 15.5 }),
+            (50, 16, 10, Costs { syncs: 0.03, frames: 0.04, allocations: 5.3 }),
         ] {
             measure(cluster, connections, pipeline, turns).await.assert_within(&limits);
         }
@@ -100,7 +100,7 @@ fn a_payload_takes_new_memory_no_more_often_than_it_did() {
         }
         let times = (fuzz::allocations_bytes() - before) as f64 / (appended * PAYLOAD_BYTES) as f64;
         println!("{times:.2} bytes are allocated for each one");
-        assert!(times <= 21.5, "{times:.2}");
+        assert!(times <= 18.8, "{times:.2}");
     });
 }
 

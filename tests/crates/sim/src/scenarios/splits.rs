@@ -55,7 +55,7 @@ impl Cluster {
     }
 
     /// Sends requests, each written as one line, together.
-    async fn ask(&self, node: NodeId, lines: &[&str]) -> Vec<Value> {
+    pub(super) async fn ask(&self, node: NodeId, lines: &[&str]) -> Vec<Value> {
         let requests: Vec<Vec<&str>> = lines.iter().map(|it| it.split(' ').collect()).collect();
         self.connect(node).send(&requests).await
     }
@@ -95,6 +95,29 @@ fn pipelined_commands_keep_their_order_across_a_split() {
                 [1, 1, 2, 2].repeat(3).into_iter().map(Value::Integer).collect::<Vec<_>>();
             let mut connection = cluster.connect(node);
             while cluster.node(node).map().len() == 1 {
+                assert_eq!(connection.send(&requests).await, expected, "seed {}", cluster.seed());
+            }
+        };
+        tokio::join!(join_all(cluster.all().into_iter().map(client)), cluster.split(OLD, MIDDLE));
+    });
+}
+
+#[test]
+fn joined_appends_are_divided_by_a_split_and_each_gets_its_own_reply() {
+    scenario_with(one_shard, async |cluster| {
+        let client = async |node: NodeId| {
+            let [stays, departs] = [STAYS, DEPARTS].map(|tag| format!("{{{tag}}}{node}"));
+            // Behind these ids, each stream numbers its entries by itself.
+            let starts = [
+                format!("XADD {stays} 7000000000000-0 f v"),
+                format!("XADD {departs} 8000000000000-0 f v"),
+            ];
+            cluster.ask(node, &[&starts[0], &starts[1]]).await;
+            let requests = [&departs, &stays, &departs].map(|key| vec!["XADD", key, "*", "f", "v"]);
+            let mut connection = cluster.connect(node);
+            for turn in (1..).take_while(|_| cluster.node(node).map().len() == 1) {
+                let expected = [(8, 2 * turn - 1), (7, turn), (8, 2 * turn)]
+                    .map(|(ms, seq)| Value::bulk(&format!("{ms}000000000000-{seq}")));
                 assert_eq!(connection.send(&requests).await, expected, "seed {}", cluster.seed());
             }
         };

@@ -95,3 +95,34 @@ fn the_lease_outlasts_a_failover_of_the_meta_group() {
         }
     });
 }
+
+#[test]
+fn each_append_of_a_pipeline_has_its_own_permission_and_its_place_among_the_replies() {
+    scenario_with(
+        |options| options.shards = 1,
+        async |cluster| {
+            let append = "XADD own * f v";
+            let exchange = [
+                ("ACL SETUSER u on >secret ~own* +@all", "OK"),
+                ("AUTH u secret", "OK"),
+                ("SET own-text v", "OK"),
+                ("XADD own 7000000000000-0 f v", "0-0"),
+                (append, "0-1"),
+                ("XADD foreign * f v", "NOPERM"),
+                (append, "0-2"),
+                ("XADD own-text * f v", "WRONGTYPE"),
+                (append, "0-3"),
+                ("NONSENSE", "unknown"),
+                (append, "0-4"),
+                ("XADD own * f v g", "wrong number"),
+                (append, "0-5"),
+                ("XLEN own", "6"),
+            ];
+            let replies = cluster.ask(NodeId(1), &exchange.map(|(line, _)| line)).await;
+            assert_eq!(replies.len(), exchange.len());
+            for ((line, expected), reply) in exchange.iter().zip(replies) {
+                assert!(reply.to_string().contains(expected), "{line}: {reply}");
+            }
+        },
+    );
+}

@@ -1,0 +1,104 @@
+//! Plain appends of a pipeline that reach their shard as one command, and how its answer becomes a reply
+//! to each. Which requests are joined is up to `joining`.
+
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use base::ShardId;
+use bytes::{Bytes, BytesMut};
+use dialect::commands::xadd;
+use dialect::protocol::reply::{self, ReplyForm};
+use dialect::spec::Spec;
+use resp::{Protocol, Writer};
+use shard_api::{Outcome, Pending};
+use streams::command::{Appends, Command};
+
+use super::pending_request::poll_into;
+use crate::no_reply::{RequestKind, propose_error_text};
+use crate::shared::clients::Client;
+use crate::shared::debezium;
+use crate::shared::port::PortState;
+
+/// Requests that are [plain](xadd::plain), to streams of one shard.
+pub(super) struct JoinedRequests {
+    pub(super) spec: &'static Spec,
+    pub(super) shard: ShardId,
+    /// The arguments of all, and how many belong to each.
+    args: Vec<Bytes>,
+    args_counts: Vec<usize>,
+    /// The memory that they take.
+    pub(super) bytes: usize,
+}
+
+impl JoinedRequests {
+    pub(super) fn new(spec: &'static Spec, shard: ShardId) -> Self {
+        Self { spec, shard, args: Vec::new(), args_counts: Vec::new(), bytes: 0 }
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.args_counts.len()
+    }
+
+    /// Takes the arguments of a further request.
+    pub(super) fn push(&mut self, args: &mut Vec<Bytes>, bytes: usize) {
+        self.args_counts.push(args.len());
+        self.args.append(args);
+        self.bytes += bytes;
+    }
+
+    pub(super) fn command(&self) -> Command {
+        let appends = self.each().filter_map(xadd::plain);
+        Command::AddEach(Appends::of(appends.map(|(key, fields)| (key, fields.iter()))))
+    }
+
+    /// The arguments of each request.
+    fn each(&self) -> impl Iterator<Item = &[Bytes]> + Clone {
+        self.args_counts.iter().scan(&self.args[..], |rest, count| rest.split_off(..*count))
+    }
+}
+
+/// Joined requests that their shard has yet to answer.
+pub(super) struct PendingAppends {
+    pub(super) requests: JoinedRequests,
+    pub(super) answer: Pending,
+    pub(super) protocol: Protocol,
+    /// By the monotonic clock.
+    pub(super) started_at: Duration,
+    pub(super) outcome: Option<Outcome>,
+}
+
+impl PendingAppends {
+    pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        poll_into(&mut self.outcome, &mut self.answer, context)
+    }
+
+    /// Writes the reply to each request.
+    pub(super) fn write(self, output: &mut BytesMut, port: &PortState, client: &Client) {
+        let Self { requests, protocol, started_at, outcome: Some(outcome), .. } = self else {
+            return;
+        };
+        let mut out = Writer::new(output, protocol);
+        let outcome = outcome.map_err(|error| {
+            error
+                .explained(propose_error_text(&error, RequestKind::Write), || port.shards.missing())
+        });
+        let mut failed_count = 0;
+        for place in 0..requests.count() {
+            let error = match &outcome {
+                Ok(reply) => reply::write(&mut out, &reply.of_append(place), ReplyForm::NullString),
+                Err(text) => {
+                    out.error(text);
+                    Some(text.clone().into())
+                }
+            };
+            if let Some(text) = error {
+                failed_count += 1;
+                port.record_error(&text);
+                debezium::check_error(port, client, &text);
+            }
+        }
+        port.counters.changes.add(requests.count() - failed_count);
+        let took = port.clock.monotonic() - started_at;
+        port.record_each(requests.spec, requests.each(), failed_count, took, client);
+    }
+}

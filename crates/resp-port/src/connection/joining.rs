@@ -1,0 +1,64 @@
+//! Joins consecutive plain appends that are in the input buffer. None waits for a later one.
+//!
+//! The first passes every check of a request. What concerns the connection or the shard then holds for
+//! the others, which need only their own permission and size.
+
+use base::{Feature, ShardId};
+use bytes::Bytes;
+use dialect::commands::xadd;
+use streams::command::Appends;
+
+use super::Connection;
+use super::appends::{JoinedRequests, PendingAppends};
+use super::socket::Socket;
+use crate::session::ReplyMode;
+use crate::table::Row;
+
+impl<S: Socket> Connection<S> {
+    /// Takes the request in `args` as the first of joined appends, if it can be and more input follows.
+    pub(super) fn begin_joining(&mut self, row: &'static Row) -> bool {
+        if !self.input.is_empty()
+            && self.session.reply_mode == ReplyMode::On
+            && let Some(shard) = self.shard_of_plain_append(row)
+            && self.port.shards.format().has(Feature::JoinedAppends)
+        {
+            let joined = self.joined.insert(JoinedRequests::new(&row.spec, shard));
+            self.replies.join(joined, &mut self.args);
+        }
+        self.joined.is_some()
+    }
+
+    /// Takes the request in `args` if it can follow the appends that are being joined.
+    pub(super) fn join(&mut self, row: &'static Row) -> bool {
+        let fits = self.joined.as_ref().is_some_and(|joined| {
+            Appends::have_room(joined.count(), joined.bytes)
+                && self.shard_of_plain_append(row) == Some(joined.shard)
+                && self.is_permitted(&row.spec)
+        });
+        if fits && let Some(joined) = &mut self.joined {
+            self.port.show_to_monitors(&row.spec, &self.session.client, &self.args);
+            self.replies.join(joined, &mut self.args);
+        }
+        fits
+    }
+
+    /// Proposes the joined appends. It must come before any later request starts or gets a reply.
+    pub(super) fn end_joining(&mut self) {
+        let Some(requests) = self.joined.take() else { return };
+        self.session.add_written(std::iter::once(requests.shard));
+        self.replies.push_joined(PendingAppends {
+            answer: self.port.shards.write_next(&self.pipeline, requests.shard, requests.command()),
+            requests,
+            protocol: self.session.protocol,
+            started_at: self.port.clock.monotonic(),
+            outcome: None,
+        });
+    }
+
+    /// `None` for any other request in `args`, and for an entry that is too large.
+    fn shard_of_plain_append(&self, row: &Row) -> Option<ShardId> {
+        let (key, fields) = xadd::plain(&self.args).filter(|_| row.spec.name == "XADD")?;
+        let bytes: usize = fields.iter().map(Bytes::len).sum();
+        (bytes <= self.port.options.entry_bytes_max).then(|| self.port.shards.shard_of(key))
+    }
+}

@@ -1,0 +1,81 @@
+//! Applies joined appends. Each key is looked up once. An append to a stream that needs no check goes
+//! straight into its block; any other takes the way of a single XADD.
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::command::{Add, AddId, Appends, Command, Stamp};
+use crate::api::error::Fault;
+use crate::api::event::Event;
+use crate::api::id::StreamNumber;
+use crate::api::limits::NAME_BYTES_MAX;
+use crate::api::reply::Reply;
+use crate::api::texts::Texts;
+use crate::commands::add::next_id;
+use crate::data::block::Blocks;
+use crate::shard::dirty;
+use crate::shard::state::State;
+
+use super::step::Applied;
+
+impl State {
+    pub(super) fn add_each(
+        &mut self,
+        blocks: &dyn Blocks,
+        stamp: Stamp,
+        appends: &Appends,
+    ) -> Result<Applied, Fault> {
+        self.clock = self.clock.max(stamp);
+        let mut ready: Vec<_> = appends.keys().iter().map(|key| self.ready_stream(key)).collect();
+        let mut ids = Vec::with_capacity(appends.count());
+        let mut refusals = Vec::new();
+        let mut events = Vec::with_capacity(appends.count());
+        for (turn, (place, fields)) in appends.by_place().enumerate() {
+            let key = appends.keys()[place].clone();
+            if let Some(id) = ready[place].and_then(|number| self.append_to(number, &fields)) {
+                ids.push(id);
+                events.push(Event::Added { key, id });
+                continue;
+            }
+            let add = Add { key, fields: Texts::of(fields.iter()), ..Add::default() };
+            let applied = self.apply(blocks, stamp, &Command::Add(add))?;
+            events.extend(applied.events);
+            match applied.reply {
+                Reply::Added(id) => ids.push(id),
+                refusal => refusals.push((turn, refusal)),
+            }
+            ready[place] = self.ready_stream(&appends.keys()[place]);
+        }
+        self.touch_changed(&events);
+        if refusals.is_empty() {
+            return Ok(Applied { reply: Reply::Ids(ids), events });
+        }
+        let mut replies = Vec::from_iter(ids.into_iter().map(Reply::Added));
+        refusals.into_iter().for_each(|(turn, refusal)| replies.insert(turn, refusal));
+        Ok(Applied { reply: Reply::Transaction(replies), events })
+    }
+
+    /// The stream of a key, if it is in memory, has not expired, and has neither a bound nor a watcher.
+    fn ready_stream(&self, key: &Bytes) -> Option<StreamNumber> {
+        let stream = self.loaded(key)?;
+        let needs_check = stream.value.is_some()
+            || stream.is_expired(self.clock.now_ms)
+            || stream.may_have_bound
+            || stream.watched.is_some()
+            || key.len() > NAME_BYTES_MAX;
+        (!needs_check).then_some(stream.number)
+    }
+
+    /// `None` if the stream has no id left.
+    fn append_to(&mut self, number: StreamNumber, fields: &Texts<&[u8]>) -> Option<EntryId> {
+        let settings = self.settings;
+        let now_ms = self.clock.now_ms;
+        let stream = self.numbered_mut(number)?;
+        let id = next_id(stream.last_id, now_ms, AddId::Auto).ok()?;
+        if stream.append(id, fields, &settings) {
+            self.dirty.parts += dirty::SEALED_BLOCK_PARTS;
+        }
+        self.dirty.bytes += dirty::ADDED_ENTRY_BYTES + fields.encoded_bytes();
+        Some(id)
+    }
+}
