@@ -42,13 +42,15 @@ tests() {
     case $form in
     short) run_tests ;;
     ci) run_tests --include-ignored --skip long:: --skip apply_costs ;;
-    long)
-        export WEIR_TEST_RELEASED=$cache/released
-        for commit in 0deac5c f68b2b6 6af96ef 0277910; do tests/data/released/build "$WEIR_TEST_RELEASED" $commit; done
-        run_tests --include-ignored
-        ;;
+    long) build_releases && run_tests --include-ignored ;;
     esac
 }
+build_releases() {
+    export WEIR_TEST_RELEASED=$cache/released
+    for commit in 0deac5c f68b2b6 6af96ef 0277910; do tests/data/released/build "$WEIR_TEST_RELEASED" $commit || return; done
+}
+# Only the mixed clusters of the long form.
+releases() { build_releases && run_tests --ignored upgrade::long::; }
 # The other forms run the same tests, but only this one shows that they pass without optimisation.
 short() { env -u WEIR_TEST_LONG scripts/test; }
 timed() {
