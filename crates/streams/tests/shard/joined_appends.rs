@@ -36,7 +36,10 @@ fn joined_appends_equal_single_ones_whatever_their_keys_hold() {
         let stamp = Stamp { now_ms };
         let obstacle =
             command(&OBSTACLES[entropy.below(OBSTACLES.len() as u64) as usize].replace('K', key()));
-        assert_eq!(single.apply(stamp, &obstacle), together.apply(stamp, &obstacle));
+        // A single append that MAXBACKLOG refuses leaves the clock where it is.
+        for command in [Command::Void, obstacle] {
+            assert_eq!(single.apply(stamp, &command), together.apply(stamp, &command));
+        }
         match entropy.below(8) {
             0 => together.reload(),
             1 => together.evict_streams(),

@@ -51,11 +51,9 @@ impl Cluster {
         new
     }
 
-    /// Waits until all transfers together have sent so many bytes, and those have arrived.
+    /// Waits until all transfers together have sent so many bytes.
     async fn wait_for_bytes(&self, bytes: u64) {
         self.until("sent", Duration::from_secs(30), |it| it.net.bulk_bytes() >= bytes).await;
-        // Otherwise a cut would lose the last chunk for some seeds only.
-        sleep(2 * self.options.delay.1).await;
     }
 
     /// Waits until a node runs the shard and has deleted its inbox, and all replicas agree.
@@ -110,18 +108,20 @@ fn a_move_resumes_after_cut_links_and_from_another_sender() {
     with_and_without_archive(async |cluster| {
         let size = 8 * SECOND_BYTES;
         cluster.write_history(size).await;
+        // A follower may have needed a snapshot of that history.
+        let start = cluster.net.bulk_bytes();
         let new = cluster.begin_move().await;
         for seconds in [2, 5] {
-            cluster.wait_for_bytes(seconds * SECOND_BYTES).await;
+            cluster.wait_for_bytes(start + seconds * SECOND_BYTES).await;
             cluster.all_but(new).into_iter().for_each(|peer| cluster.net.cut(peer, new));
         }
-        cluster.wait_for_bytes(9 * SECOND_BYTES).await;
+        cluster.wait_for_bytes(start + 9 * SECOND_BYTES).await;
         let sender = cluster.node(new).diagnosis().copies[0].from;
         cluster.crash(sender);
         cluster.until("copied", Duration::from_secs(30), |it| it.runs_shard(new)).await;
-        let sent = cluster.net.bulk_bytes();
+        let sent = cluster.net.bulk_bytes() - start;
         // All before the first cut may be lost, and then what waits for a put.
-        assert!(sent < size + 5 * SECOND_BYTES, "{sent} bytes");
+        assert!(sent < size + 5 * SECOND_BYTES, "{sent} bytes after {start}");
         cluster.start(sender).await.unwrap();
         cluster.finish_moves().await;
         cluster.wait_for_copy(new).await;
@@ -133,10 +133,11 @@ fn a_move_resumes_after_a_power_cut_of_its_receiver() {
     with_and_without_archive(async |cluster| {
         let size = 9 * SECOND_BYTES;
         cluster.write_history(size).await;
+        let start = cluster.net.bulk_bytes();
         let new = cluster.begin_move().await;
-        cluster.wait_for_bytes(2 * SECOND_BYTES).await;
+        cluster.wait_for_bytes(start + 2 * SECOND_BYTES).await;
         cluster.all_but(new).into_iter().for_each(|peer| cluster.net.cut(peer, new));
-        cluster.wait_for_bytes(9 * SECOND_BYTES).await;
+        cluster.wait_for_bytes(start + 9 * SECOND_BYTES).await;
         cluster.crash(new);
         let before = cluster.net.bulk_bytes();
         cluster.start(new).await.unwrap();
