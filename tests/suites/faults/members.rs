@@ -24,6 +24,10 @@ fn nodes_are_drained_moved_and_removed_while_every_client_goes_on() {
     );
     deployment.assert_refused("node drain 2", "no majority would be left without node 2");
     deployment.start_nodes(2, "add").unwrap();
+    // The id of a node that is not reached yet may be skipped.
+    for peer in 1..=3 {
+        deployment.wait_logged(3, &format!("connected to a peer peer={peer}")).unwrap();
+    }
     deployment.assert_refused("node add --config node-5/node.toml", "must be 4");
     deployment.assert_refused("node replace 2 --config node-4/node.toml", "node 2 answers");
     for (line, printed) in [

@@ -31,7 +31,6 @@ fn node(peer: &PeerStatus) -> Value {
         "id": peer.node.0,
         "state": peer.state_name(),
         "connected": peer.connected,
-        "standby_lag_seconds": peer.standby_lag.map(|lag| lag.as_secs_f64()),
         "resp": peer.resp,
         "grpc": peer.grpc,
     })

@@ -125,13 +125,15 @@ fn the_dashboard_never_adds_up_what_two_leaders_have_counted() {
 #[test]
 #[ignore = "needs Prometheus"]
 fn every_query_of_the_rules_and_the_dashboard_has_a_result() {
-    let deployment = Deployment::start(3, "--tls").unwrap();
+    let mut deployment = Deployment::start(3, "--tls").unwrap();
     let create_group = async {
         let client = deployment.login().grpc(&[deployment.nodes[0].grpc()]);
         client.group("orders", "billing").create(Policy::default(), Position::Start).await
     };
     block_on(create_group).unwrap();
     deployment.run("backup backup").unwrap();
+    deployment.start_nodes(1, "add").unwrap();
+    deployment.run("node add --standby --config node-4/node.toml").unwrap();
     let ports = Ports::take(1).unwrap();
     let address = format!("127.0.0.1:{}", ports.first_of(1));
     let _prometheus = start_prometheus(&deployment, &address);
