@@ -1,6 +1,7 @@
 """The Python library, through its own fixtures."""
 
 import asyncio
+import signal
 import threading
 from datetime import datetime
 
@@ -97,3 +98,21 @@ def test_a_stopping_worker_gives_up_a_handler_that_hangs(weir_client: weir.Clien
     worker = weir_client.group("jobs", "g").create(max_deliver=1).worker(hang, drain_timeout=0.05)
     worker.run()
     assert "the worker has stopped" in next(iter(weir_client.follow("{jobs}:dead", after="0")))["weir-reason"]
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_worker_stops_whichever_thread_gets_the_signal(weir_client: weir.Client, is_async: bool) -> None:
+    def signal_this_thread() -> None:
+        signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+
+    def handle(_: weir.Job) -> None:
+        later.start()
+
+    async def handle_async(_: weir.Job) -> None:
+        later.start()
+
+    # By then the main thread is most likely asleep. If it is not, the worker must stop, too.
+    later = threading.Timer(0.1, signal_this_thread)
+    weir_client.append("jobs", {"n": 1})
+    weir_client.group("jobs", "g").create().worker(handle_async if is_async else handle).run()
+    assert not weir_client.call(lambda node: node.groups.ListPending, groups_pb2.ListPendingRequest(stream="jobs", group="g")).entries

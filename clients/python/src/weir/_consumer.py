@@ -8,8 +8,9 @@ import math
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
-from queue import SimpleQueue
+from queue import Empty, SimpleQueue
 from typing import Any
 
 import grpc
@@ -21,6 +22,10 @@ from ._nodes import MESSAGE_BYTES_MAX, Node, Nodes, log, pauses
 from .v1 import groups_pb2
 
 _SETTLEMENTS_MAX = 1000
+
+# The longest sleep of a worker's main thread, in seconds. Python runs signal handlers only on that thread, and does not
+# wake it if the kernel has given the signal to another one.
+SIGNAL_CHECK_EVERY = 0.1
 
 
 @dataclass
@@ -69,7 +74,7 @@ class Consumer:
         threading.Thread(target=self._receive, args=[begin], name="weir-receive", daemon=True).start()
         threading.Thread(target=self._settle, name="weir-settle", daemon=True).start()
         try:
-            error = self._stops.get()
+            error = self._wait_for_stop()
         finally:
             self._drain(drain_timeout)
         if error:
@@ -82,6 +87,11 @@ class Consumer:
         with self._changed:
             delivery.settlement = delivery.settlement or settlement_of(delivery.token, error)
             self._changed.notify_all()
+
+    def _wait_for_stop(self) -> Exception | None:
+        while True:
+            with suppress(Empty):
+                return self._stops.get(timeout=SIGNAL_CHECK_EVERY)
 
     def _drain(self, timeout: float) -> None:
         def is_handled() -> bool:

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from queue import SimpleQueue
 from typing import Any
 
-from ._consumer import Consumer, Delivery
+from ._consumer import SIGNAL_CHECK_EVERY, Consumer, Delivery
 from ._job import Job, Reject, Retry
 from ._nodes import log
 
@@ -49,7 +49,9 @@ class Worker:
         running = loop.run_in_executor(executor, lambda: self._run_on(loop) if self._is_async else self._run_on_threads())
         executor.shutdown(wait=False)
         try:
-            await asyncio.shield(running)
+            # A cancellation of `wait` leaves `running` alone.
+            while not running.done():
+                await asyncio.wait([running], timeout=SIGNAL_CHECK_EVERY)
         finally:
             self.stop()
             await running
