@@ -101,7 +101,8 @@ pub enum ProblemKind {
     /// A standby is far behind, silent, or has yet to catch up.
     StandbyBehind,
     FewReplicas,
-    /// A shard would stop with one zone, or a node lacks the zone that others have.
+    /// A shard would stop with one zone, a node lacks the zone that others have, or no node votes in
+    /// the zone that leaders prefer.
     Zone,
 }
 

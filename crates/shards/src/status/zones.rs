@@ -12,19 +12,31 @@ pub(super) fn of_nodes(meta: &Meta) -> BTreeMap<NodeId, Zone> {
     nodes.into_iter().filter_map(|node| Some((node, meta.zone_of(node)?.clone()))).collect()
 }
 
-/// A cluster without zones has none of these problems.
+/// A cluster that never had zones has none of these problems.
 pub(super) fn problems(meta: &Meta) -> Vec<Problem> {
     let (with_zone, without_zone): (Vec<_>, Vec<_>) =
         meta.voters_that(NodeState::stays).into_iter().partition(|it| meta.zone_of(*it).is_some());
+    let leaders = leader_zone_without_voter(meta, &with_zone);
     if with_zone.is_empty() {
-        return Vec::new();
+        return Vec::from_iter(leaders);
     }
     let missing = without_zone.into_iter().map(|node| {
         let cause =
             "it has no zone, unlike other nodes, so replicas are neither spread nor balanced";
         ProblemKind::Zone.at(node, cause, "set node.zone in its configuration, and restart it")
     });
-    missing.chain(exposed(meta)).collect()
+    missing.chain(exposed(meta)).chain(leaders).collect()
+}
+
+/// The preference outlasts a switch, and the removal of the zone's last voter.
+fn leader_zone_without_voter(meta: &Meta, voters: &[NodeId]) -> Option<Problem> {
+    let zone = meta.leader_zone()?;
+    if voters.iter().any(|voter| meta.is_preferred_leader(*voter)) {
+        return None;
+    }
+    let cause = format!("leaders prefer zone {zone}, in which no node votes");
+    let next_step = "name another zone with `weir node leaders --zone`, or none with `--anywhere`";
+    Some(ProblemKind::Zone.at(None, cause, next_step))
 }
 
 /// The shards that would stop with one zone. A single replica is a problem of another kind.

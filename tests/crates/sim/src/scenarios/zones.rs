@@ -132,3 +132,22 @@ fn leaders_stay_in_the_preferred_zone_and_return_to_it() {
         },
     );
 }
+
+#[test]
+fn a_preferred_zone_without_a_voter_is_a_problem() {
+    scenario_with(
+        |options| options.zones = 3,
+        async |cluster| {
+            let is_named = |it: &Cluster| {
+                it.zone_problems().iter().any(|cause| cause.ends_with("in which no node votes"))
+            };
+            cluster.spread().await;
+            cluster.change(MemberChange::LeaderZone(cluster.options.zone_of(NodeId(3)))).await;
+            assert!(!is_named(cluster));
+            cluster.change(MemberChange::Switch([NodeId(1), NodeId(2)].into())).await;
+            cluster.until("named", Duration::from_secs(60), is_named).await;
+            cluster.change(MemberChange::LeaderZone(None)).await;
+            cluster.until("mended", Duration::from_secs(60), |it| !is_named(it)).await;
+        },
+    );
+}
