@@ -4,7 +4,7 @@ pub(crate) mod channels;
 pub(crate) mod clients;
 pub(crate) mod compatibility;
 pub(crate) mod counters;
-pub(crate) mod debezium;
+mod debezium;
 pub(crate) mod inbox;
 pub(crate) mod keyspace;
 pub(crate) mod latency;

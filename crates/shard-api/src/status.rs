@@ -106,13 +106,6 @@ impl NodeStatus {
         self.peers.iter().any(|peer| peer.node == self.node && peer.is_standby)
     }
 
-    /// Without the other nodes that no client should be sent to.
-    #[must_use]
-    pub fn without_standbys(mut self) -> Self {
-        self.peers.retain(|peer| peer.node == self.node || !peer.is_standby);
-        self
-    }
-
     /// Where every shard is, in any format.
     pub fn all_shards(&self) -> Vec<ShardPlacement> {
         let of_replica = |it: &ShardStatus| ShardPlacement {

@@ -17,11 +17,15 @@ pub static DOC: Doc = Doc {
     complexity: "O(1), plus O(N) in the number of trimmed entries",
 };
 
-/// The key, and the names and values, if the request is valid and has an automatic id and no option.
-pub fn plain(args: Args<'_>) -> Option<(&Bytes, &[Bytes])> {
-    let [_, key, id, fields @ ..] = args else { return None };
-    (id[..] == *b"*" && !fields.is_empty() && fields.len().is_multiple_of(2))
-        .then_some((key, fields))
+/// Whether the request is valid, and has an automatic id and no option.
+pub fn is_plain(args: Args<'_>) -> bool {
+    let [_, _, id, fields @ ..] = args else { return false };
+    id[..] == *b"*" && !fields.is_empty() && fields.len().is_multiple_of(2)
+}
+
+/// The key, and the names and values, of a request that [`is_plain`].
+pub fn parts_of_plain(args: Args<'_>) -> (&Bytes, &[Bytes]) {
+    (&args[1], &args[3..])
 }
 
 pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {

@@ -161,7 +161,7 @@ fn slot(arg: &[u8]) -> Result<Option<SlotId>, SyntaxError> {
 }
 
 pub(crate) fn my_id(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
-    let status = context.port.shards.outline().without_standbys();
+    let status = context.port.outline_for_clients();
     context.out.bulk(node_id(status.cluster, status.node));
     Ok(())
 }
@@ -170,7 +170,7 @@ pub(crate) fn my_shard_id(
     context: &mut HandlerContext<'_>,
     _: Args<'_>,
 ) -> Result<(), SyntaxError> {
-    let status = context.port.shards.outline().without_standbys();
+    let status = context.port.outline_for_clients();
     let leads = |it: &&ShardStatus| it.leader == Some(status.node) && !it.shard.is_meta();
     let shard = status.shards.iter().find(leads).map_or(ShardId(0), |it| it.shard);
     context.out.bulk(shard_id(status.cluster, shard));
@@ -178,7 +178,7 @@ pub(crate) fn my_shard_id(
 }
 
 pub(crate) fn slots(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
-    let status = context.port.shards.outline().without_standbys();
+    let status = context.port.outline_for_clients();
     let ranges = ranges(context, &status);
     context.out.array(ranges.len());
     for range in &ranges {
@@ -198,7 +198,7 @@ pub(crate) fn slots(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(),
 }
 
 pub(crate) fn shards(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
-    let status = context.port.shards.outline().without_standbys();
+    let status = context.port.outline_for_clients();
     let ranges = ranges(context, &status);
     context.out.array(ranges.len());
     for range in &ranges {
@@ -243,7 +243,7 @@ fn write_node(
 }
 
 pub(crate) fn nodes(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
-    let status = context.port.shards.outline().without_standbys();
+    let status = context.port.outline_for_clients();
     let ranges = ranges(context, &status);
     let mut text = String::new();
     for peer in &status.peers {
@@ -297,7 +297,7 @@ fn epoch(ranges: &[Range<'_>]) -> u64 {
 }
 
 pub(crate) fn info(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
-    let status = context.port.shards.outline().without_standbys();
+    let status = context.port.outline_for_clients();
     let ranges = ranges(context, &status);
     let led = ranges.iter().filter(|range| range.has_leader);
     let slots_led: u64 = led.map(|range| u64::from(range.last - range.first) + 1).sum();
@@ -319,7 +319,7 @@ pub(crate) fn info(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), 
 }
 
 pub(crate) fn links(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
-    let status = context.port.shards.outline().without_standbys();
+    let status = context.port.outline_for_clients();
     let others = status.peers.iter().filter(|it| it.connected && it.node != status.node);
     let others: Vec<&PeerStatus> = others.collect();
     context.out.array(others.len());

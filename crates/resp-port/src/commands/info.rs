@@ -297,7 +297,7 @@ pub(super) struct Replica {
 
 /// The number of log entries that this node has applied, and the other connected nodes.
 pub(super) fn replicas(port: &PortState) -> (u64, Vec<Replica>) {
-    let status = port.shards.outline().without_standbys();
+    let status = port.outline_for_clients();
     let offset: u64 = status.shards.iter().map(|shard| shard.applied_index).sum();
     let lags = || status.shards.iter().flat_map(|shard| &shard.lag);
     let others = status.peers.iter().filter(|peer| peer.connected && peer.node != status.node);

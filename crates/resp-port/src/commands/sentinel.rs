@@ -157,7 +157,7 @@ pub(crate) fn sentinels(
 /// This node's view of the cluster. Fails on the port for cluster-aware clients.
 fn status(context: &HandlerContext<'_>) -> Result<NodeStatus, SyntaxError> {
     match context.port.options.mode {
-        PortMode::Standalone => Ok(context.port.shards.outline().without_standbys()),
+        PortMode::Standalone => Ok(context.port.outline_for_clients()),
         PortMode::Cluster => Err(SyntaxError::SentinelOnClusterPort),
     }
 }

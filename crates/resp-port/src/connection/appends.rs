@@ -16,10 +16,9 @@ use streams::command::{Appends, Command};
 use super::pending_request::poll_into;
 use crate::no_reply::{RequestKind, propose_error_text};
 use crate::shared::clients::Client;
-use crate::shared::debezium;
 use crate::shared::port::PortState;
 
-/// Requests that are [plain](xadd::plain), to streams of one shard.
+/// Requests that are [plain](xadd::is_plain), to streams of one shard.
 pub(super) struct JoinedRequests {
     pub(super) spec: &'static Spec,
     pub(super) shard: ShardId,
@@ -47,7 +46,7 @@ impl JoinedRequests {
     }
 
     pub(super) fn command(&self) -> Command {
-        let appends = self.each().filter_map(xadd::plain);
+        let appends = self.each().map(xadd::parts_of_plain);
         Command::AddEach(Appends::of(appends.map(|(key, fields)| (key, fields.iter()))))
     }
 
@@ -93,8 +92,7 @@ impl PendingAppends {
             };
             if let Some(text) = error {
                 failed_count += 1;
-                port.record_error(&text);
-                debezium::check_error(port, client, &text);
+                port.record_error_for(client, &text);
             }
         }
         port.counters.changes.add(requests.count() - failed_count);

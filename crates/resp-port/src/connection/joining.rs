@@ -15,17 +15,17 @@ use crate::session::ReplyMode;
 use crate::table::Row;
 
 impl<S: Socket> Connection<S> {
-    /// Takes the request in `args` as the first of joined appends, if it can be and more input follows.
-    pub(super) fn begin_joining(&mut self, row: &'static Row) -> bool {
-        if !self.input.is_empty()
-            && self.session.reply_mode == ReplyMode::On
-            && let Some(shard) = self.shard_of_plain_append(row)
-            && self.port.shards.format().has(Feature::JoinedAppends)
-        {
-            let joined = self.joined.insert(JoinedRequests::new(&row.spec, shard));
-            self.replies.join(joined, &mut self.args);
-        }
-        self.joined.is_some()
+    /// The shard of the request in `args`, if that is a plain append which later requests may join.
+    pub(super) fn shard_to_join_for(&self, row: &Row) -> Option<ShardId> {
+        let may_join = !self.input.is_empty() && self.session.reply_mode == ReplyMode::On;
+        let shard = may_join.then(|| self.shard_of_plain_append(row))??;
+        self.port.shards.format().has(Feature::JoinedAppends).then_some(shard)
+    }
+
+    /// Makes the request in `args` the first of joined appends.
+    pub(super) fn begin_joining(&mut self, row: &'static Row, shard: ShardId) {
+        let joined = self.joined.insert(JoinedRequests::new(&row.spec, shard));
+        self.replies.join(joined, &mut self.args);
     }
 
     /// Takes the request in `args` if it can follow the appends that are being joined.
@@ -57,7 +57,10 @@ impl<S: Socket> Connection<S> {
 
     /// `None` for any other request in `args`, and for an entry that is too large.
     fn shard_of_plain_append(&self, row: &Row) -> Option<ShardId> {
-        let (key, fields) = xadd::plain(&self.args).filter(|_| row.spec.name == "XADD")?;
+        if row.spec.name != "XADD" || !xadd::is_plain(&self.args) {
+            return None;
+        }
+        let (key, fields) = xadd::parts_of_plain(&self.args);
         let bytes: usize = fields.iter().map(Bytes::len).sum();
         (bytes <= self.port.options.entry_bytes_max).then(|| self.port.shards.shard_of(key))
     }

@@ -20,7 +20,6 @@ use crate::dispatch::PendingAnswer;
 use crate::no_reply::{RequestKind, propose_error_text};
 use crate::session::transaction::ExecReply;
 use crate::shared::clients::Client;
-use crate::shared::debezium;
 use crate::shared::port::{AnsweredRequest, PortState, RequestResult};
 use crate::shared::statistics::lookups;
 
@@ -106,8 +105,7 @@ impl PendingRequest {
             None => None,
         };
         if let Some(text) = &error {
-            port.record_error(text);
-            debezium::check_error(port, client, text);
+            port.record_error_for(client, text);
         }
         // The time that a client asked to wait doesn't make its request slow.
         let took = if self.answer.is_exclusive() {

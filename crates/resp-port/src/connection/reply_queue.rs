@@ -76,8 +76,8 @@ pub(super) struct ReplyQueue {
     writes: usize,
     /// Pending requests behind which nothing starts: see [`PendingRequest::is_exclusive`].
     exclusive: usize,
-    /// The joined appends without a place of their own in `replies`.
-    unlisted: usize,
+    /// Joined appends share one item of `replies`. This counts the rest, so that each counts as a request.
+    further_appends: usize,
     /// Written bytes, except those of the last reply, which may still grow.
     written_bytes: usize,
     /// Reads that may be pending at once; it depends on the size of earlier replies.
@@ -103,7 +103,7 @@ impl ReplyQueue {
             reads: 0,
             writes: 0,
             exclusive: 0,
-            unlisted: 0,
+            further_appends: 0,
             written_bytes: 0,
             reads_max: 1,
             request_memory: MemoryShare::of(&port.request_memory),
@@ -171,7 +171,7 @@ impl ReplyQueue {
 
     /// Whether the limits on pending requests allow another one.
     pub(super) fn has_room(&self) -> bool {
-        self.replies.len() + self.unlisted < limits::IN_FLIGHT_COUNT_MAX
+        self.replies.len() + self.further_appends < limits::IN_FLIGHT_COUNT_MAX
             && self.request_bytes < limits::IN_FLIGHT_BYTES_MAX
     }
 
@@ -236,12 +236,12 @@ impl ReplyQueue {
         joined.push(args, bytes);
         self.request_bytes += bytes;
         self.writes += 1;
-        self.unlisted += 1;
+        self.further_appends += 1;
     }
 
     pub(super) fn push_joined(&mut self, appends: PendingAppends) {
         self.request_memory.set(self.request_bytes);
-        self.unlisted -= 1;
+        self.further_appends -= 1;
         self.written_bytes = self.written_bytes();
         self.replies.push_back(PendingReply::Appends(Box::new(appends)));
     }
@@ -297,7 +297,7 @@ impl ReplyQueue {
                     self.request_bytes -= appends.requests.bytes;
                     self.request_memory.set(self.request_bytes);
                     self.writes -= appends.requests.count();
-                    self.unlisted -= appends.requests.count() - 1;
+                    self.further_appends -= appends.requests.count() - 1;
                     appends.write(output, port, client);
                 }
                 Some(PendingReply::Begun(range)) => {

@@ -33,7 +33,7 @@ use crate::session::transaction::ExecReply;
 use crate::session::{HandlerContext, ReplyMode};
 use crate::shared::pause::PauseMode;
 use crate::shared::port::{AnsweredRequest, RequestResult};
-use crate::shared::{debezium, redact};
+use crate::shared::redact;
 use crate::table::{Control, Handler, LocalHandler, Row, all, by_path, find, lookup};
 
 /// A request that was sent to the shards, and how to write its reply.
@@ -148,14 +148,19 @@ impl<S: Socket> Connection<S> {
         }
         self.end_joining();
         self.port.counters.commands.add(started);
+        self.release_large_args();
         self.note_limits();
+    }
+
+    /// An idle connection must not keep the room that a request with very many arguments took.
+    fn release_large_args(&mut self) {
+        if self.args.is_empty() && self.args.capacity() > limits::IN_FLIGHT_COUNT_MAX {
+            self.args = Vec::new();
+        }
     }
 
     /// Notes why no further request starts now, and since when.
     fn note_limits(&mut self) {
-        if self.args.is_empty() && self.args.capacity() > limits::IN_FLIGHT_COUNT_MAX {
-            self.args = Vec::new();
-        }
         self.has_buffered_requests = !self.session.is_quitting && !self.has_room();
         // A client that reads no replies waits for itself, and must not slow the others.
         self.share.set_held_back(self.has_its_share() && self.output_stalled_since.is_none());
@@ -268,8 +273,10 @@ impl<S: Socket> Connection<S> {
         let request = match (route(&self.port, &self.session, row, &self.args), &row.handler) {
             (Err(error), _) => Err(error),
             (Ok(_), Handler::Local(run)) => return self.run_local(&row.spec, *run),
-            (Ok(_), Handler::Write(_)) if self.begin_joining(row) => return,
-            (Ok(route), _) => self.shard_request(row, route),
+            (Ok(route), _) => match self.shard_to_join_for(row) {
+                Some(shard) => return self.begin_joining(row, shard),
+                None => self.shard_request(row, route),
+            },
         };
         match request {
             Ok(Some(request)) => self.send(&row.spec, request),
@@ -434,8 +441,7 @@ impl<S: Socket> Connection<S> {
     /// Counts an error, and replies with it if the client wants a reply.
     fn reply_error(&mut self, text: &str) {
         self.end_joining();
-        self.port.record_error(text);
-        debezium::check_error(&self.port, &self.session.client, text);
+        self.port.record_error_for(&self.session.client, text);
         self.session.is_quitting |= self.session.client.are_replies_withheld();
         if self.session.take_wants_reply() {
             let protocol = self.session.protocol;

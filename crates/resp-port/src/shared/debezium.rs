@@ -3,7 +3,7 @@
 //! connection ends in place of a reply after which it should repeat them.
 
 use super::clients::Client;
-use super::port::PortState;
+use super::counters::Counters;
 
 /// The name that the sink gives its connection.
 const SINK: &str = "debezium:redis:sink";
@@ -13,13 +13,13 @@ const PASSING: [&str; 7] =
     ["BUSY", "CLUSTERDOWN", "DAMAGED", "DISKFULL", "FULL", "TRYAGAIN", "UNKNOWN"];
 
 /// Makes the client's connection end without further replies, if it would mistake this error.
-pub(crate) fn check_error(port: &PortState, client: &Client, error: &str) {
+pub(super) fn check_error(counters: &Counters, client: &Client, error: &str) {
     let code = error.split(' ').next().unwrap_or_default();
     if !PASSING.contains(&code) || client.name() != SINK {
         return;
     }
     client.withhold_replies();
-    if port.counters.withheld_errors.add_and_should_log() {
+    if counters.withheld_errors.add_and_should_log() {
         tracing::warn!(
             client = %client.address,
             error,

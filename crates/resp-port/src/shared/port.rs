@@ -13,9 +13,9 @@ use dialect::protocol::error::SyntaxError;
 use dialect::spec::Spec;
 use port_common::access::audit;
 use port_common::metrics::{self, Port};
-use shard_api::Shards;
 use shard_api::memory::MemoryTotal;
 use shard_api::settings::Compatibility;
+use shard_api::{NodeStatus, Shards};
 use streams::reply::{Entry, Reply};
 use tokio_util::sync::CancellationToken;
 
@@ -30,7 +30,7 @@ use super::scripts::Scripts;
 use super::settings::Settings;
 use super::slow_log::{SlowLog, SlowRequest};
 use super::statistics::Statistics;
-use super::{compatibility, redact};
+use super::{compatibility, debezium, redact};
 use crate::limits;
 
 /// One RESP port. Everything behind an `Arc` is shared by the ports of a node.
@@ -136,6 +136,13 @@ impl PortState {
             && (ip.is_unspecified() || ip == client.local_address.ip())
     }
 
+    /// The cluster without standbys, to which no client should be sent. This node is always listed.
+    pub(crate) fn outline_for_clients(&self) -> NodeStatus {
+        let mut status = self.shards.outline();
+        status.peers.retain(|peer| peer.node == status.node || !peer.is_standby);
+        status
+    }
+
     /// Whether unread replies exceed their part of the node's memory. Stricter limits apply then.
     pub(crate) fn is_reply_memory_full(&self) -> bool {
         self.shards.reply_memory().is_full()
@@ -200,6 +207,13 @@ impl PortState {
     pub(crate) fn record_error(&self, text: &str) {
         self.counters.errors.add(1);
         self.statistics.record_error(text);
+    }
+
+    /// Counts the error of a request that may have been a write. A client that would take the error for
+    /// a success gets no further replies.
+    pub(crate) fn record_error_for(&self, client: &Client, text: &str) {
+        self.record_error(text);
+        debezium::check_error(&self.counters, client, text);
     }
 
     pub(crate) fn show_to_monitors(&self, spec: &Spec, client: &Client, args: &[Bytes]) {
