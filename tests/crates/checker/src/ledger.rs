@@ -14,6 +14,10 @@ const HEAD: &str = "date,commit,campaign,first,cases,faults,operations,violation
 /// Relative to the repository's root.
 const PATH: &str = "tests/data/ledger.csv";
 
+/// All but the ledger and the documents, as git's paths. A campaign in several parts thus stays on one
+/// commit while its results are committed.
+const CODE: [&str; 4] = [":/", ":!/tests/data/ledger.csv", ":!/docs", ":!/*.md"];
+
 /// The result of one run of a campaign.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Figures {
@@ -35,7 +39,7 @@ pub struct Ledger {
 
 impl Ledger {
     /// Finds the ledger of the repository that contains `inside`. Call this before a campaign
-    /// starts: it remembers the commit checked out now (with `+` if files differ from it), because
+    /// starts: it remembers the last commit that changed code (with `+` if code differs from it), because
     /// later commits or changes aren't what is tested.
     ///
     /// # Errors
@@ -151,9 +155,9 @@ impl Drop for Run {
 }
 
 fn commit(dir: &Path) -> io::Result<String> {
-    let commit = git(dir, &["rev-parse", "--short=7", "HEAD"])?;
-    // The ledger itself doesn't count: campaigns append to it.
-    let changes = git(dir, &["status", "--porcelain", "--", ":/", ":!/tests/data/ledger.csv"])?;
+    let of_code = |args: &[&str]| git(dir, &[args, &["--"], &CODE].concat());
+    let commit = of_code(&["log", "-1", "--abbrev=7", "--format=%h"])?;
+    let changes = of_code(&["status", "--porcelain"])?;
     Ok(if changes.is_empty() { commit } else { format!("{commit}+") })
 }
 
@@ -185,6 +189,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir_all(dir.path().join("tests/data")).unwrap();
         fs::write(dir.path().join(PATH), "").unwrap();
+        fs::write(dir.path().join("code"), "").unwrap();
         git(dir.path(), &["init", "-q"]).unwrap();
         commit_all(dir.path());
         dir
@@ -245,5 +250,18 @@ mod tests {
         add(&ledger, "kills", 1, 300);
         let text = fs::read_to_string(dir.path().join(PATH)).unwrap();
         assert!(text.contains(&format!(",{ran},kills,1,300,")), "not recorded under {ran}: {text}");
+    }
+
+    #[test]
+    #[ignore = "needs git"]
+    fn results_and_documents_are_no_change_of_the_code() {
+        let dir = repository();
+        let before = Ledger::find(dir.path()).unwrap();
+        add(&before, "kills", 1, 100);
+        fs::write(dir.path().join("README.md"), "").unwrap();
+        commit_all(dir.path());
+        fs::create_dir(dir.path().join("docs")).unwrap();
+        fs::write(dir.path().join("docs/rate.svg"), "").unwrap();
+        assert_eq!(Ledger::find(dir.path()).unwrap().commit, before.commit);
     }
 }
