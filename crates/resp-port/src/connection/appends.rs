@@ -11,6 +11,7 @@ use dialect::protocol::reply::{self, ReplyForm};
 use dialect::spec::Spec;
 use resp::{Protocol, Writer};
 use shard_api::{Outcome, Pending};
+use smallvec::SmallVec;
 use streams::command::{Appends, Command};
 
 use super::pending_request::poll_into;
@@ -18,20 +19,26 @@ use crate::no_reply::{RequestKind, propose_error_text};
 use crate::shared::clients::Client;
 use crate::shared::port::PortState;
 
+/// The length of a usual pipeline. Its requests get their room at once.
+const USUAL_COUNT: usize = 16;
+
+/// The arguments of an append with one field.
+const USUAL_ARGS: usize = 5;
+
 /// Requests that are [plain](xadd::is_plain), to streams of one shard.
 pub(super) struct JoinedRequests {
     pub(super) spec: &'static Spec,
     pub(super) shard: ShardId,
     /// The arguments of all, and how many belong to each.
     args: Vec<Bytes>,
-    args_counts: Vec<usize>,
+    args_counts: SmallVec<[usize; USUAL_COUNT]>,
     /// The memory that they take.
     pub(super) bytes: usize,
 }
 
 impl JoinedRequests {
     pub(super) fn new(spec: &'static Spec, shard: ShardId) -> Self {
-        Self { spec, shard, args: Vec::new(), args_counts: Vec::new(), bytes: 0 }
+        Self { spec, shard, args: Vec::new(), args_counts: SmallVec::new(), bytes: 0 }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -40,6 +47,10 @@ impl JoinedRequests {
 
     /// Takes the arguments of a further request.
     pub(super) fn push(&mut self, args: &mut Vec<Bytes>, bytes: usize) {
+        // The first request often stays alone, as in a pipeline that alternates between shards.
+        if self.count() == 1 {
+            self.args.reserve(USUAL_COUNT * USUAL_ARGS);
+        }
         self.args_counts.push(args.len());
         self.args.append(args);
         self.bytes += bytes;

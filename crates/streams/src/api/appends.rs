@@ -6,6 +6,7 @@
 //! ```
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::number::{read_number, write_number};
 use super::texts::{Texts, encoded_bytes, write_texts};
@@ -14,11 +15,15 @@ use super::texts::{Texts, encoded_bytes, write_texts};
 const COUNT_MAX: usize = 64;
 const BYTES_MAX: usize = 128 << 10;
 
+/// An item for each key of joined appends. Most pipelines write to few streams, and need no allocation
+/// for it.
+pub(crate) type PerKey<T> = SmallVec<[T; 4]>;
+
 /// Plain appends to any streams of one shard, in their order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Appends {
     /// In the order of their first use.
-    keys: Vec<Bytes>,
+    keys: PerKey<Bytes>,
     count: usize,
     encoded: Bytes,
 }
@@ -38,7 +43,7 @@ impl Appends {
         const HEAD_BYTES: usize = 6;
         let bytes = appends.clone().map(|(_, texts)| HEAD_BYTES + encoded_bytes(texts)).sum();
         let mut encoded = Vec::with_capacity(bytes);
-        let mut keys: Vec<Bytes> = Vec::new();
+        let mut keys: PerKey<Bytes> = PerKey::new();
         let mut count = 0;
         for (key, texts) in appends {
             let place = keys.iter().position(|known| known == key).unwrap_or(keys.len());
@@ -55,7 +60,7 @@ impl Appends {
     }
 
     /// `None` unless the bytes are whole appends to these keys, each with pairs of texts.
-    pub(crate) fn of_encoded(keys: Vec<Bytes>, encoded: Bytes) -> Option<Self> {
+    pub(crate) fn of_encoded(keys: PerKey<Bytes>, encoded: Bytes) -> Option<Self> {
         let mut rest = &encoded[..];
         let mut count = 0;
         while !rest.is_empty() {

@@ -458,7 +458,8 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             policy: Box::new(read_policy(from)?),
         },
         Tag::AddEach => {
-            let appends = Appends::of_encoded(from.list(Reader::bytes)?, from.bytes()?);
+            let keys = (0..from.number()?).map(|_| from.bytes()).collect::<Result<_, _>>()?;
+            let appends = Appends::of_encoded(keys, from.bytes()?);
             Command::AddEach(appends.ok_or_else(|| from.damaged("appends"))?)
         }
         Tag::AddAll => Command::AddAll(read_add_all(from)?),

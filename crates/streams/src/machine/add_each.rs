@@ -4,6 +4,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use crate::api::appends::PerKey;
 use crate::api::command::{Add, AddId, Appends, Command, Stamp};
 use crate::api::error::Fault;
 use crate::api::event::Event;
@@ -26,7 +27,8 @@ impl State {
         appends: &Appends,
     ) -> Result<Applied, Fault> {
         self.clock = self.clock.max(stamp);
-        let mut ready: Vec<_> = appends.keys().iter().map(|key| self.ready_stream(key)).collect();
+        let mut ready: PerKey<_> =
+            appends.keys().iter().map(|key| self.ready_stream(key)).collect();
         let mut ids = Vec::with_capacity(appends.count());
         let mut refusals = Vec::new();
         let mut events = Vec::with_capacity(appends.count());
