@@ -36,6 +36,12 @@ fn counter(queue: u64) -> String {
     format!("steps:{{{queue}}}:count")
 }
 
+/// Tells a step from another one with its number. A survivor may have a step that was never committed, and
+/// whose number the old cluster has given to a later one.
+fn padding(sent_at: Duration) -> String {
+    format!("{:x<PADDING_BYTES$}", sent_at.as_micros())
+}
+
 /// The ids with which the items of a list begin.
 fn ids_in(reply: Option<Value>) -> Vec<String> {
     let Some(Value::Array(items)) = reply else { panic!("{reply:?} is no list") };
@@ -49,17 +55,18 @@ impl Client {
         while self.shared.writes() {
             sleep(PAUSE).await;
             let queue = self.entropy.below(QUEUES);
+            let sent_at = self.shared.trace.now();
             if self.connect()
                 && let Some(number) = self.step(queue).await
             {
                 let acknowledged_at = self.shared.trace.now();
-                self.shared.steps.lock().push(Step { queue, number, acknowledged_at });
+                self.shared.steps.lock().push(Step { queue, number, sent_at, acknowledged_at });
             }
         }
     }
 
     async fn step(&mut self, queue: u64) -> Option<i64> {
-        let padding = "x".repeat(PADDING_BYTES);
+        let padding = padding(self.shared.trace.now());
         self.send(request!["EVAL", STEP, "2", stream(queue), counter(queue), padding])
             .await?
             .as_integer()
@@ -69,20 +76,20 @@ impl Client {
     /// those before `complete_until`.
     pub(crate) async fn check_steps(mut self, complete_until: Duration) {
         let map = self.at.as_ref().expect("the client has its node").0.node.map();
-        let mut reached = Vec::new();
+        let mut paddings = BTreeSet::new();
         for queue in 0..QUEUES {
             let number =
                 self.send(request!["GET", counter(queue)]).await.expect("the node replies");
             let number = number.as_text().and_then(|text| text.parse().ok()).unwrap_or(0);
             self.check_queue(queue, number).await;
+            paddings.extend(self.paddings(queue).await);
             assert_eq!(self.step(queue).await, Some(number + 1), "queue {queue} does not go on");
             self.check_queue(queue, number + 1).await;
-            reached.push(number);
         }
         let mut ended = BTreeSet::new();
         for step in self.shared.steps.lock().iter() {
             let shard = map.shard_of(stream(step.queue).as_bytes());
-            if step.number <= reached[step.queue as usize] {
+            if paddings.contains(&(format!("{}-0", step.number), padding(step.sent_at))) {
                 assert!(
                     !ended.contains(&shard),
                     "shard {shard} has {step:?}, but lacks an earlier one"
@@ -95,6 +102,17 @@ impl Client {
                 ended.insert(shard);
             }
         }
+    }
+
+    /// The id and the padding of each entry of a queue.
+    async fn paddings(&mut self, queue: u64) -> Vec<(String, String)> {
+        let entries = self.send(request!["XRANGE", stream(queue), "-", "+"]).await;
+        let Some(Value::Array(entries)) = entries else { panic!("{entries:?} is no list") };
+        let id_and_padding = |entry: &Value| {
+            let [id, fields] = entry.as_items()? else { return None };
+            Some((id.as_text()?.to_owned(), fields.as_items()?.last()?.as_text()?.to_owned()))
+        };
+        entries.iter().filter_map(id_and_padding).collect()
     }
 
     async fn check_queue(&mut self, queue: u64, number: i64) {

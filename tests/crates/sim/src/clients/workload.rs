@@ -52,5 +52,6 @@ impl Workload {
 pub(super) struct Step {
     pub(super) queue: u64,
     pub(super) number: i64,
+    pub(super) sent_at: Duration,
     pub(super) acknowledged_at: Duration,
 }
