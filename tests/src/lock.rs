@@ -1,5 +1,6 @@
 //! Locks by name for all tests of this user, whether they are threads or processes.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +18,8 @@ impl Lock {
     /// Takes the lock, unless another test has it.
     pub(crate) fn try_take(name: &str) -> anyhow::Result<Option<Self>> {
         let user = rustix::process::geteuid().as_raw();
-        let dir = std::env::temp_dir().join(format!("weir-test-locks-{user}"));
+        // Not below TMPDIR: campaigns that each have their own still share the machine's ports.
+        let dir = Path::new("/tmp").join(format!("weir-test-locks-{user}"));
         RealDisk.create_dir_all(&dir)?;
         let file = RealDisk.open(&dir.join(name), Access::Create)?;
         Ok(file.try_lock()?.then_some(Self { _file: file }))
