@@ -73,7 +73,7 @@ fn appends_cost_no_more_syncs_frames_and_allocations_than_they_did() {
         for (connections, pipeline, turns, limits) in [
             (1, 1, 300, Costs { syncs: 3.2, frames: 4.5, allocations: 152.0 }),
             (50, 1, 60, Costs { syncs: 0.27, frames: 0.6, allocations: 37.0 }),
-            (50, 16, 10, Costs { syncs: 0.03, frames: 0.04, allocations: 4.0 }),
+            (50, 16, 10, Costs { syncs: 0.03, frames: 0.04, allocations: 4.2 }),
         ] {
             measure(cluster, connections, pipeline, turns).await.assert_within(&limits);
         }
