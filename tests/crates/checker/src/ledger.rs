@@ -14,8 +14,11 @@ const HEAD: &str = "date,commit,campaign,first,cases,faults,operations,violation
 /// Relative to the repository's root.
 const PATH: &str = "tests/data/ledger.csv";
 
-/// All but the ledger and the documents, as git's paths. A campaign in several parts thus stays on one
-/// commit while its results are committed.
+/// What the program is built from, as git's paths. A campaign in several parts stays on one commit while
+/// its results are committed, or a test is mended.
+const PRODUCT: [&str; 4] = [":/crates", ":/proto", ":/Cargo.toml", ":/Cargo.lock"];
+
+/// All but the ledger and the documents.
 const CODE: [&str; 4] = [":/", ":!/tests/data/ledger.csv", ":!/docs", ":!/*.md"];
 
 /// The result of one run of a campaign.
@@ -39,7 +42,7 @@ pub struct Ledger {
 
 impl Ledger {
     /// Finds the ledger of the repository that contains `inside`. Call this before a campaign
-    /// starts: it remembers the last commit that changed code (with `+` if code differs from it), because
+    /// starts: it remembers the last commit that changed the product (with `+` if any code is uncommitted), because
     /// later commits or changes aren't what is tested.
     ///
     /// # Errors
@@ -155,9 +158,9 @@ impl Drop for Run {
 }
 
 fn commit(dir: &Path) -> io::Result<String> {
-    let of_code = |args: &[&str]| git(dir, &[args, &["--"], &CODE].concat());
-    let commit = of_code(&["log", "-1", "--abbrev=7", "--format=%h"])?;
-    let changes = of_code(&["status", "--porcelain"])?;
+    let commit =
+        git(dir, &[&["log", "-1", "--abbrev=7", "--format=%h", "--"], &PRODUCT[..]].concat())?;
+    let changes = git(dir, &[&["status", "--porcelain", "--"], &CODE[..]].concat())?;
     Ok(if changes.is_empty() { commit } else { format!("{commit}+") })
 }
 
@@ -189,7 +192,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir_all(dir.path().join("tests/data")).unwrap();
         fs::write(dir.path().join(PATH), "").unwrap();
-        fs::write(dir.path().join("code"), "").unwrap();
+        fs::write(dir.path().join("Cargo.toml"), "").unwrap();
         git(dir.path(), &["init", "-q"]).unwrap();
         commit_all(dir.path());
         dir
@@ -244,9 +247,9 @@ mod tests {
         let dir = repository();
         let ledger = Ledger::find(dir.path()).unwrap();
         let ran = git(dir.path(), &["rev-parse", "--short=7", "HEAD"]).unwrap();
-        fs::write(dir.path().join("changed"), "").unwrap();
+        fs::write(dir.path().join("Cargo.toml"), "changed").unwrap();
         commit_all(dir.path());
-        fs::write(dir.path().join("changed"), "again").unwrap();
+        fs::write(dir.path().join("Cargo.toml"), "again").unwrap();
         add(&ledger, "kills", 1, 300);
         let text = fs::read_to_string(dir.path().join(PATH)).unwrap();
         assert!(text.contains(&format!(",{ran},kills,1,300,")), "not recorded under {ran}: {text}");
@@ -254,11 +257,11 @@ mod tests {
 
     #[test]
     #[ignore = "needs git"]
-    fn results_and_documents_are_no_change_of_the_code() {
+    fn results_tests_and_documents_are_no_change_of_the_product() {
         let dir = repository();
         let before = Ledger::find(dir.path()).unwrap();
         add(&before, "kills", 1, 100);
-        fs::write(dir.path().join("README.md"), "").unwrap();
+        fs::write(dir.path().join("tests/mended.rs"), "").unwrap();
         commit_all(dir.path());
         fs::create_dir(dir.path().join("docs")).unwrap();
         fs::write(dir.path().join("docs/rate.svg"), "").unwrap();
