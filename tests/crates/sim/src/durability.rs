@@ -83,9 +83,17 @@ impl DurabilityChecks {
         // A leader may truncate entries of earlier leaders, never its own.
         let stays = before.synced.0 == before.voted_term && before.voted_term == shard.term;
         assert!(
-            !stays || shard.last_index >= before.synced.1,
+            !stays || shard.last_index >= before.synced.1 || self.may_have_later_copy(shard),
             "{node} forgot entries: {before:?} {shard:?}"
         );
+    }
+
+    /// Whether the log may have given way to a peer's checkpoint of a later term. A copy leaves the vote
+    /// as it was.
+    fn may_have_later_copy(&self, shard: &ShardStatus) -> bool {
+        let mut of_shard = self.reported.iter().filter(|((_, id), _)| *id == shard.shard);
+        shard.last_index == shard.checkpoint_index
+            && of_shard.any(|(_, reported)| reported.synced.0 > shard.term)
     }
 
     /// Fails if a node has granted another one a vote in the next term before old leases expired.
