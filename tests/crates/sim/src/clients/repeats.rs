@@ -4,11 +4,15 @@ use std::time::Duration;
 
 use checker::repeats::{self, Sighting};
 use checker::replies::count_of;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::Client;
 
 const PERIOD_MS: u64 = 2000;
+
+/// After the clocks are set, a node needs up to 5 s to see that, and 5 s more to follow. Until then a
+/// leader whose timers were slow is behind its shard's clock, and nothing becomes due.
+const CLOCKS_FOLLOWED_WITHIN: Duration = Duration::from_secs(10);
 
 /// The streams, each with its rule for that period.
 const REPEATS: [(&str, [&str; 2]); 2] =
@@ -41,9 +45,16 @@ impl Client {
     pub(super) async fn finish_repeats(&mut self) {
         for (stream, rule) in REPEATS {
             let before = self.declare(stream, rule).await.expect("it succeeds without faults");
-            sleep(Duration::from_millis(PERIOD_MS * 3 / 2)).await;
-            let after = self.declare(stream, rule).await.expect("it succeeds without faults");
-            assert!(before.length < after.length, "a repeat has stopped: {after:?}");
+            let deadline = Instant::now() + CLOCKS_FOLLOWED_WITHIN;
+            loop {
+                let has_right_time = Instant::now() >= deadline;
+                sleep(Duration::from_millis(PERIOD_MS * 3 / 2)).await;
+                let after = self.declare(stream, rule).await.expect("it succeeds without faults");
+                if before.length < after.length {
+                    break;
+                }
+                assert!(!has_right_time, "a repeat has stopped: {after:?}");
+            }
             self.send(request!["XUNSCHEDULE", stream, "n"]).await;
         }
         let violations = repeats::check(PERIOD_MS, self.shared.repeats.lock().clone());
