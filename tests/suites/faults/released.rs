@@ -30,6 +30,8 @@ pub(crate) const SECOND: Release = Release { commit: "f68b2b6", stored_at_second
 pub(crate) const THIRD: Release = Release { commit: "6af96ef", stored_at_seconds: 1_798_550_400 };
 /// Format 12.
 pub(crate) const FOURTH: Release = Release { commit: "0277910", stored_at_seconds: 1_798_630_400 };
+/// Format 13.
+pub(crate) const FIFTH: Release = Release { commit: "89930e3", stored_at_seconds: 1_798_720_600 };
 
 impl Release {
     /// The program, which `scripts/test --all` builds into the directory `WEIR_TEST_RELEASED`.
@@ -78,6 +80,7 @@ fn reply_to(client: &mut Client, name: &str) -> Json {
         }
         b"policy" => call(client, &[b"XGROUP", b"GETPOLICY", &key, &words[2]]),
         b"holds" => call(client, &[b"XGROUP", b"HOLDS", &key, &words[2]]),
+        b"reasons" => call(client, &[b"XGROUP", b"REASONS", &key, &words[2]]),
         b"scheduled" => call(client, &[b"XSCHEDULED", &key, b"COUNT", b"1000"]),
         b"defaults" => call(client, &[b"XDEFAULTS", b"LIST"]),
         b"users" => call(client, &[b"ACL", b"LIST"]),

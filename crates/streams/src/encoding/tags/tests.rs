@@ -19,33 +19,11 @@ const REPLIES: &str = include_str!("../../../tests/golden/replies_named.txt");
 
 /// The newest released format, and the tags that its programs can decode. They change only when a further
 /// format is released.
-const RELEASED_FORMAT: u32 = 12;
+const RELEASED_FORMAT: u32 = 13;
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, u8, Feature); 21] = [
-    ("reply", ReplyTag::LongRange as u8, Feature::RulesV13),
-    ("refusal", RefusalTag::ReadTooLarge as u8, Feature::RulesV13),
-    ("refusal", RefusalTag::PatternTooSlow as u8, Feature::RulesV13),
-    ("refusal", RefusalTag::Interrupted as u8, Feature::RulesV13),
-    ("refusal", RefusalTag::TrimReadsTooMuch as u8, Feature::RulesV13),
-    ("reply", ReplyTag::KeysAhead as u8, Feature::RulesV13),
-    ("refusal", RefusalTag::ClockAhead as u8, Feature::RulesV13),
-    ("TimeAhead", 0, Feature::RulesV13),
-    ("TimeAhead", 1, Feature::RulesV13),
-    ("TimeAhead", 2, Feature::RulesV13),
-    ("TimeAhead", 3, Feature::RulesV13),
-    ("refusal of a script", 6, Feature::RulesV13),
-    ("reply", ReplyTag::HoldsWithQuotas as u8, Feature::Quotas),
-    ("refusal", RefusalTag::BacklogFull as u8, Feature::Quotas),
-    ("refusal", RefusalTag::FairBesideOrder as u8, Feature::Quotas),
-    ("reply", ReplyTag::Reasons as u8, Feature::Reasons),
-    ("reply", ReplyTag::ScheduledWithRepeats as u8, Feature::Repeats),
-    ("reply", ReplyTag::Crons as u8, Feature::Repeats),
-    ("refusal", RefusalTag::CronWithoutTime as u8, Feature::Repeats),
-    ("form of a repeat", 3, Feature::Repeats),
-    ("form of a repeat", 4, Feature::Repeats),
-];
+const NEW_IN_REPLIES: [(&str, u8, Feature); 0] = [];
 
 /// The position of the tag in a sample: behind the version.
 const TAG_AT: usize = 1;
