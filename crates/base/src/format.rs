@@ -103,6 +103,12 @@ pub enum Feature {
     Standbys,
     /// Consecutive plain appends of a pipeline are one command.
     JoinedAppends,
+    /// A command changes any options of a policy and keeps the others; DEADLETTER without MAXDELIVER.
+    PolicyPatches,
+    /// Scripts that use what format 14 adds to policies and repeats.
+    FourthEdition,
+    /// A log entry switches a shard to the rules of format 14, and tells it of outages.
+    RulesV14,
 }
 
 impl Feature {
@@ -155,6 +161,9 @@ impl Feature {
             | Self::ThirdEdition
             | Self::Standbys
             | Self::JoinedAppends => const { Format::supported(13) },
+            Self::PolicyPatches | Self::FourthEdition | Self::RulesV14 => {
+                const { Format::supported(14) }
+            }
         }
     }
 }
@@ -164,7 +173,7 @@ impl Format {
     pub const FIRST: Self = Self(1);
 
     /// The newest format that this program supports.
-    pub const NEWEST: Self = Self(13);
+    pub const NEWEST: Self = Self(14);
 
     /// A format up to [`Format::NEWEST`]. In a `const` block, a higher number fails the build: no
     /// cluster would ever reach its features.

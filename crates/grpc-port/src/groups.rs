@@ -7,6 +7,7 @@ mod list;
 mod manage;
 mod messages;
 mod pending;
+mod policy;
 
 use std::mem::take;
 use std::sync::Arc;

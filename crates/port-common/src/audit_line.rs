@@ -12,7 +12,6 @@ use streams::schedule::{Naming, Schedule};
 
 use super::rights::{Operation, Step};
 use crate::access::audit;
-use crate::policy_words;
 
 /// `None` for a step that neither destroys nor rearranges anything.
 pub(super) fn of(operation: Operation, step: Step<'_>) -> Option<String> {
@@ -48,8 +47,8 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
         Command::SetPolicy { key, group, policy } => {
             line("group policy", [key, group], &policy.as_deref().map_or("none".to_owned(), rules))
         }
-        Command::UpdatePolicy { key, group, policy, .. } => {
-            line("group policy", [key, group], &rules(policy))
+        Command::UpdatePolicy { key, group, patch } => {
+            line("group policy", [key, group], &rules(patch.values()))
         }
         Command::Pause { key, group, pause } => match pause {
             Pause::None => line("group resume", [key, group], ""),
@@ -146,5 +145,5 @@ fn limits(Retention { age_ms, bytes, entries }: Retention) -> String {
 }
 
 fn rules(policy: &Policy) -> String {
-    policy_words::of(policy).join(" ")
+    crate::policy::words(policy).join(" ")
 }

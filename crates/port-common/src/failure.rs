@@ -286,6 +286,7 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
             "FAIR_BESIDE_ORDER",
             "a policy can't have both `fair_by` and `order_by`; `per_key` 1 keeps the order",
         ),
+        Refusal::PolicyIncomplete(option) => crate::policy::incomplete(*option),
         Refusal::CronWithoutTime => failed(
             "CRON_WITHOUT_TIME",
             "the shard's leader knows no next time for `cron` and `zone`",

@@ -24,7 +24,7 @@ pub mod members;
 pub mod metrics;
 pub mod number;
 pub mod permit;
-mod policy_words;
+pub mod policy;
 mod queries;
 pub mod range;
 pub mod rights;

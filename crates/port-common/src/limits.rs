@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-pub use streams::limits::{ITEMS_MAX, PENDING_LIMIT_MAX};
+pub use streams::limits::ITEMS_MAX;
 
 /// How long before the caller's deadline the node sends its last reply, at least. Between this and
 /// [`REPLY_TIME_MAX`] it is a fiftieth of the call's timeout.

@@ -169,7 +169,7 @@ impl<'a> Demands<'a> {
 pub fn of_policy<'a>(key: &'a Bytes, policy: &'a Policy) -> impl Iterator<Item = Object<'a>> {
     // Dead letters are copies of the stream's entries.
     let copies = move |dead| [written(dead), Object::Key(key, Permission::BOTH)];
-    policy.dead_letter.iter().flat_map(move |dead| copies(&dead.key)).chain([written(key)])
+    policy.dead_letter_stream.iter().flat_map(copies).chain([written(key)])
 }
 
 /// What a redrive affects beyond its dead-letter stream. Dead letters name the streams that they

@@ -10,9 +10,7 @@ use bytes::Bytes;
 use streams::command::{
     Add, AddId, Command, GroupStart, Keep, ReadFrom, ReadGroup, References, Stamp, Trim,
 };
-use streams::controls::Controls;
 use streams::policy::Policy;
-use streams::quotas::{FairBy, Quotas};
 use streams::reply::Reply;
 use streams::{Admit, Batch, CommandRun, NoBlocks, Origin, State, Texts};
 
@@ -31,17 +29,9 @@ fn main() {
     whole_path();
     group();
     work("read and ack, no order, an entry", 1000, Policy::default());
-    let controls = Controls { order_by: Some("key".into()), ..Controls::default() };
-    work(
-        "read and ack, ORDERBY, 1,000 keys, an entry",
-        1000,
-        Policy { controls, ..Policy::default() },
-    );
-    let quotas = Quotas {
-        fair_by: Some(FairBy { field: "key".into(), per_key: None }),
-        ..Quotas::default()
-    };
-    let fair = Policy { quotas, ..Policy::default() };
+    let ordered = Policy { order_by: Some("key".into()), ..Policy::default() };
+    work("read and ack, ORDERBY, 1,000 keys, an entry", 1000, ordered);
+    let fair = Policy { fair_by: Some("key".into()), ..Policy::default() };
     work("read and ack, FAIRBY, 1,000 keys, an entry", 1000, fair.clone());
     work("read and ack, FAIRBY, 100,000 keys, an entry", 100_000, fair);
 }

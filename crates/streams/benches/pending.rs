@@ -10,7 +10,7 @@ use bytes::Bytes;
 use streams::command::{
     Add, AddId, AutoClaim, Command, GroupStart, Nack, NackMode, ReadFrom, ReadGroup, Stamp,
 };
-use streams::policy::{DeadLetter, Policy};
+use streams::policy::Policy;
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::{NoBlocks, State, Texts, UpkeepPosition};
@@ -102,8 +102,12 @@ fn policy(shard: &mut State) {
         just_id: true,
     };
     run(shard, &Command::AutoClaim(claim));
-    let dead_letter = Some(DeadLetter { deliveries_max: 1, key: name("{s}:dead") });
-    let policy = Policy { ack_wait_ms: Some(1), dead_letter, ..Policy::default() };
+    let policy = Policy {
+        ack_wait_ms: Some(1),
+        deliveries_max: Some(1),
+        dead_letter_stream: Some(name("{s}:dead")),
+        ..Policy::default()
+    };
     let policy = Some(Box::new(policy));
     let set = Command::SetPolicy { key: key.clone(), group: group.clone(), policy };
     time(shard, "XGROUP SETPOLICY", NOW, &set);

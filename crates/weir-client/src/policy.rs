@@ -17,7 +17,8 @@ pub struct Policy {
     pub ack_wait: Option<Duration>,
     /// The delay added after the first delivery, the second, and so on. The last one repeats.
     pub backoff: Vec<Duration>,
-    /// After how many deliveries an entry is given up, and the stream that it moves to.
+    /// After how many deliveries an entry is given up, and the stream that it moves to. With 0
+    /// deliveries there is no limit, and only rejected entries move.
     pub dead_letter: Option<(u32, Bytes)>,
     /// Retention keeps the entries that the group has yet to deliver or that are pending.
     pub protect: bool,
@@ -104,7 +105,8 @@ impl From<v1::Policy> for Policy {
         Self {
             ack_wait: policy.ack_wait_ms.filter(|ms| *ms > 0).map(Duration::from_millis),
             backoff: policy.backoff_ms.into_iter().map(Duration::from_millis).collect(),
-            dead_letter: (policy.deliveries_max > 0).then_some((policy.deliveries_max, stream)),
+            dead_letter: (!stream.is_empty() || policy.deliveries_max > 0)
+                .then_some((policy.deliveries_max, stream)),
             protect: policy.protect,
             controls: policy.controls.map(Into::into),
             quotas: policy.quotas.map(Into::into),

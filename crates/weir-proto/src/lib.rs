@@ -5,7 +5,6 @@
 #![deny(missing_docs)]
 #![expect(
     clippy::allow_attributes,
-    clippy::large_enum_variant,
     clippy::too_many_lines,
     unused_qualifications,
     reason = "generated code"

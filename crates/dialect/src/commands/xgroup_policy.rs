@@ -1,16 +1,14 @@
 //! XGROUP SETPOLICY, GETPOLICY and REDRIVE: when a group delivers pending entries again, when it
 //! gives them up, and how they come back. Redis has none of them.
 
+use std::collections::BTreeMap;
+
+use base::Feature;
 use bytes::Bytes;
 use streams::command::Command;
-use streams::controls::Controls;
-use streams::limits::{
-    JITTER_PERCENT_MAX, ORDER_FIELD_BYTES_MAX, PENDING_LIMIT_MAX, POLICY_DELIVERIES_MAX,
-    POLICY_MS_MAX, POLICY_STEPS_MAX, RATE_DELIVERIES_MAX,
-};
-use streams::policy::{DeadLetter, Policy, RedriveRange};
+use streams::limits::POLICY_MS_MAX;
+use streams::policy::{OutOfRange, Policy, PolicyOption, Range, RedriveRange, Value};
 use streams::query::Query;
-use streams::quotas::{FairBy, Quotas, Rate};
 use streams::scripting::Edition;
 
 use super::xdelex::counted;
@@ -41,8 +39,6 @@ pub static REDRIVE: Doc = Doc {
     complexity: "O(1) for each id",
 };
 
-const FAIRBY_FORM: &str = "FAIRBY <field> [PERKEY <n>]";
-
 /// The syntax of each option of XGROUP SETPOLICY.
 const FORMS: [&str; 10] = [
     "ACKWAIT <ms>",
@@ -52,7 +48,7 @@ const FORMS: [&str; 10] = [
     "ORDERBY <field>",
     "MAXPENDING <n>",
     "JITTER <percent>",
-    FAIRBY_FORM,
+    "FAIRBY <field> [PERKEY <n>]",
     "RATE <n> <ms>",
     "MAXBACKLOG <n>",
 ];
@@ -103,19 +99,29 @@ fn policy(edition: Edition, mut rest: &[Bytes]) -> Result<Option<Policy>, Syntax
     if rest.is_empty() {
         return Ok(None);
     }
-    let mut options = Options::default();
+    let mut stated = BTreeMap::new();
     let mut previous: &[u8] = b"";
-    while let [option, behind @ ..] = rest {
-        rest = if edition >= Edition::Third {
-            options
-                .take_any(option, behind)
-                .map_err(|error| error.with_form(&form_of(option, previous)))?
-        } else {
-            options.take(option, behind)?
+    while let [keyword, behind @ ..] = rest {
+        rest = match take(edition, &mut stated, keyword, behind) {
+            Err(error) if edition >= Edition::Third => {
+                return Err(error.with_form(&form_of(keyword, previous)));
+            }
+            taken => taken?,
         };
-        previous = option;
+        previous = keyword;
     }
-    options.into_policy().map(Some)
+    let mut policy = Policy::default();
+    stated.into_iter().for_each(|(option, value)| policy.set(option, Some(value)));
+    if policy.has_lone_dead_letter() && !edition.has(Feature::PolicyPatches) {
+        return Err(SyntaxError::DeadLetterAlone);
+    }
+    match policy.incomplete() {
+        None => Ok(Some(policy)),
+        Some(PolicyOption::MaxDeliver) => Err(SyntaxError::DeadLetterAlone),
+        Some(option) => {
+            Err(SyntaxError::Syntax.with_form(&form_of(option.row().keyword.as_bytes(), b"")))
+        }
+    }
 }
 
 /// The syntax to show for a wrong option. A number is one value too many for the `previous` option, and
@@ -130,111 +136,52 @@ fn form_of(option: &[u8], previous: &[u8]) -> String {
         .map_or_else(|| FORMS.map(|form| format!("[{form}]")).join(" "), str::to_owned)
 }
 
-/// The options of XGROUP SETPOLICY, as far as they are parsed.
-#[derive(Default)]
-struct Options {
-    ack_wait_ms: Option<u64>,
-    backoff_ms: Option<Vec<u64>>,
-    deliveries_max: Option<u64>,
-    dead_letter_key: Option<Bytes>,
-    protect: bool,
-    order_by: Option<Bytes>,
-    pending_max: Option<u64>,
-    jitter_percent: Option<u64>,
-    fair_by: Option<Bytes>,
-    per_key: Option<u64>,
-    rate: Option<Rate>,
-    backlog_max: Option<u64>,
+/// Parses the values of one keyword into `stated`, and returns the arguments behind them.
+fn take<'a>(
+    edition: Edition,
+    stated: &mut BTreeMap<PolicyOption, Value>,
+    keyword: &[u8],
+    behind: &'a [Bytes],
+) -> Result<&'a [Bytes], SyntaxError> {
+    let is_meant = |option: &PolicyOption| {
+        is_word(keyword, option.row().keyword) && edition.has(option.row().feature)
+    };
+    let options = Vec::from_iter(PolicyOption::ALL.iter().copied().filter(is_meant));
+    let first = *options.first().ok_or(SyntaxError::Syntax)?;
+    if first.row().range == Range::Flag {
+        stated.insert(first, Value::Flag);
+        return Ok(behind);
+    }
+    let (texts, rest) = behind.split_at_checked(options.len()).ok_or(SyntaxError::Syntax)?;
+    let is_repeated = stated.contains_key(&first);
+    for (option, text) in options.into_iter().zip(texts) {
+        stated.insert(option, value(option, text)?);
+    }
+    if is_repeated { Err(SyntaxError::SpecifiedTwice(first.row().keyword)) } else { Ok(rest) }
 }
 
-impl Options {
-    /// Parses one option, and returns the arguments behind its values.
-    fn take_any<'a>(
-        &mut self,
-        option: &[u8],
-        behind: &'a [Bytes],
-    ) -> Result<&'a [Bytes], SyntaxError> {
-        let limit = |name, slot: &mut Option<u64>, value: &Bytes| {
-            set_once(name, slot, between(name, 1, PENDING_LIMIT_MAX, value)?)
-        };
-        match behind {
-            [field, rest @ ..] if is_word(option, "FAIRBY") => {
-                set_once("FAIRBY", &mut self.fair_by, key_field(field, SyntaxError::FairField)?)
-                    .map(|()| rest)
-            }
-            [count, rest @ ..] if is_word(option, "PERKEY") => {
-                limit("PERKEY", &mut self.per_key, count).map(|()| rest)
-            }
-            [count, rest @ ..] if is_word(option, "MAXBACKLOG") => {
-                limit("MAXBACKLOG", &mut self.backlog_max, count).map(|()| rest)
-            }
-            [count, ms, rest @ ..] if is_word(option, "RATE") => {
-                let deliveries = between("<n> of RATE <n> <ms>", 1, RATE_DELIVERIES_MAX, count)?;
-                let window_ms = milliseconds("<ms> of RATE <n> <ms>", 1, ms)?;
-                set_once("RATE", &mut self.rate, Rate { deliveries, window_ms }).map(|()| rest)
-            }
-            _ => self.take(option, behind),
+fn value(option: PolicyOption, text: &Bytes) -> Result<Value, SyntaxError> {
+    let range = option.row().range;
+    let name = match option {
+        PolicyOption::RateDeliveries => "<n> of RATE <n> <ms>",
+        PolicyOption::RateWindow => "<ms> of RATE <n> <ms>",
+        _ => option.row().keyword,
+    };
+    let (least, most) = range.numbers().into_inner();
+    let number = |text: &[u8]| between(name, least, most, text);
+    let value = match range {
+        Range::Flag => Value::Flag,
+        Range::Count(_) | Range::Percent | Range::Millis => Value::Number(number(text)?),
+        Range::Steps => {
+            Value::Steps(text.split(|byte| *byte == b',').map(number).collect::<Result<_, _>>()?)
         }
-    }
-
-    /// [`Options::take_any`] without the quotas, which earlier editions don't have.
-    fn take<'a>(&mut self, option: &[u8], behind: &'a [Bytes]) -> Result<&'a [Bytes], SyntaxError> {
-        if is_word(option, "PROTECT") {
-            self.protect = true;
-            return Ok(behind);
-        }
-        let (value, rest) = behind.split_first().ok_or(SyntaxError::Syntax)?;
-        self.set(option, value).map(|()| rest)
-    }
-
-    fn set(&mut self, option: &[u8], value: &Bytes) -> Result<(), SyntaxError> {
-        let number = |name, slot: &mut Option<u64>, least, most| {
-            set_once(name, slot, between(name, least, most, value)?)
-        };
-        if is_word(option, "ACKWAIT") {
-            number("ACKWAIT", &mut self.ack_wait_ms, 1, POLICY_MS_MAX)
-        } else if is_word(option, "BACKOFF") {
-            set_once("BACKOFF", &mut self.backoff_ms, steps(value)?)
-        } else if is_word(option, "MAXDELIVER") {
-            number("MAXDELIVER", &mut self.deliveries_max, 1, POLICY_DELIVERIES_MAX)
-        } else if is_word(option, "DEADLETTER") {
-            set_once("DEADLETTER", &mut self.dead_letter_key, value.clone())
-        } else if is_word(option, "ORDERBY") {
-            set_once("ORDERBY", &mut self.order_by, key_field(value, SyntaxError::OrderField)?)
-        } else if is_word(option, "MAXPENDING") {
-            number("MAXPENDING", &mut self.pending_max, 1, PENDING_LIMIT_MAX)
-        } else if is_word(option, "JITTER") {
-            number("JITTER", &mut self.jitter_percent, 0, JITTER_PERCENT_MAX.into())
-        } else {
-            Err(SyntaxError::Syntax)
-        }
-    }
-
-    fn into_policy(self) -> Result<Policy, SyntaxError> {
-        let dead_letter = match (self.deliveries_max, self.dead_letter_key) {
-            (Some(deliveries_max), Some(key)) => Some(DeadLetter { deliveries_max, key }),
-            (None, None) => None,
-            _ => return Err(SyntaxError::DeadLetterAlone),
-        };
-        let jitter_percent = u8::try_from(self.jitter_percent.unwrap_or(0));
-        let controls = Controls {
-            order_by: self.order_by,
-            pending_max: self.pending_max,
-            jitter_percent: jitter_percent.expect("JITTER is at most 100"),
-        };
-        if self.per_key.is_some() && self.fair_by.is_none() {
-            return Err(SyntaxError::Syntax.with_form(FAIRBY_FORM));
-        }
-        let fair_by = self.fair_by.map(|field| FairBy { field, per_key: self.per_key });
-        Ok(Policy {
-            ack_wait_ms: self.ack_wait_ms,
-            backoff_ms: self.backoff_ms.unwrap_or_default(),
-            dead_letter,
-            protect: self.protect,
-            controls,
-            quotas: Quotas { fair_by, rate: self.rate, backlog_max: self.backlog_max },
-        })
-    }
+        Range::Field | Range::Key => Value::Name(text.clone()),
+    };
+    range.check(&value).map(|()| value).map_err(|error| match error {
+        OutOfRange::Number { .. } => SyntaxError::NotBetween { name, least, most },
+        OutOfRange::Length { .. } if range == Range::Steps => SyntaxError::BackoffSteps,
+        OutOfRange::Length { allowed, .. } => SyntaxError::FieldLength(name, *allowed.end()),
+    })
 }
 
 /// Fails if the option has a value already.
@@ -266,22 +213,10 @@ pub fn milliseconds(name: &'static str, least: u64, value: &[u8]) -> Result<u64,
     between(name, least, POLICY_MS_MAX, value)
 }
 
-fn key_field(field: &Bytes, error: fn(usize) -> SyntaxError) -> Result<Bytes, SyntaxError> {
-    match field.len() {
-        1..=ORDER_FIELD_BYTES_MAX => Ok(field.clone()),
-        _ => Err(error(ORDER_FIELD_BYTES_MAX)),
-    }
-}
-
-fn steps(value: &[u8]) -> Result<Vec<u64>, SyntaxError> {
-    let steps = value.split(|byte| *byte == b',');
-    let steps: Vec<u64> =
-        steps.map(|step| milliseconds("BACKOFF", 0, step)).collect::<Result<_, _>>()?;
-    if steps.len() > POLICY_STEPS_MAX { Err(SyntaxError::BackoffSteps) } else { Ok(steps) }
-}
-
 #[cfg(test)]
 mod tests {
+    use streams::limits::{PENDING_LIMIT_MAX, POLICY_DELIVERIES_MAX};
+
     use super::*;
     use crate::protocol::arguments::args;
 
@@ -294,18 +229,16 @@ mod tests {
 
     #[test]
     fn options_come_in_any_order_and_none_removes_the_policy() {
-        let dead_letter = Some(DeadLetter { deliveries_max: 5, key: "{s}:dead".into() });
         let all = Policy {
             ack_wait_ms: Some(30_000),
             backoff_ms: vec![0, 100, 5_000],
-            dead_letter,
+            deliveries_max: Some(5),
+            dead_letter_stream: Some("{s}:dead".into()),
             protect: true,
-            quotas: Quotas::default(),
-            controls: Controls {
-                order_by: Some("user".into()),
-                pending_max: Some(9),
-                jitter_percent: 20,
-            },
+            order_by: Some("user".into()),
+            pending_max: Some(9),
+            jitter_percent: Some(20),
+            ..Policy::default()
         };
         for options in [
             "ACKWAIT 30000 BACKOFF 0,100,5000 MAXDELIVER 5 DEADLETTER {s}:dead PROTECT \
@@ -333,16 +266,24 @@ mod tests {
             ("BACKOFF -1", range("BACKOFF", 0, POLICY_MS_MAX)),
             (&format!("BACKOFF {}", ["1"; 33].join(",")), E::BackoffSteps),
             ("MAXDELIVER 3", E::DeadLetterAlone),
-            ("DEADLETTER d", E::DeadLetterAlone),
+            ("DEADLETTER d PERKEY 1", E::Syntax.with_form("FAIRBY <field> [PERKEY <n>]")),
             ("MAXDELIVER 101 DEADLETTER d", range("MAXDELIVER", 1, POLICY_DELIVERIES_MAX)),
             ("MAXPENDING 0", range("MAXPENDING", 1, PENDING_LIMIT_MAX)),
             ("JITTER 101", range("JITTER", 0, 100)),
             ("JITTER 20%", E::NotInteger.with_form("JITTER <percent>")),
             ("ORDERBY a ORDERBY b", E::SpecifiedTwice("ORDERBY")),
-            (&format!("ORDERBY {}", "f".repeat(1025)), E::OrderField(1024)),
+            (&format!("ORDERBY {}", "f".repeat(1025)), E::FieldLength("ORDERBY", 1024)),
             ("FOO 1", E::Syntax.with_form(&format!("[{}]", FORMS.join("] [")))),
         ] {
             assert_eq!(parse(options), Err(error), "{options}");
+        }
+    }
+
+    #[test]
+    fn every_option_of_the_table_has_its_syntax_for_errors() {
+        for option in PolicyOption::ALL {
+            let form = form_of(option.row().keyword.as_bytes(), b"");
+            assert!(FORMS.contains(&form.as_str()), "add {option:?} to FORMS");
         }
     }
 

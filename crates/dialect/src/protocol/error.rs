@@ -315,10 +315,8 @@ pub enum SyntaxError {
     BackoffSteps,
     #[error("ERR MAXDELIVER and DEADLETTER belong together")]
     DeadLetterAlone,
-    #[error("ERR the field of ORDERBY has 1 to {0} bytes")]
-    OrderField(usize),
-    #[error("ERR the field of FAIRBY has 1 to {0} bytes")]
-    FairField(usize),
+    #[error("ERR the field of {0} has 1 to {1} bytes")]
+    FieldLength(&'static str, usize),
     /// An error that names no option by itself, with the right syntax.
     #[error("{error}; the form is {form}")]
     WithForm { error: Box<SyntaxError>, form: String },

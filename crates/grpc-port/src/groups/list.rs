@@ -67,9 +67,8 @@ async fn of_all_streams(
                 let next = Position { key, group: status.info.name };
                 return response(backend, groups, Some(next)).await;
             }
-            let dead_letter = status.policy.as_ref().and_then(|it| it.dead_letter.as_ref());
-            names_bytes +=
-                key.len() + status.info.name.len() + dead_letter.map_or(0, |it| it.key.len());
+            let dead_letter = status.policy.as_ref().and_then(|it| it.dead_letter_stream.as_ref());
+            names_bytes += key.len() + status.info.name.len() + dead_letter.map_or(0, Bytes::len);
             groups.push((key.clone(), status));
         }
         if let Some(group) = page.next {

@@ -3,19 +3,18 @@
 use base::EntryId;
 use port_common::failure::CallFailure;
 use port_common::group::GroupCall;
-use port_common::group::create::RequestedPolicy;
 use streams::command::{Command, GroupStart};
-use streams::policy::{Policy, Unstated};
+use streams::policy::{Policy, PolicyPatch};
 use weir_proto::v1;
 use weir_proto::v1::update_group_request::Change;
 
-use super::messages;
+use super::{messages, policy};
 
 pub(super) async fn create(
     call: GroupCall,
     request: v1::CreateGroupRequest,
 ) -> Result<v1::CreateGroupResponse, CallFailure> {
-    let stated = messages::policy(request.policy.unwrap_or_default())?;
+    let stated = policy::stated(&request.policy.unwrap_or_default())?;
     let start = match request.position {
         Some(position) => messages::start(position)?,
         None => GroupStart::After(EntryId::MIN),
@@ -28,7 +27,8 @@ pub(super) async fn update(
     request: v1::UpdateGroupRequest,
 ) -> Result<v1::UpdateGroupResponse, CallFailure> {
     let command = match request.change {
-        Some(Change::Policy(policy)) => updating(&call, messages::policy(policy)?).await?,
+        Some(Change::Policy(stated)) => updating(&call, policy::stated(&stated)?).await?,
+        Some(Change::Patch(listed)) => patching(&call, policy::listed(listed)?),
         Some(Change::RemovePolicy(true)) => set_policy(&call, None),
         _ => return Err(CallFailure::invalid("NO_CHANGE", "set `policy` or `remove_policy`")),
     };
@@ -40,28 +40,27 @@ fn set_policy(call: &GroupCall, policy: Option<Box<Policy>>) -> Command {
     Command::SetPolicy { key: call.key.clone(), group: call.group.clone(), policy }
 }
 
-/// The command that sets a policy and leaves its unstated parts as they are.
-async fn updating(call: &GroupCall, requested: RequestedPolicy) -> Result<Command, CallFailure> {
-    let RequestedPolicy { policy, unstated } = requested;
-    Ok(match unstated {
-        Some(unstated) if may_have(call, unstated).await? => Command::UpdatePolicy {
-            key: call.key.clone(),
-            group: call.group.clone(),
-            policy,
-            unstated,
-        },
-        Some(_) | None => set_policy(call, Some(policy)),
-    })
+fn patching(call: &GroupCall, patch: PolicyPatch) -> Command {
+    Command::UpdatePolicy { key: call.key.clone(), group: call.group.clone(), patch: patch.into() }
+}
+
+/// The command for a stated policy. A cluster whose format is too old for the patch gets the older
+/// command, if the group has nothing to keep.
+async fn updating(call: &GroupCall, patch: PolicyPatch) -> Result<Command, CallFailure> {
+    if patch.keeps_nothing() || !may_keep_options(call, &patch).await? {
+        return Ok(set_policy(call, Some(patch.values().clone().into())));
+    }
+    Ok(patching(call, patch))
 }
 
 /// A node may learn of a new format after another has set its options. Its command is then refused,
 /// instead of removing them.
-async fn may_have(call: &GroupCall, unstated: Unstated) -> Result<bool, CallFailure> {
-    if call.backend.shards.format().has(unstated.feature()) {
+async fn may_keep_options(call: &GroupCall, patch: &PolicyPatch) -> Result<bool, CallFailure> {
+    if call.backend.shards.format().has(patch.feature()) {
         return Ok(true);
     }
     let present = call.backend.policy(&call.key, &call.group).await?.unwrap_or_default();
-    Ok(Policy::default().completed(Some(unstated), &present) != Policy::default())
+    Ok(patch.applied_to(&present) != *patch.values())
 }
 
 pub(super) async fn seek(

@@ -3,18 +3,13 @@
 use base::EntryId;
 use bytes::Bytes;
 use port_common::backend::Backend;
-use port_common::checks::{StatedControls, StatedPolicy, StatedQuotas};
 use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
 use port_common::group::GroupCall;
-use port_common::group::create::{ACK_WAIT_MS_DEFAULT, RequestedPolicy};
 use port_common::group::settle::{self, StatedAction, StatedSettlement};
 use port_common::token;
 use streams::command::GroupStart;
-use streams::controls::Controls;
 use streams::delivery::{Action, Fetched, Settled, Token};
-use streams::policy::{Policy, Unstated};
-use streams::quotas::Quotas;
 use streams::reply::{Entry, GroupStatus};
 use weir_proto::v1;
 use weir_proto::v1::position::Position;
@@ -36,94 +31,13 @@ pub(super) fn call(
     Ok(GroupCall { backend, key, group, deadline })
 }
 
-pub(super) fn policy(policy: v1::Policy) -> Result<RequestedPolicy, CallFailure> {
-    let unstated = Unstated::of(policy.controls.is_some(), policy.quotas.is_some());
-    let text = policy.dead_letter_stream;
-    let bytes = policy.dead_letter_stream_bytes;
-    let stated = StatedPolicy {
-        ack_wait_ms: policy.ack_wait_ms.unwrap_or(ACK_WAIT_MS_DEFAULT),
-        backoff_ms: policy.backoff_ms,
-        deliveries_max: policy.deliveries_max.into(),
-        dead_letter_key: convert::name_with_bytes_twin(
-            "dead_letter_stream",
-            "TWO_STREAMS",
-            text,
-            bytes,
-        )?,
-        protect: policy.protect,
-        controls: controls(policy.controls.unwrap_or_default())?,
-        quotas: quotas(policy.quotas.unwrap_or_default())?,
-    };
-    Ok(RequestedPolicy { policy: stated.checked()?, unstated })
-}
-
-fn quotas(quotas: v1::Quotas) -> Result<StatedQuotas, CallFailure> {
-    let v1::Quotas {
-        fair_by,
-        fair_by_bytes,
-        per_key,
-        rate_deliveries,
-        rate_window_ms,
-        backlog_max,
-    } = quotas;
-    let fair_by = convert::name_with_bytes_twin("fair_by", "TWO_NAMES", fair_by, fair_by_bytes)?;
-    Ok(StatedQuotas { fair_by, per_key, rate_deliveries, rate_window_ms, backlog_max })
-}
-
-fn quotas_message(quotas: Quotas) -> v1::Quotas {
-    let (field, per_key) = quotas.fair_by.map(|it| (it.field, it.per_key)).unwrap_or_default();
-    let (fair_by, fair_by_bytes) = convert::text_or_bytes(field);
-    v1::Quotas {
-        fair_by,
-        fair_by_bytes,
-        per_key: per_key.unwrap_or(0),
-        rate_deliveries: quotas.rate.map_or(0, |it| it.deliveries),
-        rate_window_ms: quotas.rate.map_or(0, |it| it.window_ms),
-        backlog_max: quotas.backlog_max.unwrap_or(0),
-    }
-}
-
-fn controls(controls: v1::Controls) -> Result<StatedControls, CallFailure> {
-    let v1::Controls { order_by, order_by_bytes, pending_max, jitter_percent } = controls;
-    let order_by =
-        convert::name_with_bytes_twin("order_by", "TWO_NAMES", order_by, order_by_bytes)?;
-    Ok(StatedControls { order_by, pending_max, jitter_percent: jitter_percent.into() })
-}
-
-fn controls_message(controls: Controls) -> v1::Controls {
-    let (order_by, order_by_bytes) = convert::text_or_bytes(controls.order_by.unwrap_or_default());
-    v1::Controls {
-        order_by,
-        order_by_bytes,
-        pending_max: controls.pending_max.unwrap_or(0),
-        jitter_percent: controls.jitter_percent.into(),
-    }
-}
-
-fn policy_message(policy: Policy) -> v1::Policy {
-    let dead_letter = policy.dead_letter.map(|dead| (dead.deliveries_max, dead.key));
-    let (deliveries_max, key) = dead_letter.unwrap_or_default();
-    let (dead_letter_stream, dead_letter_stream_bytes) = convert::text_or_bytes(key);
-    v1::Policy {
-        ack_wait_ms: Some(policy.ack_wait_ms.unwrap_or(0)),
-        backoff_ms: policy.backoff_ms,
-        deliveries_max: u32::try_from(deliveries_max).unwrap_or(u32::MAX),
-        dead_letter_stream,
-        dead_letter_stream_bytes,
-        protect: policy.protect,
-        // Older programs may keep an empty message as an unknown field, and write it back later.
-        controls: policy.controls.is_set().then(|| controls_message(policy.controls)),
-        quotas: policy.quotas.is_set().then(|| quotas_message(policy.quotas)),
-    }
-}
-
 pub(super) fn group(status: GroupStatus) -> v1::Group {
     let info = status.info;
     let (name, name_bytes) = convert::text_or_bytes(info.name);
     v1::Group {
         name,
         name_bytes,
-        policy: status.policy.map(policy_message),
+        policy: status.policy.map(super::policy::message),
         consumers_count: info.consumers_count,
         pending_count: info.pending_count,
         lag: info.lag.or(info.unread).unwrap_or(0),

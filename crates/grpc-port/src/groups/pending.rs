@@ -91,7 +91,8 @@ pub(super) async fn redrive(
         (false, 1..) => ids.map(|id| (id, id)).collect(),
         _ => return Err(CallFailure::invalid("IDS_OR_ALL", "set either `ids` or `all`")),
     };
-    let Some(dead) = call.status().await?.policy.and_then(|policy| policy.dead_letter) else {
+    let Some(dead) = call.status().await?.policy.and_then(|policy| policy.dead_letter_stream)
+    else {
         let message = "the group has no dead-letter stream";
         return Err(CallFailure::refused(
             Code::FailedPrecondition,
@@ -102,7 +103,7 @@ pub(super) async fn redrive(
     let propose = |(start, end)| {
         let origin = Some((call.key.clone(), call.group.clone()));
         let range = RedriveRange {
-            key: dead.key.clone(),
+            key: dead.clone(),
             start,
             end,
             origin,

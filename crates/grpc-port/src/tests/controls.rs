@@ -2,9 +2,8 @@
 
 use base::Format;
 use streams::command::Command;
-use streams::controls::Controls;
 use streams::error::Refusal;
-use streams::policy::{Policy, Unstated};
+use streams::policy::{Policy, PolicyOption, Value};
 use streams::reply::Reply;
 use tonic::Code;
 use weir_proto::v1;
@@ -16,17 +15,20 @@ use super::{TestServer, group_page, in_time, info};
 
 /// What an empty policy of a request stands for, with a control.
 fn limited() -> Policy {
-    let controls = Controls { pending_max: Some(5), ..Controls::default() };
-    Policy { ack_wait_ms: Some(30_000), controls, ..Policy::default() }
+    Policy { ack_wait_ms: Some(30_000), pending_max: Some(5), ..Policy::default() }
 }
 
 /// The command that an update with these controls proposes.
 async fn update(server: &TestServer, controls: Option<v1::Controls>) -> Command {
+    propose(server, Change::Policy(v1::Policy { controls, ..Default::default() })).await
+}
+
+async fn propose(server: &TestServer, change: Change) -> Command {
     server.shards.script(Ok(Reply::Ok));
     let request = v1::UpdateGroupRequest {
         stream: "s".into(),
         group: "g".into(),
-        change: Some(Change::Policy(v1::Policy { controls, ..Default::default() })),
+        change: Some(change),
         ..Default::default()
     };
     in_time(GroupsClient::new(server.channel().await).update_group(request)).await.unwrap();
@@ -37,13 +39,25 @@ async fn update(server: &TestServer, controls: Option<v1::Controls>) -> Command 
 async fn only_an_update_that_names_the_controls_replaces_them() {
     let server = TestServer::start().await;
     server.shards.update_status(|status| status.format = Format::NEWEST);
-    assert!(matches!(
-        update(&server, None).await,
-        Command::UpdatePolicy { unstated: Unstated::Both, .. }
-    ));
-    let removing = update(&server, Some(v1::Controls::default())).await;
-    assert!(
-        matches!(removing, Command::UpdatePolicy { policy, unstated: Unstated::Quotas, .. } if !policy.controls.is_set())
+    for (controls, pending_max) in [(None, Some(5)), (Some(v1::Controls::default()), None)] {
+        let Command::UpdatePolicy { patch, .. } = update(&server, controls).await else {
+            panic!("an update without quotas keeps them")
+        };
+        assert_eq!(patch.applied_to(&limited()).pending_max, pending_max);
+    }
+}
+
+#[tokio::test]
+async fn a_patch_changes_only_the_options_that_it_lists() {
+    let server = TestServer::start().await;
+    server.shards.update_status(|status| status.format = Format::NEWEST);
+    let options = vec!["pending_max".into(), "deliveries_max".into()];
+    let policy = Some(v1::Policy { deliveries_max: 6, protect: true, ..Default::default() });
+    let command = propose(&server, Change::Patch(v1::PolicyPatch { options, policy })).await;
+    let Command::UpdatePolicy { patch, .. } = command else { panic!("{command:?}") };
+    assert_eq!(
+        Vec::from_iter(patch.changes()),
+        [(PolicyOption::MaxDeliver, Some(Value::Number(6))), (PolicyOption::MaxPending, None)]
     );
 }
 

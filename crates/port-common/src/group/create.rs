@@ -1,39 +1,31 @@
 //! Creating a group, which every worker may ask for at each start.
 
 use streams::command::{Command, GroupStart};
-use streams::policy::{Policy, Unstated};
+use streams::policy::{Policy, PolicyPatch};
 
 use super::call::GroupCall;
 use crate::failure::{CallFailure, Code};
-use crate::policy_words;
+use crate::policy;
 
 /// Without a limit, the entries of a lost response would stay pending for ever.
 pub const ACK_WAIT_MS_DEFAULT: u64 = 30_000;
 
-/// The policy in a request.
-pub struct RequestedPolicy {
-    pub policy: Box<Policy>,
-    pub unstated: Option<Unstated>,
-}
-
-impl RequestedPolicy {
-    /// What a group with the policy `present` has otherwise than was requested, if anything. Options
-    /// that an operator has added must not keep workers from starting.
-    fn difference(&self, present: Option<Policy>) -> Option<String> {
-        let Some(present) = present else { return Some("the group has none".to_owned()) };
-        let requested = self.policy.completed(self.unstated, &present);
-        (requested != present).then(|| policy_words::difference(&present, &requested))
-    }
+/// What a group with the policy `present` has otherwise than was requested, if anything. Options that
+/// the request doesn't name don't count: an operator who adds them must not keep workers from starting.
+fn difference(requested: &PolicyPatch, present: Option<Policy>) -> Option<String> {
+    let Some(present) = present else { return Some("the group has none".to_owned()) };
+    let requested = requested.applied_to(&present);
+    (requested != present).then(|| policy::difference(&present, &requested))
 }
 
 impl GroupCall {
     /// Returns whether the group is new. Fails if it exists with another policy.
     pub async fn create(
         &self,
-        requested: &RequestedPolicy,
+        requested: &PolicyPatch,
         start: GroupStart,
     ) -> Result<bool, CallFailure> {
-        let policy = requested.policy.clone();
+        let policy = Box::new(requested.values().clone());
         // Workers state their policy at each start, also those whose user may only consume.
         if !self.backend.permit.may_set_policy(&self.key, &policy) && self.has(requested).await? {
             return Ok(false);
@@ -46,7 +38,7 @@ impl GroupCall {
             Err(failure) if failure.code() == Code::AlreadyExists => failure,
             Err(failure) => return Err(failure),
         };
-        match requested.difference(self.status().await?.policy) {
+        match difference(requested, self.status().await?.policy) {
             None => Ok(false),
             Some(difference) => Err(exists.explained(&format!(
                 "{difference}; change it with UpdateGroup or `weir group policy`"
@@ -55,9 +47,9 @@ impl GroupCall {
     }
 
     /// Whether the group exists with this policy.
-    async fn has(&self, requested: &RequestedPolicy) -> Result<bool, CallFailure> {
+    async fn has(&self, requested: &PolicyPatch) -> Result<bool, CallFailure> {
         match self.status().await {
-            Ok(status) => Ok(requested.difference(status.policy).is_none()),
+            Ok(status) => Ok(difference(requested, status.policy).is_none()),
             Err(failure) if failure.code() == Code::NotFound => Ok(false),
             Err(failure) => Err(failure),
         }

@@ -192,7 +192,7 @@ async fn groups_of(shards: &dyn Shards, key: &Bytes) -> Vec<Found> {
             lost: group.lost_count,
             pending: group.info.pending_count,
             is_full: reached_pending_max(&group).is_some(),
-            dead_letter_key: group.policy.and_then(|it| it.dead_letter).map(|it| it.key),
+            dead_letter_key: group.policy.and_then(|it| it.dead_letter_stream),
             ..Backlog::default()
         },
         name: (key.clone(), group.info.name),
@@ -212,7 +212,7 @@ async fn groups_of(shards: &dyn Shards, key: &Bytes) -> Vec<Found> {
 
 /// The MAXPENDING of a group, if it has that many pending entries.
 pub fn reached_pending_max(group: &GroupStatus) -> Option<u64> {
-    let pending_max = group.policy.as_ref()?.controls.pending_max?;
+    let pending_max = group.policy.as_ref()?.pending_max?;
     (group.info.pending_count >= pending_max).then_some(pending_max)
 }
 

@@ -180,7 +180,7 @@ static NOTES: &[(&str, &str, &str)] = &[
     ("XGROUP REDRIVE", "<dead-letter-key> [ADDMISSING] IDS <numids> <id> [<id> ...] | RANGE <start> <end>", ""),
     ("XGROUP RESUME", "<key> <group>", ""),
     ("XGROUP SETID", "<key> <group> <id|$> [ENTRIESREAD <count>]", ""),
-    ("XGROUP SETPOLICY", "<key> <group> [ACKWAIT <ms>] [BACKOFF <ms>[,<ms>...]] [MAXDELIVER <n> DEADLETTER <key>] [PROTECT] [ORDERBY <field>] [MAXPENDING <n>] [JITTER <percent>] [FAIRBY <field> [PERKEY <n>]] [RATE <n> <ms>] [MAXBACKLOG <n>]", ""),
+    ("XGROUP SETPOLICY", "<key> <group> [ACKWAIT <ms>] [BACKOFF <ms>[,<ms>...]] [[MAXDELIVER <n>] DEADLETTER <key>] [PROTECT] [ORDERBY <field>] [MAXPENDING <n>] [JITTER <percent>] [FAIRBY <field> [PERKEY <n>]] [RATE <n> <ms>] [MAXBACKLOG <n>]", ""),
     ("XINFO CONSUMERS", "<key> <group>", "only the leader records the seen-time, so a failover resets it."),
     ("XINFO GROUPS", "<key>", "the lag is always a number: Weir counts it where Redis returns nil. `compat-version 7.2` restores nil."),
     ("XINFO STREAM", "<key> [FULL [COUNT <count>]]", "a reply above the [limits of one read](limits.md#streams) is refused. `compat-version 7.2` returns the fields of that version."),

@@ -13,6 +13,7 @@
 //! | 5 | rules V10 and V11, parts in the archive, scheduled entries, controls, defaults, replies of scripts |
 //! | 6 | rules V12, the sessions of seats, collections, messages of scripts |
 //! | 7 | rules V13 with their refusals, the last dead letter of a group, a lowered clock, lineages |
+//! | 8 | what format 14 adds to groups, pending entries and scheduled entries |
 //!
 //! Versions 3 and 4 are subsets of 5. They are read, and never written.
 
@@ -23,7 +24,7 @@ use super::frame::{frame_as, opened};
 
 /// The version of a new store, which every program can read.
 pub(crate) const FIRST: u8 = 1;
-pub(crate) const NEWEST: u8 = 7;
+pub(crate) const NEWEST: u8 = 8;
 
 pub(crate) const FILE: &str = "format";
 const KEY: &[u8] = b"format";
@@ -31,7 +32,9 @@ const PAYLOAD: &[u8] = b"weir store";
 
 /// The version of a store in a cluster with this format.
 pub(crate) fn version_for(format: Format) -> u8 {
-    if format.has(Feature::RulesV13) {
+    if format.has(Feature::PolicyPatches) {
+        8
+    } else if format.has(Feature::RulesV13) {
         7
     } else if format.has(Feature::StandingReads) {
         6

@@ -8,7 +8,7 @@ use super::controls::Pause;
 use super::defaults::Defaults;
 use super::delivery::{Action, Fetch, Token};
 use super::lost::LostBlocks;
-use super::policy::{Policy, RedriveRange, Retention, Unstated};
+use super::policy::{Policy, PolicyPatch, RedriveRange, Retention};
 use super::query::Query;
 use super::restore::Piece;
 use super::schedule::{CronTime, Schedule, When};
@@ -90,8 +90,8 @@ pub enum Command {
     NackFor { nack: Nack, delay_ms: u64 },
     /// XGROUP SETPOLICY; `None` removes the policy.
     SetPolicy { key: Bytes, group: Bytes, policy: Option<Box<Policy>> },
-    /// As [`Command::SetPolicy`], but the group keeps the unstated parts. `policy` has none of them.
-    UpdatePolicy { key: Bytes, group: Bytes, policy: Box<Policy>, unstated: Unstated },
+    /// Changes the named options of a group's policy, and keeps the others.
+    UpdatePolicy { key: Bytes, group: Bytes, patch: Box<PolicyPatch> },
     /// XGROUP PAUSE and XGROUP RESUME.
     Pause { key: Bytes, group: Bytes, pause: Pause },
     /// XEXTEND: ACKWAIT starts anew for those of the entries that the consumer still owns. The reply

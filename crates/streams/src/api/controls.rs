@@ -5,17 +5,6 @@ use bytes::Bytes;
 
 use super::quotas::QuotaUsage;
 
-/// The options of a policy that need [`base::Feature::Controls`]. The default has none.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Controls {
-    /// ORDERBY: of the entries with the same value in this field, one at a time is pending.
-    pub order_by: Option<Bytes>,
-    /// MAXPENDING: with this many pending entries, only those that are due are delivered.
-    pub pending_max: Option<u64>,
-    /// JITTER: the share by which a delay of BACKOFF is spread; 0 is none, 100 the most.
-    pub jitter_percent: u8,
-}
-
 /// For how long a group delivers nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Pause {
@@ -50,11 +39,4 @@ pub struct BlockingKey {
     /// The entry that must be acknowledged or given up first.
     pub pending: EntryId,
     pub blocked_count: u64,
-}
-
-impl Controls {
-    /// Whether any option is set.
-    pub fn is_set(&self) -> bool {
-        *self != Self::default()
-    }
 }

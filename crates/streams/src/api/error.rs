@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use super::collection::CollectionRefusal;
 use super::id::{BlockKey, PageKey, StreamNumber};
+use super::policy::PolicyOption;
 use super::scripting::ScriptRefusal;
 
 /// Why a command or query was refused. A refusal is deterministic: every replica gives the same
@@ -55,6 +56,8 @@ pub enum Refusal {
     BacklogFull { key: Bytes, group: Bytes },
     /// A policy would have both ORDERBY and FAIRBY.
     FairBesideOrder,
+    /// A patch would leave this option of a policy without one that it needs.
+    PolicyIncomplete(PolicyOption),
     /// The leader knows no time at which a cron expression matches.
     CronWithoutTime,
     /// Matching a pattern against a name takes too many steps.
@@ -165,6 +168,7 @@ impl Refusal {
             | Self::DeadLetterElsewhere
             | Self::NoPolicy
             | Self::FairBesideOrder
+            | Self::PolicyIncomplete(_)
             | Self::CronWithoutTime
             | Self::RedriveNeedsPolicy { .. }
             | Self::IdsAreNoTimes

@@ -192,7 +192,7 @@ pub const REPEAT_MS_MIN: u64 = 10;
 pub const CRON_BYTES_MAX: usize = 256;
 
 /// The greatest JITTER: a delay is at most doubled.
-pub const JITTER_PERCENT_MAX: u8 = 100;
+pub const JITTER_PERCENT_MAX: u64 = 100;
 
 /// The most blocking keys that XGROUP HOLDS lists: the value of each is read from a block.
 pub const HOLDS_KEYS_MAX: u64 = 1000;

@@ -4,64 +4,16 @@
 use base::{EntryId, Feature};
 use bytes::Bytes;
 
-use super::controls::Controls;
-use super::quotas::Quotas;
+use super::quotas::Rate;
 
-/// What XGROUP SETPOLICY sets.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Policy {
-    /// ACKWAIT: how long a consumer may take to acknowledge an entry. Without it, only entries that
-    /// were given back are delivered again.
-    pub ack_wait_ms: Option<u64>,
-    /// BACKOFF: the delay added after the first delivery, after the second, and so on. The last one
-    /// repeats; empty is no delay.
-    pub backoff_ms: Vec<u64>,
-    /// MAXDELIVER and DEADLETTER.
-    pub dead_letter: Option<DeadLetter>,
-    /// PROTECT: retention keeps the entries that the group has yet to read or to acknowledge.
-    pub protect: bool,
-    /// ORDERBY, MAXPENDING and JITTER.
-    pub controls: Controls,
-    /// FAIRBY, RATE and MAXBACKLOG.
-    pub quotas: Quotas,
-}
+mod options;
+mod patch;
+mod value;
 
-/// The parts of a policy that a caller says nothing about, and may not know of.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unstated {
-    Controls,
-    Quotas,
-    Both,
-}
-
-impl Unstated {
-    /// `None` if the caller states the whole policy.
-    pub fn of(states_controls: bool, states_quotas: bool) -> Option<Self> {
-        match (states_controls, states_quotas) {
-            (true, true) => None,
-            (true, false) => Some(Self::Quotas),
-            (false, true) => Some(Self::Controls),
-            (false, false) => Some(Self::Both),
-        }
-    }
-
-    /// What a command needs that keeps these parts.
-    pub fn feature(self) -> Feature {
-        match self {
-            Self::Both => Feature::Controls,
-            Self::Controls | Self::Quotas => Feature::Quotas,
-        }
-    }
-}
-
-/// What happens to entries that a group gives up.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DeadLetter {
-    /// An entry that was delivered this often and falls due again is given up.
-    pub deliveries_max: u64,
-    /// The stream to which the entry moves. It shares a slot with the group's stream.
-    pub key: Bytes,
-}
+pub use options::{OutOfRange, Policy, PolicyOption, Range, Row};
+pub use patch::PolicyPatch;
+pub(crate) use patch::ReleasedPatch;
+pub use value::Value;
 
 /// What happens to an entry once it is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,38 +35,53 @@ pub struct Due {
 }
 
 impl Policy {
-    /// What a command with this policy needs, if it needs `otherwise` without controls and quotas.
-    pub(crate) fn feature(&self, otherwise: Feature) -> Feature {
-        if self.quotas.is_set() {
-            Feature::Quotas
-        } else if self.controls.is_set() {
-            Feature::Controls
-        } else {
-            otherwise
-        }
+    /// The options that are set, in the order of the table.
+    pub fn options(&self) -> impl Iterator<Item = (PolicyOption, Value)> {
+        PolicyOption::ALL.iter().filter_map(|option| Some((*option, self.get(*option)?)))
     }
 
-    /// This policy, with its unstated parts taken from the `present` one.
-    #[must_use]
-    pub fn completed(&self, unstated: Option<Unstated>, present: &Self) -> Self {
-        let (controls, quotas) = match unstated {
-            None => (&self.controls, &self.quotas),
-            Some(Unstated::Controls) => (&present.controls, &self.quotas),
-            Some(Unstated::Quotas) => (&self.controls, &present.quotas),
-            Some(Unstated::Both) => (&present.controls, &present.quotas),
-        };
-        Self { controls: controls.clone(), quotas: quotas.clone(), ..self.clone() }
+    /// Whether any option of a feature is set.
+    pub fn uses(&self, feature: Feature) -> bool {
+        self.options().any(|(option, _)| option.row().feature == feature)
+    }
+
+    /// The first option that is set without one that it needs.
+    pub fn incomplete(&self) -> Option<PolicyOption> {
+        let lacks = |needed: &PolicyOption| self.get(*needed).is_none();
+        self.options().map(|(option, _)| option).find(|it| it.row().needs.iter().any(lacks))
+    }
+
+    /// Whether it has DEADLETTER without MAXDELIVER, so that only rejected entries become dead letters.
+    pub fn has_lone_dead_letter(&self) -> bool {
+        self.dead_letter_stream.is_some() && self.deliveries_max.is_none()
+    }
+
+    /// What a command with this policy needs, if it needs `at_least` by itself.
+    pub fn feature(&self, at_least: Feature) -> Feature {
+        let of_options = self.options().map(|(option, _)| option.row().feature);
+        let of_dead_letter = self.has_lone_dead_letter().then_some(Feature::PolicyPatches);
+        let later =
+            |one: Feature, other: Feature| if other.since() > one.since() { other } else { one };
+        of_options.chain(of_dead_letter).fold(at_least, later)
     }
 
     /// The field of ORDERBY or FAIRBY, whose value is an entry's key.
     pub fn key_field(&self) -> Option<&Bytes> {
-        self.controls.order_by.as_ref().or(self.quotas.fair_by.as_ref().map(|it| &it.field))
+        self.order_by.as_ref().or(self.fair_by.as_ref())
     }
 
     /// Whether the entries of a key are pending one at a time.
     pub fn keeps_order(&self) -> bool {
-        self.controls.order_by.is_some()
-            || self.quotas.fair_by.as_ref().is_some_and(|it| it.per_key == Some(1))
+        self.order_by.is_some() || self.per_key == Some(1)
+    }
+
+    pub fn rate(&self) -> Option<Rate> {
+        Some(Rate { deliveries: self.rate_deliveries?, window_ms: self.rate_window_ms? })
+    }
+
+    /// The size of its keys and of the names of its fields.
+    pub(crate) fn names_bytes(&self) -> usize {
+        self.dead_letter_stream.iter().chain(self.key_field()).map(Bytes::len).sum()
     }
 
     /// The delay after the given number of deliveries.

@@ -1,24 +1,5 @@
 //! The quotas of a group: turns among keys, a rate of deliveries, and a bound on its backlog.
 
-use bytes::Bytes;
-
-/// The options of a policy that need [`base::Feature::Quotas`]. The default has none.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Quotas {
-    pub fair_by: Option<FairBy>,
-    pub rate: Option<Rate>,
-    /// MAXBACKLOG: with this many unread and pending entries, the appends of clients are refused.
-    pub backlog_max: Option<u64>,
-}
-
-/// FAIRBY: the values of a field take turns.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FairBy {
-    pub field: Bytes,
-    /// PERKEY: the most pending entries with one value; at least 1.
-    pub per_key: Option<u64>,
-}
-
 /// RATE: the most deliveries in any window of time. Both numbers are at least 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
@@ -37,11 +18,4 @@ pub struct QuotaUsage {
     pub backlog: Option<u64>,
     /// Whether MAXBACKLOG refuses appends.
     pub is_full: bool,
-}
-
-impl Quotas {
-    /// Whether any option is set.
-    pub fn is_set(&self) -> bool {
-        *self != Self::default()
-    }
 }

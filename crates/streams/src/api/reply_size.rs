@@ -122,9 +122,7 @@ impl<E> Reply<E> {
             }
             Self::StreamFull(info) => info.groups.iter().map(group_bytes).sum(),
             Self::Policy(Some(policy)) => {
-                let dead_letter = policy.dead_letter.as_ref().map_or(0, |dead| dead.key.len());
-                let key_field = policy.key_field().map_or(0, Bytes::len);
-                ITEM_BYTES * (1 + policy.backoff_ms.len()) + dead_letter + key_field
+                ITEM_BYTES * (1 + policy.backoff_ms.len()) + policy.names_bytes()
             }
             Self::Script(items) => items_bytes(items),
             Self::Publishing { items, messages } => {
@@ -267,6 +265,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::DeadLetterElsewhere
         | Refusal::NoPolicy
         | Refusal::FairBesideOrder
+        | Refusal::PolicyIncomplete(_)
         | Refusal::CronWithoutTime
         | Refusal::IdsAreNoTimes
         | Refusal::ScheduledNameInvalid

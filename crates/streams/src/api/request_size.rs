@@ -93,9 +93,7 @@ pub(super) fn producer_bytes(producer: Option<&Producer>) -> usize {
 }
 
 pub(super) fn policy_bytes(policy: &Policy) -> usize {
-    let dead_letter = policy.dead_letter.as_ref().map_or(0, |it| it.key.len());
-    let key_field = policy.key_field().map_or(0, Bytes::len);
-    dead_letter + key_field + size_of_val(&policy.backoff_ms[..])
+    policy.names_bytes() + size_of_val(&policy.backoff_ms[..])
 }
 
 fn slices_bytes<'a>(slices: impl IntoIterator<Item = &'a Bytes>) -> usize {

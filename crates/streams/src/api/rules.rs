@@ -34,15 +34,20 @@ pub enum Rules {
     /// * A scan of a collection ends, however many elements are added meanwhile.
     /// * A stream is not idle while one of its dead letters exists.
     V13,
+    /// * A group may have DEADLETTER without MAXDELIVER.
+    V14,
 }
 
 impl Rules {
     /// In the order of the numbers by which they are encoded.
-    pub(crate) const ALL: [Self; 5] = [Self::V1, Self::V10, Self::V11, Self::V12, Self::V13];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::V1, Self::V10, Self::V11, Self::V12, Self::V13, Self::V14];
 
     /// The newest rules that a cluster with this format allows.
     pub fn of(format: Format) -> Self {
-        if format.has(Feature::RulesV13) {
+        if format.has(Feature::RulesV14) {
+            Self::V14
+        } else if format.has(Feature::RulesV13) {
             Self::V13
         } else if format.has(Feature::RulesV12) {
             Self::V12

@@ -45,15 +45,19 @@ pub enum Edition {
     Second,
     /// From format 13 on: quotas, EVERY and REASON. An error in a policy shows the right form.
     Third,
+    /// From format 14 on: DEADLETTER without MAXDELIVER.
+    Fourth,
 }
 
 impl Edition {
     /// The edition in which clients send commands.
-    pub const NEWEST: Self = Self::Third;
+    pub const NEWEST: Self = Self::Fourth;
 
     /// The newest edition that a cluster with this format allows.
     pub fn of(format: Format) -> Self {
-        if format.has(Feature::ThirdEdition) {
+        if format.has(Feature::FourthEdition) {
+            Self::Fourth
+        } else if format.has(Feature::ThirdEdition) {
             Self::Third
         } else if format.has(Feature::SecondEdition) {
             Self::Second
@@ -70,11 +74,17 @@ impl Edition {
         }
     }
 
+    /// Whether a script of this edition may use a feature.
+    pub fn has(self, feature: Feature) -> bool {
+        self.feature().since().has(feature)
+    }
+
     pub(crate) fn feature(self) -> Feature {
         match self {
             Self::First => Feature::Scripts,
             Self::Second => Feature::SecondEdition,
             Self::Third => Feature::ThirdEdition,
+            Self::Fourth => Feature::FourthEdition,
         }
     }
 }

@@ -126,9 +126,8 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
         PartKey::Touched(_) => Feature::Defaults,
         PartKey::KeyChunk(..) => Feature::Controls,
         PartKey::Group(_, number) => match values::read_group(number, value) {
-            Ok((_, group)) if group.needs_rules_13() => Feature::RulesV13,
-            Ok((_, group)) if group.has_controls_or_pause() => Feature::Controls,
-            Ok(_) | Err(_) => Feature::Restore,
+            Ok((_, group)) => group.feature(Feature::Restore),
+            Err(_) => Feature::Restore,
         },
         PartKey::Elements(..) => Feature::Collections,
         PartKey::Stream(number) => match values::read_stream(number, value) {
@@ -172,7 +171,9 @@ pub fn remove_own_dead_letter(piece: &mut Piece) -> Vec<Bytes> {
             && group.dead_letter_key().is_some_and(|key| *key == piece.key)
             && let Some(policy) = &mut group.policy
         {
-            Arc::make_mut(policy).dead_letter = None;
+            let policy = Arc::make_mut(policy);
+            policy.deliveries_max = None;
+            policy.dead_letter_stream = None;
             *value = values::put_group(&name, &group);
             changed.push(name);
         }

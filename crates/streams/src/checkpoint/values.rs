@@ -17,8 +17,7 @@
 //!                 | from 4 on: lost entries | in 5: the end of its pause, ms
 //!                 | in 6: the end of its pause? | key and id of its last dead letter
 //!                 | in 7: the end of its pause? | its last dead letter? | entries ahead
-//!   policy        ack wait ms? | count | step ms ... | dead letter? | flags u8 | controls, quotas if flagged
-//!   dead letter   greatest number of deliveries | key
+//!   policy        as in `encoding/policy_values.rs`
 //! consumer chunk  1 | count | consumer ...
 //!   consumer      number | name | seen ms | active ms?
 //! pending chunk   1 to 3 | count | pending ...

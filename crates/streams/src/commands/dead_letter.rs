@@ -73,8 +73,7 @@ impl ApplyContext<'_> {
             let Some(stream) = self.state.stream(key) else { break };
             let Some(group) = stream.groups.get(name) else { break };
             let Some(pending) = group.pending.get(&entry.id) else { continue };
-            let policy = group.policy.as_deref();
-            let Some(dead) = policy.and_then(|policy| policy.dead_letter.as_ref()) else { break };
+            let Some(dead) = group.dead_letter_key() else { break };
             if self.state.at(self.now_ms).is_dead_letter_blocked(group) {
                 break;
             }
@@ -88,7 +87,7 @@ impl ApplyContext<'_> {
                 reason: &entry.explanation(group),
             };
             let fields = story.behind(&own, self.state.rules);
-            let add = Add { key: dead.key.clone(), fields, ..Add::default() };
+            let add = Add { key: dead.clone(), fields, ..Add::default() };
             self.expire_key(&add.key);
             let added = if is_planted(Bug::GivenUpLost) { Ok(Reply::Nil) } else { self.add(&add) };
             let letter = match added {

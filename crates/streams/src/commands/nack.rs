@@ -25,7 +25,7 @@ impl ApplyContext<'_> {
         if policy.is_none() && delay_ms.is_some() {
             return Err(Refusal::NoPolicy.into());
         }
-        let gives_up = policy.as_ref().is_some_and(|policy| policy.dead_letter.is_some());
+        let gives_up = group.dead_letter_key().is_some();
         let mut group = stream.take_group(&nack.group).ok_or_else(refusal)?;
         let reason = cut_reason(&nack.reason);
         let mut released = 0;

@@ -1,16 +1,14 @@
 //! XGROUP SETPOLICY, and the leader's tick for a group with a policy.
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 
 use crate::api::command::GroupStart;
-use crate::api::controls::{Controls, Pause};
+use crate::api::controls::Pause;
 use crate::api::error::Refusal;
 use crate::api::event::Event;
 use crate::api::limits::{NAME_BYTES_MAX, ORDER_FIELD_BYTES_MAX, UPKEEP_ENTRIES_MAX};
-use crate::api::policy::Fate;
-use crate::api::policy::{DeadLetter, Policy};
-use crate::api::quotas::{FairBy, Quotas};
+use crate::api::policy::{Fate, Policy, PolicyPatch, ReleasedPatch, Value};
 use crate::api::reply::Reply;
 use crate::data::budget::BlockBudget;
 use crate::data::losses::Losses;
@@ -43,6 +41,19 @@ impl ApplyContext<'_> {
         self.state.update_upkeep(key);
         self.events.push(Event::PolicySet { key: key.clone(), group: name.clone() });
         Ok(Reply::Ok)
+    }
+
+    pub(super) fn update_policy(
+        &mut self,
+        key: &Bytes,
+        name: &Bytes,
+        patch: &PolicyPatch,
+    ) -> Outcome {
+        let present = self.group_of_key(key, name)?.policy.clone().unwrap_or_default();
+        let policy = patch.applied_to(&present);
+        let removes =
+            patch.as_released() == Some(ReleasedPatch::Basic) && policy == Policy::default();
+        self.set_policy(key, name, (!removes).then_some(&policy))
     }
 
     pub(super) fn group_ensure(
@@ -113,15 +124,18 @@ impl ApplyContext<'_> {
 }
 
 impl Policy {
-    /// Checks the field of ORDERBY or FAIRBY, and the dead-letter stream for a group of the stream `key`.
+    /// Checks the options against each other, and the dead-letter stream against the group's stream `key`.
     pub(super) fn check(&self, key: &Bytes) -> Result<(), Refusal> {
-        if self.controls.order_by.is_some() && self.quotas.fair_by.is_some() {
+        if let Some(option) = self.incomplete() {
+            return Err(Refusal::PolicyIncomplete(option));
+        }
+        if self.order_by.is_some() && self.fair_by.is_some() {
             return Err(Refusal::FairBesideOrder);
         }
         if self.key_field().is_some_and(|field| field.len() > ORDER_FIELD_BYTES_MAX) {
             return Err(Refusal::NameTooLong);
         }
-        match self.dead_letter.as_ref().map(|dead| &dead.key) {
+        match &self.dead_letter_stream {
             Some(dead) if dead.len() > NAME_BYTES_MAX => Err(Refusal::NameTooLong),
             Some(dead) if dead == key => Err(Refusal::DeadLetterIsSource),
             Some(dead) if base::slot_of(dead) != base::slot_of(key) => {
@@ -131,25 +145,21 @@ impl Policy {
         }
     }
 
+    /// Whether a group with this policy has the one that a worker states. A worker that states no option
+    /// of a later feature may not know of that feature.
+    fn meets(&self, stated: &Self) -> bool {
+        let is_known = |feature| feature == Feature::Policies || stated.uses(feature);
+        PolicyPatch::of(stated, |option| is_known(option.row().feature)).applied_to(self) == *self
+    }
+
     /// A copy that doesn't share the memory of a whole batch.
     fn compact(&self) -> Self {
-        let compact = |dead: &DeadLetter| DeadLetter {
-            deliveries_max: dead.deliveries_max,
-            key: Bytes::copy_from_slice(&dead.key),
-        };
-        let order_by = self.controls.order_by.as_deref().map(Bytes::copy_from_slice);
-        let controls = Controls { order_by, ..self.controls };
-        let fair_by = self
-            .quotas
-            .fair_by
-            .as_ref()
-            .map(|it| FairBy { field: Bytes::copy_from_slice(&it.field), ..*it });
-        let quotas = Quotas { fair_by, ..self.quotas };
-        Self {
-            dead_letter: self.dead_letter.as_ref().map(compact),
-            controls,
-            quotas,
-            ..self.clone()
+        let mut copy = self.clone();
+        for (option, value) in self.options() {
+            if let Value::Name(name) = value {
+                copy.set(option, Some(Value::Name(Bytes::copy_from_slice(&name))));
+            }
         }
+        copy
     }
 }

@@ -1,6 +1,8 @@
 //! Restores a key from the pieces of a backup. It never replaces one. Under another name than in
 //! the backup, the key stays as it is: it has no policies, retention, expiry and scheduled entries.
 
+use base::Feature;
+
 use super::context::{ApplyContext, Outcome};
 use crate::api::error::{Refusal, Stop};
 use crate::api::event::Event;
@@ -71,7 +73,8 @@ impl ApplyContext<'_> {
         if self.state.rules < Rules::V10 && stream.groups.values().any(|it| it.lost_count > 0) {
             return Err(Refusal::NotRestorable.into());
         }
-        if self.state.rules < Rules::V13 && stream.groups.values().any(Group::needs_rules_13) {
+        let needs = |group: &Group| Rules::of(group.feature(Feature::Restore).since());
+        if stream.groups.values().map(needs).any(|it| it >= Rules::V13 && it > self.state.rules) {
             return Err(Refusal::NotRestorable.into());
         }
         if stream.key != piece.key {

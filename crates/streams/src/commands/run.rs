@@ -63,9 +63,7 @@ impl ApplyContext<'_> {
             Command::SetPolicy { key, group, policy } => {
                 self.set_policy(key, group, policy.as_deref())
             }
-            Command::UpdatePolicy { key, group, policy, unstated } => {
-                self.update_policy(key, group, policy, *unstated)
-            }
+            Command::UpdatePolicy { key, group, patch } => self.update_policy(key, group, patch),
             Command::Pause { key, group, pause } => self.pause(key, group, *pause),
             Command::Extend { key, group, consumer, ids } => self.extend(key, group, consumer, ids),
             Command::Redrive { key, ids, add_missing } => self.redrive(key, ids, *add_missing),

@@ -42,7 +42,7 @@ impl Story<'_> {
         let story = NAMES.iter().zip(values).flat_map(|(name, value)| [name.as_bytes(), value]);
         match rules {
             Rules::V1 => Texts::of(fields.iter().chain(story)),
-            Rules::V10 | Rules::V11 | Rules::V12 | Rules::V13 => {
+            Rules::V10 | Rules::V11 | Rules::V12 | Rules::V13 | Rules::V14 => {
                 Texts::of(content(fields).chain(story))
             }
         }

@@ -13,7 +13,7 @@ use super::stream::Stream;
 
 impl Group {
     pub(crate) fn backlog_max(&self) -> Option<u64> {
-        self.policy.as_ref()?.quotas.backlog_max
+        self.policy.as_ref()?.backlog_max
     }
 
     /// Notes that entries ahead of the group were read or removed.

@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use base::Feature;
+
 use crate::api::controls::Pause;
 use crate::api::policy::Policy;
 
@@ -36,23 +38,24 @@ impl Group {
     }
 
     pub(crate) fn has_quotas(&self) -> bool {
-        self.policy.as_ref().is_some_and(|policy| policy.quotas.is_set())
+        self.policy.as_ref().is_some_and(|policy| policy.uses(Feature::Quotas))
     }
 
-    /// Whether the group's own record needs format 13.
-    pub(crate) fn needs_rules_13(&self) -> bool {
-        self.last_dead_letter.is_some() || self.has_quotas() || self.ahead_count > 0
+    /// What a cluster needs for the group's own record, if it needs `at_least` for any.
+    pub(crate) fn feature(&self, at_least: Feature) -> Feature {
+        let of_state = if self.last_dead_letter.is_some() || self.ahead_count > 0 {
+            Feature::RulesV13
+        } else if self.paused_until_ms.is_some() {
+            Feature::Controls
+        } else {
+            at_least
+        };
+        self.policy.as_ref().map_or(of_state, |policy| policy.feature(of_state))
     }
 
     /// The lanes that the claim order needs for the policy.
     pub(super) fn lanes_count(&self) -> usize {
         self.policy.as_deref().map_or(1, Policy::lanes_count)
-    }
-
-    /// Whether the group's own record needs [`base::Feature::Controls`].
-    pub(crate) fn has_controls_or_pause(&self) -> bool {
-        let has_controls = self.policy.as_ref().is_some_and(|policy| policy.controls.is_set());
-        has_controls || self.paused_until_ms.is_some()
     }
 
     /// Whether pending entries can hold back new ones: the group has ORDERBY, FAIRBY or MAXPENDING.
@@ -112,6 +115,6 @@ impl Group {
     }
 
     fn pending_max(&self) -> Option<u64> {
-        self.policy.as_ref()?.controls.pending_max
+        self.policy.as_ref()?.pending_max
     }
 }

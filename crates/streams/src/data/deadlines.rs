@@ -131,10 +131,13 @@ impl<'a> Deadlines<'a> {
 
     /// `None` if nothing happens by itself: XNACK FATAL in a group without a dead-letter stream.
     pub(super) fn fate(self, count: DeliveryCount) -> Option<Fate> {
-        let Some(dead_letter) = &self.policy.dead_letter else {
-            return (!count.is_fatal()).then_some(Fate::DeliverAgain);
+        let Some(deliveries_max) = self.policy.deliveries_max else {
+            if count.is_fatal() {
+                return self.policy.dead_letter_stream.is_some().then_some(Fate::GiveUp);
+            }
+            return Some(Fate::DeliverAgain);
         };
-        Some(match dead_letter.deliveries_max.saturating_sub(count.deliveries()) {
+        Some(match deliveries_max.saturating_sub(count.deliveries()) {
             0 if !is_planted(Bug::NeverGivenUp) => Fate::GiveUp,
             1 if self.rules >= Rules::V10 && !is_planted(Bug::LastNotAlone) => Fate::DeliverLast,
             _ => Fate::DeliverAgain,

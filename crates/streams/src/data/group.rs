@@ -275,7 +275,7 @@ impl Group {
     }
 
     pub(crate) fn dead_letter_key(&self) -> Option<&Bytes> {
-        Some(&self.policy.as_ref()?.dead_letter.as_ref()?.key)
+        self.policy.as_ref()?.dead_letter_stream.as_ref()
     }
 
     /// The deadlines of the pending entries, if the group has a policy.

@@ -26,16 +26,13 @@ impl Policy {
     /// The delay of an entry after this many deliveries: its step of BACKOFF, and its jitter.
     pub(crate) fn delay_ms(&self, id: EntryId, deliveries: u64) -> u64 {
         let step_ms = self.backoff_ms(deliveries);
-        if self.controls.jitter_percent == 0 {
-            return step_ms;
-        }
-        let share =
-            u64::from(self.controls.jitter_percent) * lane(id, DeliveryCount::of(deliveries));
+        let Some(percent) = self.jitter_percent else { return step_ms };
+        let share = percent * lane(id, DeliveryCount::of(deliveries));
         let jitter_ms = step_ms.saturating_mul(share) / (PERCENT * (LANES - 1));
         step_ms.saturating_add(jitter_ms)
     }
 
     pub(super) fn lanes_count(&self) -> usize {
-        if self.controls.jitter_percent == 0 { 1 } else { LANES as usize }
+        if self.jitter_percent.is_none() { 1 } else { LANES as usize }
     }
 }

@@ -25,8 +25,8 @@ impl Group {
     }
 
     pub(super) fn discipline(&self) -> Discipline {
-        match self.policy.as_ref().and_then(|policy| policy.quotas.fair_by.as_ref()) {
-            Some(fair_by) => Discipline::InTurns { per_key: fair_by.per_key.unwrap_or(u64::MAX) },
+        match self.policy.as_ref().filter(|policy| policy.fair_by.is_some()) {
+            Some(policy) => Discipline::InTurns { per_key: policy.per_key.unwrap_or(u64::MAX) },
             None => Discipline::OldestFirst,
         }
     }

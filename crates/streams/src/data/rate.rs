@@ -14,7 +14,7 @@ pub(crate) struct Allowance {
 
 impl Group {
     pub(crate) fn rate(&self) -> Option<Rate> {
-        self.policy.as_ref()?.quotas.rate
+        self.policy.as_ref()?.rate()
     }
 
     /// How many of the wanted deliveries the group may make. The cost is at most proportional to them.

@@ -93,7 +93,7 @@ impl Batch {
             Rules::V10 => VERSION_RULES_10,
             Rules::V11 => VERSION_RULES_11,
             Rules::V12 => VERSION_RULES_12,
-            Rules::V13 => VERSION_SEATS,
+            Rules::V13 | Rules::V14 => VERSION_SEATS,
         }
     }
 

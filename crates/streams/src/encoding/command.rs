@@ -6,8 +6,7 @@ use bytes::Bytes;
 use crate::api::command::{Appends, AutoClaim, Command, Nack, Step, Transaction};
 use crate::api::delivery::Fetch;
 use crate::api::error::Fault;
-use crate::api::policy::RedriveRange;
-use crate::api::policy::Unstated;
+use crate::api::policy::{PolicyPatch, RedriveRange, ReleasedPatch};
 use crate::api::scripting::Edition;
 
 use super::arguments::{
@@ -19,7 +18,9 @@ use super::collections::{put_change, read_change};
 use super::controls::{put_pause, read_pause};
 use super::defaults::{put_defaults, read_defaults};
 use super::lost::{put_lost_blocks, read_lost_blocks};
-use super::policy_values::{put_policy, put_retention, read_policy, read_retention};
+use super::policy_values::{
+    put_patch, put_policy, put_retention, read_patch, read_policy, read_retention,
+};
 use super::primitives::{Put, Reader};
 use super::query::{put_query, read_query};
 use super::reads::{
@@ -264,15 +265,7 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_tagged(Tag::CronsDue, &[key]);
             to.put_list(times, put_cron_time);
         }
-        Command::UpdatePolicy { key, group, policy, unstated } => {
-            let tag = match unstated {
-                Unstated::Both => Tag::UpdatePolicy,
-                Unstated::Quotas => Tag::UpdatePolicyWithControls,
-                Unstated::Controls => Tag::UpdatePolicyWithQuotas,
-            };
-            to.put_tagged(tag, &[key, group]);
-            put_policy(to, policy);
-        }
+        Command::UpdatePolicy { key, group, patch } => put_policy_update(to, key, group, patch),
         Command::Pause { key, group, pause } => {
             to.put_tagged(Tag::Pause, &[key, group]);
             put_pause(to, *pause);
@@ -371,6 +364,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         Tag::Script => Command::Script(read_script(from, Edition::First)?),
         Tag::ScriptSecondEdition => Command::Script(read_script(from, Edition::Second)?),
         Tag::ScriptThirdEdition => Command::Script(read_script(from, Edition::Third)?),
+        Tag::ScriptFourthEdition => Command::Script(read_script(from, Edition::Fourth)?),
         Tag::WriteOff => Command::WriteOff(from.list(read_lost_blocks)?),
         Tag::Damaged => Command::Damaged,
         Tag::Split => read_split(from)?,
@@ -469,9 +463,14 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         Tag::CronsDue => {
             Command::CronsDue { key: from.bytes()?, times: from.list(read_cron_time)? }
         }
-        Tag::UpdatePolicy => read_policy_update(from, Unstated::Both)?,
-        Tag::UpdatePolicyWithControls => read_policy_update(from, Unstated::Quotas)?,
-        Tag::UpdatePolicyWithQuotas => read_policy_update(from, Unstated::Controls)?,
+        Tag::UpdatePolicy => read_released_update(from, ReleasedPatch::Basic)?,
+        Tag::UpdatePolicyWithControls => read_released_update(from, ReleasedPatch::WithControls)?,
+        Tag::UpdatePolicyWithQuotas => read_released_update(from, ReleasedPatch::WithQuotas)?,
+        Tag::PatchPolicy => Command::UpdatePolicy {
+            key: from.bytes()?,
+            group: from.bytes()?,
+            patch: Box::new(read_patch(from)?),
+        },
         Tag::Pause => {
             Command::Pause { key: from.bytes()?, group: from.bytes()?, pause: read_pause(from)? }
         }
@@ -525,11 +524,25 @@ fn read_step(from: &mut Reader) -> Result<Step, Fault> {
     }
 }
 
-fn read_policy_update(from: &mut Reader, unstated: Unstated) -> Result<Command, Fault> {
-    Ok(Command::UpdatePolicy {
-        key: from.bytes()?,
-        group: from.bytes()?,
-        policy: Box::new(read_policy(from)?),
-        unstated,
-    })
+/// Writes the oldest form that can express the patch.
+fn put_policy_update(to: &mut Vec<u8>, key: &Bytes, group: &Bytes, patch: &PolicyPatch) {
+    let tag = match patch.as_released() {
+        Some(ReleasedPatch::Basic) => Tag::UpdatePolicy,
+        Some(ReleasedPatch::WithControls) => Tag::UpdatePolicyWithControls,
+        Some(ReleasedPatch::WithQuotas) => Tag::UpdatePolicyWithQuotas,
+        None => Tag::PatchPolicy,
+    };
+    to.put_tagged(tag, &[key, group]);
+    if tag == Tag::PatchPolicy { put_patch(to, patch) } else { put_policy(to, patch.values()) }
+}
+
+fn read_released_update(from: &mut Reader, form: ReleasedPatch) -> Result<Command, Fault> {
+    let key = from.bytes()?;
+    let group = from.bytes()?;
+    let values = read_policy(from)?;
+    let patch = Box::new(form.of(&values));
+    if *patch.values() != values {
+        return Err(from.damaged("a value for an option that is kept"));
+    }
+    Ok(Command::UpdatePolicy { key, group, patch })
 }

@@ -1,11 +1,10 @@
-//! The controls of a group, its pause and what holds it back, as bytes.
+//! The pause of a group and what holds it back, as bytes.
 
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::controls::{BlockingKey, Controls, Holds, Pause};
+use crate::api::controls::{BlockingKey, Holds, Pause};
 use crate::api::error::Fault;
-use crate::api::limits::JITTER_PERCENT_MAX;
 
 use super::primitives::{Put, Reader};
 use super::quotas::{put_usage, read_usage};
@@ -14,25 +13,6 @@ use super::tags::ReplyTag;
 const RUNNING: u8 = 1;
 const FOR_MS: u8 = 2;
 const UNTIL_RESUMED: u8 = 3;
-
-pub(super) fn put_controls(to: &mut impl Put, controls: &Controls) {
-    to.put_option(controls.order_by.as_ref(), |to, field| to.put_bytes(field));
-    to.put_option(controls.pending_max, Put::put_number);
-    to.put_u8(controls.jitter_percent);
-}
-
-pub(super) fn read_controls(from: &mut Reader) -> Result<Controls, Fault> {
-    let controls = Controls {
-        order_by: from.option(Reader::bytes)?,
-        pending_max: from.option(Reader::number)?,
-        jitter_percent: from.u8()?,
-    };
-    if controls.is_set() && controls.jitter_percent <= JITTER_PERCENT_MAX {
-        Ok(controls)
-    } else {
-        Err(from.damaged("controls of a policy"))
-    }
-}
 
 pub(super) fn put_pause(to: &mut impl Put, pause: Pause) {
     match pause {

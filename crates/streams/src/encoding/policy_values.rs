@@ -1,65 +1,189 @@
 //! A group's policy and a stream's retention as bytes, in commands, replies and checkpoints alike.
+//!
+//! ```text
+//! policy     ack wait ms? | count | step ms ... | (deliveries | dead-letter stream)? | flags u8
+//!            | controls, quotas and further options, each if flagged
+//! controls   field of ORDERBY? | greatest number of pending entries? | jitter u8
+//! quotas     (field of FAIRBY | per key?)? | (deliveries | window ms)? | greatest backlog?
+//! further    count | (option u8 | value) ...
+//! patch      count | (option u8 | value?) ...
+//! ```
+//! Formats up to 13 fixed the places of their options. Whatever has no place is a further option, so a
+//! new option needs no change here. Options are listed in the order of their table.
 
-use crate::api::controls::Controls;
+use base::Feature;
+
 use crate::api::error::Fault;
 use crate::api::limits::POLICY_STEPS_MAX;
-use crate::api::policy::{DeadLetter, Policy, Retention};
-use crate::api::quotas::Quotas;
+use crate::api::policy::{Policy, PolicyOption, PolicyPatch, Range, Retention, Value};
 
-use super::controls::{put_controls, read_controls};
 use super::primitives::{Put, Reader};
-use super::quotas::{put_quotas, read_quotas};
+use super::quotas::positive;
 
-/// The flags in a policy's last byte. Before controls, that byte was the truth value of PROTECT.
+/// The flags in a policy. Before controls, their byte was the truth value of PROTECT.
 const PROTECTS: u8 = 1;
 const CONTROLS_FOLLOW: u8 = 2;
 const QUOTAS_FOLLOW: u8 = 4;
+const FURTHER_FOLLOW: u8 = 8;
+
+/// The options that have no fixed place.
+fn further_options(policy: &Policy) -> Vec<(PolicyOption, Value)> {
+    let is_further = |option: PolicyOption| match option {
+        PolicyOption::DeadLetter => policy.has_lone_dead_letter(),
+        _ => option.row().feature.since() > Feature::Quotas.since(),
+    };
+    policy.options().filter(|(option, _)| is_further(*option)).collect()
+}
+
+fn flags_of(policy: &Policy) -> u8 {
+    let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
+    flag(policy.protect, PROTECTS)
+        | flag(policy.uses(Feature::Controls), CONTROLS_FOLLOW)
+        | flag(policy.uses(Feature::Quotas), QUOTAS_FOLLOW)
+        | flag(!further_options(policy).is_empty(), FURTHER_FOLLOW)
+}
 
 pub(crate) fn put_policy(to: &mut impl Put, policy: &Policy) {
     to.put_option(policy.ack_wait_ms, Put::put_number);
     to.put_list(&policy.backoff_ms, |to, step_ms| to.put_number(*step_ms));
-    to.put_option(policy.dead_letter.as_ref(), |to, dead_letter| {
-        to.put_number(dead_letter.deliveries_max);
-        to.put_bytes(&dead_letter.key);
+    let limit = policy.deliveries_max.zip(policy.dead_letter_stream.as_ref());
+    to.put_option(limit, |to, (deliveries_max, stream)| {
+        to.put_number(deliveries_max);
+        to.put_bytes(stream);
     });
-    let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
-    let Policy { protect, controls, quotas, .. } = policy;
-    to.put_u8(
-        flag(*protect, PROTECTS)
-            | flag(controls.is_set(), CONTROLS_FOLLOW)
-            | flag(quotas.is_set(), QUOTAS_FOLLOW),
-    );
-    if controls.is_set() {
-        put_controls(to, controls);
+    let flags = flags_of(policy);
+    to.put_u8(flags);
+    if flags & CONTROLS_FOLLOW != 0 {
+        to.put_option(policy.order_by.as_deref(), Put::put_bytes);
+        to.put_option(policy.pending_max, Put::put_number);
+        to.put_u8(u8::try_from(policy.jitter_percent.unwrap_or(0)).unwrap_or(u8::MAX));
     }
-    if quotas.is_set() {
-        put_quotas(to, quotas);
+    if flags & QUOTAS_FOLLOW != 0 {
+        to.put_option(policy.fair_by.as_ref(), |to, field| {
+            to.put_bytes(field);
+            to.put_option(policy.per_key, Put::put_number);
+        });
+        to.put_option(policy.rate(), |to, rate| {
+            to.put_number(rate.deliveries);
+            to.put_number(rate.window_ms);
+        });
+        to.put_option(policy.backlog_max, Put::put_number);
+    }
+    if flags & FURTHER_FOLLOW != 0 {
+        to.put_list(&further_options(policy), |to, (option, value)| {
+            to.put_choice(PolicyOption::ALL, option);
+            put_value(to, value);
+        });
     }
 }
 
 pub(crate) fn read_policy(from: &mut Reader) -> Result<Policy, Fault> {
-    let ack_wait_ms = from.option(Reader::number)?;
-    let backoff_ms = from.list(Reader::number)?;
-    if backoff_ms.len() > POLICY_STEPS_MAX {
+    let mut policy = Policy {
+        ack_wait_ms: from.option(Reader::number)?,
+        backoff_ms: from.list(Reader::number)?,
+        ..Policy::default()
+    };
+    if policy.backoff_ms.len() > POLICY_STEPS_MAX {
         return Err(from.damaged("steps of a policy"));
     }
-    let dead_letter =
-        from.option(|from| Ok(DeadLetter { deliveries_max: from.number()?, key: from.bytes()? }))?;
+    if from.bool()? {
+        policy.deliveries_max = Some(from.number()?);
+        policy.dead_letter_stream = Some(from.bytes()?);
+    }
     let flags = from.u8()?;
-    if flags > PROTECTS | CONTROLS_FOLLOW | QUOTAS_FOLLOW {
+    if flags > PROTECTS | CONTROLS_FOLLOW | QUOTAS_FOLLOW | FURTHER_FOLLOW {
         return Err(from.damaged("unknown flags of a policy"));
     }
-    let controls =
-        if flags & CONTROLS_FOLLOW == 0 { Controls::default() } else { read_controls(from)? };
-    let quotas = if flags & QUOTAS_FOLLOW == 0 { Quotas::default() } else { read_quotas(from)? };
-    Ok(Policy {
-        ack_wait_ms,
-        backoff_ms,
-        dead_letter,
-        protect: flags & PROTECTS != 0,
-        controls,
-        quotas,
-    })
+    policy.protect = flags & PROTECTS != 0;
+    if flags & CONTROLS_FOLLOW != 0 {
+        read_controls(from, &mut policy)?;
+    }
+    if flags & QUOTAS_FOLLOW != 0 {
+        read_quotas(from, &mut policy)?;
+    }
+    if flags & FURTHER_FOLLOW != 0 {
+        read_further(from, &mut policy)?;
+    }
+    if flags == flags_of(&policy) { Ok(policy) } else { Err(from.damaged("flags of a policy")) }
+}
+
+fn read_controls(from: &mut Reader, policy: &mut Policy) -> Result<(), Fault> {
+    policy.order_by = from.option(Reader::bytes)?;
+    policy.pending_max = from.option(Reader::number)?;
+    let jitter = Value::Number(from.u8()?.into());
+    policy.set(PolicyOption::Jitter, Some(in_range(from, PolicyOption::Jitter, jitter)?));
+    Ok(())
+}
+
+fn read_quotas(from: &mut Reader, policy: &mut Policy) -> Result<(), Fault> {
+    if from.bool()? {
+        policy.fair_by = Some(from.bytes()?);
+        policy.per_key = from.option(positive)?;
+    }
+    if from.bool()? {
+        let deliveries = read_value(from, PolicyOption::RateDeliveries)?;
+        policy.set(PolicyOption::RateDeliveries, Some(deliveries));
+        policy.rate_window_ms = Some(positive(from)?);
+    }
+    policy.backlog_max = from.option(positive)?;
+    Ok(())
+}
+
+fn read_further(from: &mut Reader, policy: &mut Policy) -> Result<(), Fault> {
+    let further = from.list(|from| {
+        let option = from.choice(PolicyOption::ALL)?;
+        Ok((option, read_value(from, option)?))
+    })?;
+    further.iter().for_each(|(option, value)| policy.set(*option, Some(value.clone())));
+    if further == further_options(policy) {
+        Ok(())
+    } else {
+        Err(from.damaged("further options of a policy"))
+    }
+}
+
+pub(super) fn put_patch(to: &mut impl Put, patch: &PolicyPatch) {
+    to.put_list(&Vec::from_iter(patch.changes()), |to, (option, value)| {
+        to.put_choice(PolicyOption::ALL, option);
+        to.put_option(value.as_ref(), put_value);
+    });
+}
+
+pub(super) fn read_patch(from: &mut Reader) -> Result<PolicyPatch, Fault> {
+    let changes = from.list(|from| {
+        let option = from.choice(PolicyOption::ALL)?;
+        Ok((option, from.option(|from| read_value(from, option))?))
+    })?;
+    let patch = PolicyPatch::from_iter(changes.clone());
+    if patch.changes().eq(changes) && patch.as_released().is_none() {
+        Ok(patch)
+    } else {
+        Err(from.damaged("patch of a policy"))
+    }
+}
+
+fn put_value(to: &mut impl Put, value: &Value) {
+    match value {
+        Value::Flag => {}
+        Value::Number(number) => to.put_number(*number),
+        Value::Steps(steps) => to.put_list(steps, |to, step_ms| to.put_number(*step_ms)),
+        Value::Name(name) => to.put_bytes(name),
+    }
+}
+
+fn read_value(from: &mut Reader, option: PolicyOption) -> Result<Value, Fault> {
+    let value = match option.row().range {
+        Range::Flag => Value::Flag,
+        Range::Count(_) | Range::Percent | Range::Millis => Value::Number(from.number()?),
+        Range::Steps => Value::Steps(from.list(Reader::number)?),
+        Range::Field | Range::Key => Value::Name(from.bytes()?),
+    };
+    in_range(from, option, value)
+}
+
+fn in_range(from: &Reader, option: PolicyOption, value: Value) -> Result<Value, Fault> {
+    let row = option.row();
+    row.range.check(&value).map(|()| value).map_err(|_| from.damaged(row.name))
 }
 
 pub(crate) fn put_retention(to: &mut impl Put, retention: Retention) {

@@ -2,6 +2,7 @@
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use crate::api::error::{Fault, Refusal, StringRefusal};
+use crate::api::policy::PolicyOption;
 
 use super::collections;
 use super::primitives::{Put, Reader};
@@ -33,6 +34,9 @@ pub(super) fn put_refusal(to: &mut impl Put, refusal: &Refusal) {
         Refusal::ClockAhead => (Tag::ClockAhead, None),
         Refusal::BacklogFull { key, group } => (Tag::BacklogFull, Some((key, group))),
         Refusal::FairBesideOrder => (Tag::FairBesideOrder, None),
+        Refusal::PolicyIncomplete(option) => {
+            return put_one_of(to, Tag::PolicyIncomplete, PolicyOption::ALL, option);
+        }
         Refusal::CronWithoutTime => (Tag::CronWithoutTime, None),
         Refusal::TrimReadsTooMuch => (Tag::TrimReadsTooMuch, None),
         Refusal::PatternTooSlow => (Tag::PatternTooSlow, None),
@@ -60,9 +64,8 @@ pub(super) fn put_refusal(to: &mut impl Put, refusal: &Refusal) {
             to.put_tag(Tag::Script);
             return put_script_refusal(to, refusal);
         }
-        Refusal::Collection(refusal) => {
-            to.put_tag(Tag::Collection);
-            return to.put_choice(&collections::REFUSALS, refusal);
+        Refusal::Collection(it) => {
+            return put_one_of(to, Tag::Collection, &collections::REFUSALS, it);
         }
         Refusal::String(refusal) => {
             to.put_tag(Tag::String);
@@ -74,6 +77,11 @@ pub(super) fn put_refusal(to: &mut impl Put, refusal: &Refusal) {
         to.put_bytes(key);
         to.put_bytes(group);
     }
+}
+
+fn put_one_of<T: PartialEq>(to: &mut impl Put, tag: Tag, choices: &[T], choice: &T) {
+    to.put_tag(tag);
+    to.put_choice(choices, choice);
 }
 
 pub(super) fn read_refusal(from: &mut Reader) -> Result<Refusal, Fault> {
@@ -119,6 +127,7 @@ pub(super) fn read_refusal(from: &mut Reader) -> Result<Refusal, Fault> {
         Tag::NoPolicy => Refusal::NoPolicy,
         Tag::BacklogFull => Refusal::BacklogFull { key: from.bytes()?, group: from.bytes()? },
         Tag::FairBesideOrder => Refusal::FairBesideOrder,
+        Tag::PolicyIncomplete => Refusal::PolicyIncomplete(from.choice(PolicyOption::ALL)?),
         Tag::CronWithoutTime => Refusal::CronWithoutTime,
         Tag::IdsAreNoTimes => Refusal::IdsAreNoTimes,
         Tag::ScheduledNameInvalid => Refusal::ScheduledNameInvalid,

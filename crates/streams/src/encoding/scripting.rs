@@ -27,6 +27,7 @@ pub(super) fn put_script(to: &mut Vec<u8>, script: &Script) {
         Edition::First => Tag::Script,
         Edition::Second => Tag::ScriptSecondEdition,
         Edition::Third => Tag::ScriptThirdEdition,
+        Edition::Fourth => Tag::ScriptFourthEdition,
     });
     to.put_bytes(&script.program);
     to.put_list(&script.keys, |to, key| to.put_bytes(key));
@@ -50,7 +51,9 @@ pub(super) fn read_script(from: &mut Reader, edition: Edition) -> Result<Script,
         edition,
         channels: match edition {
             Edition::First => None,
-            Edition::Second | Edition::Third => from.option(|from| from.list(Reader::bytes))?,
+            Edition::Second | Edition::Third | Edition::Fourth => {
+                from.option(|from| from.list(Reader::bytes))?
+            }
         },
     })
 }

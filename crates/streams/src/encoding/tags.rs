@@ -95,6 +95,7 @@ tags! {
         Script = 170,
         ScriptSecondEdition = 171,
         ScriptThirdEdition = 172,
+        ScriptFourthEdition = 173,
         WriteOff = 180,
         Damaged = 181,
         Collection = 190,
@@ -105,6 +106,7 @@ tags! {
         NackWithReason = 204,
         CronsDue = 205,
         AddEach = 206,
+        PatchPolicy = 210,
     }
 }
 
@@ -283,6 +285,7 @@ tags! {
         BacklogFull = 205,
         FairBesideOrder = 206,
         CronWithoutTime = 207,
+        PolicyIncomplete = 210,
     }
 }
 

@@ -410,17 +410,20 @@ impl<'a> Lookahead<'a> {
 /// The id behind which a command counts the entries, for a group with MAXBACKLOG.
 fn recounted_after(stream: &Stream, command: &Command) -> Option<EntryId> {
     let bound_of = |name: &Bytes| stream.groups.get(name)?.backlog_max();
+    let position_of = |name: &Bytes| stream.groups.get(name).map(|group| group.last_id);
     match command {
         Command::GroupSetId { group, start: GroupStart::After(id), .. } => {
             bound_of(group).and(Some(*id))
         }
         Command::Claim(claim) => bound_of(&claim.group).and(claim.last_id),
         Command::GroupEnsure { start: GroupStart::After(id), policy, .. } => {
-            policy.quotas.backlog_max.and(Some(*id))
+            policy.backlog_max.and(Some(*id))
         }
-        Command::SetPolicy { group, policy: Some(policy), .. }
-        | Command::UpdatePolicy { group, policy, .. } => {
-            policy.quotas.backlog_max.and(stream.groups.get(group)).map(|it| it.last_id)
+        Command::SetPolicy { group, policy: Some(policy), .. } => {
+            policy.backlog_max.and(position_of(group))
+        }
+        Command::UpdatePolicy { group, patch, .. } => {
+            patch.values().backlog_max.and(position_of(group))
         }
         _ => None,
     }

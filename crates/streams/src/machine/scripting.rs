@@ -180,7 +180,7 @@ impl RunningScript<'_, '_> {
         }
         let dead_letter_key = match step {
             Step::Command(Command::SetPolicy { policy: Some(policy), .. }) => {
-                policy.dead_letter.as_ref().map(|dead_letter| &dead_letter.key)
+                policy.dead_letter_stream.as_ref()
             }
             _ => None,
         };

@@ -148,11 +148,11 @@ fn a_blocked_entry_that_the_lenient_rules_removed_is_never_delivered() {
 }
 
 /// Fails unless the delays of the pending entries at time 1 spread over a range, and `read` gets each
-/// entry exactly when its delay is over.
-fn assert_spread(mut shard: Stored, read: &str, least_ms: u64, most_ms: u64) {
+/// entry exactly when its delay is over. The read is `early_ms` ahead of the policy.
+fn assert_spread(mut shard: Stored, read: &str, early_ms: u64, least_ms: u64, most_ms: u64) {
     let mut by_delay: BTreeMap<u64, BTreeSet<EntryId>> = BTreeMap::new();
     for entry in pending(&shard, 1) {
-        by_delay.entry(entry.due.unwrap().in_ms).or_default().insert(entry.id);
+        by_delay.entry(entry.due.unwrap().in_ms - early_ms).or_default().insert(entry.id);
     }
     let delays: Vec<u64> = by_delay.keys().copied().collect();
     assert_eq!((delays[0], delays[delays.len() - 1], delays.len()), (least_ms, most_ms, 16));
@@ -171,21 +171,19 @@ fn jitter_only_lengthens_back_off_and_each_entry_comes_at_its_own_time() {
     fill(&mut shard, 300, "f v");
     let ids = read_ids(&mut shard, 1, READ);
     run(&mut shard, 1, "xgroup setpolicy s g ackwait 100 backoff 1000 jitter 50");
-    assert_spread(shard.clone(), READ, 1100, 1600);
+    assert_spread(shard.clone(), READ, 0, 1100, 1600);
 
     let mut without = shard.clone();
     run(&mut without, 1, "xgroup setpolicy s g ackwait 100 backoff 1000");
     assert_eq!(read_ids(&mut without, 1101, READ), ids);
 
     // A claim doesn't wait for ACKWAIT.
-    let mut claimed = shard.clone();
-    run(&mut claimed, 1, "xgroup setpolicy s g ackwait 0 backoff 1000 jitter 50");
-    assert_spread(claimed, "xreadgroup group g ann claim 0 streams s >", 1000, 1500);
+    assert_spread(shard.clone(), "xreadgroup group g ann claim 0 streams s >", 100, 1000, 1500);
 
     for id in ids {
         run(&mut shard, 1, &format!("xnack s g fail {id}"));
     }
-    assert_spread(shard, READ, 1000, 1500);
+    assert_spread(shard, READ, 0, 1000, 1500);
 }
 
 #[test]

@@ -7,9 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::{Entropy, EntryId, SeededEntropy};
 use bytes::Bytes;
 use streams::command::{Add, Command, GroupStart, Nack, NackMode, ReadFrom, ReadGroup, Stamp};
-use streams::policy::{DeadLetter, Policy};
+use streams::policy::Policy;
 use streams::query::Query;
-use streams::quotas::Quotas;
 use streams::reply::{Entry, Reply};
 use streams::{Texts, UpkeepPosition};
 
@@ -61,10 +60,10 @@ impl Test {
         let policy = Policy {
             ack_wait_ms: Some(ACK_WAIT_MS),
             backoff_ms: BACKOFF_MS.to_vec(),
-            dead_letter: Some(DeadLetter { deliveries_max: DELIVERIES_MAX, key: b("{s}:dead") }),
+            deliveries_max: Some(DELIVERIES_MAX),
+            dead_letter_stream: Some(b("{s}:dead")),
             protect: false,
-            controls: Default::default(),
-            quotas: Quotas::default(),
+            ..Policy::default()
         };
         let start = GroupStart::Last;
         let entries_read = None;

@@ -13,6 +13,7 @@ pub(crate) mod rules_10;
 pub(crate) mod rules_11;
 mod rules_12;
 mod rules_13;
+mod rules_14;
 pub(crate) mod scheduled;
 mod scripting;
 pub(crate) mod strings;
@@ -73,6 +74,7 @@ pub(crate) fn commands() -> Vec<Command> {
         rules_13::commands(),
         quotas::commands(),
         vec![crate::joined_appends::joined(&["a", "b", "a"].map(b), "v")],
+        rules_14::commands(),
     ]
     .concat()
 }
@@ -466,6 +468,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies
         .extend([Refusal::ScheduledNameInvalid, Refusal::ScheduledTooFarAhead].map(Reply::Refused));
     replies.extend(collections::replies());
+    replies.extend(rules_14::replies());
     replies
 }
 
@@ -503,7 +506,8 @@ pub(crate) fn batches() -> Vec<Batch> {
         Batch { stamp, rules: Rules::V11, runs: vec![empty.clone()] },
         Batch { stamp, rules: Rules::V12, runs: vec![empty.clone()] },
         Batch { stamp, rules: Rules::V12, runs: vec![empty.clone(), seated] },
-        Batch { stamp, rules: Rules::V13, runs: vec![empty] },
+        Batch { stamp, rules: Rules::V13, runs: vec![empty.clone()] },
+        Batch { stamp, rules: Rules::V14, runs: vec![empty] },
     ]
 }
 

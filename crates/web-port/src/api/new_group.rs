@@ -1,12 +1,11 @@
 //! The body that creates a group. Its members have the names that they have in gRPC. No I/O.
 
 use base::EntryId;
-use port_common::checks::{StatedControls, StatedPolicy, StatedQuotas};
 use port_common::failure::CallFailure;
-use port_common::group::create::{ACK_WAIT_MS_DEFAULT, RequestedPolicy};
+use port_common::group::create::ACK_WAIT_MS_DEFAULT;
 use serde::Deserialize;
 use streams::command::GroupStart;
-use streams::policy::Unstated;
+use streams::policy::{PolicyOption, PolicyPatch, Value};
 
 use crate::params;
 
@@ -48,7 +47,7 @@ struct Quotas {
 }
 
 impl NewGroup {
-    pub(super) fn checked(self) -> Result<(RequestedPolicy, GroupStart), CallFailure> {
+    pub(super) fn checked(self) -> Result<(PolicyPatch, GroupStart), CallFailure> {
         let start = match self.after.as_deref() {
             None => GroupStart::After(EntryId::MIN),
             Some("$") => GroupStart::Last,
@@ -59,26 +58,32 @@ impl NewGroup {
 }
 
 impl Policy {
-    fn checked(self) -> Result<RequestedPolicy, CallFailure> {
-        let unstated = Unstated::of(self.controls.is_some(), self.quotas.is_some());
-        let Controls { order_by, pending_max, jitter_percent } = self.controls.unwrap_or_default();
-        let Quotas { fair_by, per_key, rate_deliveries, rate_window_ms, backlog_max } =
-            self.quotas.unwrap_or_default();
-        let stated = StatedPolicy {
-            ack_wait_ms: self.ack_wait_ms.unwrap_or(ACK_WAIT_MS_DEFAULT),
-            backoff_ms: self.backoff_ms,
-            deliveries_max: self.deliveries_max,
-            dead_letter_key: self.dead_letter_stream.into(),
-            protect: self.protect,
-            controls: StatedControls { order_by: order_by.into(), pending_max, jitter_percent },
-            quotas: StatedQuotas {
-                fair_by: fair_by.into(),
-                per_key,
-                rate_deliveries,
-                rate_window_ms,
-                backlog_max,
-            },
-        };
-        Ok(RequestedPolicy { policy: stated.checked()?, unstated })
+    fn checked(self) -> Result<PolicyPatch, CallFailure> {
+        let number = |number| Some(Value::Number(number));
+        let name = |name: String| Some(Value::Name(name.into()));
+        let mut stated = vec![
+            (PolicyOption::AckWait, number(self.ack_wait_ms.unwrap_or(ACK_WAIT_MS_DEFAULT))),
+            (PolicyOption::Backoff, Some(Value::Steps(self.backoff_ms))),
+            (PolicyOption::MaxDeliver, number(self.deliveries_max)),
+            (PolicyOption::DeadLetter, name(self.dead_letter_stream)),
+            (PolicyOption::Protect, self.protect.then_some(Value::Flag)),
+        ];
+        if let Some(controls) = self.controls {
+            stated.extend([
+                (PolicyOption::OrderBy, name(controls.order_by)),
+                (PolicyOption::MaxPending, number(controls.pending_max)),
+                (PolicyOption::Jitter, number(controls.jitter_percent)),
+            ]);
+        }
+        if let Some(quotas) = self.quotas {
+            stated.extend([
+                (PolicyOption::FairBy, name(quotas.fair_by)),
+                (PolicyOption::PerKey, number(quotas.per_key)),
+                (PolicyOption::RateDeliveries, number(quotas.rate_deliveries)),
+                (PolicyOption::RateWindow, number(quotas.rate_window_ms)),
+                (PolicyOption::MaxBacklog, number(quotas.backlog_max)),
+            ]);
+        }
+        port_common::policy::patch(stated)
     }
 }

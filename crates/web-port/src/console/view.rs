@@ -8,6 +8,7 @@ pub(super) mod layout;
 pub(super) mod link;
 pub(super) mod names;
 pub(super) mod parts;
+pub(super) mod policy_form;
 pub(super) mod reasons;
 pub(super) mod routes;
 pub(super) mod sentences;

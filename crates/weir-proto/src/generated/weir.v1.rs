@@ -3127,8 +3127,8 @@ pub struct Policy {
     /// stream. 0 is no limit.
     #[prost(uint32, tag = "3")]
     pub deliveries_max: u32,
-    /// Required with `deliveries_max`. It must share the stream's slot, as `{orders}:dead` does with
-    /// `orders`.
+    /// Required with `deliveries_max`. Without that it takes only rejected entries, and needs format 14.
+    /// It must share the stream's slot, as `{orders}:dead` does with `orders`.
     #[prost(string, tag = "4")]
     pub dead_letter_stream: ::prost::alloc::string::String,
     /// `dead_letter_stream` as bytes, in its place if it is not UTF-8.
@@ -3346,7 +3346,7 @@ pub struct UpdateGroupRequest {
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
     /// Required.
-    #[prost(oneof = "update_group_request::Change", tags = "5, 6")]
+    #[prost(oneof = "update_group_request::Change", tags = "5, 6, 7")]
     pub change: ::core::option::Option<update_group_request::Change>,
 }
 /// Nested message and enum types in `UpdateGroupRequest`.
@@ -3360,7 +3360,20 @@ pub mod update_group_request {
         /// The group then behaves as in Redis: it delivers nothing again by itself, and has no controls.
         #[prost(bool, tag = "6")]
         RemovePolicy(bool),
+        /// Changes some options and keeps all others. Needs format 14.
+        #[prost(message, tag = "7")]
+        Patch(super::PolicyPatch),
     }
+}
+/// A change of some options of a policy.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PolicyPatch {
+    /// The options to change, by the names of their fields, such as `deliveries_max` or `pending_max`.
+    #[prost(string, repeated, tag = "1")]
+    pub options: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Their new values. An option that is 0 or empty here is cleared.
+    #[prost(message, optional, tag = "2")]
+    pub policy: ::core::option::Option<Policy>,
 }
 /// The response of `UpdateGroup`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

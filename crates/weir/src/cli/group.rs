@@ -102,7 +102,7 @@ pub(crate) struct PolicyChanges {
     /// Give an entry up after this many deliveries; 0 is never.
     #[arg(long, value_name = "COUNT")]
     pub(crate) max_deliver: Option<u32>,
-    /// The stream for entries that are given up [default: {KEY}:dead].
+    /// The stream for entries that are given up or rejected [default: {KEY}:dead].
     #[arg(long, value_name = "KEY")]
     pub(crate) dead_letter: Option<String>,
     /// Keep retention from removing entries that the group still needs.

@@ -6,7 +6,7 @@ mod rows;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use weir_client::{
-    Client, ConsumerGroup, Controls, Detail, Error, Policy, Position, Quotas, Redriven, limits,
+    Client, ConsumerGroup, Controls, Error, Policy, Position, Quotas, Redriven, limits,
 };
 
 use super::cluster::with_client;
@@ -73,7 +73,7 @@ async fn list(client: &Client, args: &cli::List) -> Result<(), Error> {
 
 async fn create(group: ConsumerGroup, args: &cli::Create) -> Result<(), Error> {
     let position = if args.only_new { Position::End } else { Position::Start };
-    group.create(changed(Policy::default(), &args.names, &args.policy)?, position).await?;
+    group.create(changed(Policy::default(), &args.names, &args.policy), position).await?;
     print_policy(&group, args.common.json).await
 }
 
@@ -95,13 +95,13 @@ async fn policy(group: ConsumerGroup, args: &cli::Policy) -> Result<(), Error> {
     let with_changes = |policy| changed(policy, &args.names, &args.changes);
     match group.status().await {
         Err(Error::NotFound(_)) if args.create => {
-            group.create(with_changes(Policy::default())?, Position::Start).await?
+            group.create(with_changes(Policy::default()), Position::Start).await?
         }
         Err(error) => return Err(error),
         Ok(_) if args.remove => group.set_policy(None).await?,
         Ok(_) if args.changes == cli::PolicyChanges::default() => {}
         Ok(status) => {
-            group.set_policy(Some(with_changes(status.policy.unwrap_or_default())?)).await?
+            group.set_policy(Some(with_changes(status.policy.unwrap_or_default()))).await?
         }
     }
     print_policy(&group, args.common.json).await
@@ -115,26 +115,28 @@ async fn print_policy(group: &ConsumerGroup, is_json: bool) -> Result<(), Error>
     Ok(())
 }
 
-fn changed(
-    mut policy: Policy,
-    names: &cli::Names,
-    changes: &cli::PolicyChanges,
-) -> Result<Policy, Error> {
+fn changed(mut policy: Policy, names: &cli::Names, changes: &cli::PolicyChanges) -> Policy {
     policy.ack_wait = changes.ack_wait.or(policy.ack_wait).filter(|wait| !wait.is_zero());
     policy.backoff = changes.backoff.clone().unwrap_or(policy.backoff);
     policy.protect = changes.protect.unwrap_or(policy.protect);
     policy.controls = changed_controls(policy.controls.unwrap_or_default(), changes);
     policy.quotas = changed_quotas(policy.quotas.unwrap_or_default(), changes);
-    let (count, stream) = policy.dead_letter.unwrap_or_else(|| (0, dead_letter_key(&names.stream)));
-    policy.dead_letter = match (changes.max_deliver.unwrap_or(count), changes.dead_letter.clone()) {
-        (0, None) => None,
-        (0, Some(_)) => {
-            let message = "--dead-letter needs --max-deliver".to_owned();
-            return Err(Error::Invalid(Detail { message, ..Detail::default() }));
-        }
-        (count, named) => Some((count, named.map_or(stream, Bytes::from))),
-    };
-    Ok(policy)
+    policy.dead_letter = changed_dead_letter(policy.dead_letter, names, changes);
+    policy
+}
+
+/// `--max-deliver 0` also removes the dead-letter stream, unless `--dead-letter` names one.
+fn changed_dead_letter(
+    before: Option<(u32, Bytes)>,
+    names: &cli::Names,
+    changes: &cli::PolicyChanges,
+) -> Option<(u32, Bytes)> {
+    let named = changes.dead_letter.clone().map(Bytes::from);
+    if named.is_none() && changes.max_deliver.is_none_or(|count| count == 0) {
+        return before.filter(|_| changes.max_deliver.is_none());
+    }
+    let (count, stream) = before.unwrap_or_else(|| (0, dead_letter_key(&names.stream)));
+    Some((changes.max_deliver.unwrap_or(count), named.unwrap_or(stream)))
 }
 
 /// `None` if no control is named, so that the group keeps those that it has at that moment.

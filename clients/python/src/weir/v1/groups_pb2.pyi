@@ -179,20 +179,30 @@ class CreateGroupResponse(_message.Message):
     def __init__(self, created: bool = ...) -> None: ...
 
 class UpdateGroupRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "policy", "remove_policy")
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "policy", "remove_policy", "patch")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
     POLICY_FIELD_NUMBER: _ClassVar[int]
     REMOVE_POLICY_FIELD_NUMBER: _ClassVar[int]
+    PATCH_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     group: str
     group_bytes: bytes
     policy: Policy
     remove_policy: bool
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., remove_policy: bool = ...) -> None: ...
+    patch: PolicyPatch
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., remove_policy: bool = ..., patch: _Optional[_Union[PolicyPatch, _Mapping]] = ...) -> None: ...
+
+class PolicyPatch(_message.Message):
+    __slots__ = ("options", "policy")
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    options: _containers.RepeatedScalarFieldContainer[str]
+    policy: Policy
+    def __init__(self, options: _Optional[_Iterable[str]] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ...) -> None: ...
 
 class UpdateGroupResponse(_message.Message):
     __slots__ = ()

@@ -1,49 +1,33 @@
 //! The replies that only Weir has: policies, what holds a group back, and scheduled entries.
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 use resp::Writer;
-use streams::controls::{Controls, Holds, Pause};
-use streams::policy::Policy;
-use streams::quotas::Quotas;
+use streams::controls::{Holds, Pause};
+use streams::policy::{Policy, PolicyOption, Range, Value};
 use streams::schedule::{Repeat, ScheduledPage};
 
-use super::{bulk_or_null, each, id, number_or_null, texts};
+use super::{each, id, number_or_null, texts};
 
-/// A policy has no fields behind its last kind of options: programs rely on the length of the reply.
+/// Lists the options up to the newest format that the policy uses: programs rely on the length of the
+/// reply. Those of format 7 are always listed.
 pub(crate) fn policy(out: &mut Writer<'_>, policy: &Policy) {
-    let Policy { ack_wait_ms, backoff_ms, dead_letter, protect, controls, quotas } = policy;
-    out.map(if quotas.is_set() {
-        13
-    } else if controls.is_set() {
-        8
-    } else {
-        5
-    });
-    number_or_null(out, "ack-wait", *ack_wait_ms);
-    out.bulk("backoff");
-    each(out, backoff_ms, |out, step_ms| out.unsigned(*step_ms));
-    number_or_null(out, "max-deliver", dead_letter.as_ref().map(|dead| dead.deliveries_max));
-    out.bulk("dead-letter");
-    bulk_or_null(out, dead_letter.as_ref().map(|dead| &dead.key));
-    out.bulk("protect");
-    out.unsigned(u64::from(*protect));
-    if controls.is_set() || quotas.is_set() {
-        let Controls { order_by, pending_max, jitter_percent } = controls;
-        out.bulk("order-by");
-        bulk_or_null(out, order_by.as_ref());
-        number_or_null(out, "max-pending", *pending_max);
-        out.bulk("jitter");
-        out.unsigned(u64::from(*jitter_percent));
-    }
-    if quotas.is_set() {
-        let Quotas { fair_by, rate, backlog_max } = quotas;
-        out.bulk("fair-by");
-        bulk_or_null(out, fair_by.as_ref().map(|it| &it.field));
-        number_or_null(out, "per-key", fair_by.as_ref().and_then(|it| it.per_key));
-        number_or_null(out, "rate", rate.map(|it| it.deliveries));
-        number_or_null(out, "rate-window", rate.map(|it| it.window_ms));
-        number_or_null(out, "max-backlog", *backlog_max);
+    let since = |option: PolicyOption| option.row().feature.since();
+    let used = policy.options().map(|(option, _)| since(option));
+    let newest = used.max().unwrap_or(Feature::Policies.since());
+    let listed = PolicyOption::ALL.iter().copied().filter(|option| since(*option) <= newest);
+    out.map(listed.clone().count());
+    for option in listed {
+        out.bulk(option.row().reply_name);
+        match (policy.get(option), option.row().range) {
+            (Some(Value::Flag), _) => out.unsigned(1),
+            (Some(Value::Number(number)), _) => out.unsigned(number),
+            (Some(Value::Steps(steps)), _) => each(out, &steps, |out, ms| out.unsigned(*ms)),
+            (Some(Value::Name(name)), _) => out.bulk(&name),
+            (None, Range::Flag | Range::Percent) => out.unsigned(0),
+            (None, Range::Steps) => out.array(0),
+            (None, Range::Count(_) | Range::Millis | Range::Field | Range::Key) => out.null(),
+        }
     }
 }
 

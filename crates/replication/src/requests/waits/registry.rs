@@ -403,11 +403,10 @@ mod tests {
     use streams::command::{
         Add, AddId, Command, GroupStart, ReadFrom, ReadGroup, ReadLimits, References, Stamp,
     };
-    use streams::controls::{Controls, Pause};
+    use streams::controls::Pause;
     use streams::delivery::{Action, Fetch, Token};
-    use streams::policy::{DeadLetter, Policy};
+    use streams::policy::Policy;
     use streams::query::After;
-    use streams::quotas::{Quotas, Rate};
     use streams::{NoBlocks, Rules, Texts};
 
     use super::*;
@@ -439,11 +438,10 @@ mod tests {
             shard
         }
 
-        fn with_controls(controls: Controls) -> Self {
+        fn with_controls(controls: Policy) -> Self {
             let mut shard = Self::with_group();
             shard.state.adopt_rules(Rules::V11);
-            let dead_letter = Some(DeadLetter { deliveries_max: 5, key: key("{s}:dead") });
-            let policy = Some(Box::new(Policy { dead_letter, controls, ..Policy::default() }));
+            let policy = Some(Box::new(giving_up_after(5, controls)));
             shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });
             shard
         }
@@ -476,6 +474,11 @@ mod tests {
             self.apply(&Command::ReadGroup(read("c", count)));
             self.waits.remove(&self.state, (NodeId(1), id));
         }
+    }
+
+    fn giving_up_after(deliveries: u64, policy: Policy) -> Policy {
+        let dead_letter_stream = Some(key("{s}:dead"));
+        Policy { deliveries_max: Some(deliveries), dead_letter_stream, ..policy }
     }
 
     fn key(text: &'static str) -> Bytes {
@@ -626,8 +629,7 @@ mod tests {
 
     #[test]
     fn no_entries_are_expected_for_a_group_that_would_not_deliver_them() {
-        let mut shard =
-            Shard::with_controls(Controls { pending_max: Some(2), ..Controls::default() });
+        let mut shard = Shard::with_controls(Policy { pending_max: Some(2), ..Policy::default() });
         (1..=3).for_each(|id| shard.wait(id, in_group(1)));
         for (pause, woken) in [(Pause::ForMs(100), vec![]), (Pause::None, vec![1, 2])] {
             shard.pause(pause);
@@ -728,8 +730,7 @@ mod tests {
     fn each_last_delivery_wakes_one_reader_that_does_not_defer_it() {
         let mut shard = Shard::with_group();
         shard.state.adopt_rules(Rules::V10);
-        let dead_letter = Some(DeadLetter { deliveries_max: 2, key: key("{s}:dead") });
-        let policy = Policy { ack_wait_ms: Some(100), dead_letter, ..Policy::default() };
+        let policy = giving_up_after(2, Policy { ack_wait_ms: Some(100), ..Policy::default() });
         let policy = Some(Box::new(policy));
         shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });
         (1..=2).for_each(|ms| shard.add_entry("s", ms));
@@ -743,8 +744,8 @@ mod tests {
     }
 
     /// All entries of these tests have the same value in this field.
-    fn ordered() -> Controls {
-        Controls { order_by: Some(key("f")), ..Controls::default() }
+    fn ordered() -> Policy {
+        Policy { order_by: Some(key("f")), ..Policy::default() }
     }
 
     /// The commands that take the entry 1-0, with the shard's first token, off the pending list.
@@ -771,7 +772,7 @@ mod tests {
 
     #[test]
     fn whatever_finishes_an_entry_that_holds_others_back_wakes_one_reader() {
-        let limited = Controls { pending_max: Some(1), ..Controls::default() };
+        let limited = Policy { pending_max: Some(1), ..Policy::default() };
         for controls in [ordered(), limited] {
             for finish in ways_to_finish() {
                 let mut shard = Shard::with_controls(controls.clone());
@@ -851,9 +852,9 @@ mod tests {
     #[test]
     fn readers_are_woken_when_the_rate_allows_more_and_only_as_many() {
         let mut shard = Shard::with_group();
-        let quotas =
-            Quotas { rate: Some(Rate { deliveries: 2, window_ms: 30 }), ..Quotas::default() };
-        let policy = Some(Box::new(Policy { quotas, ..Policy::default() }));
+        let policy =
+            Policy { rate_deliveries: Some(2), rate_window_ms: Some(30), ..Policy::default() };
+        let policy = Some(Box::new(policy));
         shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });
         (1..=5).for_each(|id| shard.wait(id, in_group(1)));
         (1..=9).for_each(|ms| shard.add_entry("s", ms));

@@ -121,6 +121,11 @@ fn the_calls_that_the_third_edition_adds_keep_their_meaning() {
     check(Edition::Third, "calls_third.txt");
 }
 
+#[test]
+fn the_calls_that_the_fourth_edition_adds_keep_their_meaning() {
+    check(Edition::Fourth, "calls_fourth.txt");
+}
+
 fn check(edition: Edition, name: &str) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name);
     let golden = std::fs::read_to_string(&file).unwrap();

@@ -72,8 +72,8 @@ impl Command {
             Self::SetPolicy { key, group, policy: Some(policy) } => {
                 sets_policy(policy.feature(Policies), key, policy).with(group)
             }
-            Self::UpdatePolicy { key, group, policy, unstated } => {
-                sets_policy(unstated.feature(), key, policy).with(group)
+            Self::UpdatePolicy { key, group, patch } => {
+                sets_policy(patch.feature(), key, patch.values()).with(group)
             }
             Self::Pause { key, group, .. } => changes(Controls, One(key)).with(group),
 
@@ -213,15 +213,15 @@ fn of_settlements(settlements: &[(Token, Action)]) -> Feature {
 
 fn sets_policy<'a>(feature: Feature, key: &'a Bytes, policy: &'a Policy) -> Properties<'a> {
     let row = changes(feature, One(key)).reaching(Reach::Policy(key, policy)).with_policy(policy);
-    match &policy.dead_letter {
-        Some(dead_letter) => row.creating(&dead_letter.key),
+    match &policy.dead_letter_stream {
+        Some(stream) => row.creating(stream),
         None => row,
     }
 }
 
 /// A group's creator may choose its timing. Only dead letters, protection and a bound affect streams.
 fn of_new_group<'a>(key: &'a Bytes, policy: &'a Policy) -> Reach<'a> {
-    if policy.dead_letter.is_some() || policy.protect || policy.quotas.backlog_max.is_some() {
+    if policy.dead_letter_stream.is_some() || policy.protect || policy.backlog_max.is_some() {
         Reach::Policy(key, policy)
     } else {
         Reach::OwnKeys

@@ -2,9 +2,8 @@
 
 use streams::command::{AddId, Command, GroupStart, Nack, NackMode, ReadFrom, ReadGroup, Stamp};
 use streams::error::Refusal;
-use streams::policy::{DeadLetter, Policy, Retention};
+use streams::policy::{Policy, Retention};
 use streams::query::Query;
-use streams::quotas::Quotas;
 use streams::reply::Reply;
 use streams::{NoBlocks, State};
 
@@ -14,10 +13,10 @@ fn policy() -> Policy {
     Policy {
         ack_wait_ms: Some(30_000),
         backoff_ms: vec![0, 1_000],
-        dead_letter: Some(DeadLetter { deliveries_max: 5, key: b("{orders}:dead") }),
+        deliveries_max: Some(5),
+        dead_letter_stream: Some(b("{orders}:dead")),
         protect: true,
-        controls: Default::default(),
-        quotas: Quotas::default(),
+        ..Policy::default()
     }
 }
 

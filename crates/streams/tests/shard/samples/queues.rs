@@ -3,9 +3,9 @@
 use base::EntryId;
 use streams::Texts;
 use streams::command::{AddAll, Command, Producer};
-use streams::controls::{BlockingKey, Controls, Holds, Pause};
+use streams::controls::{BlockingKey, Holds, Pause};
 use streams::defaults::{Defaults, PrefixDefaults};
-use streams::policy::{Policy, Retention, Unstated};
+use streams::policy::{Policy, Retention};
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::schedule::{Naming, Schedule, Scheduled, ScheduledPage, When};
@@ -22,8 +22,13 @@ pub(crate) fn commands() -> Vec<Command> {
     let schedule =
         |when, naming| Command::Schedule(Schedule { key: b("s"), when, naming, fields: fields() });
     let pause = |pause| Command::Pause { key: b("s"), group: b("g"), pause };
-    let controls = Controls { order_by: Some(b("user")), pending_max: Some(9), jitter_percent: 20 };
-    let policy = Box::new(Policy { protect: true, controls, ..Policy::default() });
+    let policy = Box::new(Policy {
+        protect: true,
+        order_by: Some(b("user")),
+        pending_max: Some(9),
+        jitter_percent: Some(20),
+        ..Policy::default()
+    });
     let retention = Retention { entries: Some(100), ..Retention::default() };
     let chats = PrefixDefaults { prefix: b("chat:"), retention, idle_ms: Some(60_000) };
     vec![
@@ -39,12 +44,7 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::Unschedule { key: b("s"), name: b("n") },
         Command::ScheduleDue { key: b("s") },
         Command::SetPolicy { key: b("s"), group: b("g"), policy: Some(policy) },
-        Command::UpdatePolicy {
-            key: b("s"),
-            group: b("g"),
-            policy: Box::default(),
-            unstated: Unstated::Both,
-        },
+        crate::script::command("xgroup keepcontrols s g"),
         pause(Pause::None),
         pause(Pause::ForMs(300)),
         pause(Pause::UntilResumed),

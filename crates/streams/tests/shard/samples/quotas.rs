@@ -1,10 +1,10 @@
 //! Samples of quotas, repeats and reasons.
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use streams::command::{Command, Stamp};
 use streams::controls::Holds;
 use streams::error::Refusal;
-use streams::policy::Unstated;
+use streams::policy::{Policy, PolicyOption, PolicyPatch};
 use streams::query::Query;
 use streams::quotas::QuotaUsage;
 use streams::reply::Reply;
@@ -29,11 +29,10 @@ pub(super) fn commands() -> Vec<Command> {
         "xschedule s cron @daily next 9000 name n f v",
         "xcronsdue s @daily",
     ];
-    let update = |unstated| Command::UpdatePolicy {
-        key: "s".into(),
-        group: "g".into(),
-        policy: Box::default(),
-        unstated,
+    let keeping = |kept| {
+        let is_named = |option: PolicyOption| option.row().feature != kept;
+        let patch = PolicyPatch::of(&Policy::default(), is_named).into();
+        Command::UpdatePolicy { key: "s".into(), group: "g".into(), patch }
     };
     let script = Script {
         program: "program".into(),
@@ -44,7 +43,7 @@ pub(super) fn commands() -> Vec<Command> {
         edition: Edition::Third,
         channels: None,
     };
-    let others = [update(Unstated::Controls), update(Unstated::Quotas), Command::Script(script)];
+    let others = [keeping(Feature::Controls), keeping(Feature::Quotas), Command::Script(script)];
     lines.into_iter().map(command).chain(others).collect()
 }
 

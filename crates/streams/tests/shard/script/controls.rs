@@ -1,37 +1,17 @@
 //! Script lines about the controls and the pause of a group.
 
+use base::Feature;
 use bytes::Bytes;
 use streams::command::Command;
-use streams::controls::{Controls, Holds, Pause};
-use streams::policy::Unstated;
+use streams::controls::{Holds, Pause};
+use streams::policy::{Policy, PolicyOption, PolicyPatch};
 use streams::query::Query;
-use streams::quotas::{FairBy, Quotas, Rate};
 
 use super::{Words, list, or_nil, text};
 
 impl Words {
-    /// `orderby field maxpending 10 jitter 50`, in this order.
-    pub(super) fn controls(&mut self) -> Controls {
-        Controls {
-            order_by: self.after("orderby", Self::bytes),
-            pending_max: self.after("maxpending", Self::number),
-            jitter_percent: self.after("jitter", Self::number).unwrap_or(0).try_into().unwrap(),
-        }
-    }
-
-    /// `fairby field perkey 2 rate 10 1000 maxbacklog 50`, in this order.
-    pub(super) fn quotas(&mut self) -> Quotas {
-        Quotas {
-            fair_by: self.after("fairby", |it| FairBy {
-                field: it.bytes(),
-                per_key: it.after("perkey", Self::number),
-            }),
-            rate: self.after("rate", |it| Rate { deliveries: it.number(), window_ms: it.number() }),
-            backlog_max: self.after("maxbacklog", Self::number),
-        }
-    }
-
-    /// `pause`, `pause for 100`, `resume`, and `keepcontrols` with a policy.
+    /// `pause`, `pause for 100`, `resume`, `keepcontrols` with a policy, and `patch` with the names of
+    /// options and a policy.
     pub(super) fn control_command(&mut self, what: &str, key: Bytes, group: Bytes) -> Command {
         match what {
             "pause" => {
@@ -42,7 +22,15 @@ impl Words {
             "resume" => Command::Pause { key, group, pause: Pause::None },
             "keepcontrols" => {
                 let policy = self.policy().unwrap_or_default();
-                Command::UpdatePolicy { key, group, policy, unstated: Unstated::Both }
+                let patch = PolicyPatch::of(&policy, |it| it.row().feature == Feature::Policies);
+                Command::UpdatePolicy { key, group, patch: patch.into() }
+            }
+            "patch" => {
+                let names = self.word();
+                let is_named =
+                    |it: PolicyOption| names.split(',').any(|name| name == it.row().name);
+                let patch = PolicyPatch::of(&self.policy().unwrap_or_default(), is_named);
+                Command::UpdatePolicy { key, group, patch: patch.into() }
             }
             _ => panic!("no such subcommand: {what}"),
         }
@@ -59,13 +47,14 @@ impl Words {
 }
 
 /// Empty for a policy without controls.
-pub(super) fn shown(controls: &Controls) -> String {
-    if !controls.is_set() {
+pub(super) fn shown(policy: &Policy) -> String {
+    if !policy.uses(Feature::Controls) {
         return String::new();
     }
-    let field = or_nil(controls.order_by.as_ref().map(text));
-    let pending_max = or_nil(controls.pending_max);
-    format!(" order by {field} max pending {pending_max} jitter {}", controls.jitter_percent)
+    let field = or_nil(policy.order_by.as_ref().map(text));
+    let pending_max = or_nil(policy.pending_max);
+    let jitter = policy.jitter_percent.unwrap_or(0);
+    format!(" order by {field} max pending {pending_max} jitter {jitter}")
 }
 
 pub(super) fn shown_holds(holds: &Holds) -> String {

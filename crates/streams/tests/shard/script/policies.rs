@@ -3,32 +3,35 @@
 use bytes::Bytes;
 use streams::command::Command;
 use streams::defaults::{Defaults, PrefixDefaults};
-use streams::policy::{DeadLetter, Policy, Retention};
+use streams::policy::{Policy, PolicyOption, Range, Retention, Value};
 
 use super::{Words, controls, list, or_nil, text};
 
 impl Words {
-    /// `ackwait 100 backoff 5,10 maxdeliver 3 deadletter key protect`, then the controls and quotas, in this
-    /// order.
+    /// Options such as `ackwait 100 backoff 5,10 protect rate 10 1000`, in the order of their table.
     pub(super) fn policy(&mut self) -> Option<Box<Policy>> {
         if self.is_empty() {
             return None;
         }
-        let ack_wait_ms = self.after("ackwait", Self::number);
-        let steps = self.after("backoff", Self::word).unwrap_or_default();
-        let steps = steps.split(',').filter(|step| !step.is_empty());
-        let deliveries_max = self.after("maxdeliver", Self::number);
-        Some(Box::new(Policy {
-            ack_wait_ms,
-            backoff_ms: steps.map(|step| step.parse().expect("milliseconds")).collect(),
-            dead_letter: deliveries_max.map(|deliveries_max| {
-                assert!(self.take("deadletter"));
-                DeadLetter { deliveries_max, key: self.bytes() }
-            }),
-            protect: self.take("protect"),
-            controls: self.controls(),
-            quotas: self.quotas(),
-        }))
+        let mut policy = Policy::default();
+        let keyword = |option: &PolicyOption| option.row().keyword;
+        for options in PolicyOption::ALL.chunk_by(|one, other| keyword(one) == keyword(other)) {
+            if self.take(&keyword(&options[0]).to_lowercase()) {
+                options.iter().for_each(|it| policy.set(*it, Some(self.value(it.row().range))));
+            }
+        }
+        Some(Box::new(policy))
+    }
+
+    fn value(&mut self, range: Range) -> Value {
+        match range {
+            Range::Flag => Value::Flag,
+            Range::Count(_) | Range::Percent | Range::Millis => Value::Number(self.number()),
+            Range::Steps => {
+                Value::Steps(self.word().split(',').map(|ms| ms.parse().unwrap()).collect())
+            }
+            Range::Field | Range::Key => Value::Name(self.bytes()),
+        }
     }
 
     pub(super) fn retention(&mut self, key: Bytes) -> Command {
@@ -60,15 +63,15 @@ impl Words {
 
 pub(super) fn shown(policy: Option<&Policy>) -> String {
     let Some(policy) = policy else { return "no policy".to_owned() };
-    let dead_letter = policy.dead_letter.as_ref();
+    let stream = policy.dead_letter_stream.as_ref();
     let dead_letter =
-        dead_letter.map(|dead| format!("{} after {}", text(&dead.key), dead.deliveries_max));
+        stream.map(|it| format!("{} after {}", text(it), or_nil(policy.deliveries_max)));
     format!(
         "ack wait {} backoff {} dead letter {} protect {}{}",
         or_nil(policy.ack_wait_ms),
         list(&policy.backoff_ms, u64::to_string),
         or_nil(dead_letter),
         policy.protect,
-        controls::shown(&policy.controls)
+        controls::shown(policy)
     )
 }

@@ -2,7 +2,7 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use port_common::checks::{self, StatedControls, StatedPolicy, StatedQuotas};
+use port_common::checks;
 use port_common::failure::{CallFailure, Code};
 use port_common::limits::ITEMS_MAX;
 use port_common::rights::Operation;
@@ -15,7 +15,7 @@ use super::form;
 use super::question::{self, Question};
 use crate::console::view::link::Link;
 use crate::console::view::routes::Done;
-use crate::console::view::{names, units};
+use crate::console::view::{names, policy_form, units};
 use crate::console::visit::Visit;
 
 pub(super) async fn create(visit: &Visit<'_>) -> Result<Next, CallFailure> {
@@ -47,53 +47,20 @@ pub(super) async fn create(visit: &Visit<'_>) -> Result<Next, CallFailure> {
 pub(super) async fn set_policy(visit: &Visit<'_>) -> Result<Change, CallFailure> {
     let key = visit.name("key")?;
     let group = visit.name("group")?;
-    let mut new = stated_policy(visit)?.checked()?;
+    let patch = policy_form::submitted(&visit.params)?;
     let setting = |new: &Policy| {
         let policy = (*new != Policy::default()).then(|| Box::new(new.clone()));
         Command::SetPolicy { key: key.clone(), group: group.clone(), policy }
     };
-    let backend = backend_for(visit, Operation::SetPolicy, &setting(&new))?;
+    let backend = backend_for(visit, Operation::SetPolicy, &setting(patch.values()))?;
     let old = backend.policy(&key, &group).await?.unwrap_or_default();
-    // A form from before an upgrade has no inputs for the newer options.
-    if visit.params.all("order_by").next().is_none() {
-        new.controls = old.controls.clone();
-    }
-    if visit.params.all("fair_by").next().is_none() {
-        new.quotas = old.quotas.clone();
-    }
+    let new = patch.applied_to(&old);
     Ok(Change {
         operation: Operation::SetPolicy,
         command: setting(&new),
         question: policy_question(&group, &old, &new),
         back: Link::group(&key, &group),
         done: Done::Saved,
-    })
-}
-
-fn stated_policy(visit: &Visit<'_>) -> Result<StatedPolicy, CallFailure> {
-    let params = &visit.params;
-    let ack_wait_ms = params.get("ack_wait").map(|text| units::parse_ms("ack_wait", text));
-    let steps = params.get("backoff").into_iter().flat_map(|text| text.split(','));
-    let backoff_ms = steps.map(|text| units::parse_ms("backoff", text));
-    let rate_window_ms = params.get("rate_window").map(|text| units::parse_ms("rate_window", text));
-    Ok(StatedPolicy {
-        ack_wait_ms: ack_wait_ms.transpose()?.unwrap_or(0),
-        backoff_ms: backoff_ms.collect::<Result<_, _>>()?,
-        deliveries_max: params.number("deliveries_max")?.unwrap_or(0),
-        dead_letter_key: params.get("dead_letter_stream").map_or_else(Bytes::new, names::bytes),
-        protect: form::is_checked(visit, "protect"),
-        controls: StatedControls {
-            order_by: form::new_name(visit, "order_by").unwrap_or_default(),
-            pending_max: params.number("pending_max")?.unwrap_or(0),
-            jitter_percent: params.number("jitter_percent")?.unwrap_or(0),
-        },
-        quotas: StatedQuotas {
-            fair_by: form::new_name(visit, "fair_by").unwrap_or_default(),
-            per_key: params.number("per_key")?.unwrap_or(0),
-            rate_deliveries: params.number("rate_deliveries")?.unwrap_or(0),
-            rate_window_ms: rate_window_ms.transpose()?.unwrap_or(0),
-            backlog_max: params.number("backlog_max")?.unwrap_or(0),
-        },
     })
 }
 
@@ -109,10 +76,10 @@ fn policy_question(group: &[u8], old: &Policy, new: &Policy) -> Option<Question>
     if old.keeps_order() && (!new.keeps_order() || old.key_field() != new.key_field()) {
         losses.push("Entries then lose the order by their present key.");
     }
-    if old.controls.pending_max.is_some() && new.controls.pending_max.is_none() {
+    if old.pending_max.is_some() && new.pending_max.is_none() {
         losses.push("Pending entries then have no limit.");
     }
-    if old.quotas.rate.is_some() && new.quotas.rate.is_none() {
+    if old.rate().is_some() && new.rate().is_none() {
         losses.push("Entries are then delivered at any rate.");
     }
     let verb = if *new == Policy::default() { "Remove" } else { "Change" };

@@ -188,9 +188,9 @@ impl Subject<'_> {
             Blocked::Perhaps => true,
             Blocked::No => false,
         };
-        let dead_letter = group.policy.as_ref().and_then(|it| it.dead_letter.as_ref());
+        let dead_letter = group.policy.as_ref().and_then(|it| it.dead_letter_stream.as_ref());
         match dead_letter.filter(|_| group.dead_letters_count > 0) {
-            Some(dead) => self.given_up_or_done(name, &dead.key, may_be_blocked).await,
+            Some(dead) => self.given_up_or_done(name, dead, may_be_blocked).await,
             None => Ok(done(may_be_blocked)),
         }
     }

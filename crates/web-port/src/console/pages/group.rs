@@ -8,10 +8,9 @@ use bytes::Bytes;
 use maud::{Markup, html};
 use port_common::failure::CallFailure;
 use port_common::rights::Operation;
-use streams::controls::{Controls, Holds, Pause};
+use streams::controls::{Holds, Pause};
 use streams::limits::DELIVERIES_MAX;
 use streams::limits::PAGE_NAMES_BYTES;
-use streams::quotas::Quotas;
 use streams::reply::{ConsumerInfo, GroupStatus, PendingStatus};
 
 use super::holds;
@@ -22,7 +21,7 @@ use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
 use crate::console::view::routes::{Action, View};
 use crate::console::view::table::{Column, table};
-use crate::console::view::{names, parts, sentences, units};
+use crate::console::view::{names, parts, policy_form, sentences, units};
 use crate::console::visit::{Visit, or_reason};
 
 const PAGE_ENTRIES: usize = 50;
@@ -105,33 +104,6 @@ fn outlook(trend: &Aged<u64>) -> String {
     }
 }
 
-fn controls_inputs(controls: &Controls) -> Markup {
-    let order_by = controls.order_by.as_deref().map(names::text);
-    let pending_max = controls.pending_max;
-    let jitter = Some(controls.jitter_percent).filter(|percent| *percent > 0);
-    html! {
-        (Input::new("Jitter in percent", "jitter_percent").value(jitter).example("none, or 20"))
-        (Input::new("In order by the field", "order_by")
-            .value(order_by)
-            .example("none, or customer"))
-        (Input::new("Pending at most", "pending_max").value(pending_max).example("no limit"))
-    }
-}
-
-fn quotas_inputs(quotas: &Quotas) -> Markup {
-    let fair_by = quotas.fair_by.as_ref().map(|it| names::text(&it.field));
-    let per_key = quotas.fair_by.as_ref().and_then(|it| it.per_key);
-    let deliveries = quotas.rate.map(|it| it.deliveries);
-    let window = quotas.rate.map(|it| units::exact_span(it.window_ms));
-    html! {
-        (Input::new("In turns by the field", "fair_by").value(fair_by).example("none, or tenant"))
-        (Input::new("Pending of one key at most", "per_key").value(per_key).example("no limit"))
-        (Input::new("Rate: deliveries", "rate_deliveries").value(deliveries).example("no limit"))
-        (Input::new("Rate: in any", "rate_window").value(window).example("none, or 1s"))
-        (Input::new("Backlog at most", "backlog_max").value(quotas.backlog_max).example("no limit"))
-    }
-}
-
 impl Subject<'_> {
     fn may(&self, operation: Operation) -> bool {
         self.visit.client.may_use(operation, &self.key)
@@ -168,8 +140,8 @@ impl Subject<'_> {
     }
 
     fn actions(&self) -> Markup {
-        let dead_letter = self.status.policy.as_ref().and_then(|it| it.dead_letter.as_ref());
-        let dead_letters = dead_letter.map(|it| Link::dead_letters(&it.key));
+        let dead_letter = self.status.policy.as_ref().and_then(|it| it.dead_letter_stream.as_ref());
+        let dead_letters = dead_letter.map(|it| Link::dead_letters(it));
         html! {
             div.actions #actions {
                 @if self.may(Operation::SetPolicy) { (self.policy_form()) }
@@ -182,26 +154,7 @@ impl Subject<'_> {
 
     fn policy_form(&self) -> Markup {
         let policy = self.status.policy.clone().unwrap_or_default();
-        let ack_wait = policy.ack_wait_ms.map(units::exact_span);
-        let backoff = Some(units::exact_spans(&policy.backoff_ms));
-        let deliveries_max = policy.dead_letter.as_ref().map(|it| it.deliveries_max);
-        let dead_letter_key = policy.dead_letter.as_ref().map(|it| names::text(&it.key));
-        let key_example = format!("{{{}}}:dead", names::short(&self.key));
-        let protection = "Retention keeps what the group has not handled";
-        let inputs = html! {
-            (Input::new("Ack wait", "ack_wait").value(ack_wait).example("none, or 30s"))
-            (Input::new("Back-off", "backoff").value(backoff).example("none, or 1s, 10s, 1m"))
-            (Input::new("Deliveries at most", "deliveries_max")
-                .value(deliveries_max)
-                .example("no limit"))
-            (Input::new("Dead-letter stream", "dead_letter_stream")
-                .value(dead_letter_key)
-                .example(key_example))
-            @if self.visit.has(Feature::Controls) { (controls_inputs(&policy.controls)) }
-            @if self.visit.has(Feature::Quotas) { (quotas_inputs(&policy.quotas)) }
-            (form::checkbox(protection, "protect", policy.protect))
-            small.muted { "With all of this empty, the group has no policy." }
-        };
+        let inputs = policy_form::inputs(&policy, &self.key, self.visit.site.format());
         form::folded("Edit the policy", &self.to(Action::SetPolicy), "Save", inputs)
     }
 

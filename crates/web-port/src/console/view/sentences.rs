@@ -2,7 +2,6 @@
 
 use maud::{Markup, html};
 use streams::ReadStory;
-use streams::controls::Controls;
 use streams::limits::DELIVERIES_MAX;
 use streams::policy::{Due, Fate, Policy, Retention};
 use streams::reply::{GroupStatus, PendingStatus};
@@ -36,7 +35,7 @@ fn next(entry: &PendingStatus, group: &GroupStatus) -> String {
             Some(policy) if entry.idle_ms.is_some() && policy.ack_wait_ms.is_none() => {
                 "the policy has no ack wait"
             }
-            Some(policy) if is_rejected && policy.dead_letter.is_none() => {
+            Some(policy) if is_rejected && policy.dead_letter_stream.is_none() => {
                 "the policy has no dead-letter stream"
             }
             Some(_) => return "nothing falls due until the group is resumed".to_owned(),
@@ -75,52 +74,32 @@ pub(crate) fn story(story: &ReadStory) -> Markup {
 }
 
 pub(crate) fn policy(policy: Option<&Policy>) -> String {
-    let Some(Policy { ack_wait_ms, backoff_ms, dead_letter, protect, controls, quotas }) = policy
-    else {
+    let Some(policy) = policy else {
         return "none; as in Redis, nothing is delivered again by itself".to_owned();
     };
-    let Controls { order_by, pending_max, jitter_percent } = controls;
-    let mut rules = vec![match ack_wait_ms {
-        Some(ms) => format!("ack wait {}", units::exact_span(*ms)),
-        None => "no ack wait".to_owned(),
-    }];
-    if !backoff_ms.is_empty() {
-        rules.push(format!("back-off {}", units::exact_spans(backoff_ms)));
-    }
-    if *jitter_percent > 0 {
-        rules.push(format!("jitter {jitter_percent}%"));
-    }
-    if let Some(dead_letter) = dead_letter {
-        rules.push(format!("at most {}", deliveries_text(dead_letter.deliveries_max)));
-    }
-    if *protect {
-        rules.push("protected from retention".to_owned());
-    }
-    if let Some(field) = order_by {
-        rules.push(format!("in order by {}", names::short(field)));
-    }
-    if let Some(count) = pending_max {
-        rules.push(format!("at most {} pending", units::count(*count)));
-    }
-    if let Some(fair_by) = &quotas.fair_by {
-        rules.push(format!("in turns by {}", names::short(&fair_by.field)));
-        rules.extend(
-            fair_by
-                .per_key
-                .map(|count| format!("at most {} pending of one key", units::count(count))),
-        );
-    }
-    if let Some(rate) = quotas.rate {
-        rules.push(format!(
-            "at most {} in {}",
-            deliveries_text(rate.deliveries),
-            units::exact_span(rate.window_ms)
-        ));
-    }
-    rules.extend(
-        quotas.backlog_max.map(|count| format!("a backlog of at most {}", units::count(count))),
-    );
-    rules.join(" · ")
+    let count = |count: Option<u64>| count.map(units::count);
+    let backoff = (!policy.backoff_ms.is_empty()).then(|| units::exact_spans(&policy.backoff_ms));
+    let rules = [
+        Some(match policy.ack_wait_ms {
+            Some(ms) => format!("ack wait {}", units::exact_span(ms)),
+            None => "no ack wait".to_owned(),
+        }),
+        backoff.map(|steps| format!("back-off {steps}")),
+        policy.jitter_percent.map(|percent| format!("jitter {percent}%")),
+        policy.deliveries_max.map(|max| format!("at most {}", deliveries_text(max))),
+        policy.has_lone_dead_letter().then(|| "dead letters only by rejection".to_owned()),
+        policy.protect.then(|| "protected from retention".to_owned()),
+        policy.order_by.as_ref().map(|field| format!("in order by {}", names::short(field))),
+        count(policy.pending_max).map(|max| format!("at most {max} pending")),
+        policy.fair_by.as_ref().map(|field| format!("in turns by {}", names::short(field))),
+        count(policy.per_key).map(|max| format!("at most {max} pending of one key")),
+        policy.rate().map(|rate| {
+            let window = units::exact_span(rate.window_ms);
+            format!("at most {} in {window}", deliveries_text(rate.deliveries))
+        }),
+        count(policy.backlog_max).map(|max| format!("a backlog of at most {max}")),
+    ];
+    Vec::from_iter(rules.into_iter().flatten()).join(" · ")
 }
 
 /// What a stream keeps.
@@ -143,7 +122,6 @@ mod tests {
     use streams::command::{Add, Command, GroupStart, Stamp};
     use streams::controls::Pause;
     use streams::delivery::Fetch;
-    use streams::policy::DeadLetter;
     use streams::query::Query;
     use streams::reply::Reply;
     use streams::{NoBlocks, Rules, State, Texts};
@@ -194,12 +172,11 @@ mod tests {
 
     #[test]
     fn the_sentence_follows_an_entry_through_its_policy() {
-        let dead_letter = Some(DeadLetter { deliveries_max: 2, key: "{s}:dead".into() });
         let policy = Policy {
             ack_wait_ms: Some(10_000),
             backoff_ms: vec![5000],
-            dead_letter,
-            protect: false,
+            deliveries_max: Some(2),
+            dead_letter_stream: Some("{s}:dead".into()),
             ..Policy::default()
         };
         let mut state = group_with(policy);

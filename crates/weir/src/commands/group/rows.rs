@@ -83,6 +83,10 @@ impl Row for (Bytes, GroupStatus) {
     }
 }
 
+fn deliveries_max(policy: &Policy) -> Option<u32> {
+    policy.dead_letter.as_ref().map(|(count, _)| *count).filter(|count| *count > 0)
+}
+
 impl Row for Policy {
     const HEAD: &[&str] = &[
         "ack wait",
@@ -108,7 +112,7 @@ impl Row for Policy {
         vec![
             or_dash(self.ack_wait.map(duration)),
             or_dash((!backoff.is_empty()).then(|| backoff.join(","))),
-            or_dash(self.dead_letter.as_ref().map(|(count, _)| count)),
+            or_dash(deliveries_max(self)),
             or_dash(self.dead_letter.as_ref().map(|(_, key)| word(key))),
             self.protect.to_string(),
             or_dash(controls.order_by.map(|field| word(&field))),
@@ -127,7 +131,7 @@ impl Row for Policy {
         json!({
             "ack_wait_ms": self.ack_wait.map(ms),
             "backoff_ms": self.backoff.iter().copied().map(ms).collect::<Vec<_>>(),
-            "deliveries_max": self.dead_letter.as_ref().map(|(count, _)| count),
+            "deliveries_max": deliveries_max(self),
             "dead_letter_stream": self.dead_letter.as_ref().map(|(_, key)| Text(key)),
             "protect": self.protect,
             "order_by": controls.order_by.as_ref().map(Text),

@@ -1,0 +1,104 @@
+//! Conversions between the message `Policy` and the options of a policy. `port_common` checks them.
+
+use base::Feature;
+use port_common::failure::CallFailure;
+use port_common::group::create::ACK_WAIT_MS_DEFAULT;
+use streams::policy::{Policy, PolicyOption, PolicyPatch, Value};
+use weir_proto::v1;
+
+use crate::convert;
+
+/// The patch that names the options of the message's parts that are set.
+pub(super) fn stated(policy: &v1::Policy) -> Result<PolicyPatch, CallFailure> {
+    let is_stated = |option: &PolicyOption| match option.row().feature {
+        Feature::Controls => policy.controls.is_some(),
+        Feature::Quotas => policy.quotas.is_some(),
+        _ => true,
+    };
+    patch_of(policy, PolicyOption::ALL.iter().copied().filter(is_stated))
+}
+
+/// The patch that names the listed options.
+pub(super) fn listed(patch: v1::PolicyPatch) -> Result<PolicyPatch, CallFailure> {
+    let option_of = |name: &String| {
+        let found = PolicyOption::ALL.iter().copied().find(|option| option.row().name == name);
+        found.ok_or_else(|| {
+            let known = Vec::from_iter(PolicyOption::ALL.iter().map(|it| it.row().name)).join(", ");
+            CallFailure::invalid("UNKNOWN_OPTION", format!("`options` may name only {known}"))
+        })
+    };
+    let options = patch.options.iter().map(option_of).collect::<Result<Vec<_>, _>>()?;
+    if options.is_empty() {
+        return Err(CallFailure::invalid("NO_CHANGE", "`options` names no option"));
+    }
+    patch_of(&patch.policy.unwrap_or_default(), options.into_iter())
+}
+
+fn patch_of(
+    policy: &v1::Policy,
+    named: impl Iterator<Item = PolicyOption>,
+) -> Result<PolicyPatch, CallFailure> {
+    let changes = named.map(|option| Ok((option, value(policy, option)?)));
+    port_common::policy::patch(changes.collect::<Result<Vec<_>, CallFailure>>()?)
+}
+
+fn value(policy: &v1::Policy, option: PolicyOption) -> Result<Option<Value>, CallFailure> {
+    let controls = policy.controls.clone().unwrap_or_default();
+    let quotas = policy.quotas.clone().unwrap_or_default();
+    let name = |reason, text, bytes| {
+        convert::name_with_bytes_twin(option.row().name, reason, text, bytes).map(Value::Name)
+    };
+    Ok(Some(match option {
+        PolicyOption::AckWait => Value::Number(policy.ack_wait_ms.unwrap_or(ACK_WAIT_MS_DEFAULT)),
+        PolicyOption::Backoff => Value::Steps(policy.backoff_ms.clone()),
+        PolicyOption::MaxDeliver => Value::Number(policy.deliveries_max.into()),
+        PolicyOption::DeadLetter => {
+            let text = policy.dead_letter_stream.clone();
+            name("TWO_STREAMS", text, policy.dead_letter_stream_bytes.clone())?
+        }
+        PolicyOption::Protect => return Ok(policy.protect.then_some(Value::Flag)),
+        PolicyOption::OrderBy => name("TWO_NAMES", controls.order_by, controls.order_by_bytes)?,
+        PolicyOption::MaxPending => Value::Number(controls.pending_max),
+        PolicyOption::Jitter => Value::Number(controls.jitter_percent.into()),
+        PolicyOption::FairBy => name("TWO_NAMES", quotas.fair_by, quotas.fair_by_bytes)?,
+        PolicyOption::PerKey => Value::Number(quotas.per_key),
+        PolicyOption::RateDeliveries => Value::Number(quotas.rate_deliveries),
+        PolicyOption::RateWindow => Value::Number(quotas.rate_window_ms),
+        PolicyOption::MaxBacklog => Value::Number(quotas.backlog_max),
+    }))
+}
+
+pub(super) fn message(policy: Policy) -> v1::Policy {
+    let small = |number: Option<u64>| u32::try_from(number.unwrap_or(0)).unwrap_or(u32::MAX);
+    let (dead_letter_stream, dead_letter_stream_bytes) =
+        convert::text_or_bytes(policy.dead_letter_stream.clone().unwrap_or_default());
+    let (order_by, order_by_bytes) =
+        convert::text_or_bytes(policy.order_by.clone().unwrap_or_default());
+    let (fair_by, fair_by_bytes) =
+        convert::text_or_bytes(policy.fair_by.clone().unwrap_or_default());
+    let controls = v1::Controls {
+        order_by,
+        order_by_bytes,
+        pending_max: policy.pending_max.unwrap_or(0),
+        jitter_percent: small(policy.jitter_percent),
+    };
+    let quotas = v1::Quotas {
+        fair_by,
+        fair_by_bytes,
+        per_key: policy.per_key.unwrap_or(0),
+        rate_deliveries: policy.rate_deliveries.unwrap_or(0),
+        rate_window_ms: policy.rate_window_ms.unwrap_or(0),
+        backlog_max: policy.backlog_max.unwrap_or(0),
+    };
+    v1::Policy {
+        ack_wait_ms: Some(policy.ack_wait_ms.unwrap_or(0)),
+        deliveries_max: small(policy.deliveries_max),
+        dead_letter_stream,
+        dead_letter_stream_bytes,
+        protect: policy.protect,
+        // Older programs may keep an empty message as an unknown field, and write it back later.
+        controls: policy.uses(Feature::Controls).then_some(controls),
+        quotas: policy.uses(Feature::Quotas).then_some(quotas),
+        backoff_ms: policy.backoff_ms,
+    }
+}

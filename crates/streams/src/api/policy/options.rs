@@ -1,0 +1,192 @@
+//! The table of a policy's options: their names, ranges and formats. It defines [`Policy`], and every
+//! port checks and prints options by it. The ports word the errors.
+
+use std::ops::RangeInclusive;
+
+use base::Feature;
+use bytes::Bytes;
+
+use crate::api::limits::{
+    JITTER_PERCENT_MAX, ORDER_FIELD_BYTES_MAX, PENDING_LIMIT_MAX, POLICY_DELIVERIES_MAX,
+    POLICY_MS_MAX, POLICY_STEPS_MAX, RATE_DELIVERIES_MAX,
+};
+
+use super::value::{Field, Value};
+
+/// Defines [`Policy`] with a field for each row, and [`PolicyOption`] with a variant for each.
+macro_rules! options {
+    ($(
+        $(#[$doc:meta])*
+        $field:ident: $type:ty =>
+            $option:ident, $keyword:literal, $reply_name:literal, $range:expr, $feature:ident
+            $(, needs $needed:ident)?;
+    )*) => {
+        /// What XGROUP SETPOLICY sets. The default has no option.
+        #[derive(Clone, Debug, Default, PartialEq, Eq)]
+        pub struct Policy {
+            $($(#[$doc])* pub $field: $type,)*
+        }
+
+        /// One field of a [`Policy`].
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum PolicyOption {
+            $($option,)*
+        }
+
+        impl PolicyOption {
+            /// In the order of the numbers by which they are encoded.
+            pub const ALL: &[Self] = &[$(Self::$option,)*];
+
+            pub const fn row(self) -> Row {
+                match self {
+                    $(Self::$option => Row {
+                        name: stringify!($field),
+                        keyword: $keyword,
+                        reply_name: $reply_name,
+                        range: $range,
+                        feature: Feature::$feature,
+                        needs: &[$(Self::$needed)?],
+                    },)*
+                }
+            }
+        }
+
+        impl Policy {
+            /// `None` if the policy lacks the option.
+            pub fn get(&self, option: PolicyOption) -> Option<Value> {
+                match option {
+                    $(PolicyOption::$option => self.$field.value(),)*
+                }
+            }
+
+            /// `None` clears the option. So do the number 0, and a value of the wrong kind.
+            pub fn set(&mut self, option: PolicyOption, value: Option<Value>) {
+                match option {
+                    $(PolicyOption::$option => self.$field = Field::of(value),)*
+                }
+            }
+        }
+    };
+}
+
+// A row's place is its number in the log and in checkpoints, so a new row goes to the end.
+options! {
+    /// How long a consumer may take to acknowledge an entry. Without it, only entries that were given
+    /// back are delivered again.
+    ack_wait_ms: Option<u64> => AckWait, "ACKWAIT", "ack-wait", Range::Millis, Policies;
+    /// The delay added after the first delivery, after the second, and so on. The last one repeats.
+    backoff_ms: Vec<u64> => Backoff, "BACKOFF", "backoff", Range::Steps, Policies;
+    /// An entry that was delivered this often and falls due again is given up.
+    deliveries_max: Option<u64> =>
+        MaxDeliver, "MAXDELIVER", "max-deliver", Range::Count(POLICY_DELIVERIES_MAX), Policies,
+        needs DeadLetter;
+    /// The stream for entries that are given up or rejected. It shares a slot with the group's stream.
+    dead_letter_stream: Option<Bytes> =>
+        DeadLetter, "DEADLETTER", "dead-letter", Range::Key, Policies;
+    /// Retention keeps the entries that the group has yet to read or to acknowledge.
+    protect: bool => Protect, "PROTECT", "protect", Range::Flag, Policies;
+    /// Of the entries with the same value in this field, one at a time is pending.
+    order_by: Option<Bytes> => OrderBy, "ORDERBY", "order-by", Range::Field, Controls;
+    /// The most entries that are pending.
+    pending_max: Option<u64> =>
+        MaxPending, "MAXPENDING", "max-pending", Range::Count(PENDING_LIMIT_MAX), Controls;
+    /// The share by which a delay of BACKOFF is spread.
+    jitter_percent: Option<u64> => Jitter, "JITTER", "jitter", Range::Percent, Controls;
+    /// The values of this field take turns.
+    fair_by: Option<Bytes> => FairBy, "FAIRBY", "fair-by", Range::Field, Quotas;
+    /// The most pending entries with one value in the field of FAIRBY.
+    per_key: Option<u64> =>
+        PerKey, "PERKEY", "per-key", Range::Count(PENDING_LIMIT_MAX), Quotas, needs FairBy;
+    /// The most deliveries in any window of time.
+    rate_deliveries: Option<u64> =>
+        RateDeliveries, "RATE", "rate", Range::Count(RATE_DELIVERIES_MAX), Quotas, needs RateWindow;
+    /// The length of that window.
+    rate_window_ms: Option<u64> =>
+        RateWindow, "RATE", "rate-window", Range::Millis, Quotas, needs RateDeliveries;
+    /// With this many unread and pending entries, the appends of clients are refused.
+    backlog_max: Option<u64> =>
+        MaxBacklog, "MAXBACKLOG", "max-backlog", Range::Count(PENDING_LIMIT_MAX), Quotas;
+}
+
+/// What the table says of an option.
+#[derive(Clone, Copy, Debug)]
+pub struct Row {
+    /// Its name over gRPC and HTTP, in the console's form and in audit lines.
+    pub name: &'static str,
+    /// The word before its value over RESP. Options with the same keyword share one mention of it.
+    pub keyword: &'static str,
+    /// Its name in the reply to XGROUP GETPOLICY.
+    pub reply_name: &'static str,
+    pub range: Range,
+    /// What the cluster's format must have before a policy may have the option.
+    pub feature: Feature,
+    /// The options that a policy must have beside it.
+    pub needs: &'static [PolicyOption],
+}
+
+/// The values that an option may have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Range {
+    /// The option is set or not.
+    Flag,
+    /// A number from 1 up to this one.
+    Count(u64),
+    /// A share. 0 is the same as none.
+    Percent,
+    /// A time in milliseconds.
+    Millis,
+    /// A list of times in milliseconds.
+    Steps,
+    /// The name of a field of entries.
+    Field,
+    /// A key. The shard checks it against that of the group's stream.
+    Key,
+}
+
+/// Why a value doesn't fit its [`Range`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OutOfRange {
+    Number {
+        found: u64,
+        allowed: RangeInclusive<u64>,
+    },
+    /// The number of steps in a list, or of bytes in a name.
+    Length {
+        found: usize,
+        allowed: RangeInclusive<usize>,
+    },
+}
+
+impl Range {
+    /// The range of the number, or of each step.
+    pub fn numbers(self) -> RangeInclusive<u64> {
+        match self {
+            Self::Count(most) => 1..=most,
+            Self::Percent => 0..=JITTER_PERCENT_MAX,
+            Self::Millis => 1..=POLICY_MS_MAX,
+            Self::Steps => 0..=POLICY_MS_MAX,
+            Self::Flag | Self::Field | Self::Key => 0..=0,
+        }
+    }
+
+    pub fn check(self, value: &Value) -> Result<(), OutOfRange> {
+        let number = |found: u64| {
+            let allowed = self.numbers();
+            allowed.contains(&found).then_some(()).ok_or(OutOfRange::Number { found, allowed })
+        };
+        let length = |found: usize, allowed: RangeInclusive<usize>| {
+            allowed.contains(&found).then_some(()).ok_or(OutOfRange::Length { found, allowed })
+        };
+        match value {
+            Value::Number(found) => number(*found),
+            Value::Steps(steps) => {
+                length(steps.len(), 0..=POLICY_STEPS_MAX)?;
+                number(steps.iter().copied().max().unwrap_or(0))
+            }
+            Value::Name(name) if self == Self::Field => {
+                length(name.len(), 1..=ORDER_FIELD_BYTES_MAX)
+            }
+            Value::Name(_) | Value::Flag => Ok(()),
+        }
+    }
+}

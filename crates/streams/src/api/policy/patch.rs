@@ -1,0 +1,101 @@
+//! A change of a policy, in which each option is kept, cleared or set.
+
+use std::collections::BTreeSet;
+
+use base::Feature;
+
+use super::{Policy, PolicyOption, Value};
+
+/// Names some options. It clears or sets those, and keeps all others. The default keeps everything.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PolicyPatch {
+    named: BTreeSet<PolicyOption>,
+    /// Has only named options.
+    values: Policy,
+}
+
+/// The patches that formats before 14 can express: each names all options of some features.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReleasedPatch {
+    /// If the result has no option, the group loses its policy.
+    Basic,
+    WithControls,
+    WithQuotas,
+}
+
+impl ReleasedPatch {
+    fn names(self, option: PolicyOption) -> bool {
+        match option.row().feature {
+            Feature::Policies => true,
+            Feature::Controls => self == Self::WithControls,
+            Feature::Quotas => self == Self::WithQuotas,
+            _ => false,
+        }
+    }
+
+    pub(crate) fn of(self, policy: &Policy) -> PolicyPatch {
+        PolicyPatch::of(policy, |option| self.names(option))
+    }
+}
+
+impl PolicyPatch {
+    /// The patch that makes the chosen options as they are in `policy`.
+    pub fn of(policy: &Policy, is_named: impl Fn(PolicyOption) -> bool) -> Self {
+        let named = PolicyOption::ALL.iter().copied().filter(|option| is_named(*option));
+        named.map(|option| (option, policy.get(option))).collect()
+    }
+
+    pub fn names(&self, option: PolicyOption) -> bool {
+        self.named.contains(&option)
+    }
+
+    /// The named options. Those without a value are cleared.
+    pub fn changes(&self) -> impl Iterator<Item = (PolicyOption, Option<Value>)> {
+        self.named.iter().map(|option| (*option, self.values.get(*option)))
+    }
+
+    /// The options that it sets.
+    pub fn values(&self) -> &Policy {
+        &self.values
+    }
+
+    pub fn keeps_nothing(&self) -> bool {
+        self.named.len() == PolicyOption::ALL.len()
+    }
+
+    #[must_use]
+    pub fn applied_to(&self, present: &Policy) -> Policy {
+        let mut policy = present.clone();
+        self.changes().for_each(|(option, value)| policy.set(option, value));
+        policy
+    }
+
+    pub(crate) fn as_released(&self) -> Option<ReleasedPatch> {
+        let is_equal = |released: &ReleasedPatch| {
+            PolicyOption::ALL.iter().all(|option| released.names(*option) == self.names(*option))
+        };
+        [ReleasedPatch::Basic, ReleasedPatch::WithControls, ReleasedPatch::WithQuotas]
+            .into_iter()
+            .find(is_equal)
+    }
+
+    /// What a command with this patch needs.
+    pub fn feature(&self) -> Feature {
+        self.values.feature(match self.as_released() {
+            Some(ReleasedPatch::Basic) => Feature::Controls,
+            Some(ReleasedPatch::WithControls | ReleasedPatch::WithQuotas) => Feature::Quotas,
+            None => Feature::PolicyPatches,
+        })
+    }
+}
+
+impl FromIterator<(PolicyOption, Option<Value>)> for PolicyPatch {
+    fn from_iter<I: IntoIterator<Item = (PolicyOption, Option<Value>)>>(changes: I) -> Self {
+        let mut patch = Self::default();
+        for (option, value) in changes {
+            patch.named.insert(option);
+            patch.values.set(option, value);
+        }
+        patch
+    }
+}

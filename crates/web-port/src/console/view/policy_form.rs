@@ -1,0 +1,92 @@
+//! The inputs for a group's policy, one for each option of the table, and reading them back.
+
+use base::{Feature, Format};
+use maud::{Markup, html};
+use port_common::failure::CallFailure;
+use streams::policy::{Policy, PolicyOption, PolicyPatch, Range, Value};
+
+use super::form::{self, Input};
+use super::{names, units};
+use crate::params::Params;
+
+/// The name of an option's input. Times are typed with their units, so it has none.
+fn input_name(option: PolicyOption) -> &'static str {
+    option.row().name.trim_end_matches("_ms")
+}
+
+/// The label of an option's input, and the example that an empty one shows.
+fn wording(option: PolicyOption, key: &[u8]) -> (&'static str, String) {
+    let (label, example) = match option {
+        PolicyOption::AckWait => ("Ack wait", "none, or 30s"),
+        PolicyOption::Backoff => ("Back-off", "none, or 1s, 10s, 1m"),
+        PolicyOption::MaxDeliver => ("Deliveries at most", "no limit"),
+        PolicyOption::DeadLetter => {
+            return ("Dead-letter stream", format!("{{{}}}:dead", names::short(key)));
+        }
+        PolicyOption::Protect => ("Retention keeps what the group has not handled", ""),
+        PolicyOption::OrderBy => ("In order by the field", "none, or customer"),
+        PolicyOption::MaxPending => ("Pending at most", "no limit"),
+        PolicyOption::Jitter => ("Jitter in percent", "none, or 20"),
+        PolicyOption::FairBy => ("In turns by the field", "none, or tenant"),
+        PolicyOption::PerKey => ("Pending of one key at most", "no limit"),
+        PolicyOption::RateDeliveries => ("Rate: deliveries", "no limit"),
+        PolicyOption::RateWindow => ("Rate: in any", "none, or 1s"),
+        PolicyOption::MaxBacklog => ("Backlog at most", "no limit"),
+    };
+    (label, example.to_owned())
+}
+
+/// The inputs for the options that the cluster's format allows, for a group of the stream `key`.
+pub(crate) fn inputs(policy: &Policy, key: &[u8], format: Format) -> Markup {
+    let is_allowed = |option: &PolicyOption| format.has(option.row().feature);
+    let mut options = Vec::from_iter(PolicyOption::ALL.iter().copied().filter(is_allowed));
+    options.sort_by_key(|option| option.row().range == Range::Flag);
+    html! {
+        @for option in options { (input(option, policy.get(option), key)) }
+        small.muted { "With all of this empty, the group has no policy." }
+    }
+}
+
+fn input(option: PolicyOption, value: Option<Value>, key: &[u8]) -> Markup {
+    let (label, example) = wording(option, key);
+    let range = option.row().range;
+    if range == Range::Flag {
+        return form::checkbox(label, input_name(option), value.is_some());
+    }
+    let text = value.map(|value| match value {
+        Value::Flag => String::new(),
+        Value::Number(ms) if range == Range::Millis => units::exact_span(ms),
+        Value::Number(number) => number.to_string(),
+        Value::Steps(steps) => units::exact_spans(&steps),
+        Value::Name(name) => names::text(&name).to_string(),
+    });
+    html! { (Input::new(label, input_name(option)).value(text).example(example)) }
+}
+
+/// What a submitted form changes. A form from before an upgrade has no inputs for the options of newer
+/// features, so those are kept.
+pub(crate) fn submitted(params: &Params) -> Result<PolicyPatch, CallFailure> {
+    let has_input = |option: &PolicyOption| params.all(input_name(*option)).next().is_some();
+    let is_shown = |feature: Feature| {
+        feature == Feature::Policies
+            || PolicyOption::ALL.iter().any(|it| it.row().feature == feature && has_input(it))
+    };
+    let shown = PolicyOption::ALL.iter().copied().filter(|option| is_shown(option.row().feature));
+    let changes = shown.map(|option| Ok((option, typed(params, option)?)));
+    port_common::policy::patch(changes.collect::<Result<Vec<_>, CallFailure>>()?)
+}
+
+fn typed(params: &Params, option: PolicyOption) -> Result<Option<Value>, CallFailure> {
+    let name = input_name(option);
+    let Some(text) = params.get(name) else { return Ok(None) };
+    let span = |text| units::parse_ms(name, text);
+    Ok(match option.row().range {
+        Range::Flag => (text == "1").then_some(Value::Flag),
+        Range::Count(_) | Range::Percent => params.number(name)?.map(Value::Number),
+        Range::Millis => Some(Value::Number(span(text)?)),
+        Range::Steps => Some(Value::Steps(text.split(',').map(span).collect::<Result<_, _>>()?)),
+        // A phone adds a space behind a word.
+        Range::Field => Some(Value::Name(names::bytes(text.trim()))),
+        Range::Key => Some(Value::Name(names::bytes(text))),
+    })
+}
