@@ -66,6 +66,14 @@ bugs! {
     LeasePassed "lease-passed" "followers elect at once although their leader reads under its lease"
     StandbyEndsSplit "standby-ends-split" "a standby deletes the departed keys of a split before it has the new shard"
     PromotedWithoutLog "promoted-without-log" "a promotion leaves out the log entries after the last checkpoint"
+    SuspectBesideOthers "suspect-beside-others" "the last delivery of an entry that has timed out shares its call with other entries"
+    StalledCallServed "stalled-call-served" "a call that has let a delivery time out gets as much as any other"
+    NoGrace "no-grace" "deliveries time out while their shard is out of service"
+    PromiseBroken "promise-broken" "a shorter ACKWAIT applies to deliveries that were made under the longer one"
+    UnsentKept "unsent-kept" "a node stops without releasing what it has fetched and not sent"
+    RetrySkipsLine "retry-skips-line" "with FAIRBY, a retry doesn't use the turn of its key"
+    RetryPassesBound "retry-passes-bound" "retries are delivered whatever MAXPENDING says"
+    RemovedStillCounts "removed-still-counts" "a pending entry that has left its stream counts against bounds"
 }
 
 #[cfg(feature = "planted")]

@@ -8,6 +8,7 @@ pub mod empty_reads;
 pub mod gateway;
 pub mod meta;
 pub mod newcomer;
+pub mod outages;
 pub(crate) mod pace;
 pub mod propose;
 pub mod queued;

@@ -151,7 +151,7 @@ async fn serve(
         return Err(failure);
     }
     hand_over(node).await;
-    client_ports.close(config.node.limits.request_timeout).await;
+    client_ports.close(config.node.limits.request_timeout, finish_writes(node)).await;
     node.stop().await;
     stopped(config, node)
 }
@@ -202,6 +202,19 @@ async fn hand_over(node: &shards::ShardService) {
         () = no_successor(node) => {
             tracing::info!("no other node can take over this node's leaderships");
         }
+    }
+}
+
+/// Waits for the writes that no client waits for, as long as they can be committed.
+async fn finish_writes(node: &shards::ShardService) {
+    let no_majority = async {
+        while shard_api::reaches_majority(&node.outline().peers) {
+            tokio::time::sleep(PEERS_CHECK_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        () = shard_api::Shards::stop_delays(node).ended() => {}
+        () = no_majority => {}
     }
 }
 

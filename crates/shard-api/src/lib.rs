@@ -20,6 +20,7 @@ mod send_state;
 pub mod settings;
 mod shards;
 mod status;
+mod stop_delay;
 mod subscription;
 pub mod tasks;
 mod unavailable;
@@ -41,6 +42,7 @@ pub use status::{
     ArchiveStatus, DiskSpace, DiskUsage, NodeStatus, PeerStatus, ShardPlacement, ShardStatus,
     SplitStatus, reaches_majority,
 };
+pub use stop_delay::{StopDelay, StopDelays};
 pub use subscription::{Subscriber, Subscription, SubscriptionChange, Wait, Wake};
 pub use topology::{InvalidZone, MemberChange, NodeState, SplitStage, Zone};
 pub use unavailable::Unavailable;

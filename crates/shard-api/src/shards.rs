@@ -19,6 +19,7 @@ use crate::problem::Diagnosis;
 use crate::reply_memory::ReplyMemory;
 use crate::settings::Settings;
 use crate::status::NodeStatus;
+use crate::stop_delay::StopDelays;
 use crate::subscription::{Subscription, Wait};
 
 /// What this node knows about the cluster. Every method answers at once, without asking a peer.
@@ -112,6 +113,9 @@ pub trait Shards: ClusterView {
 
     /// The bus on which clients publish to all nodes and listen; `None` where it isn't supported.
     fn bus(&self) -> Option<&Bus>;
+
+    /// What a planned stop waits for, after the ports have answered their clients.
+    fn stop_delays(&self) -> &StopDelays;
 }
 
 /// A pending number of replicas.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use base::ShardId;
 use parking_lot::Mutex;
-use shard_api::NodeError;
+use shard_api::{NodeError, StopDelays};
 
 use crate::common::CommonParts;
 use crate::defaults::DefaultsSync;
@@ -59,6 +59,7 @@ struct NodeParts {
     write_offs: Arc<WriteOffs>,
     leader_transfers: LeaderTransfers,
     tasks: Tasks,
+    stop_delays: StopDelays,
     /// What [`ShardService::stop`] gave up waiting for.
     skipped: Mutex<Vec<String>>,
 }

@@ -7,6 +7,7 @@ mod defaults_values;
 mod evict;
 pub(crate) mod export;
 pub(crate) mod fold;
+mod group_values;
 mod hash;
 mod header;
 pub(crate) mod import;

@@ -57,6 +57,7 @@ pub use checkpoint::salvage::Salvage;
 pub use checkpoint::write::{CheckpointParts, Released};
 pub use commands::story::ReadStory;
 pub use data::block::{Block, Blocks, NoBlocks};
+pub use data::calls::Offer;
 pub use data::idempotence::id_of_fields;
 pub use data::index_page::IndexPage;
 pub use data::part_key::{
@@ -68,7 +69,7 @@ pub use machine::defaults::DefaultsDue;
 pub use machine::forecast::{Forecast, Need, Stretch};
 pub use machine::lookahead::{Lookahead, Unapplied};
 pub use machine::promotion::{PromotedSlots, Standing};
-pub use machine::readiness::Undelivered;
+pub use machine::readiness::{Deliverable, Undelivered};
 pub use machine::step::Applied;
 pub use machine::upkeep::{PartlySearched, UpkeepPosition};
 pub use shard::dirty::Dirty;

@@ -10,6 +10,7 @@ mod exactly_once;
 mod finder;
 pub(crate) mod forecast;
 pub(crate) mod lookahead;
+mod outage;
 pub(crate) mod promotion;
 pub(crate) mod readiness;
 mod reply_bytes;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use streams::command::{ReadFrom, ReadGroup, ReadLimits};
+use streams::command::{ReadFrom, ReadGroup, ReadLimits, Receiver};
 use streams::query::{After, Query};
 
 use crate::protocol::arguments::{Args, at_least_zero, id, is_word};
@@ -73,7 +73,7 @@ pub fn read_group(args: Args<'_>) -> MayBlock<ReadGroup> {
         limits,
         no_ack,
         claim_idle_ms,
-        defers_last: false,
+        receiver: Receiver::OwnReply,
         streams,
     };
     Ok((read, block))
@@ -222,7 +222,7 @@ mod tests {
             limits: ReadLimits { entries: Some(3), bytes: Some(1024) },
             no_ack: true,
             claim_idle_ms: Some(0),
-            defers_last: false,
+            receiver: Receiver::OwnReply,
             streams: vec![
                 ("a".into(), ReadFrom::New),
                 ("b".into(), ReadFrom::History(EntryId::new(7, 1))),

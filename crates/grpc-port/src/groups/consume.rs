@@ -1,7 +1,7 @@
 //! `Consume`: one fetch after the other while the client has credit, and its settlements beside them.
 //!
-//! The call keeps nothing but the credit and its one unsettled last delivery. Who owns an entry is in the shard's state, so a client can
-//! continue at any node. The call advances only while tonic asks for responses: a client that reads
+//! The call keeps nothing but its credit and its id. Who owns an entry is in the shard's state, so a client
+//! can settle it at any node. The call advances only while tonic asks for responses: a client that reads
 //! none gets at most one more fetch.
 
 use std::mem::take;
@@ -70,6 +70,7 @@ pub(super) async fn start(
         settling: FuturesOrdered::new(),
         end: None,
     };
+    call.client.recipient = call.client.recipient.in_lasting_call();
     call.receive(first)?;
     let accepted = v1::ConsumeResponse { ack_wait_ms, can_stop: true, ..Default::default() };
     let rest = futures::stream::try_unfold(call, |mut call| async move {

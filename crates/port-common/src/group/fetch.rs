@@ -1,14 +1,18 @@
 //! Fetching deliveries.
 //!
 //! A fetch runs in a task of its own. A proposed fetch can't be withdrawn, so the task outlives a
-//! cancelled call and releases the entries that nobody will receive.
+//! cancelled call and releases the entries that nobody will receive. A planned stop of the node waits
+//! for that.
 
 use std::mem::take;
+use std::sync::{Arc, OnceLock};
 
-use base::ShardId;
+use base::planted::{Bug, is_planted};
+use base::{Feature, ShardId};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use shard_api::{Subscription, Wait};
-use streams::command::Command;
+use streams::command::{CallId, Command, Receiver};
 use streams::delivery::{Action, Fetch, Fetched, Token};
 use streams::reply::{Entry, Reply};
 use tokio::sync::oneshot;
@@ -25,6 +29,8 @@ use crate::rights::Step;
 #[derive(Clone)]
 pub struct Recipient {
     consumer: Bytes,
+    /// The id of its call, if that lasts over many fetches.
+    call: Option<Arc<OnceLock<CallId>>>,
     pub last_delivery: LastDelivery,
     /// Cancelled when it takes back its credit. A fetch then waits no longer.
     pub stop: CancellationToken,
@@ -37,17 +43,49 @@ pub struct Deliveries {
     pub ack_wait_ms: Option<u64>,
 }
 
-/// Deliveries that are in no response yet. Dropping them releases their entries.
-struct Unsent {
-    call: GroupCall,
-    deliveries: Deliveries,
-}
-
-type UnsentSender = oneshot::Sender<Result<Option<Unsent>, CallFailure>>;
+/// Deliveries that are in no response yet. Either the call takes them, or the task that releases them.
+type Unsent = Arc<Mutex<Deliveries>>;
 
 impl Recipient {
+    /// For a call that fetches once.
     pub fn new(consumer: Bytes) -> Self {
-        Self { consumer, last_delivery: LastDelivery::default(), stop: CancellationToken::new() }
+        let stop = CancellationToken::new();
+        Self { consumer, call: None, last_delivery: LastDelivery::default(), stop }
+    }
+
+    /// For a call that fetches again while it holds deliveries.
+    #[must_use]
+    pub fn in_lasting_call(self) -> Self {
+        Self { call: Some(Arc::default()), ..self }
+    }
+
+    async fn receiver(&self, call: &GroupCall) -> Receiver {
+        match &self.call {
+            Some(id) if call.backend.shards.format().has(Feature::RulesV14) => {
+                Receiver::Call(id.get().copied())
+            }
+            Some(_) if self.last_delivery.is_unsettled(call).await => Receiver::SharedReply,
+            Some(_) | None => Receiver::OwnReply,
+        }
+    }
+
+    /// The deliveries in the reply to a fetch.
+    fn receive(&self, fetch: &Fetch, reply: Reply<Entry>) -> Result<Deliveries, CallFailure> {
+        let (entries, ack_wait_ms, is_last) = match reply {
+            Reply::Fetched { entries, ack_wait_ms, is_last } => (entries, ack_wait_ms, is_last),
+            Reply::Nil => return Ok(Deliveries::default()),
+            _ => return Err(CallFailure::unexpected_reply("a fetch")),
+        };
+        match (entries.first(), fetch.receiver) {
+            (Some(first), Receiver::Call(None)) => {
+                if let Some((known, id)) = self.call.as_ref().zip(CallId::of(first.number)) {
+                    known.get_or_init(|| id);
+                }
+            }
+            (Some(first), Receiver::OwnReply) if is_last => self.last_delivery.receive(first),
+            _ => {}
+        }
+        Ok(Deliveries { entries, ack_wait_ms })
     }
 }
 
@@ -67,40 +105,54 @@ impl GroupCall {
             consumer: recipient.consumer.clone(),
             entries_max: entries.clamp(1, ITEMS_MAX.into()),
             bytes_max: bytes.clamp(1, DELIVERIES_BYTES_MAX),
-            defers_last: false,
+            receiver: Receiver::OwnReply,
         };
-        let (mut sender, receiver) = oneshot::channel();
+        let unsent = Unsent::default();
+        let (sender, outcome) = oneshot::channel();
+        let left = CancellationToken::new();
+        let leaving = left.clone().drop_guard();
+        let delay = (!is_planted(Bug::UnsentKept)).then(|| self.backend.shards.stop_delays().add());
+        let kept = unsent.clone();
         shard_api::tasks::spawn(async move {
-            let fetched = self.wait_for_entries(fetch, &recipient, until, &mut sender).await;
-            drop(sender.send(fetched));
+            let waited = self.wait_for_entries(fetch, &recipient, until, &left, &kept).await;
+            drop(sender.send(waited));
+            tokio::select! {
+                biased;
+                () = left.cancelled() => {}
+                () = self.backend.stopping.cancelled() => {}
+            }
+            self.release(&kept).await;
+            drop(delay);
         });
         async move {
-            let unsent = receiver.await.map_err(|_| CallFailure::stopping())??;
-            Ok(unsent.map(|mut it| take(&mut it.deliveries)).unwrap_or_default())
+            let _leaving = leaving;
+            outcome.await.map_err(|_| CallFailure::stopping())??;
+            Ok(take(&mut *unsent.lock()))
         }
     }
 
-    /// Fetches, and waits with a standing fetch, until there are entries or the wait ends.
+    /// Fetches into `unsent`, and waits with a standing fetch, until there are entries or the wait ends.
     async fn wait_for_entries(
-        self,
+        &self,
         mut fetch: Fetch,
         recipient: &Recipient,
         until: Option<Instant>,
-        sender: &mut UnsentSender,
-    ) -> Result<Option<Unsent>, CallFailure> {
-        let last_delivery = &recipient.last_delivery;
+        left: &CancellationToken,
+        unsent: &Unsent,
+    ) -> Result<(), CallFailure> {
         let is_late = || until.is_some_and(|until| until <= Instant::now());
         let mut subscription: Option<(ShardId, Subscription)> = None;
         loop {
-            let defers_last = last_delivery.is_unsettled(&self).await;
-            if fetch.defers_last != defers_last {
-                fetch.defers_last = defers_last;
+            let receiver = recipient.receiver(self).await;
+            if fetch.receiver != receiver {
+                fetch.receiver = receiver;
                 subscription = None;
             }
             // Without the deadline: a late reply is needed to release its entries.
             let reply = self.backend.write(Command::Fetch(fetch.clone()), None).await?;
             if reply != Reply::Nil || is_late() {
-                return self.unsent_of(reply, last_delivery);
+                *unsent.lock() = recipient.receive(&fetch, reply)?;
+                return Ok(());
             }
 
             // After a split, another shard may have the stream.
@@ -112,52 +164,30 @@ impl GroupCall {
             let ended = async {
                 tokio::select! {
                     biased;
-                    () = sender.closed() => {}
+                    () = left.cancelled() => {}
                     () = recipient.stop.cancelled() => {}
                     () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => {}
-                    () = last_delivery.maybe_settled(), if defers_last => {}
+                    () = recipient.last_delivery.maybe_settled(), if receiver == Receiver::SharedReply => {}
                 }
             };
             let reply = self.backend.wait_standing(owner, standing, ended).await?;
             if reply != Reply::Nil {
-                let unsent = self.unsent_of(reply, last_delivery)?;
+                *unsent.lock() = recipient.receive(&fetch, reply)?;
                 // The user may have lost a permission during the wait.
-                self.backend.permit.admit(Step::Write(&Command::Fetch(fetch)))?;
-                return Ok(unsent);
+                return self.backend.permit.admit(Step::Write(&Command::Fetch(fetch))).map(drop);
             }
-            if sender.is_closed() || recipient.stop.is_cancelled() || is_late() {
-                return Ok(None);
+            if left.is_cancelled() || recipient.stop.is_cancelled() || is_late() {
+                return Ok(());
             }
         }
     }
 
-    /// The deliveries in the reply to a fetch, if it has any.
-    fn unsent_of(
-        &self,
-        reply: Reply<Entry>,
-        last_delivery: &LastDelivery,
-    ) -> Result<Option<Unsent>, CallFailure> {
-        match reply {
-            Reply::Fetched { entries, ack_wait_ms, is_last } => {
-                if is_last && let Some(fetched) = entries.first() {
-                    last_delivery.receive(fetched);
-                }
-                Ok(Some(Unsent {
-                    call: self.clone(),
-                    deliveries: Deliveries { entries, ack_wait_ms },
-                }))
-            }
-            Reply::Nil => Ok(None),
-            _ => Err(CallFailure::unexpected_reply("a fetch")),
-        }
-    }
-}
-
-impl Drop for Unsent {
-    fn drop(&mut self) {
+    /// Gives back what the call has not taken. If this fails, the entries fall due after ACKWAIT.
+    async fn release(&self, unsent: &Unsent) {
+        let entries = take(&mut unsent.lock().entries);
         let release =
             |it: &Fetched<Entry>| (Token { id: it.entry.id, number: it.number }, Action::RELEASE);
-        // If this fails, the entries fall due after ACKWAIT.
-        drop(self.call.settle(self.deliveries.entries.iter().map(release).collect()));
+        let call = Self { deadline: None, ..self.clone() };
+        drop(call.settle(entries.iter().map(release).collect()).await);
     }
 }

@@ -1,5 +1,6 @@
-//! A call has one last delivery at a time. With two, a worker that dies at the first would turn the
-//! second into a dead letter without having seen it.
+//! Before format 14 a group knows nothing of calls, so a call itself keeps to one last delivery at a
+//! time. With two, a worker that dies at the first would turn the second into a dead letter without having
+//! seen it.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use shard_api::defaults::{DefaultsChange, PendingDefaults};
 use shard_api::problem::Diagnosis;
 use shard_api::settings::Settings;
 use shard_api::{
-    Bus, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, ReplyMemory, Shards,
+    Bus, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, ReplyMemory, Shards, StopDelays,
     Subscription, Wait,
 };
 use streams::command::{Command, ReadGroup};
@@ -146,6 +146,10 @@ impl Shards for MeteredShards {
 
     fn change_defaults(&self, change: DefaultsChange) -> PendingDefaults<bool> {
         self.shards.change_defaults(change)
+    }
+
+    fn stop_delays(&self) -> &StopDelays {
+        self.shards.stop_delays()
     }
 
     fn bus(&self) -> Option<&Bus> {

@@ -414,6 +414,7 @@ impl Machine for Data {
             batch.stamp.now_ms = clock.wall_ms();
         }
         self.state.adopt_rules(batch.rules);
+        batch.outage.into_iter().for_each(|outage| self.state.note_outage(outage));
         let next_due_ms = self.state.scheduled_next_ms();
         let expired_before = self.state.expired_scheduled().count;
         let mut outcomes = Outcomes::default();

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::NodeId;
 use base::planted::{Bug, is_planted};
+use base::{Feature, NodeId};
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader};
@@ -22,8 +22,10 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::group::typed::DataGroup;
 use crate::peers::clock::LeaderClock;
+use crate::peers::router::Router;
 use crate::requests::block_check::BlockCheck;
 use crate::requests::empty_reads::EmptyReads;
+use crate::requests::outages::OutageWatch;
 use crate::requests::pace::{Pace, Waiting};
 use crate::requests::queued::{QueuedRun, RequestError};
 use crate::requests::waits::server::WaitServer;
@@ -55,6 +57,7 @@ pub struct Proposer {
     waits: WaitServer,
     block_check: BlockCheck,
     format: InUse,
+    outages: OutageWatch,
     /// The rules that the shard is known to have applied.
     rules: Rules,
     refusals: u32,
@@ -70,7 +73,7 @@ impl Proposer {
         empty_reads: EmptyReads,
         waits: WaitServer,
         block_check: BlockCheck,
-        format: InUse,
+        router: Arc<Router>,
     ) -> Self {
         Self {
             group,
@@ -82,10 +85,16 @@ impl Proposer {
             empty_reads,
             waits,
             block_check,
-            format,
+            format: router.format.clone(),
+            outages: OutageWatch::new(router),
             rules: Rules::default(),
             refusals: 0,
         }
+    }
+
+    /// The watch whose outages it logs. Somebody else must keep it.
+    pub fn outages(&self) -> OutageWatch {
+        self.outages.clone()
     }
 
     /// Runs until the shard's group ends on this node.
@@ -201,7 +210,10 @@ impl Proposer {
         }
         // The batch borrows the runs: they are needed again if the log entry is refused.
         let lent = runs.iter_mut().map(|one| std::mem::take(&mut one.run)).collect();
-        let mut batch = Batch { stamp: self.clock.stamp(), rules: self.new_rules(), runs: lent };
+        let stamp = self.clock.stamp();
+        let outage = self.outages.unlogged(&self.group, stamp.now_ms);
+        let outage = outage.filter(|_| self.format.has(Feature::RulesV14));
+        let mut batch = Batch { stamp, rules: self.new_rules(), outage, runs: lent };
         batch.runs.iter_mut().for_each(|run| self.group.slots.check(&mut run.commands));
         fill_cron_times(&mut batch);
         self.block_check.refuse_lost(&mut batch).await;

@@ -16,6 +16,7 @@ use streams::{Rules, UpkeepPosition};
 
 use crate::peers::clock::LeaderClock;
 use crate::requests::gateway::handle::{Handle, Request};
+use crate::requests::outages::OutageWatch;
 use crate::requests::routing::Routing;
 use crate::requests::shard::Shard;
 
@@ -44,11 +45,14 @@ pub async fn run(
     gateway: Handle,
     routing: Arc<Routing>,
     format: InUse,
+    outages: OutageWatch,
 ) {
     // A gateway must send nothing before the node knows how often its shard has been split.
     drop(routing.count().wait_for(|count| *count > 0).await);
     let mut position = UpkeepPosition::default();
-    while let Some(due) = search(&shard, &clock, Rules::of(format.get()), &mut position).await {
+    while let Some(due) =
+        search(&shard, &clock, &outages, Rules::of(format.get()), &mut position).await
+    {
         // All are sent before any is awaited, so that they share a log entry.
         let send = |command| {
             let (request, answered) = Request::own(command);
@@ -70,11 +74,15 @@ pub async fn run(
 async fn search(
     shard: &Weak<Shard>,
     clock: &LeaderClock,
+    outages: &OutageWatch,
     rules: Rules,
     position: &mut UpkeepPosition,
 ) -> Option<Due> {
     let shard = shard.upgrade()?;
     let replica = &shard.group.replica;
+    if replica.with(|data| data.state().has_upkeep()) {
+        outages.look(&shard.group, clock.stamp().now_ms);
+    }
     if !shard.group.leads() {
         replica.with(Data::end_defaults_search);
         return Some(Due { commands: Vec::new(), pause: TICK });

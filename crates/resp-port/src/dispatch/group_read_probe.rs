@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 
 use base::{Feature, ShardId};
 use shard_api::{Outcome, ProposeError, Shards};
-use streams::command::{Prospect, ReadGroup, ReadLimits};
+use streams::command::{Prospect, ReadGroup, ReadLimits, Receiver};
 use streams::query::Query;
 use streams::reply::Reply;
 
@@ -64,7 +64,8 @@ impl GroupReadProbe {
         }
         let has_entries = shards_to_read(&prospects);
         let shares_count = has_entries.iter().filter(|has| **has).count() as u64;
-        let defers_last = shares_count > 1 && self.shards.format().has(Feature::RulesV10);
+        let is_shared = shares_count > 1 && self.shards.format().has(Feature::RulesV10);
+        let receiver = if is_shared { Receiver::SharedReply } else { Receiver::OwnReply };
         let reads = std::mem::take(&mut self.reads).into_iter().zip(has_entries);
         let mut share = 0;
         let answer = |((shard, read), has_entries): ((ShardId, ReadGroup), bool)| {
@@ -73,7 +74,7 @@ impl GroupReadProbe {
             }
             let limits = read.limits.share(share, shares_count);
             share += 1;
-            propose_read(&*self.shards, shard, ReadGroup { limits, defers_last, ..read })
+            propose_read(&*self.shards, shard, ReadGroup { limits, receiver, ..read })
         };
         let answers = reads.map(answer).collect();
         let merge = std::mem::replace(&mut self.merge, Merge::Sum);

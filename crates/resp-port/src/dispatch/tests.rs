@@ -186,12 +186,12 @@ fn a_last_delivery_shares_its_reply_with_no_other_shard() {
         answer
     };
     let _answer = probe(Prospect::Change, Prospect::LastDelivery);
-    assert!(script.answer("b", Ok(Reply::Nil)).contains("defers_last: false"));
+    assert!(script.answer("b", Ok(Reply::Nil)).contains("OwnReply"));
     assert!(script.is_idle());
     // One may fall due between the probe and the read.
     let _answer = probe(Prospect::Change, Prospect::Change);
     for key in ["a", "b"] {
-        assert!(script.answer(key, Ok(Reply::Nil)).contains("defers_last: true"));
+        assert!(script.answer(key, Ok(Reply::Nil)).contains("SharedReply"));
     }
 }
 

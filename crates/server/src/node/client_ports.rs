@@ -100,11 +100,11 @@ impl ClientPorts {
         })
     }
 
-    /// Accepts no more requests, and waits until the running ones are answered or `limit` has
-    /// passed.
-    pub(super) async fn close(self, limit: Duration) {
+    /// Accepts no more requests, and waits until the running ones are answered and `then` has
+    /// ended, or `limit` has passed.
+    pub(super) async fn close(self, limit: Duration, then: impl Future<Output = ()>) {
         self.stopping.cancel();
-        let drained = futures::future::join_all(self.tasks);
+        let drained = futures::future::join_all(self.tasks).then(|_| then);
         if tokio::time::timeout(limit, drained).await.is_err() {
             tracing::warn!("some requests were not answered before the node stopped");
         }

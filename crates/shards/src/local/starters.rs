@@ -21,6 +21,7 @@ use replication::requests::block_check::BlockCheck;
 use replication::requests::empty_reads::EmptyReads;
 use replication::requests::gateway::handle::{Budget, Handle};
 use replication::requests::gateway::{Gateway, GatewaySetup};
+use replication::requests::outages::OutageWatch;
 use replication::requests::propose::Proposer;
 use replication::requests::route::Route;
 use replication::requests::routing::Routing;
@@ -166,7 +167,7 @@ impl GroupStarter {
         let format = router.format.clone();
         let empty_reads =
             EmptyReads::new(group.clone(), clock.clone(), barrier.clone(), format.clone());
-        let check = BlockCheck::new(group.clone(), self.archive.clone(), format.clone());
+        let check = BlockCheck::new(group.clone(), self.archive.clone(), format);
         let (waits, wait_requests) = mpsc::unbounded_channel();
         let wait_server =
             WaitServer::new(group.clone(), clock.clone(), router.clone(), wait_requests);
@@ -177,20 +178,27 @@ impl GroupStarter {
             empty_reads,
             wait_server,
             check,
-            format,
+            router.clone(),
         );
+        let outages = proposing.outages();
         tasks.spawn(proposing.run());
 
         let (reader, reads) = mpsc::unbounded_channel();
         tasks.spawn(read::serve(barrier, clock.clone(), reads));
 
         let shard = Arc::new(Shard { group, proposer, reader, waits });
-        self.start_background_tasks(&shard, gateway, tasks);
+        self.start_background_tasks(&shard, gateway, outages, tasks);
         shard
     }
 
     /// Starts the tasks for reading ahead, for events, for scheduled entries and for upkeep.
-    fn start_background_tasks(&self, shard: &Arc<Shard>, gateway: Handle, tasks: &Tasks) {
+    fn start_background_tasks(
+        &self,
+        shard: &Arc<Shard>,
+        gateway: Handle,
+        outages: OutageWatch,
+        tasks: &Tasks,
+    ) {
         let Self { router, routing, clock, bus, .. } = self;
         tasks.spawn(read_ahead::run(Arc::downgrade(&shard.group.replica)));
         let wanted = bus.events_wanted();
@@ -206,7 +214,7 @@ impl GroupStarter {
         };
         tasks.spawn(timer.run(routing.clone()));
         let format = router.format.clone();
-        tasks.spawn(upkeep::run(shard, clock.clone(), gateway, routing.clone(), format));
+        tasks.spawn(upkeep::run(shard, clock.clone(), gateway, routing.clone(), format, outages));
     }
 }
 

@@ -8,6 +8,7 @@ use replication::group::refills::Refills;
 use replication::group::sessions::Sessions;
 use replication::group::snapshot_receive::IncomingSnapshots;
 use shard_api::NodeError;
+use shard_api::StopDelays;
 
 use super::{NodeParts, ShardService};
 use crate::common::CommonParts;
@@ -135,6 +136,7 @@ impl NodeParts {
             status: Arc::new(status),
             diagnoser: Arc::new(diagnoser),
             tasks: Tasks::default(),
+            stop_delays: StopDelays::default(),
             skipped: Mutex::default(),
         };
         (node, BackgroundParts { addresses, keeper, lag, snapshots })

@@ -9,7 +9,7 @@ use shard_api::problem::Diagnosis;
 use shard_api::settings::Settings;
 use shard_api::{
     Bus, ClusterView, NodeStatus, Pending, Pipeline, ProposeError, ReplicaCount, ReplyMemory,
-    Shards, Subscription, Turn, Wait,
+    Shards, StopDelays, Subscription, Turn, Wait,
 };
 use streams::command::Command;
 use streams::defaults::PrefixDefaults;
@@ -129,6 +129,10 @@ impl Shards for ShardService {
     fn change_defaults(&self, change: DefaultsChange) -> PendingDefaults<bool> {
         let defaults = self.parts().defaults.clone();
         self.run_to_end(async move { defaults.change(change).await })
+    }
+
+    fn stop_delays(&self) -> &StopDelays {
+        &self.parts().stop_delays
     }
 
     fn bus(&self) -> Option<&Bus> {

@@ -40,3 +40,19 @@ impl TimeAhead {
         }
     }
 }
+
+/// A time in which a shard could commit nothing, by the stamps of its leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Outage {
+    pub from_ms: u64,
+    pub until_ms: u64,
+}
+
+impl Outage {
+    /// Anything shorter is an ordinary delay.
+    pub const MS_MIN: u64 = 250;
+
+    pub fn length_ms(self) -> u64 {
+        self.until_ms.saturating_sub(self.from_ms)
+    }
+}

@@ -23,7 +23,7 @@ mod table;
 
 pub use super::appends::Appends;
 pub use super::key::{ExpireCondition, ExpireTime};
-pub use super::read::{Prospect, ReadFrom, ReadGroup, ReadLimits};
+pub use super::read::{CallId, Prospect, ReadFrom, ReadGroup, ReadLimits, Receiver};
 
 /// A change, ordered by the log. Whoever builds a command checks the rules that need no state:
 /// arity, `LIMIT` without `~`, a malformed id.

@@ -6,7 +6,7 @@ use base::{EntryId, Feature};
 use bytes::Bytes;
 
 use super::limits::REASON_BYTES_MAX;
-use super::read::{ReadFrom, ReadGroup, ReadLimits};
+use super::read::{ReadFrom, ReadGroup, ReadLimits, Receiver};
 
 /// Delivers entries of one stream as XREADGROUP with `>` does, each with a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,13 +18,12 @@ pub struct Fetch {
     pub entries_max: u64,
     /// As [`ReadLimits::bytes`].
     pub bytes_max: u64,
-    /// As [`ReadGroup::defers_last`].
-    pub defers_last: bool,
+    pub receiver: Receiver,
 }
 
 impl Fetch {
     pub(crate) fn feature(&self) -> Feature {
-        if self.defers_last { Feature::RulesV10 } else { Feature::Tokens }
+        self.receiver.feature(Feature::Tokens)
     }
 
     /// The group read that delivers the same entries.
@@ -34,7 +33,7 @@ impl Fetch {
             consumer: self.consumer.clone(),
             count: self.entries_max,
             limits: ReadLimits { entries: None, bytes: Some(self.bytes_max) },
-            defers_last: self.defers_last,
+            receiver: self.receiver,
             streams: vec![(self.key.clone(), ReadFrom::New)],
             ..ReadGroup::default()
         }

@@ -19,8 +19,8 @@ pub use value::Value;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     DeliverAgain,
-    /// It is delivered for the last time, alone in its reply. If its worker dies, the entry is then
-    /// the cause, and not merely behind the one that is.
+    /// It is delivered for the last time. That delivery counts as timed out only if its worker held
+    /// nothing else: if the worker dies, the entry is then the cause, and not merely beside it.
     DeliverLast,
     /// It moves to the dead-letter stream.
     GiveUp,

@@ -1,5 +1,7 @@
 //! The arguments of XREADGROUP, which commands and queries share.
 
+use std::num::NonZeroU64;
+
 use base::{EntryId, Feature};
 use bytes::Bytes;
 
@@ -15,15 +17,54 @@ pub struct ReadGroup {
     /// CLAIM: entries that have been pending for at least this long, for any consumer, are claimed
     /// first. Each entry of a stream read from `>` then reports its previous delivery.
     pub claim_idle_ms: Option<u64>,
-    /// Leaves out redeliveries that are an entry's last, because the caller can't hand one over
-    /// alone.
-    pub defers_last: bool,
+    pub receiver: Receiver,
     pub streams: Vec<(Bytes, ReadFrom)>,
 }
 
 impl ReadGroup {
     pub(crate) fn feature(&self) -> Feature {
-        if self.defers_last { Feature::RulesV10 } else { Feature::Streams }
+        self.receiver.feature(Feature::Streams)
+    }
+}
+
+/// How a worker receives the entries of a read. This decides whether it can hold an entry alone, as
+/// it must for the entry's last delivery.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Receiver {
+    /// In a reply of their own.
+    #[default]
+    OwnReply,
+    /// Together with entries of other reads, so the read leaves out last deliveries.
+    SharedReply,
+    /// In a call that lasts over many reads, and whose open deliveries the group keeps track of. A call
+    /// has no id before its first delivery.
+    Call(Option<CallId>),
+}
+
+impl Receiver {
+    /// What a read needs, if it needs `at_least` by itself.
+    pub(crate) fn feature(self, at_least: Feature) -> Feature {
+        match self {
+            Self::OwnReply => at_least,
+            Self::SharedReply => Feature::RulesV10,
+            Self::Call(_) => Feature::RulesV14,
+        }
+    }
+}
+
+/// Names a `Consume` call: the number in the token of its first delivery.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CallId(pub NonZeroU64);
+
+impl CallId {
+    /// `None` for 0, which no token has.
+    pub fn of(number: u64) -> Option<Self> {
+        NonZeroU64::new(number).map(Self)
+    }
+
+    /// The opposite of [`CallId::of`].
+    pub(crate) fn number(id: Option<Self>) -> u64 {
+        id.map_or(0, |id| id.0.get())
     }
 }
 

@@ -34,7 +34,11 @@ pub enum Rules {
     /// * A scan of a collection ends, however many elements are added meanwhile.
     /// * A stream is not idle while one of its dead letters exists.
     V13,
-    /// * A group may have DEADLETTER without MAXDELIVER.
+    /// * A group tracks the open deliveries of each call, and gives out last deliveries by them.
+    /// * Owners keep the ACKWAIT of their delivery, and get a grace period after an outage.
+    /// * A retry uses the turn of its key, needs a free place under MAXPENDING, and yields to new entries.
+    /// * A pending entry that has left its stream counts against no bound.
+    /// * A stream is not idle while a policy holds back its entries.
     V14,
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use base::Feature;
 use bytes::Bytes;
 
+use super::group_values;
 use super::values;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
@@ -125,7 +126,8 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
         PartKey::Timetable(..) => Feature::Schedules,
         PartKey::Touched(_) => Feature::Defaults,
         PartKey::KeyChunk(..) => Feature::Controls,
-        PartKey::Group(_, number) => match values::read_group(number, value) {
+        PartKey::PendingChunk(..) if group_values::has_marks(value) => Feature::RulesV14,
+        PartKey::Group(_, number) => match group_values::read_group(number, value) {
             Ok((_, group)) => group.feature(Feature::Restore),
             Err(_) => Feature::Restore,
         },
@@ -154,9 +156,8 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
 /// has begun to be restored.
 pub fn names_dead_letter(piece: &Piece) -> bool {
     piece.parts.iter().any(|(name, value)| match part_named(name) {
-        Some(PartKey::Group(_, group)) => {
-            values::read_group(group, value).is_ok_and(|(_, it)| it.dead_letter_key().is_some())
-        }
+        Some(PartKey::Group(_, group)) => group_values::read_group(group, value)
+            .is_ok_and(|(_, it)| it.dead_letter_key().is_some()),
         _ => false,
     })
 }
@@ -167,14 +168,14 @@ pub fn remove_own_dead_letter(piece: &mut Piece) -> Vec<Bytes> {
     let mut changed = Vec::new();
     for (name, value) in &mut piece.parts {
         if let Some(PartKey::Group(_, number)) = part_named(name)
-            && let Ok((name, mut group)) = values::read_group(number, value)
+            && let Ok((name, mut group)) = group_values::read_group(number, value)
             && group.dead_letter_key().is_some_and(|key| *key == piece.key)
             && let Some(policy) = &mut group.policy
         {
             let policy = Arc::make_mut(policy);
             policy.deliveries_max = None;
             policy.dead_letter_stream = None;
-            *value = values::put_group(&name, &group);
+            *value = group_values::put_group(&name, &group);
             changed.push(name);
         }
     }

@@ -1,5 +1,6 @@
 //! The hash of a state, by which replicas compare themselves.
 
+use base::EntryId;
 use bytes::Bytes;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
@@ -7,10 +8,11 @@ use crate::api::error::Fault;
 use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
 use crate::data::deletions::put_deletions;
-use crate::data::group::{Group, Owner};
+use crate::data::group::Group;
 use crate::data::idempotence::Idempotence;
 use crate::data::index_entry::IndexEntry;
 use crate::data::key_value::KeyValue;
+use crate::data::pending::{Owner, Pending};
 use crate::data::stream::Stream;
 use crate::data::tail::Tail;
 use crate::encoding::collections::COLLECTION_TYPES;
@@ -24,6 +26,7 @@ use crate::shard::state::State;
 use crate::shard::stub::Stub;
 
 use super::defaults_values::put_defaults;
+use super::group_values::{put_calls_and_grace, put_marks};
 use super::header::{Header, put_header, put_lowering};
 use super::order_values::put_key;
 use super::restore_values::put_progress;
@@ -62,6 +65,9 @@ impl State {
         }
         if self.rules >= Rules::V13 {
             hasher.buffer.put_raw(b"whole");
+        }
+        if self.rules >= Rules::V14 {
+            hasher.buffer.put_raw(b"just");
         }
         hasher.buffer.put_number(self.keys_count());
         for listed in self.listed_by_number() {
@@ -225,6 +231,7 @@ impl Hasher {
         self.buffer.put_size(stream.groups.len());
         for (name, group) in &stream.groups {
             self.group(name, group);
+            self.quotas_and_reasons(group, stream.ahead_count(group));
         }
     }
 
@@ -349,6 +356,10 @@ impl Hasher {
             to.put_raw(b"leaving");
             to.put_number(number.0);
         }
+        if group.has_calls_or_grace() {
+            to.put_raw(b"calls");
+            put_calls_and_grace(to, group);
+        }
         to.put_size(group.consumers.len());
         for (number, consumer) in group.consumers.iter() {
             let to = &mut self.buffer;
@@ -360,25 +371,7 @@ impl Hasher {
         }
         self.buffer.put_size(group.pending.len());
         for (id, pending) in group.pending.iter() {
-            let to = &mut self.buffer;
-            to.put_id(*id);
-            match pending.owner {
-                Owner::Consumer(number) => to.put_number(number.0),
-                Owner::Released { turn } => {
-                    to.put_number(NO_CONSUMER);
-                    to.put_number(turn);
-                }
-            }
-            if pending.entry_deleted {
-                to.put_number(NO_CONSUMER - 1);
-            }
-            if let Some(token) = pending.token {
-                to.put_number(NO_CONSUMER - 2);
-                to.put_number(token.get());
-            }
-            to.put_number(pending.delivered_ms);
-            to.put_number(pending.deliveries);
-            self.drain();
+            self.pending(*id, pending);
         }
         for (id, key) in group.order.iter().flat_map(|order| order.keys.iter()) {
             self.buffer.put_raw(b"key");
@@ -386,13 +379,38 @@ impl Hasher {
             put_key(&mut self.buffer, *key);
             self.drain();
         }
-        self.quotas_and_reasons(group);
     }
 
-    fn quotas_and_reasons(&mut self, group: &Group) {
-        if group.ahead_count > 0 {
+    fn pending(&mut self, id: EntryId, pending: &Pending) {
+        let to = &mut self.buffer;
+        to.put_id(id);
+        match pending.owner {
+            Owner::Consumer(number) => to.put_number(number.0),
+            Owner::Released { turn } => {
+                to.put_number(NO_CONSUMER);
+                to.put_number(turn);
+            }
+        }
+        if pending.entry_deleted {
+            to.put_number(NO_CONSUMER - 1);
+        }
+        if let Some(token) = pending.token {
+            to.put_number(NO_CONSUMER - 2);
+            to.put_number(token.get());
+        }
+        if pending.needs_rules_14() {
+            to.put_number(NO_CONSUMER - 3);
+            put_marks(to, pending);
+        }
+        to.put_number(pending.delivered_ms);
+        to.put_number(pending.deliveries);
+        self.drain();
+    }
+
+    fn quotas_and_reasons(&mut self, group: &Group, ahead_count: u64) {
+        if ahead_count > 0 {
             self.buffer.put_raw(b"ahead");
-            self.buffer.put_number(group.ahead_count);
+            self.buffer.put_number(ahead_count);
         }
         let line = group.order.as_ref().map(|order| &order.turns.line);
         for (name, queue) in [(b"turn", line), (b"rate", group.delivery_times.as_deref())] {

@@ -21,6 +21,7 @@ use crate::shard::state::State;
 use crate::shard::stub::Stub;
 use crate::shard::stubs::Stubs;
 
+use super::group_values;
 use super::header::{Counters, Header, read_header};
 use super::index_values;
 use super::order_values;
@@ -171,10 +172,12 @@ impl Loader {
         number: GroupNumber,
         value: &Bytes,
     ) -> Result<(), Fault> {
-        let (name, group) = values::read_group(number, value)?;
+        let (name, group) = group_values::read_group(number, value)?;
         self.open_group = Some((number, name.clone()));
         let stream = self.stream(stream)?;
-        stream.may_have_bound |= group.backlog_max().is_some();
+        if group.backlog_max().is_some() {
+            stream.note_bound(&name);
+        }
         if stream.groups.insert(name, group).is_none() {
             Ok(())
         } else {
@@ -315,12 +318,12 @@ impl Loader {
 }
 
 fn load_pending(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
-    let is_in_order = group.pending.load(chunk, values::read_pending_chunk(value)?);
+    let is_in_order = group.pending.load(chunk, group_values::read_pending_chunk(value)?);
     if is_in_order { Ok(()) } else { Err(damaged("pending chunk out of order")) }
 }
 
 fn load_consumers(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
-    let is_in_order = group.load_consumers(chunk, values::read_consumer_chunk(value)?);
+    let is_in_order = group.load_consumers(chunk, group_values::read_consumer_chunk(value)?);
     if is_in_order { Ok(()) } else { Err(damaged("consumer chunk out of order")) }
 }
 

@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::collection::read_elements;
 use super::export::part_named;
+use super::group_values;
 use super::{index_values, values};
 use crate::api::error::Fault;
 use crate::api::key::KeyType;
@@ -94,7 +95,7 @@ impl Outline {
                 }
             }
             PartKey::Group(_, number) => {
-                let (name, group) = values::read_group(number, value)?;
+                let (name, group) = group_values::read_group(number, value)?;
                 self.groups.insert(name, group.last_id);
             }
             PartKey::Expiry(_) => {

@@ -17,6 +17,7 @@ use crate::data::stream::Stream;
 use crate::shard::dirty::Dirty;
 use crate::shard::state::State;
 
+use super::group_values;
 use super::header::{Header, put_header};
 use super::index_values;
 use super::order_values;
@@ -155,6 +156,7 @@ impl Stream {
         self.checkpoint_tail(parts);
         self.checkpoint_numbers(parts);
         self.checkpoint_producers(parts);
+        self.catch_up_dormant();
         for name in std::mem::take(&mut self.changed.groups) {
             self.checkpoint_group(&name, parts);
         }
@@ -265,13 +267,13 @@ impl Stream {
         }
         if std::mem::take(&mut group.changed) {
             let key = PartKey::Group(self.number, group.number).encode();
-            parts.put.push((key, values::put_group(name, group)));
+            parts.put.push((key, group_values::put_group(name, group)));
         }
         group.stored = true;
         let stream = self.number;
         let number = group.number;
         let key = |chunk| PartKey::ConsumerChunk(stream, number, chunk);
-        parts.add_chunks(&mut group.consumers, key, values::put_consumer_chunk);
+        parts.add_chunks(&mut group.consumers, key, group_values::put_consumer_chunk);
         if let Some(order) = &mut group.order {
             let key = |chunk| PartKey::KeyChunk(stream, number, chunk);
             parts.add_chunks(&mut order.keys, key, order_values::put_key_chunk);
@@ -290,7 +292,7 @@ impl Stream {
             return;
         }
         let key = |chunk| PartKey::PendingChunk(stream, number, chunk);
-        parts.add_chunks(&mut group.pending, key, values::put_pending_chunk);
+        parts.add_chunks(&mut group.pending, key, group_values::put_pending_chunk);
     }
 }
 

@@ -11,12 +11,18 @@ use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
     pub(super) fn ack(&mut self, key: &Bytes, name: &Bytes, ids: &[EntryId]) -> Outcome {
+        let rules = self.state.rules;
         let stream = self.state.stream_mut(key);
         let Some(group) = stream.and_then(|stream| stream.group_mut(name)) else {
             return Ok(Reply::Count(0));
         };
-        let acked = ids.iter().filter(|id| group.drop_pending(**id)).count();
-        if acked > 0 && group.waits_for_pending() {
+        let mut frees_call = false;
+        let mut acked = 0;
+        for id in ids {
+            frees_call |= group.note_settlement(rules, *id, self.now_ms);
+            acked += usize::from(group.drop_pending(*id));
+        }
+        if frees_call || acked > 0 && group.waits_for_pending() {
             self.wake_readers(key, name);
         }
         self.state.dirty.bytes += dirty::SETTLED_ENTRY_BYTES * acked;

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use crate::api::command::{Command, Stamp, Step};
 use crate::api::error::Refusal;
 use crate::api::scripting::Effect;
+use crate::data::pending::Mark;
 use crate::data::stream::Stream;
 use crate::shard::state::State;
 
@@ -62,9 +63,9 @@ impl State {
             | Command::AckDelete { key, group: name, ids, .. } = step
                 && let Some(group) = self.loaded(key).and_then(|stream| stream.groups.get(name))
             {
-                all.entry((key, name))
-                    .or_default()
-                    .extend(ids.iter().filter(|id| group.pending.get(id).is_some()));
+                let counts =
+                    |id: &&EntryId| group.pending.get(id).is_some_and(|it| !it.has(Mark::Removed));
+                all.entry((key, name)).or_default().extend(ids.iter().filter(counts));
             }
         }
         all

@@ -1,5 +1,5 @@
 //! XCLAIM and XAUTOCLAIM: pending entries change their owner. XCLAIM names its entries, and
-//! overrides the group's policy and its pause; XAUTOCLAIM follows both.
+//! overrides the group's policy, its bounds and its pause; XAUTOCLAIM follows them.
 
 use std::collections::BTreeSet;
 
@@ -17,8 +17,9 @@ use crate::api::reply::{Claimed, Reply};
 use crate::api::rules::Rules;
 use crate::data::block::Blocks;
 use crate::data::budget::BlockBudget;
-use crate::data::group::{ConsumerNumber, Group, Pending};
+use crate::data::group::Group;
 use crate::data::losses::Losses;
+use crate::data::pending::{ConsumerNumber, Pending};
 use crate::data::stream::Stream;
 use crate::shard::dirty;
 
@@ -215,6 +216,7 @@ impl Claimer<'_> {
         if count == 0 || self.group.is_paused(self.now_ms) {
             return Ok(found);
         }
+        let mut free_places = self.group.free_places(self.rules, self.now_ms, count);
         let mut scans = scans_max(claim);
         let mut budget = BlockBudget::default();
         let mut from = Some(claim.start);
@@ -247,8 +249,11 @@ impl Claimer<'_> {
                 found.next = id;
                 return Ok(found);
             }
+            if !self.group.take_place(self.rules, id, self.now_ms, &mut free_places) {
+                continue;
+            }
             let more = u64::from(!claim.just_id);
-            self.take(id, self.now_ms, pending.deliveries.saturating_add(more));
+            self.take(id, self.now_ms, pending.counted_deliveries().saturating_add(more));
             self.group.charge_rate(self.now_ms, more as usize);
             found.claimed.push(id);
             count = if is_last { 0 } else { count - 1 };
@@ -272,7 +277,7 @@ impl Claimer<'_> {
         let consumer = self.consumer;
         let before = self.group.pending.get(&id).map_or(0, |pending| pending.deliveries);
         self.redelivered += usize::from(deliveries > before);
-        self.group.set_pending(id, Pending::of(consumer, delivered_ms, deliveries));
+        self.group.hand_over(self.rules, id, Pending::of(consumer, delivered_ms, deliveries));
         self.group.set_active(consumer, self.now_ms);
         self.touched += 1;
     }

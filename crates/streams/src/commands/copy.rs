@@ -75,6 +75,7 @@ impl Stream {
             timetable: None,
             value: self.value.clone(),
             changed: Changed::default(),
+            bounds: self.bounds.clone(),
             ..*self
         };
         let mut copy = kept.unsaved();
@@ -119,7 +120,8 @@ impl Stream {
 
     pub(super) fn remove_policies_and_retention(&mut self) {
         self.retention = Retention::default();
-        for group in self.groups.values_mut() {
+        for name in Vec::from_iter(self.groups.keys().cloned()) {
+            let Some(group) = self.group_mut(&name) else { continue };
             group.set_policy(None);
             group.last_dead_letter = None;
         }

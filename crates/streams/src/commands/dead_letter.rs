@@ -105,6 +105,7 @@ impl ApplyContext<'_> {
                     group.last_dead_letter = letter;
                     group.changed = true;
                 }
+                group.note_time_out(entry.id);
                 moved += usize::from(group.drop_pending(entry.id));
                 may_deliver_more = group.waits_for_pending();
             }
@@ -121,6 +122,7 @@ impl Group {
     /// Takes an entry that has had its last delivery from its consumer, to be given up. If the
     /// dead-letter stream doesn't take it now, the leader gives it up later.
     pub(super) fn exhaust(&mut self, id: EntryId, deliveries: u64, now_ms: u64) -> GivenUp {
+        self.note_time_out(id);
         self.release_until(now_ms, id, deliveries);
         GivenUp::by_count(id, deliveries)
     }

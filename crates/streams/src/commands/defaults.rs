@@ -135,6 +135,10 @@ impl Stream {
         if rules >= Rules::V12 && self.groups.values().any(waits) {
             return Ok(true);
         }
+        let holds_back = |group: &Group| group.has_bounds() && group.last_id < newest;
+        if rules >= Rules::V14 && self.groups.values().any(holds_back) {
+            return Ok(true);
+        }
         if self.protected_from() <= newest {
             return Ok(true);
         }

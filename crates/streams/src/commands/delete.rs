@@ -46,7 +46,7 @@ impl Stream {
         id: EntryId,
         losses: Losses,
     ) -> Result<bool, Fault> {
-        if losses == Losses::Counted && self.contains(blocks, id)? {
+        if losses != Losses::Ignored && self.contains(blocks, id)? {
             self.lose_unread(blocks, id..=id, losses)?;
         }
         let Some(span) = self.locate(blocks, id)? else { return Ok(false) };

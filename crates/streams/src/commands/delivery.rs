@@ -10,11 +10,12 @@ use crate::api::activity::Activity;
 use crate::api::delivery::{Action, Fetch, Fetched, Settled, Token, cut_reason};
 use crate::api::error::{Refusal, Stop};
 use crate::api::limits::DELIVERIES_MAX;
-use crate::api::read::ReadFrom;
+use crate::api::read::{CallId, ReadFrom, Receiver};
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::Rules;
 use crate::data::budget::ReadBudget;
-use crate::data::group::{Group, Pending};
+use crate::data::group::Group;
+use crate::data::pending::{Owner, Pending};
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
@@ -31,16 +32,20 @@ impl ApplyContext<'_> {
         let first_number = self.state.stream_next;
         self.state.stream_next += delivered.len() as u64;
         self.state.dirty.bytes += dirty::PENDING_ENTRY_BYTES * delivered.len();
+        let rules = self.state.rules;
         let group = self.group_of_key(key, name)?;
+        let call = match fetch.receiver {
+            Receiver::Call(id) if group.keeps_marks(rules) => id.or(CallId::of(first_number)),
+            Receiver::Call(_) | Receiver::OwnReply | Receiver::SharedReply => None,
+        };
         let with_token = |((id, _), number)| {
-            let pending = group.pending.get_mut(&id)?;
             // Never 0: the stream took an earlier number from the same counter.
-            pending.token = NonZeroU64::new(number);
-            Some(Fetched { entry: EntryRef { stream, id }, number, deliveries: pending.deliveries })
+            let deliveries = group.issue_token(id, NonZeroU64::new(number), call)?;
+            Some(Fetched { entry: EntryRef { stream, id }, number, deliveries })
         };
         let entries: Vec<_> =
             delivered.into_iter().zip(first_number..).filter_map(with_token).collect();
-        let ack_wait_ms = group.policy.as_ref().and_then(|policy| policy.ack_wait_ms);
+        let ack_wait_ms = group.ack_wait_ms();
         Ok(if entries.is_empty() {
             Reply::Nil
         } else {
@@ -58,7 +63,7 @@ impl ApplyContext<'_> {
         let rules = self.state.rules;
         let mut group = self.group_of_key(key, name)?;
         let mut results = Vec::with_capacity(settlements.len());
-        let mut has_released = false;
+        let mut may_deliver_more = false;
         let mut acked = 0;
         let mut reasons_bytes = 0;
         for (token, action) in settlements {
@@ -66,6 +71,12 @@ impl ApplyContext<'_> {
                 results.push(Settled::NotYours);
                 continue;
             };
+            may_deliver_more |= group.note_settlement(rules, token.id, now_ms);
+            if let (Action::Extend, Owner::Consumer(owner)) = (action, pending.owner)
+                && rules >= Rules::V14
+            {
+                group.see(owner, now_ms);
+            }
             let mut result = group.settle(token.id, pending, action, now_ms);
             let deliveries = pending.deliveries;
             let reason = action.reason().cloned().unwrap_or_default();
@@ -86,12 +97,12 @@ impl ApplyContext<'_> {
                     self.reject(key, name, GivenUp { id: token.id, deliveries, cause, reason })?;
                 group = self.group_of_key(key, name)?;
             }
-            has_released |= matches!(action, Action::Retry { .. } | Action::Release { .. });
+            may_deliver_more |= matches!(action, Action::Retry { .. } | Action::Release { .. });
             acked += usize::from(matches!(action, Action::Ack));
             results.push(result);
         }
         let has_freed = acked > 0 && group.waits_for_pending();
-        if has_released || has_freed {
+        if may_deliver_more || has_freed {
             self.wake_readers(key, name);
         }
         self.count(key, name, Activity::of_acknowledgements(acked));
@@ -120,7 +131,7 @@ impl Group {
                 return Settled::Done;
             }
             Action::Extend => {
-                self.set_pending(id, Pending { delivered_ms: now_ms, ..pending });
+                self.set_pending(id, pending.extended(now_ms));
                 return Settled::Done;
             }
             Action::Retry { delay_ms, .. } => (pending.deliveries, *delay_ms),

@@ -4,7 +4,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::reply::Reply;
-use crate::data::group::{Owner, Pending};
+use crate::data::pending::Owner;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
@@ -19,6 +19,7 @@ impl ApplyContext<'_> {
         ids: &[EntryId],
     ) -> Outcome {
         let now_ms = self.now_ms;
+        let rules = self.state.rules;
         let group = self.group_of_key(key, name)?;
         let Some(consumer) = group.consumer_number(consumer) else {
             return Ok(Reply::Ids(Vec::new()));
@@ -29,7 +30,8 @@ impl ApplyContext<'_> {
             if let Some(pending) = group.pending.get(id).copied()
                 && pending.owner == Owner::Consumer(consumer)
             {
-                group.set_pending(*id, Pending { delivered_ms: now_ms, ..pending });
+                group.note_settlement(rules, *id, now_ms);
+                group.set_pending(*id, pending.extended(now_ms));
                 extended.push(*id);
             }
         }

@@ -85,11 +85,12 @@ impl ApplyContext<'_> {
 
     pub(super) fn consumer_delete(&mut self, key: &Bytes, name: &Bytes, who: &Bytes) -> Outcome {
         let now_ms = self.now_ms;
+        let rules = self.state.rules;
         let group = self.group_of_key(key, name)?;
         let gives_back = group.policy.is_some();
         let dropped =
             if gives_back { group.dismiss_consumer(who) } else { group.drop_consumer(who) };
-        let given_back = group.give_back(now_ms, UPKEEP_ENTRIES_MAX);
+        let given_back = group.give_back(rules, now_ms, UPKEEP_ENTRIES_MAX);
         if let Some(pending) = dropped {
             self.state.dirty.bytes += dirty::RECORD_BYTES
                 + dirty::SETTLED_ENTRY_BYTES * usize::try_from(pending).unwrap_or(usize::MAX);

@@ -44,6 +44,7 @@ impl ApplyContext<'_> {
                 NackMode::Fatal => DELIVERIES_MAX,
             };
             let deliveries = nack.deliveries.unwrap_or(counted);
+            group.note_settlement(rules, *id, now_ms);
             match &policy {
                 None => group.release(*id, deliveries),
                 Some(policy) => {

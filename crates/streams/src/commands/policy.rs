@@ -10,6 +10,7 @@ use crate::api::event::Event;
 use crate::api::limits::{NAME_BYTES_MAX, ORDER_FIELD_BYTES_MAX, UPKEEP_ENTRIES_MAX};
 use crate::api::policy::{Fate, Policy, PolicyPatch, ReleasedPatch, Value};
 use crate::api::reply::Reply;
+use crate::api::rules::Rules;
 use crate::data::budget::BlockBudget;
 use crate::data::losses::Losses;
 use crate::shard::dirty;
@@ -25,19 +26,24 @@ impl ApplyContext<'_> {
         name: &Bytes,
         policy: Option<&Policy>,
     ) -> Outcome {
+        let rules = self.state.rules;
         let stream = self.state.stream_mut(key).ok_or(Refusal::GroupNeedsKey)?;
         let group = stream.group_mut(name).ok_or_else(|| Refusal::no_group_for_key(key, name))?;
         if let Some(policy) = policy {
             policy.check(key)?;
         }
         let had_bound = group.backlog_max().is_some();
+        let ack_wait_ms = policy.and_then(|policy| policy.ack_wait_ms);
+        let promised = if rules >= Rules::V14 { group.keep_promises(ack_wait_ms) } else { 0 };
         let reorders = group.set_policy(policy.map(|policy| policy.compact().into()));
         let reordered =
             if reorders { group.pending.len() + group.blocked_count() as usize } else { 0 };
         if !had_bound {
             stream.recount_ahead(self.blocks, name)?;
         }
-        self.state.dirty.bytes += dirty::RECORD_BYTES + dirty::ORDERED_ENTRY_BYTES * reordered;
+        self.state.dirty.bytes += dirty::RECORD_BYTES
+            + dirty::ORDERED_ENTRY_BYTES * reordered
+            + dirty::PENDING_ENTRY_BYTES * promised;
         self.state.update_upkeep(key);
         self.events.push(Event::PolicySet { key: key.clone(), group: name.clone() });
         Ok(Reply::Ok)
@@ -82,7 +88,7 @@ impl ApplyContext<'_> {
         let rules = self.state.rules;
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
         let Some(mut group) = stream.take_group(name) else { return Ok(Reply::Count(0)) };
-        let mut done = group.give_back(now_ms, UPKEEP_ENTRIES_MAX);
+        let mut done = group.give_back(rules, now_ms, UPKEEP_ENTRIES_MAX);
         let mut budget = BlockBudget::default();
         let resumes = group.is_pause_over(now_ms);
         if resumes {

@@ -6,12 +6,15 @@ use std::ops::Bound;
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::command::{Prospect, ReadFrom, ReadGroup};
+use crate::api::command::{Prospect, ReadFrom, ReadGroup, Receiver};
 use crate::api::error::Refusal;
-use crate::api::limits::CLAIM_DELETED_MAX;
+use crate::api::limits::{CLAIM_DELETED_MAX, ORDER_SCAN_MAX};
 use crate::api::policy::Fate;
 use crate::api::rules::Rules;
-use crate::data::group::{ConsumerNumber, Group};
+use crate::data::claim_order::{ClaimPosition, Turn};
+use crate::data::deadlines::{Choice, Claiming, is_retry};
+use crate::data::group::Group;
+use crate::data::pending::ConsumerNumber;
 use crate::data::stream::Stream;
 use crate::shard::view::View;
 
@@ -21,7 +24,8 @@ pub(crate) fn scans_max(entries_max: u64) -> usize {
     usize::try_from(scans_max).unwrap_or(usize::MAX)
 }
 
-/// The first `count` pending entries that a read with `>` comes to, in its order.
+/// The first `count` pending entries that a read with `>` comes to, in its order, apart from those that
+/// wait for the turn of their key.
 pub(crate) fn redeliveries(
     group: &Group,
     rules: Rules,
@@ -29,20 +33,71 @@ pub(crate) fn redeliveries(
     now_ms: u64,
     count: usize,
 ) -> Vec<(EntryId, Fate)> {
+    let offer = group.offer(rules, read.receiver, now_ms);
+    // Once a call holds anything else, it can't take a suspect until all of that is settled.
+    let goes_first =
+        move |fate, it: ClaimPosition| offer.shares_last && offer.isolates(fate, it.is_suspect);
+    let is_taken =
+        move |fate, it: ClaimPosition| offer.takes(fate, it.is_suspect) && it.turn != Turn::Awaited;
+    let mut all = Vec::new();
+    if offer.shares_last && offer.takes_suspect {
+        all = chosen(group, rules, read, now_ms, count, move |fate, it| {
+            is_taken(fate, it) && goes_first(fate, it)
+        });
+    }
+    let is_other = move |fate, it| is_taken(fate, it) && !goes_first(fate, it);
+    all.extend(chosen(group, rules, read, now_ms, count - all.len(), is_other));
+    all
+}
+
+/// The due entries that a read with `>` puts into the queues of their keys.
+pub(super) fn unlined(
+    group: &Group,
+    rules: Rules,
+    read: &ReadGroup,
+    now_ms: u64,
+) -> Vec<(EntryId, Fate)> {
+    if !group.lines_up_retries(rules) {
+        return Vec::new();
+    }
+    let is_unlined = |fate, it: ClaimPosition| is_retry(fate, it) && it.turn == Turn::None;
+    chosen(
+        group,
+        rules,
+        read,
+        now_ms,
+        (ORDER_SCAN_MAX as usize / read.streams.len()).max(1),
+        is_unlined,
+    )
+}
+
+/// The first `count` of the chosen entries that are due for a read, or that its CLAIM reaches.
+fn chosen(
+    group: &Group,
+    rules: Rules,
+    read: &ReadGroup,
+    now_ms: u64,
+    count: usize,
+    choice: impl Choice,
+) -> Vec<(EntryId, Fate)> {
+    let has_place = group.free_places(rules, now_ms, 1) > 0;
     match (read.claim_idle_ms, group.claim_deadlines(rules)) {
-        (Some(idle_ms), Some(deadlines)) => {
-            deadlines.claimable(idle_ms, read.defers_last, now_ms).take(count).collect()
-        }
+        (Some(min_idle_ms), Some(deadlines)) => deadlines
+            .claimable(Claiming { min_idle_ms, has_place }, choice, now_ms)
+            .take(count)
+            .collect(),
         (Some(idle_ms), None) => {
             let order = group.claim_order.iter();
             let idle = order.take_while(|position| position.claimable_ms(idle_ms) <= now_ms);
             idle.map(|position| (position.id, Fate::DeliverAgain)).take(count).collect()
         }
         (None, _) => {
-            let Some(deadlines) = group.deadlines(rules).filter(|_| !read.no_ack) else {
+            let Some(deadlines) = group.deadlines(rules).filter(|_| has_place && !read.no_ack)
+            else {
                 return Vec::new();
             };
-            deadlines.due(Fate::delivered(read.defers_last), now_ms).take(count).collect()
+            let choice = move |fate, position| is_retry(fate, position) && choice(fate, position);
+            deadlines.due(choice, now_ms).take(count).collect()
         }
     }
 }
@@ -71,7 +126,7 @@ pub(super) fn stream_with_last(view: View<'_>, read: &ReadGroup) -> Option<usize
         let group = view.stream(key).and_then(|stream| stream.groups.get(&read.group));
         group.is_some_and(|group| first_fate(view, group, read, *from) == Some(Fate::DeliverLast))
     };
-    if read.defers_last || view.rules() < Rules::V10 {
+    if read.receiver == Receiver::SharedReply || view.rules() < Rules::V10 {
         return None;
     }
     read.streams.iter().position(begins_with_last)
@@ -84,8 +139,8 @@ fn first_fate(view: View<'_>, group: &Group, read: &ReadGroup, from: ReadFrom) -
     match from {
         ReadFrom::New => {
             let all = redeliveries(group, rules, read, view.now_ms(), scans_max(0)).into_iter();
-            let mut fates =
-                all.filter(|(id, _)| !is_ahead(group, rules, *id)).map(|(_, fate)| fate);
+            let is_delivered = |id| !is_ahead(group, rules, id) && !group.needs_turn(rules, id);
+            let mut fates = all.filter(|(id, _)| is_delivered(*id)).map(|(_, fate)| fate);
             fates.find(|fate| *fate != Fate::GiveUp)
         }
         ReadFrom::History(after) => {
@@ -137,8 +192,8 @@ pub(crate) fn would_deliver(view: View<'_>, read: &ReadGroup) -> Result<bool, Re
             match from {
                 _ if group.is_held(view.now_ms()) => false,
                 ReadFrom::New => {
-                    let has_unread = stream.length > 0 && stream.last_live_id() > group.last_id;
-                    group.new_count(has_unread.into()) > 0
+                    let offer = group.offer(view.rules(), read.receiver, view.now_ms());
+                    offer.entries_max > 0 && has_new(stream, group, view.rules(), view.now_ms())
                 }
                 ReadFrom::History(after) => {
                     let later = (Bound::Excluded(*after), Bound::Unbounded);
@@ -146,6 +201,12 @@ pub(crate) fn would_deliver(view: View<'_>, read: &ReadGroup) -> Result<bool, Re
                 }
             }
         }))
+}
+
+/// Whether a group may have an entry to deliver for the first time.
+pub(super) fn has_new(stream: &Stream, group: &Group, rules: Rules, now_ms: u64) -> bool {
+    let has_unread = stream.length > 0 && stream.last_live_id() > group.last_id;
+    group.new_count(rules, now_ms, has_unread.into()) > 0
 }
 
 /// The time from which the read has a pending entry to deliver, because of its CLAIM or because of
@@ -156,7 +217,7 @@ pub(crate) fn claimable_ms(view: View<'_>, read: &ReadGroup) -> Option<u64> {
     let first = |(key, _): &(Bytes, ReadFrom)| {
         let stream = view.stream(key)?;
         let group = stream.groups.get(&read.group)?;
-        let at_ms = next_redelivery_ms(view.rules(), stream, group, read)?;
+        let at_ms = next_redelivery_ms(view, stream, group, read)?;
         Some(at_ms.max(group.held_until_ms()))
     };
     new.filter_map(first).min()
@@ -164,19 +225,24 @@ pub(crate) fn claimable_ms(view: View<'_>, read: &ReadGroup) -> Option<u64> {
 
 /// [`claimable_ms`] for one stream, whatever the pause and the rate of its group.
 fn next_redelivery_ms(
-    rules: Rules,
+    view: View<'_>,
     stream: &Stream,
     group: &Group,
     read: &ReadGroup,
 ) -> Option<u64> {
-    let Some(idle_ms) = read.claim_idle_ms else {
-        let deadlines = group.deadlines(rules).filter(|_| !read.no_ack)?;
-        return deadlines.next_ms(Fate::delivered(read.defers_last));
+    let rules = view.rules();
+    let now_ms = view.now_ms();
+    let offer = group.offer(rules, read.receiver, now_ms);
+    let is_taken = |fate, position: ClaimPosition| offer.takes(fate, position.is_suspect);
+    let has_place = group.free_places(rules, now_ms, 1) > 0;
+    let Some(min_idle_ms) = read.claim_idle_ms else {
+        let deadlines = group.deadlines(rules).filter(|_| has_place && !read.no_ack)?;
+        return deadlines.next_ms(|fate, it| is_retry(fate, it) && is_taken(fate, it));
     };
     if let Some(deadlines) = group.claim_deadlines(rules) {
-        return deadlines.next_claim_ms(idle_ms, read.defers_last);
+        return deadlines.next_claim_ms(Claiming { min_idle_ms, has_place }, is_taken, now_ms);
     }
     let mut order = group.claim_order.iter().take(scans_max(0));
     let first = order.find(|position| position.id <= stream.last_id)?;
-    Some(first.claimable_ms(idle_ms))
+    Some(first.claimable_ms(min_idle_ms))
 }

@@ -4,6 +4,7 @@
 //! only what that allows.
 
 mod ordered;
+mod retries;
 
 use base::EntryId;
 use base::planted::{Bug, is_planted};
@@ -13,22 +14,21 @@ use crate::api::activity::Activity;
 use crate::api::command::{ReadFrom, ReadGroup};
 use crate::api::error::{Fault, Stop};
 use crate::api::event::Event;
-use crate::api::policy::Fate;
 use crate::api::reply::{Delivery, EntryRef, PreviousDelivery, Reply};
 use crate::api::rules::Rules;
 use crate::data::block::Blocks;
-use crate::data::budget::{BlockBudget, ReadBudget};
-use crate::data::group::{ConsumerNumber, Group, Pending};
-use crate::data::losses::Losses;
+use crate::data::budget::ReadBudget;
+use crate::data::calls::Offer;
+use crate::data::group::Group;
+use crate::data::pending::{ConsumerNumber, Pending};
 use crate::data::range::{RangeRead, entries_max};
 use crate::data::resp_size;
 use crate::data::stream::Stream;
 use crate::shard::dirty;
 
-use super::claim::admits_entry;
 use super::context::{ApplyContext, Outcome};
 use super::dead_letter::GivenUp;
-use super::prospect::{check_groups, history, is_ahead, redeliveries, scans_max, stream_with_last};
+use super::prospect::{check_groups, stream_with_last};
 
 /// An entry to deliver, and with CLAIM its previous delivery.
 type Delivered = (EntryId, Option<PreviousDelivery>);
@@ -37,7 +37,7 @@ type Delivered = (EntryId, Option<PreviousDelivery>);
 #[derive(Default)]
 pub(super) struct Portion {
     pub(super) entries: Vec<Delivered>,
-    /// Whether the one entry is delivered for the last time.
+    /// Whether the one entry is delivered for the last time, and must be alone.
     pub(super) is_last: bool,
 }
 
@@ -96,6 +96,8 @@ impl ApplyContext<'_> {
         let (consumer, created) = group.consumer_or_new(&read.consumer, now_ms);
         group.see(consumer, now_ms);
         let mut reader = Reader {
+            offer: group.offer(rules, read.receiver, now_ms),
+            free_places: 0,
             stream,
             group: &mut group,
             blocks,
@@ -141,6 +143,10 @@ fn deliveries(stream: &Stream, delivered: Vec<Delivered>) -> Vec<Delivery<EntryR
     delivered.into_iter().map(delivery).collect()
 }
 
+fn first_delivery(read: &ReadGroup, id: EntryId) -> Delivered {
+    (id, read.claim_idle_ms.map(|_| PreviousDelivery::default()))
+}
+
 /// A consumer that reads one stream.
 struct Reader<'a> {
     stream: &'a Stream,
@@ -152,33 +158,40 @@ struct Reader<'a> {
     /// The number of streams in the read, which share its limits.
     streams: usize,
     consumer: ConsumerNumber,
+    offer: Offer,
+    /// The places of MAXPENDING that are left for entries which no worker holds.
+    free_places: u64,
     rules: Rules,
     now_ms: u64,
     /// The entries that the read came to after their last delivery. The caller gives them up.
     exhausted: Vec<GivenUp>,
-    /// Whether the read has delivered an entry for the last time.
+    /// Whether the read has delivered an entry that must be alone in the reply.
     has_last: bool,
     /// How many of its entries were delivered before.
     redelivered: usize,
-    /// How many keys it has read for the group's order.
+    /// How many entries it has put into the group's order.
     keys_read: usize,
 }
 
 impl Reader<'_> {
     fn deliver_new(&mut self, read: &ReadGroup) -> Result<Vec<Delivered>, Fault> {
-        let entries_max = self.within_rate(entries_max(read.count, self.streams));
+        let wanted = entries_max(read.count, self.streams).min(self.offer.entries_max);
+        let entries_max = self.limit_to(wanted);
         let mut delivered = self.deliver_again(read, entries_max)?;
-        let new_max = (entries_max - delivered.len() as u64).min(self.group.room());
-        let ids = if self.group.is_ordered() {
+        let new_max =
+            self.group.room(self.rules, self.now_ms, entries_max - delivered.len() as u64);
+        let further = if self.group.is_ordered() {
             self.deliver_in_order(read, new_max)?
         } else {
             self.deliver_next(read, new_max)?
+                .into_iter()
+                .map(|id| first_delivery(read, id))
+                .collect()
         };
-        if !read.no_ack && !ids.is_empty() {
+        if !read.no_ack && !further.is_empty() {
             self.group.set_active(self.consumer, self.now_ms);
         }
-        let previous = read.claim_idle_ms.map(|_| PreviousDelivery::default());
-        delivered.extend(ids.into_iter().map(|id| (id, previous)));
+        delivered.extend(further);
         Ok(delivered)
     }
 
@@ -199,7 +212,9 @@ impl Reader<'_> {
         Ok(ids)
     }
 
-    fn within_rate(&self, wanted: u64) -> u64 {
+    /// Returns how many of the wanted entries RATE allows, and counts the free places for them.
+    fn limit_to(&mut self, wanted: u64) -> u64 {
+        self.free_places = self.group.free_places(self.rules, self.now_ms, wanted);
         self.group.allowance(self.now_ms, wanted).count
     }
 
@@ -210,132 +225,6 @@ impl Reader<'_> {
         self.group.lower_ahead_count(ids.len() as u64);
         self.group.last_id = *last;
         self.group.changed = true;
-    }
-
-    /// Claims pending entries of any consumer for this one.
-    fn deliver_again(
-        &mut self,
-        read: &ReadGroup,
-        entries_max: u64,
-    ) -> Result<Vec<Delivered>, Fault> {
-        let candidates =
-            redeliveries(self.group, self.rules, read, self.now_ms, scans_max(entries_max));
-        let mut blocks = BlockBudget::of_streams(self.streams);
-        let mut delivered = Vec::new();
-        for (id, fate) in candidates {
-            let enough = delivered.len() as u64 >= entries_max || self.budget.is_spent();
-            if enough || !admits_entry(self.stream, self.blocks, id, &mut blocks)? {
-                break;
-            }
-            let Some(before) = self.group.pending.get(&id).copied() else { continue };
-            if !self.stream.still_contains(self.blocks, id)? {
-                self.forget(read, id);
-                continue;
-            }
-            if fate == Fate::GiveUp {
-                self.exhausted.push(self.group.exhaust(id, before.deliveries, self.now_ms));
-                continue;
-            }
-            if is_ahead(self.group, self.rules, id) {
-                // The entry comes again as a new one. If it stayed pending, it could fill
-                // MAXPENDING, and the group would never reach it.
-                if self.group.waits_for_pending() {
-                    self.group.drop_pending(id);
-                }
-                continue;
-            }
-            let idle_ms = before.idle_ms(self.now_ms);
-            let deliveries = before.deliveries;
-            if !self.has_room_for(read, fate)
-                || !self.admit(id, resp_size::previous(idle_ms, deliveries))?
-            {
-                break;
-            }
-            self.redeliver(id, deliveries, fate);
-            self.group.set_active(self.consumer, self.now_ms);
-            delivered.push((id, Some(PreviousDelivery { idle_ms, deliveries })));
-        }
-        self.budget.charge_blocks(blocks.bytes);
-        Ok(delivered)
-    }
-
-    /// Deals with a pending entry that would be delivered again, but that the stream no longer has.
-    fn forget(&mut self, read: &ReadGroup, id: EntryId) {
-        if read.claim_idle_ms.is_none() || self.group.strict_deadlines(self.rules).is_some() {
-            self.group.lose_pending(id, Losses::under(self.rules));
-        } else if id <= self.stream.last_id {
-            // As in Redis it stays pending. An id above the last one may still be added.
-            self.group.mark_deleted(id);
-        }
-    }
-
-    fn deliver_history(
-        &mut self,
-        read: &ReadGroup,
-        after: EntryId,
-    ) -> Result<Vec<Delivered>, Fault> {
-        let entries_max = self.within_rate(entries_max(read.count, 1));
-        let mut blocks = BlockBudget::of_streams(self.streams);
-        let mut delivered = Vec::new();
-        let has_policy = self.group.strict_deadlines(self.rules).is_some();
-        let scans_max = if has_policy { scans_max(entries_max) } else { entries_max as usize };
-        let mut ids = Vec::new();
-        for id in history(self.group, self.consumer, after).take(scans_max) {
-            if !admits_entry(self.stream, self.blocks, id, &mut blocks)? {
-                break;
-            }
-            ids.push(id);
-        }
-        for id in ids {
-            if delivered.len() as u64 >= entries_max {
-                break;
-            }
-            if !self.stream.still_contains(self.blocks, id)? {
-                // As in Redis, the reply has the id without fields.
-                if !self.admit(id, 0)? {
-                    break;
-                }
-                delivered.push((id, None));
-                if has_policy {
-                    self.group.lose_pending(id, Losses::Counted);
-                }
-                continue;
-            }
-            let Some(pending) = self.group.pending.get(&id) else { continue };
-            let deliveries = pending.deliveries;
-            match self.group.fate_on_claim(self.rules, id, pending, 0, self.now_ms) {
-                None => {}
-                Some(Fate::GiveUp) => {
-                    self.exhausted.push(self.group.exhaust(id, deliveries, self.now_ms))
-                }
-                Some(fate @ (Fate::DeliverAgain | Fate::DeliverLast)) => {
-                    // The caller continues behind the last id that it got, so nothing is passed over.
-                    if !self.has_room_for(read, fate) || !self.admit(id, 0)? {
-                        break;
-                    }
-                    self.redeliver(id, deliveries, fate);
-                    delivered.push((id, None));
-                }
-            }
-        }
-        self.budget.charge_blocks(blocks.bytes);
-        Ok(delivered)
-    }
-
-    /// Whether the reply can take an entry with this fate.
-    fn has_room_for(&self, read: &ReadGroup, fate: Fate) -> bool {
-        fate != Fate::DeliverLast || !(read.defers_last || self.budget.has_delivered())
-    }
-
-    /// Records one more delivery of a pending entry. A last one ends the read.
-    fn redeliver(&mut self, id: EntryId, deliveries: u64, fate: Fate) {
-        let pending = Pending::of(self.consumer, self.now_ms, deliveries.saturating_add(1));
-        self.group.set_pending(id, pending);
-        self.redelivered += 1;
-        if fate == Fate::DeliverLast {
-            self.has_last = true;
-            self.budget.end();
-        }
     }
 
     /// Whether the read may deliver this entry and `more_bytes` with it.

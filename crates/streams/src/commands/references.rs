@@ -48,16 +48,20 @@ impl ApplyContext<'_> {
     ) -> Outcome {
         let blocks = self.blocks;
         let losses = self.losses(key);
+        let rules = self.state.rules;
         let missing = || Ok(Reply::Deleted(vec![Deleted::Missing; ids.len()]));
         let Some(stream) = self.state.stream_mut(key) else { return missing() };
-        let Some(waits) = stream.groups.get(group).map(Group::waits_for_pending) else {
+        let Some(mut waits) = stream.groups.get(group).map(Group::waits_for_pending) else {
             return missing();
         };
         let waiting = stream.groups_waiting_for(ids, references);
         let mut done = Vec::with_capacity(ids.len());
         let mut any = false;
         for id in ids {
-            let acked = stream.group_mut(group).is_some_and(|group| group.drop_pending(*id));
+            let acked = stream.group_mut(group).is_some_and(|group| {
+                waits |= group.note_settlement(rules, *id, self.now_ms);
+                group.drop_pending(*id)
+            });
             done.push(if !acked {
                 Deleted::Missing
             } else if references == References::Acked && stream.is_referenced(*id) {

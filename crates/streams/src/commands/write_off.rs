@@ -8,6 +8,7 @@ use crate::api::event::Event;
 use crate::api::lost::{LostBlocks, LostEntries};
 use crate::api::reply::Reply;
 use crate::data::block::Blocks;
+use crate::data::losses::Losses;
 use crate::data::section::Section;
 use crate::data::stream::Stream;
 use crate::shard::dirty;
@@ -22,8 +23,9 @@ impl ApplyContext<'_> {
         let mut count = 0;
         for lost in all {
             let Some(entries) = self.state.lost_entries(self.blocks, lost)? else { continue };
+            let losses = self.losses(&entries.key);
             let Some(stream) = self.state.numbered_mut(lost.stream) else { continue };
-            stream.write_off(self.blocks, lost, &entries)?;
+            stream.write_off(self.blocks, lost, &entries, losses)?;
             count += entries.count;
             self.state.dirty.bytes += dirty::RECORD_BYTES;
             self.events.push(Event::Deleted { key: entries.key });
@@ -78,12 +80,13 @@ impl Stream {
         blocks: &dyn Blocks,
         lost: &LostBlocks,
         entries: &LostEntries,
+        losses: Losses,
     ) -> Result<(), Fault> {
         // As after XDEL: the lag of groups can no longer be told from the counters.
         if self.first_id() < entries.first {
             self.max_deleted_id = self.max_deleted_id.max(entries.last);
         }
-        self.lose_unreadable(entries);
+        self.lose_unreadable(entries, losses);
         for section in self.sections_of(blocks, lost)? {
             match section {
                 Section::Block(span) => self.drop_span(blocks, &span)?,

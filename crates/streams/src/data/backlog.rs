@@ -1,5 +1,10 @@
 //! MAXBACKLOG: a group with this bound keeps the number of entries ahead of it, so that an append is
 //! judged without reading the index.
+//!
+//! An append must not cost more with more groups. So a group that nothing else changes is *dormant*: the
+//! stream counts the appends for it, and wakes it at the one that fills it, or when it is changed.
+
+use std::collections::BTreeSet;
 
 use base::EntryId;
 use bytes::Bytes;
@@ -11,6 +16,44 @@ use super::group::Group;
 use super::section::Section;
 use super::stream::Stream;
 
+/// The groups of a stream that have MAXBACKLOG. In no checkpoint and no hash.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Bounds {
+    appends: u64,
+    /// The groups that each append has to look at. May name some that no longer have a bound.
+    awake: BTreeSet<Bytes>,
+    /// The other groups, by [`Dormant::full_at`].
+    dormant: BTreeSet<(u64, Bytes)>,
+}
+
+/// Both numbers are values of [`Bounds::appends`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Dormant {
+    /// Up to which append the group's own count goes.
+    counted: u64,
+    full_at: u64,
+}
+
+impl Bounds {
+    /// Brings the count of a dormant group up to date, and leaves it dormant.
+    fn catch_up(&self, group: &mut Group) {
+        if let Some(dormant) = group.dormant.as_mut().filter(|it| it.counted < self.appends) {
+            group.ahead_count = group.ahead_count.saturating_add(self.appends - dormant.counted);
+            group.changed = true;
+            dormant.counted = self.appends;
+        }
+    }
+
+    /// Must be called before anything changes a group.
+    pub(super) fn wake(&mut self, name: &Bytes, group: &mut Group) {
+        self.catch_up(group);
+        if let Some(dormant) = group.dormant.take() {
+            self.dormant.remove(&(dormant.full_at, name.clone()));
+            self.awake.insert(name.clone());
+        }
+    }
+}
+
 impl Group {
     pub(crate) fn backlog_max(&self) -> Option<u64> {
         self.policy.as_ref()?.backlog_max
@@ -21,19 +64,26 @@ impl Group {
         self.ahead_count = self.ahead_count.saturating_sub(count);
     }
 
-    /// The kept count, in a stream with this last entry. Damage can leave it too high, but it must not
-    /// keep a group full that has nothing to read.
-    fn ahead_count_up_to(&self, last_live_id: EntryId) -> u64 {
-        if last_live_id > self.last_id { self.ahead_count } else { 0 }
+    /// The unread and pending entries, if this many are ahead.
+    fn backlog(&self, ahead_count: u64) -> u64 {
+        ahead_count.saturating_add(self.blocked_count() + self.bounded_count())
     }
 }
 
 impl Stream {
+    /// The kept number of the entries ahead of a group.
+    pub(crate) fn ahead_count(&self, group: &Group) -> u64 {
+        let dormant = group.dormant.zip(self.bounds.as_ref());
+        let uncounted = dormant.map_or(0, |(dormant, bounds)| bounds.appends - dormant.counted);
+        group.ahead_count.saturating_add(uncounted)
+    }
+
     /// The unread and pending entries of a group; `None` without MAXBACKLOG.
     pub(crate) fn backlog(&self, group: &Group) -> Option<u64> {
         group.backlog_max()?;
-        let passed = group.blocked_count() + group.pending.len() as u64;
-        Some(group.ahead_count_up_to(self.last_live_id()).saturating_add(passed))
+        // Damage can leave the count too high, but it must not keep a group full that has nothing to read.
+        let has_unread = self.last_live_id() > group.last_id;
+        Some(group.backlog(if has_unread { self.ahead_count(group) } else { 0 }))
     }
 
     /// The entries beyond a group's MAXBACKLOG; `None` if it has room.
@@ -43,21 +93,56 @@ impl Stream {
 
     /// The groups that have reached their MAXBACKLOG, each with the number of entries beyond it.
     pub(crate) fn full_groups(&self) -> impl Iterator<Item = (&Bytes, u64)> {
-        let groups = self.may_have_bound.then_some(&self.groups).into_iter().flatten();
-        groups.filter_map(|(name, group)| Some((name, self.excess(group)?)))
+        let awake = self.bounds.iter().flat_map(|bounds| &bounds.awake);
+        awake.filter_map(|name| Some((name, self.excess(self.groups.get(name)?)?)))
+    }
+
+    /// Has appends look at a group that has got a bound.
+    pub(crate) fn note_bound(&mut self, name: &[u8]) {
+        self.bounds.get_or_insert_default().awake.insert(Bytes::copy_from_slice(name));
     }
 
     /// Counts an entry that is about to be appended.
     pub(super) fn raise_ahead_counts(&mut self, id: EntryId) {
-        if !self.may_have_bound {
-            return;
-        }
+        let Some(mut bounds) = self.bounds.take() else { return };
+        bounds.appends += 1;
         let last_live_id = self.last_live_id();
-        let counts_it = |group: &Group| group.backlog_max().is_some() && id > group.last_id;
-        for (name, group) in self.groups.iter_mut().filter(|(_, group)| counts_it(group)) {
-            group.ahead_count = group.ahead_count_up_to(last_live_id).saturating_add(1);
+        let Bounds { appends, awake, dormant } = &mut *bounds;
+        awake.retain(|name| {
+            let Some(group) = self.groups.get_mut(name) else { return false };
+            let Some(backlog_max) = group.backlog_max() else { return false };
+            if id <= group.last_id {
+                return true;
+            }
+            let before = if last_live_id > group.last_id { group.ahead_count } else { 0 };
+            group.ahead_count = before.saturating_add(1);
             group.changed = true;
             self.changed.list_group(name, group);
+            let room = backlog_max.saturating_sub(group.backlog(group.ahead_count));
+            if room > 0 {
+                let full_at = appends.saturating_add(room);
+                group.dormant = Some(Dormant { counted: *appends, full_at });
+                dormant.insert((full_at, name.clone()));
+            }
+            room == 0
+        });
+        let appends = *appends;
+        let full = dormant.iter().take_while(|(full_at, _)| *full_at <= appends);
+        let full = Vec::from_iter(full.map(|(_, name)| name.clone()));
+        self.bounds = Some(bounds);
+        for name in full {
+            self.group_mut(&name);
+        }
+    }
+
+    /// Brings the counts of the dormant groups up to date, for a checkpoint.
+    pub(crate) fn catch_up_dormant(&mut self) {
+        let Some(bounds) = &self.bounds else { return };
+        for (_, name) in &bounds.dormant {
+            if let Some(group) = self.groups.get_mut(name) {
+                bounds.catch_up(group);
+                self.changed.list_group(name, group);
+            }
         }
     }
 
@@ -67,11 +152,11 @@ impl Stream {
             return Ok(());
         };
         let count = self.count_after(blocks, group.last_id)?;
-        self.may_have_bound = true;
         if let Some(group) = self.group_mut(name) {
             group.ahead_count = count;
             group.changed = true;
         }
+        self.note_bound(name);
         Ok(())
     }
 

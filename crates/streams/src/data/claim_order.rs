@@ -6,8 +6,8 @@
 //! delivered  once              by delivery time, then id
 //!            twice             ...
 //! ```
-//! The entries of each line, a *tier*, have the same [`DeliveryCount`]. All of them wait for equally
-//! long under a policy, so a tier is sorted by deadline, too: deadlines need no index of their own,
+//! The entries of each line, a *tier*, agree in all of their [`ClaimPosition`] but the time and the id.
+//! All of them wait for equally long under a policy, so a tier is sorted by deadline, too: deadlines need no index of their own,
 //! and a new policy changes nothing here. Readers merge the tiers.
 //!
 //! With JITTER, each tier of delivered entries is divided by their [lanes](super::jitter).
@@ -15,10 +15,11 @@
 use std::cmp::Reverse;
 use std::collections::btree_set::Range;
 use std::collections::{BTreeSet, BinaryHeap};
+use std::ops::Bound;
 
 use base::EntryId;
 
-use crate::api::limits::{DELIVERIES_MAX, POLICY_DELIVERIES_MAX};
+use crate::api::limits::{DELIVERIES_MAX, POLICY_DELIVERIES_MAX, POLICY_MS_MAX};
 
 use super::jitter;
 
@@ -27,7 +28,6 @@ use super::jitter;
 pub(crate) struct DeliveryCount(u8);
 
 impl DeliveryCount {
-    const MIN: Self = Self(0);
     const MAX: Self = Self(u8::MAX);
 
     pub(crate) fn of(deliveries: u64) -> Self {
@@ -56,11 +56,45 @@ pub(crate) enum Kind {
     Delivered,
 }
 
+/// Where a retry stands in a group with FAIRBY: see [`super::retry_line`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Turn {
+    None,
+    /// The entry is due, and waits for the turn of its key.
+    Awaited,
+    /// Its key has used a turn for it, but the reader couldn't take it. The next one that can gets it.
+    Granted,
+}
+
+impl Turn {
+    /// In the order of the numbers by which they are encoded.
+    pub(crate) const ALL: [Self; 3] = [Self::None, Self::Awaited, Self::Granted];
+}
+
+/// The milliseconds of silence that an owner was allowed before ACKWAIT was shortened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Promise(pub(crate) u32);
+
+impl Promise {
+    pub(crate) const NONE: Self = Self(0);
+    /// The owner was told that the group has no ACKWAIT.
+    pub(super) const UNLIMITED: Self = Self(u32::MAX);
+
+    pub(super) fn of(ack_wait_ms: u64) -> Self {
+        const _: () = assert!(POLICY_MS_MAX < u32::MAX as u64);
+        u32::try_from(ack_wait_ms).map_or(Self::UNLIMITED, Self)
+    }
+}
+
 /// The position of a pending entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ClaimPosition {
     pub(crate) kind: Kind,
     pub(crate) count: DeliveryCount,
+    /// See [`Pending::is_suspect`](super::pending::Pending::is_suspect).
+    pub(crate) is_suspect: bool,
+    pub(crate) turn: Turn,
+    pub(crate) promise: Promise,
     /// The turn of a released entry, the delivery time of another one.
     pub(crate) at: u64,
     pub(crate) id: EntryId,
@@ -135,19 +169,12 @@ impl ClaimOrder {
     }
 
     fn tiers_of(lane: &Lane) -> impl Iterator<Item = Tier<'_>> {
-        let mut from = Some((Kind::Released, DeliveryCount::MIN));
+        let mut from = Bound::Unbounded;
         std::iter::from_fn(move || {
-            let (kind, count) = from?;
-            let first = ClaimPosition { kind, count, at: 0, id: EntryId::MIN };
-            let ClaimPosition { kind, count, .. } = *lane.range(first..).next()?;
-            from = match (kind, count) {
-                (Kind::Released, DeliveryCount::MAX) => Some((Kind::Delivered, DeliveryCount::MIN)),
-                (Kind::Delivered, DeliveryCount::MAX) => None,
-                _ => Some((kind, DeliveryCount(count.0 + 1))),
-            };
-            let end = |at, id| ClaimPosition { kind, count, at, id };
-            let positions = lane.range(end(0, EntryId::MIN)..=end(u64::MAX, EntryId::MAX));
-            Some(Tier { kind, count, positions })
+            let first = *lane.range((from, Bound::Unbounded)).next()?;
+            let end = ClaimPosition { at: u64::MAX, id: EntryId::MAX, ..first };
+            from = Bound::Excluded(end);
+            Some(Tier { first, positions: lane.range(first..=end) })
         })
     }
 
@@ -158,15 +185,14 @@ impl ClaimOrder {
 
     /// The greatest turn of a released entry.
     pub(crate) fn last_turn(&self) -> Option<u64> {
-        let released = self.tiers().take_while(|tier| tier.kind == Kind::Released);
+        let released = self.tiers().take_while(|tier| tier.first.kind == Kind::Released);
         released.filter_map(|mut tier| tier.next_back()).map(|position| position.at).max()
     }
 }
 
-/// The positions of one kind with one delivery count.
+/// The positions that differ only in their times and ids.
 pub(crate) struct Tier<'a> {
-    pub(crate) kind: Kind,
-    pub(crate) count: DeliveryCount,
+    pub(crate) first: ClaimPosition,
     positions: Range<'a, ClaimPosition>,
 }
 
@@ -213,7 +239,15 @@ mod tests {
     use super::*;
 
     fn position(kind: Kind, deliveries: u64, at: u64, ms: u64) -> ClaimPosition {
-        ClaimPosition { kind, count: DeliveryCount::of(deliveries), at, id: EntryId::new(ms, 0) }
+        ClaimPosition {
+            kind,
+            count: DeliveryCount::of(deliveries),
+            is_suspect: false,
+            turn: Turn::None,
+            promise: Promise::NONE,
+            at,
+            id: EntryId::new(ms, 0),
+        }
     }
 
     #[test]

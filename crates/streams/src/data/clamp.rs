@@ -8,7 +8,8 @@ use crate::api::id::StreamNumber;
 use crate::api::limits::{CLOCK_AHEAD_MS_MAX, POLICY_MS_MAX};
 
 use super::claim_order::Kind;
-use super::group::{ConsumerNumber, Group, Owner, Pending};
+use super::group::Group;
+use super::pending::{ConsumerNumber, Owner, Pending};
 use super::stream::Stream;
 
 /// The last lowering of the shard clock.
@@ -43,6 +44,10 @@ pub(crate) enum StoredTime {
     Pending {
         group: Bytes,
         id: EntryId,
+    },
+    /// The end of a group's grace period, or the last settlement of its workers.
+    Group {
+        group: Bytes,
     },
     /// A delivery that counts against RATE.
     Delivery {
@@ -114,6 +119,13 @@ impl Stream {
                     times.insert(*place, now_ms);
                 }
             }
+            StoredTime::Group { group } => {
+                if let Some(group) = self.group_mut(group) {
+                    group.grace = None;
+                    group.calls.iter_mut().for_each(|it| it.worked_ms = it.worked_ms.min(now_ms));
+                    group.changed = true;
+                }
+            }
             StoredTime::Pending { group, id } => {
                 if let Some(group) = self.group_mut(group) {
                     group.clamp_pending(*id, now_ms);
@@ -146,14 +158,17 @@ impl Group {
         let deliveries = deliveries
             .filter(move |(_, ms)| **ms > clamp.past_ms)
             .map(|(place, _)| StoredTime::Delivery { group: name.clone(), place: *place });
+        let is_ahead = self.grace.as_ref().is_some_and(|grace| grace.until_ms > clamp.retry_ms)
+            || self.calls.as_ref().is_some_and(|calls| calls.worked_ms > clamp.past_ms);
         consumers
+            .chain(is_ahead.then(|| StoredTime::Group { group: name.clone() }))
             .chain(deliveries)
             .chain(pending.map(|id| StoredTime::Pending { group: name.clone(), id }))
     }
 
     fn pending_ahead(&self, clamp: Clamp) -> impl Iterator<Item = EntryId> {
         let claimable = self.claim_order.tiers().flat_map(move |tier| {
-            let latest_ms = clamp.latest_ms(tier.kind);
+            let latest_ms = clamp.latest_ms(tier.first.kind);
             tier.rev().take_while(move |it| it.at > latest_ms).map(|it| it.id)
         });
         // These are not in the claim order, but XCLAIM and XPENDING use their times.

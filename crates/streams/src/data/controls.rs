@@ -3,12 +3,15 @@
 
 use std::sync::Arc;
 
-use base::Feature;
+use base::planted::{Bug, is_planted};
+use base::{EntryId, Feature};
 
 use crate::api::controls::Pause;
 use crate::api::policy::Policy;
+use crate::api::rules::Rules;
 
 use super::group::Group;
+use super::pending::Pending;
 
 /// The end of a pause that only XGROUP RESUME ends.
 const NEVER_MS: u64 = u64::MAX;
@@ -41,9 +44,13 @@ impl Group {
         self.policy.as_ref().is_some_and(|policy| policy.uses(Feature::Quotas))
     }
 
-    /// What a cluster needs for the group's own record, if it needs `at_least` for any.
+    /// What a cluster needs for the group, if it needs `at_least` for any.
     pub(crate) fn feature(&self, at_least: Feature) -> Feature {
-        let of_state = if self.last_dead_letter.is_some() || self.ahead_count > 0 {
+        let needs_rules_14 =
+            self.has_calls_or_grace() || self.pending.iter().any(|(_, it)| it.needs_rules_14());
+        let of_state = if needs_rules_14 {
+            Feature::RulesV14
+        } else if self.last_dead_letter.is_some() || self.ahead_count > 0 {
             Feature::RulesV13
         } else if self.paused_until_ms.is_some() {
             Feature::Controls
@@ -51,6 +58,11 @@ impl Group {
             at_least
         };
         self.policy.as_ref().map_or(of_state, |policy| policy.feature(of_state))
+    }
+
+    /// Whether the group's own record has anything that only rules V14 bring.
+    pub(crate) fn has_calls_or_grace(&self) -> bool {
+        self.grace.is_some() || self.calls.as_ref().is_some_and(|calls| calls.is_stored())
     }
 
     /// The lanes that the claim order needs for the policy.
@@ -63,19 +75,63 @@ impl Group {
         self.order_field().is_some() || self.pending_max().is_some()
     }
 
-    /// How many further entries MAXPENDING allows.
-    pub(crate) fn room(&self) -> u64 {
-        self.pending_max().map_or(u64::MAX, |max| max.saturating_sub(self.pending.len() as u64))
+    /// Whether a policy can keep entries from workers that ask for them.
+    pub(crate) fn has_bounds(&self) -> bool {
+        self.waits_for_pending() || self.rate().is_some()
+    }
+
+    /// The pending entries that count against bounds.
+    pub(super) fn bounded_count(&self) -> u64 {
+        self.pending.len() as u64 - self.removed_count
+    }
+
+    /// How many of the wanted first deliveries MAXPENDING allows.
+    pub(crate) fn room(&self, rules: Rules, now_ms: u64, wanted: u64) -> u64 {
+        if self.lines_up_retries(rules) {
+            // Otherwise the waiting retries of one key could take all places.
+            return self.free_places(rules, now_ms, wanted);
+        }
+        self.pending_max()
+            .map_or(wanted, |max| max.saturating_sub(self.bounded_count()).min(wanted))
+    }
+
+    /// How many further entries workers may hold under MAXPENDING, up to `wanted`.
+    pub(crate) fn free_places(&self, rules: Rules, now_ms: u64, wanted: u64) -> u64 {
+        let bound = self.pending_max().filter(|_| !is_planted(Bug::RetryPassesBound));
+        let Some((max, deadlines)) = bound.zip(self.marked_deadlines(rules)) else { return wanted };
+        let lacking = self.owned_count.saturating_add(wanted.min(max)).saturating_sub(max);
+        let takes_place = |id: &EntryId| self.pending.get(id).is_some_and(Pending::takes_place);
+        let timed_out = deadlines.timed_out(now_ms).filter(takes_place).take(lacking as usize);
+        let held = self.owned_count - timed_out.count() as u64;
+        max.saturating_sub(held).min(wanted)
+    }
+
+    /// Takes one of the `free` places for a delivery of a pending entry, unless a worker holds the entry
+    /// already. Returns `false` if there is none.
+    pub(crate) fn take_place(
+        &self,
+        rules: Rules,
+        id: EntryId,
+        now_ms: u64,
+        free: &mut u64,
+    ) -> bool {
+        let position = self.pending.get(&id).map(|pending| pending.position(id));
+        let is_held =
+            position.zip(self.deadlines(rules)).is_some_and(|(at, it)| it.is_held(at, now_ms));
+        if is_held {
+            return true;
+        }
+        free.checked_sub(1).map(|left| *free = left).is_some()
     }
 
     /// An upper bound of the first deliveries that are possible if `unread` entries lie ahead of
     /// the group. Ignores a pause and the rate. If it isn't 0, the next read makes progress: it delivers or
     /// blocks an entry, or reads a key.
-    pub(crate) fn new_count(&self, unread: u64) -> u64 {
+    pub(crate) fn new_count(&self, rules: Rules, now_ms: u64, unread: u64) -> u64 {
         let ready = self.order.as_ref().map_or(0, |order| order.ready_count());
         let ahead = if self.may_block() { unread } else { 0 };
         let count = ready + ahead + u64::from(self.has_unknown_keys());
-        count.min(self.room())
+        self.room(rules, now_ms, count)
     }
 
     /// The time before which a pause or the rate allows no delivery.

@@ -7,13 +7,27 @@ use base::planted::{Bug, is_planted};
 use crate::api::policy::{Due, Fate, Policy};
 use crate::api::rules::Rules;
 
-use super::claim_order::{ClaimOrder, ClaimPosition, DeliveryCount, Kind, Tier, merge};
+use super::claim_order::{
+    ClaimOrder, ClaimPosition, DeliveryCount, Kind, Promise, Tier, Turn, merge,
+};
+use super::grace::Grace;
 
-impl Fate {
-    /// The fates of the entries that a read delivers again.
-    pub(crate) fn delivered(defers_last: bool) -> &'static [Self] {
-        if defers_last { &[Self::DeliverAgain] } else { &[Self::DeliverAgain, Self::DeliverLast] }
-    }
+/// Chooses tiers, by the fate and the position of any of their entries.
+pub(crate) trait Choice: Fn(Fate, ClaimPosition) -> bool + Copy {}
+
+impl<T: Fn(Fate, ClaimPosition) -> bool + Copy> Choice for T {}
+
+/// The [`Choice`] of all entries that are delivered again.
+pub(crate) fn is_retry(fate: Fate, _: ClaimPosition) -> bool {
+    fate != Fate::GiveUp
+}
+
+/// What a read with CLAIM asks for.
+#[derive(Clone, Copy)]
+pub(crate) struct Claiming {
+    pub(crate) min_idle_ms: u64,
+    /// Whether MAXPENDING has a free place. Without one, only entries that workers hold are claimed.
+    pub(crate) has_place: bool,
 }
 
 /// The deadlines of a group's pending entries.
@@ -21,37 +35,58 @@ impl Fate {
 pub(crate) struct Deadlines<'a> {
     pub(super) policy: &'a Policy,
     pub(super) order: &'a ClaimOrder,
+    pub(super) grace: Option<&'a Grace>,
     pub(super) rules: Rules,
 }
 
 impl<'a> Deadlines<'a> {
-    /// The entries with one of these fates that are due at `now_ms`, the longest overdue first.
-    pub(crate) fn due(
+    /// The chosen entries that are due at `now_ms`, the longest overdue first.
+    pub(crate) fn due<C: Choice>(
         self,
-        fates: &'static [Fate],
+        choice: C,
         now_ms: u64,
-    ) -> impl Iterator<Item = (EntryId, Fate)> + use<'a> {
-        let all = merge(self.tiers(fates), move |position| (self.due_ms(position), position));
+    ) -> impl Iterator<Item = (EntryId, Fate)> + use<'a, C> {
+        let all = merge(self.tiers(choice), move |position| (self.due_ms(position), position));
         let due = all.take_while(move |position| self.due_ms(*position) <= now_ms);
         due.filter_map(move |position| Some((position.id, self.fate(position.count)?)))
     }
 
-    /// The time at which the first entry with one of these fates falls due.
-    pub(crate) fn next_ms(self, fates: &'static [Fate]) -> Option<u64> {
-        let firsts = self.tiers(fates).filter_map(|mut tier| tier.next().copied());
-        firsts.map(|position| self.due_ms(position)).min()
+    /// The time at which the first of the chosen entries falls due.
+    pub(crate) fn next_ms(self, choice: impl Choice) -> Option<u64> {
+        self.tiers(choice).map(|tier| self.due_ms(tier.first)).min()
     }
 
     /// What happens to an entry in this position at `now_ms`; `None` if it isn't due.
     pub(crate) fn fate_at(self, position: ClaimPosition, now_ms: u64) -> Option<Fate> {
-        let is_due = self.falls_due(position.kind) && self.due_ms(position) <= now_ms;
+        let is_due = self.falls_due(position) && self.due_ms(position) <= now_ms;
         self.fate(position.count).filter(|_| is_due)
+    }
+
+    /// Whether a worker holds the entry at `now_ms`: it has an owner, whose time is not up.
+    pub(super) fn is_held(self, position: ClaimPosition, now_ms: u64) -> bool {
+        position.kind == Kind::Delivered
+            && position.turn == Turn::None
+            && self.timeout_ms(position).is_none_or(|timeout_ms| now_ms < timeout_ms)
+    }
+
+    /// The entries that still have an owner at `now_ms`, although its time is up.
+    pub(super) fn timed_out(self, now_ms: u64) -> impl Iterator<Item = EntryId> + use<'a> {
+        let owned = self.order.tiers().filter(|tier| tier.first.kind == Kind::Delivered);
+        let timed_out =
+            move |tier: Tier<'a>| tier.take_while(move |it| !self.is_held(**it, now_ms));
+        owned.flat_map(timed_out).map(|position| position.id)
+    }
+
+    /// When the first delivery times out, or has timed out.
+    pub(crate) fn next_timeout_ms(self) -> Option<u64> {
+        let owned = self.order.tiers().filter(|tier| tier.first.kind == Kind::Delivered);
+        owned.filter_map(|tier| self.timeout_ms(tier.first)).min()
     }
 
     /// The parked entries that no worker may still have at `now_ms`: they were rejected, and no
     /// dead-letter stream takes them. None before rules V12.
     pub(crate) fn parked(self, now_ms: u64) -> impl Iterator<Item = EntryId> + use<'a> {
-        let tiers = self.order.tiers().filter(move |tier| self.fate(tier.count).is_none());
+        let tiers = self.order.tiers().filter(move |tier| self.fate(tier.first.count).is_none());
         let parked = move |tier: Tier<'a>| tier.take_while(move |it| self.is_parked(**it, now_ms));
         tiers.flat_map(parked).map(|position| position.id)
     }
@@ -60,36 +95,40 @@ impl<'a> Deadlines<'a> {
     pub(crate) fn is_parked(self, position: ClaimPosition, now_ms: u64) -> bool {
         self.rules >= Rules::V12
             && self.fate(position.count).is_none()
-            && self.falls_due(position.kind)
+            && self.falls_due(position)
             && (position.kind == Kind::Released || self.due_ms(position) <= now_ms)
     }
 
     /// When an entry in this position falls due; `None` if nothing happens to it by itself.
     pub(crate) fn due_of(self, position: ClaimPosition, now_ms: u64) -> Option<Due> {
-        self.wait_ms(position)?;
-        let in_ms = self.due_ms(position).saturating_sub(now_ms);
-        Some(Due { in_ms, fate: self.fate(position.count)? })
+        let fate = self.fate(position.count).filter(|_| self.falls_due(position))?;
+        Some(Due { in_ms: self.due_ms(position).saturating_sub(now_ms), fate })
     }
 
-    /// The entries that a read with CLAIM takes or gives up at `now_ms`, in Redis's order.
-    pub(crate) fn claimable(
+    /// The chosen entries that a read with CLAIM takes or gives up at `now_ms`, in Redis's order.
+    pub(crate) fn claimable<C: Choice>(
         self,
-        min_idle_ms: u64,
-        defers_last: bool,
+        claiming: Claiming,
+        choice: C,
         now_ms: u64,
-    ) -> impl Iterator<Item = (EntryId, Fate)> + use<'a> {
-        let fate = move |position: ClaimPosition| self.fate_on_claim(position, min_idle_ms, now_ms);
-        let tiers = self.claimed_tiers(defers_last);
+    ) -> impl Iterator<Item = (EntryId, Fate)> + use<'a, C> {
+        let fate = move |position| self.fate_on_claim(position, claiming.min_idle_ms, now_ms);
+        let tiers = self.claimed_tiers(claiming, choice, now_ms);
         let tiers =
             tiers.map(move |tier| tier.take_while(move |position| fate(**position).is_some()));
         merge(tiers, ClaimPosition::rank)
             .filter_map(move |position| Some((position.id, fate(position)?)))
     }
 
-    /// The time from which [`Deadlines::claimable`] has an entry.
-    pub(crate) fn next_claim_ms(self, min_idle_ms: u64, defers_last: bool) -> Option<u64> {
-        let firsts = self.claimed_tiers(defers_last).filter_map(|mut tier| tier.next().copied());
-        firsts.filter_map(|position| self.claim_ms(position, min_idle_ms)).min()
+    /// The time from which [`Deadlines::claimable`] has an entry, as it looks at `now_ms`.
+    pub(crate) fn next_claim_ms(
+        self,
+        claiming: Claiming,
+        choice: impl Choice,
+        now_ms: u64,
+    ) -> Option<u64> {
+        let firsts = self.claimed_tiers(claiming, choice, now_ms).filter_map(|mut it| it.next());
+        firsts.filter_map(|position| self.claim_ms(*position, claiming.min_idle_ms)).min()
     }
 
     /// What a claim with this minimum idle time does with an entry at `now_ms`; `None` is nothing.
@@ -100,8 +139,12 @@ impl<'a> Deadlines<'a> {
         now_ms: u64,
     ) -> Option<Fate> {
         let is_reached = self.claim_ms(position, min_idle_ms)? <= now_ms;
-        // An entry that was rejected, and that no dead-letter stream takes, waits for a claim.
-        is_reached.then(|| self.fate(position.count).unwrap_or(Fate::DeliverAgain))
+        is_reached.then(|| self.claimed_fate(position))
+    }
+
+    /// An entry that was rejected, and that no dead-letter stream takes, waits for a claim.
+    fn claimed_fate(self, position: ClaimPosition) -> Fate {
+        self.fate(position.count).unwrap_or(Fate::DeliverAgain)
     }
 
     /// The time from which a claim reaches an entry. Its minimum idle time takes the place of
@@ -116,16 +159,25 @@ impl<'a> Deadlines<'a> {
         }
     }
 
-    fn claimed_tiers(self, defers_last: bool) -> impl Iterator<Item = Tier<'a>> + use<'a> {
-        let is_deferred =
-            move |tier: &Tier<'a>| defers_last && self.fate(tier.count) == Some(Fate::DeliverLast);
-        self.order.tiers().filter(move |tier| !is_deferred(tier))
+    fn claimed_tiers<C: Choice>(
+        self,
+        Claiming { has_place, .. }: Claiming,
+        choice: C,
+        now_ms: u64,
+    ) -> impl Iterator<Item = impl Iterator<Item = &'a ClaimPosition> + use<'a, C>> + use<'a, C>
+    {
+        let is_chosen = move |tier: &Tier<'a>| {
+            choice(self.claimed_fate(tier.first), tier.first)
+                && (has_place || tier.first.kind == Kind::Delivered)
+        };
+        let lacks_place = move |it: &&ClaimPosition| !has_place && !self.is_held(**it, now_ms);
+        self.order.tiers().filter(is_chosen).map(move |tier| tier.skip_while(lacks_place))
     }
 
-    fn tiers(self, fates: &'static [Fate]) -> impl Iterator<Item = Tier<'a>> + use<'a> {
+    fn tiers<C: Choice>(self, choice: C) -> impl Iterator<Item = Tier<'a>> + use<'a, C> {
         self.order.tiers().filter(move |tier| {
-            self.fate(tier.count).is_some_and(|fate| fates.contains(&fate))
-                && self.falls_due(tier.kind)
+            self.fate(tier.first.count).is_some_and(|fate| choice(fate, tier.first))
+                && self.falls_due(tier.first)
         })
     }
 
@@ -154,31 +206,31 @@ impl<'a> Deadlines<'a> {
         if self.skips_delay(count) { 0 } else { self.policy.delay_ms(id, count.deliveries()) }
     }
 
-    /// Whether entries of this kind have a deadline.
-    fn falls_due(self, kind: Kind) -> bool {
-        kind == Kind::Released || self.policy.ack_wait_ms.is_some()
+    /// Whether an entry in this position has a deadline.
+    fn falls_due(self, position: ClaimPosition) -> bool {
+        position.kind == Kind::Released
+            || position.turn != Turn::None
+            || self.timeout_ms(position).is_some()
     }
 
-    /// How long after the time in its position an entry falls due; `None` is never.
-    fn wait_ms(self, position: ClaimPosition) -> Option<u64> {
-        match position.kind {
-            // The turn of a released entry is its deadline.
-            Kind::Released => Some(0),
-            Kind::Delivered if is_planted(Bug::DueEarly) => {
-                self.policy.ack_wait_ms.map(|ms| ms / 2)
-            }
-            Kind::Delivered => self
-                .policy
-                .ack_wait_ms
-                .map(|wait_ms| wait_ms.saturating_add(self.delay_ms(position))),
-        }
+    /// When the time of a delivered entry's owner is up; `None` is never.
+    fn timeout_ms(self, position: ClaimPosition) -> Option<u64> {
+        let wait_ms = self.policy.ack_wait_ms.filter(|_| position.promise != Promise::UNLIMITED)?;
+        let wait_ms = if is_planted(Bug::DueEarly) { wait_ms / 2 } else { wait_ms };
+        let timeout_ms = position.at.saturating_add(wait_ms.max(position.promise.0.into()));
+        Some(self.grace.map_or(timeout_ms, |grace| grace.postpone(timeout_ms)))
     }
 
     fn due_ms(self, position: ClaimPosition) -> u64 {
-        if position.kind == Kind::Released && self.skips_delay(position.count) {
-            return 0;
+        match position.kind {
+            Kind::Released if self.skips_delay(position.count) => 0,
+            // The turn of a released entry is its deadline.
+            Kind::Released => position.at,
+            // It was due when it joined the line, and no later policy takes that back.
+            Kind::Delivered if position.turn != Turn::None => position.at,
+            Kind::Delivered => self
+                .timeout_ms(position)
+                .map_or(u64::MAX, |timeout_ms| timeout_ms.saturating_add(self.delay_ms(position))),
         }
-        let wait_ms = self.wait_ms(position);
-        position.at.saturating_add(wait_ms.unwrap_or(u64::MAX))
     }
 }

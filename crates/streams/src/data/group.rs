@@ -10,15 +10,19 @@ use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
 use crate::api::activity::Activity;
-use crate::api::limits::DELIVERIES_MAX;
 use crate::api::policy::{Fate, Policy};
+use crate::api::read::CallId;
 use crate::api::rules::Rules;
 
+use super::backlog::Dormant;
+use super::calls::Calls;
 use super::chunks::ChunkMap;
-use super::claim_order::{ClaimOrder, ClaimPosition, DeliveryCount, Kind};
+use super::claim_order::{ClaimOrder, DeliveryCount};
 use super::deadlines::Deadlines;
+use super::grace::Grace;
 use super::number_queue::NumberQueue;
 use super::order::Order;
+use super::pending::{ConsumerNumber, Mark, Owner, Pending};
 use super::reasons::Reasons;
 
 /// Pending entries in a chunk, which a checkpoint writes as a whole.
@@ -27,92 +31,9 @@ pub(crate) const PENDING_CHUNK_ITEMS: usize = 128;
 /// Consumers in a chunk. Fewer than pending entries, since consumers have names of any length.
 pub(crate) const CONSUMER_CHUNK_ITEMS: usize = 64;
 
-/// The number of a consumer in its group. Never reused.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ConsumerNumber(pub(crate) u64);
-
 /// The number of a group in its stream. Never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct GroupNumber(pub(crate) u64);
-
-/// An entry that was delivered and not acknowledged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Pending {
-    pub(crate) owner: Owner,
-    /// The time of the last delivery. Of a released entry it is 0 or, in a group with a policy, the
-    /// number of its last consumer plus one.
-    pub(crate) delivered_ms: u64,
-    pub(crate) deliveries: u64,
-    /// Whether a read with CLAIM found that the stream no longer has the entry. It stays pending,
-    /// but leaves the claim order.
-    pub(crate) entry_deleted: bool,
-    /// The number in the valid token, if the last delivery had one.
-    pub(crate) token: Option<NonZeroU64>,
-}
-
-impl Pending {
-    /// An entry that is pending for a consumer.
-    pub(crate) fn of(consumer: ConsumerNumber, delivered_ms: u64, deliveries: u64) -> Self {
-        let deliveries = deliveries.min(DELIVERIES_MAX);
-        Self::new(Owner::Consumer(consumer), delivered_ms, deliveries)
-    }
-
-    fn new(owner: Owner, delivered_ms: u64, deliveries: u64) -> Self {
-        Self { owner, delivered_ms, deliveries, entry_deleted: false, token: None }
-    }
-
-    /// Whether a claim with this minimum idle time takes the entry. Released entries qualify at
-    /// once.
-    pub(crate) fn is_idle_for(&self, idle_ms: u64, now_ms: u64) -> bool {
-        matches!(self.owner, Owner::Released { .. }) || self.idle_ms(now_ms) >= idle_ms
-    }
-
-    /// The time of the last delivery; released entries count as delivered at time 0.
-    pub(crate) fn delivered_at_ms(&self) -> u64 {
-        match self.owner {
-            Owner::Consumer(_) => self.delivered_ms,
-            Owner::Released { .. } => 0,
-        }
-    }
-
-    /// The time since the last delivery.
-    pub(crate) fn idle_ms(&self, now_ms: u64) -> u64 {
-        now_ms.saturating_sub(self.delivered_at_ms())
-    }
-
-    /// The consumer that the entry was last delivered to, as far as it is known.
-    pub(crate) fn last_consumer(&self) -> Option<ConsumerNumber> {
-        match self.owner {
-            Owner::Consumer(number) => Some(number),
-            Owner::Released { .. } => self.delivered_ms.checked_sub(1).map(ConsumerNumber),
-        }
-    }
-
-    /// The position in the claim order, unless the entry has left that.
-    pub(crate) fn claim_position(&self, id: EntryId) -> Option<ClaimPosition> {
-        (!self.entry_deleted).then(|| self.position(id))
-    }
-
-    fn position(&self, id: EntryId) -> ClaimPosition {
-        let (kind, at) = match self.owner {
-            Owner::Released { turn } => (Kind::Released, turn),
-            Owner::Consumer(_) => (Kind::Delivered, self.delivered_ms),
-        };
-        let count = DeliveryCount::of(self.deliveries);
-        ClaimPosition { kind, count, at, id }
-    }
-}
-
-/// The owner of a pending entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Owner {
-    Consumer(ConsumerNumber),
-    /// The entry was released, so it has no consumer. Lower turns are claimed first. In a group with
-    /// a policy the turn is the time from which the entry is delivered again.
-    Released {
-        turn: u64,
-    },
-}
 
 /// A consumer of a group.
 #[derive(Clone, Debug, Default)]
@@ -136,6 +57,14 @@ pub(crate) struct Group {
     pub(crate) pending: ChunkMap<EntryId, Pending, PENDING_CHUNK_ITEMS>,
     /// The pending entries in the order in which they are claimed, derived from `pending`.
     pub(crate) claim_order: ClaimOrder,
+    /// The pending entries that have a consumer and are still in the stream, derived from `pending`.
+    pub(crate) owned_count: u64,
+    /// The pending entries with [`Mark::Removed`], derived from `pending`.
+    pub(crate) removed_count: u64,
+    /// `None` is the same as no calls.
+    pub(crate) calls: Option<Box<Calls>>,
+    /// What the owners of pending entries were granted after the last outage.
+    pub(crate) grace: Option<Box<Grace>>,
     pub(crate) consumers: ChunkMap<ConsumerNumber, Consumer, CONSUMER_CHUNK_ITEMS>,
     pub(crate) names: BTreeMap<Bytes, ConsumerNumber>,
     pub(crate) consumer_next: u64,
@@ -145,8 +74,10 @@ pub(crate) struct Group {
     pub(crate) order: Option<Box<Order>>,
     /// With RATE, the times of the last deliveries, the oldest first. `None` is the same as none.
     pub(crate) delivery_times: Option<Box<NumberQueue>>,
-    /// With MAXBACKLOG, the number of entries after `last_id`; otherwise 0.
+    /// With MAXBACKLOG, the number of entries after `last_id`; otherwise 0. While the group is dormant it
+    /// lacks the latest appends, which [`Stream::ahead_count`](super::stream::Stream::ahead_count) adds.
     pub(crate) ahead_count: u64,
+    pub(crate) dormant: Option<Dormant>,
     /// `None` is the same as no reasons.
     pub(crate) reasons: Option<Box<Reasons>>,
     /// The time at which the group's pause ends, or has ended.
@@ -206,17 +137,17 @@ impl Group {
 
     /// Makes an entry pending, and takes it from its previous owner.
     pub(crate) fn set_pending(&mut self, id: EntryId, pending: Pending) {
-        if let Some(before) = self.pending.insert(id, pending) {
-            self.leave_claim_order(id, &before);
+        let before = self.pending.insert(id, pending);
+        if let Some(before) = &before {
+            self.unindex(id, before);
             if before.owner != pending.owner {
                 self.forget_owned(before.owner, id);
             }
         } else {
             self.order_pending(id);
         }
-        if let Some(position) = pending.claim_position(id) {
-            self.claim_order.insert(position);
-        }
+        self.index(id, &pending);
+        self.follow_in_order(id, before.as_ref(), &pending);
         if let Owner::Consumer(number) = pending.owner
             && let Some(consumer) = self.consumers.get_unstored_mut(&number)
         {
@@ -227,17 +158,67 @@ impl Group {
     /// Removes a pending entry. Returns whether there was one.
     pub(crate) fn drop_pending(&mut self, id: EntryId) -> bool {
         let Some(pending) = self.pending.remove(&id) else { return false };
-        self.leave_claim_order(id, &pending);
+        self.unindex(id, &pending);
         self.forget_owned(pending.owner, id);
         self.free_key(id);
         self.drop_reason(id);
         true
     }
 
-    fn leave_claim_order(&mut self, id: EntryId, pending: &Pending) {
+    /// Changes a pending entry, if there is one.
+    pub(crate) fn change_pending(&mut self, id: EntryId, change: impl FnOnce(Pending) -> Pending) {
+        if let Some(pending) = self.pending.get(&id) {
+            self.set_pending(id, change(*pending));
+        }
+    }
+
+    /// Enters a pending entry into the claim order, the counts and its call.
+    fn index(&mut self, id: EntryId, pending: &Pending) {
+        if let Some(position) = pending.claim_position(id) {
+            self.claim_order.insert(position);
+        }
+        self.owned_count += u64::from(pending.takes_place());
+        self.removed_count += u64::from(pending.has(Mark::Removed));
+        if let Some(delivery) = pending.in_call(id) {
+            self.calls.get_or_insert_default().deliveries.insert(delivery);
+        }
+    }
+
+    fn unindex(&mut self, id: EntryId, pending: &Pending) {
         if let Some(position) = pending.claim_position(id) {
             self.claim_order.remove(position);
         }
+        self.owned_count -= u64::from(pending.takes_place());
+        self.removed_count -= u64::from(pending.has(Mark::Removed));
+        if let Some((delivery, calls)) = pending.in_call(id).zip(self.calls.as_mut()) {
+            calls.deliveries.remove(&delivery);
+        }
+    }
+
+    /// Completes a delivery with its token and its call. Returns its delivery count.
+    pub(crate) fn issue_token(
+        &mut self,
+        id: EntryId,
+        token: Option<NonZeroU64>,
+        call: Option<CallId>,
+    ) -> Option<u64> {
+        let pending = self.pending.get_mut(&id)?;
+        pending.token = token;
+        pending.call = call;
+        if let Some(delivery) = pending.in_call(id) {
+            self.calls.get_or_insert_default().deliveries.insert(delivery);
+        }
+        Some(pending.deliveries)
+    }
+
+    /// Gives an entry to a consumer that didn't hold it, or starts a new delivery to the one that did.
+    pub(crate) fn hand_over(&mut self, rules: Rules, id: EntryId, mut pending: Pending) {
+        let is_suspect = self.pending.get(&id).is_some_and(Pending::is_suspect);
+        if is_suspect && self.keeps_marks(rules) {
+            pending = pending.with(Mark::TimedOut);
+        }
+        self.note_time_out(id);
+        self.set_pending(id, pending);
     }
 
     fn forget_owned(&mut self, owner: Owner, id: EntryId) {
@@ -258,10 +239,11 @@ impl Group {
 
     /// Releases an entry in a group with a policy, which delivers it again from `due_ms` on.
     pub(crate) fn release_until(&mut self, due_ms: u64, id: EntryId, deliveries: u64) {
-        let before = self.pending.get(&id).and_then(Pending::last_consumer);
+        let before = self.pending.get(&id);
         let owner = Owner::Released { turn: due_ms };
-        let delivered_ms = before.map_or(0, |number| number.0 + 1);
-        self.set_pending(id, Pending::new(owner, delivered_ms, deliveries));
+        let delivered_ms = before.and_then(Pending::last_consumer).map_or(0, |number| number.0 + 1);
+        let marks = before.map(|before| before.marks.lasting()).unwrap_or_default();
+        self.set_pending(id, Pending { marks, ..Pending::new(owner, delivered_ms, deliveries) });
         if is_planted(Bug::KeyNotBlocked) {
             self.free_key(id);
         }
@@ -281,7 +263,17 @@ impl Group {
     /// The deadlines of the pending entries, if the group has a policy.
     pub(crate) fn deadlines(&self, rules: Rules) -> Option<Deadlines<'_>> {
         let policy = self.policy.as_deref()?;
-        Some(Deadlines { policy, order: &self.claim_order, rules })
+        Some(Deadlines { policy, order: &self.claim_order, grace: self.grace.as_deref(), rules })
+    }
+
+    /// Whether the group notes what happens to its pending entries in their [`Mark`]s.
+    pub(crate) fn keeps_marks(&self, rules: Rules) -> bool {
+        rules >= Rules::V14 && self.policy.is_some()
+    }
+
+    /// The deadlines, if the group [keeps marks](Group::keeps_marks).
+    pub(super) fn marked_deadlines(&self, rules: Rules) -> Option<Deadlines<'_>> {
+        self.deadlines(rules).filter(|_| self.keeps_marks(rules))
     }
 
     /// The deadlines, if they govern claims and reads of the history, too.
@@ -332,10 +324,7 @@ impl Group {
 
     /// Removes a pending entry from the claim order, because the stream no longer has the entry.
     pub(crate) fn mark_deleted(&mut self, id: EntryId) {
-        let Some(pending) = self.pending.get_mut(&id) else { return };
-        let before = *pending;
-        pending.entry_deleted = true;
-        self.leave_claim_order(id, &before);
+        self.change_pending(id, |pending| Pending { entry_deleted: true, ..pending });
     }
 
     /// Whether any pending entry is marked as deleted.
@@ -372,18 +361,18 @@ impl Group {
         self.link_pending() && self.link_order() && self.link_reasons()
     }
 
-    /// Derives the claim order and the consumers' ids from the pending entries. Returns `false` if
-    /// the consumer of an entry is missing.
+    /// Derives the indexes and the consumers' ids from the pending entries. Returns `false` if the
+    /// consumer of an entry is missing.
     fn link_pending(&mut self) -> bool {
-        let Self { pending, claim_order, consumers, .. } = self;
-        pending.iter().all(|(id, pending)| {
-            if let Some(position) = pending.claim_position(*id) {
-                claim_order.insert(position);
-            }
+        let all = std::mem::take(&mut self.pending);
+        let is_linked = all.iter().all(|(id, pending)| {
+            self.index(*id, pending);
             let Owner::Consumer(number) = pending.owner else { return true };
-            let consumer = consumers.get_unstored_mut(&number);
+            let consumer = self.consumers.get_unstored_mut(&number);
             consumer.is_some_and(|consumer| consumer.pending.insert(*id))
-        })
+        });
+        self.pending = all;
+        is_linked
     }
 
     /// Removes the name of a consumer, whose pending entries [`Group::give_back`] then releases.
@@ -397,7 +386,7 @@ impl Group {
 
     /// Releases up to `entries_max` entries of deleted consumers, due at `now_ms`, and removes the
     /// consumers that have none left. Returns the number of entries.
-    pub(crate) fn give_back(&mut self, now_ms: u64, entries_max: usize) -> usize {
+    pub(crate) fn give_back(&mut self, rules: Rules, now_ms: u64, entries_max: usize) -> usize {
         let mut released = 0;
         while let Some(number) = self.leaving.first().copied() {
             let consumer = self.consumers.get(&number);
@@ -407,8 +396,11 @@ impl Group {
                 if released == entries_max {
                     return released;
                 }
-                let deliveries = self.pending.get(&id).map_or(0, |pending| pending.deliveries);
+                let deliveries = self.pending.get(&id).map_or(0, Pending::counted_deliveries);
                 self.release_until(now_ms, id, deliveries);
+                if self.keeps_marks(rules) {
+                    self.change_pending(id, |pending| pending.with(Mark::TimedOut));
+                }
                 released += 1;
             }
             self.consumers.remove(&number);
@@ -425,7 +417,7 @@ impl Group {
         let consumer = self.consumers.remove(&number)?;
         for id in &consumer.pending {
             if let Some(pending) = self.pending.remove(id) {
-                self.leave_claim_order(*id, &pending);
+                self.unindex(*id, &pending);
                 self.drop_reason(*id);
             }
         }

@@ -11,6 +11,8 @@ pub(super) struct KeyQueue {
     /// At most one or PERKEY, unless they were pending before the order was set, or FORCE added one.
     pub(super) pending: Ids,
     pub(super) blocked: Ids,
+    /// The pending entries that wait for the key's turn.
+    pub(super) retries: Ids,
 }
 
 /// What the blocked entries of a key wait for.
@@ -31,6 +33,11 @@ pub(super) enum Standing {
 impl KeyQueue {
     pub(super) fn is_empty(&self) -> bool {
         self.pending.len() == 0 && self.blocked.len() == 0
+    }
+
+    /// Whether the key has an entry to deliver.
+    pub(super) fn wants_turn(&self, pending_max: u64) -> bool {
+        self.retries.len() > 0 || matches!(self.standing(pending_max), Standing::Ready { .. })
     }
 
     pub(super) fn standing(&self, pending_max: u64) -> Standing {
@@ -70,7 +77,7 @@ impl Ids {
         self.first().into_iter().chain(others.into_iter().flatten().copied())
     }
 
-    fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         match self {
             Self::Empty => 0,
             Self::One(_) => 1,
@@ -87,11 +94,11 @@ impl Ids {
         }
     }
 
-    /// Removes an id that the set has.
     pub(super) fn remove(&mut self, id: EntryId) {
         match self {
             Self::Many(ids) if ids.len() > 1 => drop(ids.remove(&id)),
-            Self::Empty | Self::One(_) | Self::Many(_) => *self = Self::Empty,
+            _ if self.first() == Some(id) => *self = Self::Empty,
+            Self::Empty | Self::One(_) | Self::Many(_) => {}
         }
     }
 }

@@ -2,11 +2,12 @@
 //!
 //! An entry that the group has yet to read, or that is blocked, is counted when it is removed. A
 //! pending one is counted when it leaves the pending list, because until then its worker may still
-//! acknowledge it.
+//! acknowledge it. Under rules V14 it is marked at once, and no longer counts against any bound.
 
 use std::ops::RangeInclusive;
 
 use base::EntryId;
+use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
 use crate::api::error::Fault;
@@ -14,22 +15,30 @@ use crate::api::lost::LostEntries;
 use crate::api::rules::Rules;
 
 use super::block::Blocks;
+use super::claim_order::Turn;
 use super::group::Group;
 use super::index_page::{Folded, PageSummary};
 use super::order::Stage;
+use super::pending::{Mark, Pending};
 use super::section::Span;
 use super::stream::Stream;
 
 /// Whether the groups with a policy count what a command removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Losses {
+    /// Counted, and pending entries get [`Mark::Removed`].
+    Marked,
     Counted,
     Ignored,
 }
 
 impl Losses {
     pub(crate) fn under(rules: Rules) -> Self {
-        if rules >= Rules::V10 { Self::Counted } else { Self::Ignored }
+        match rules {
+            _ if rules >= Rules::V14 && !is_planted(Bug::RemovedStillCounts) => Self::Marked,
+            _ if rules >= Rules::V10 => Self::Counted,
+            _ => Self::Ignored,
+        }
     }
 }
 
@@ -51,7 +60,7 @@ impl Group {
     /// Removes a pending entry that the stream no longer has. Returns whether it was pending.
     pub(crate) fn lose_pending(&mut self, id: EntryId, losses: Losses) -> bool {
         let was_pending = self.drop_pending(id);
-        if was_pending && losses == Losses::Counted && self.policy.is_some() {
+        if was_pending && losses != Losses::Ignored && self.policy.is_some() {
             self.add_lost(1);
         }
         was_pending
@@ -91,7 +100,7 @@ impl Stream {
             }
         }
         self.add_lost(counts);
-        self.lose_blocked(&ids);
+        self.lose_passed(&ids, losses);
         Ok(())
     }
 
@@ -114,19 +123,43 @@ impl Stream {
             counts.push((name.clone(), Removed::unread(live)));
         }
         self.add_lost(counts);
-        self.lose_blocked(&(first..=last));
+        self.lose_passed(&(first..=last), losses);
         true
     }
 
     /// Counts entries that can't be read as lost for the groups that have not passed them. A group
     /// that stands among them counts all: only their blocks could tell how many it has read.
-    pub(crate) fn lose_unreadable(&mut self, entries: &LostEntries) {
+    pub(crate) fn lose_unreadable(&mut self, entries: &LostEntries, losses: Losses) {
         let is_behind = |group: &Group| group.policy.is_some() && group.last_id < entries.last;
         let behind = self.groups.iter().filter(|(_, group)| is_behind(group));
         let counts =
             behind.map(|(name, _)| (name.clone(), Removed::unread(entries.count))).collect();
         self.add_lost(counts);
-        self.lose_blocked(&(entries.first..=entries.last));
+        self.lose_passed(&(entries.first..=entries.last), losses);
+    }
+
+    /// Deals with the entries in a range of ids that groups have read past and not finished.
+    fn lose_passed(&mut self, ids: &RangeInclusive<EntryId>, losses: Losses) {
+        self.lose_blocked(ids);
+        if losses != Losses::Marked {
+            return;
+        }
+        let pending_in = |group: &Group| {
+            let from_start = group.pending.from(*ids.start()).map(|(id, _)| *id);
+            Vec::from_iter(from_start.take_while(|id| id <= ids.end()))
+        };
+        let with_policy = self.groups.iter().filter(|(_, group)| group.policy.is_some());
+        let removed = with_policy.map(|(name, group)| (name, pending_in(group)));
+        let removed = removed.filter(|(_, ids)| !ids.is_empty());
+        for (name, ids) in Vec::from_iter(removed.map(|(name, ids)| (name.clone(), ids))) {
+            let Some(group) = self.group_mut(&name) else { continue };
+            for id in ids {
+                group.change_pending(id, |it| Pending {
+                    turn: Turn::None,
+                    ..it.with(Mark::Removed)
+                });
+            }
+        }
     }
 
     /// Removes the blocked entries in a range of ids from all groups.

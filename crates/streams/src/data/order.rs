@@ -4,7 +4,7 @@
 //! ```text
 //! stored    keys       id -> key
 //!           turns      with FAIRBY, the keys that are ready, in place of their ids in `ready`
-//! derived   queues     key -> its pending ids, its blocked ids
+//! derived   queues     key -> its pending ids, its blocked ids, its retries that wait for a turn
 //!           ready      the blocked ids that nothing holds back any more
 //!           blocking   the pending ids, by the number of entries behind them
 //!           unknown    the ids whose keys have yet to be read from the stream
@@ -88,7 +88,7 @@ pub(crate) struct Order {
     blocked_count: u64,
     discipline: Discipline,
     pub(crate) turns: Turns,
-    /// The entries that the keys in `turns` have room for.
+    /// The blocked entries that the keys in `turns` have room for.
     in_line_count: u64,
 }
 
@@ -106,18 +106,39 @@ impl Order {
         self.ready.len() as u64 + self.in_line_count
     }
 
+    /// The blocked entry that is delivered next. With FAIRBY there is none if the key whose turn it is has
+    /// only retries to deliver.
     pub(crate) fn first_ready(&self) -> Option<EntryId> {
-        let in_line = || self.queues.get(self.turns.line.first()?.1)?.blocked.first();
+        let in_line = || match self.first_in_line()?.standing(self.discipline.per_key()) {
+            Standing::Ready { first, .. } => Some(first),
+            Standing::NoneBlocked | Standing::Blocking { .. } => None,
+        };
         self.ready.first().copied().or_else(in_line)
+    }
+
+    /// The first retry of the key whose turn it is.
+    pub(crate) fn first_retry(&self) -> Option<EntryId> {
+        self.first_in_line().filter(|_| self.ready.is_empty())?.retries.first()
+    }
+
+    fn first_in_line(&self) -> Option<&KeyQueue> {
+        self.queues.get(self.turns.line.first()?.1)
+    }
+
+    /// Adds a pending entry to the retries of its key, or removes it. Returns `false` if it has no key.
+    pub(super) fn set_retry(&mut self, id: EntryId, awaits_turn: bool) -> bool {
+        let Some(Key::Hash(hash)) = self.keys.get(&id).copied() else { return false };
+        self.change(
+            hash,
+            |it| if awaits_turn { it.retries.insert(id) } else { it.retries.remove(id) },
+        );
+        true
     }
 
     /// The entries that reads will probably deliver next, in that order. It ignores PERKEY.
     pub(crate) fn upcoming(&self) -> impl Iterator<Item = EntryId> {
-        let mut line = self
-            .turns
-            .line
-            .numbers()
-            .filter_map(|hash| Some(self.queues.get(&hash)?.blocked.iter().peekable()));
+        let queues = self.turns.line.numbers().filter_map(|hash| self.queues.get(&hash));
+        let mut line = queues.map(|it| it.retries.iter().chain(it.blocked.iter()).peekable());
         let mut served = VecDeque::new();
         let in_turns = std::iter::from_fn(move || {
             let mut of_key = line.next().or_else(|| served.pop_front())?;
@@ -130,7 +151,7 @@ impl Order {
         self.ready.iter().copied().chain(in_turns)
     }
 
-    /// Ends the turn of the key whose entry is [`Order::first_ready`].
+    /// Ends the turn of the key whose entry is [`Order::first_ready`] or [`Order::first_retry`].
     pub(crate) fn end_turn(&mut self) {
         if self.ready.is_empty() {
             self.turns.rotate();
@@ -177,7 +198,7 @@ impl Order {
     }
 
     /// Derives the rest from the loaded keys and turns. Returns `false` if they contradict each other.
-    pub(super) fn link(&mut self, entries: &[(EntryId, Key, Stage)]) -> bool {
+    pub(super) fn link(&mut self, entries: &[(EntryId, Key, Stage)], retries: &[EntryId]) -> bool {
         let stored_count = self.turns.line.len();
         if !self.turns.link() {
             return false;
@@ -188,11 +209,12 @@ impl Order {
                 self.derive(*id, *key, stage);
             }
         }
-        let Discipline::InTurns { per_key } = self.discipline else { return stored_count == 0 };
-        let is_ready =
-            |queue: &&KeyQueue| matches!(queue.standing(per_key), Standing::Ready { .. });
-        self.turns.line.len() == stored_count
-            && self.queues.values().filter(is_ready).count() == stored_count
+        let Discipline::InTurns { per_key } = self.discipline else {
+            return stored_count == 0 && retries.is_empty();
+        };
+        retries.iter().all(|id| self.set_retry(*id, true))
+            && self.turns.line.len() == stored_count
+            && self.queues.values().filter(|it| it.wants_turn(per_key)).count() == stored_count
     }
 
     /// Changes PERKEY. Keys that stay ready keep their places in the line.
@@ -203,10 +225,11 @@ impl Order {
         }
         let queues = std::mem::take(&mut self.queues);
         for (hash, queue) in &queues {
-            self.follow(
+            self.follow(queue.standing(before.per_key()), queue.standing(discipline.per_key()));
+            self.follow_in_line(
                 *hash,
-                queue.standing(before.per_key()),
-                queue.standing(discipline.per_key()),
+                queue.wants_turn(before.per_key()),
+                queue.wants_turn(discipline.per_key()),
             );
         }
         self.queues = queues;
@@ -230,7 +253,10 @@ impl Order {
         match (key, stage) {
             (Key::Unknown, _) => drop(self.unknown.remove(&id)),
             (Key::Missing, _) => drop(self.ready.remove(&id)),
-            (Key::Hash(hash), Stage::Pending) => self.change(hash, |it| it.pending.remove(id)),
+            (Key::Hash(hash), Stage::Pending) => self.change(hash, |queue| {
+                queue.pending.remove(id);
+                queue.retries.remove(id);
+            }),
             (Key::Hash(hash), Stage::Blocked) => self.change(hash, |it| it.blocked.remove(id)),
         }
     }
@@ -279,25 +305,31 @@ impl Order {
             Entry::Vacant(place) => place.insert_entry(KeyQueue::default()),
         };
         let before = queue.get().standing(self.discipline.per_key());
+        let wanted_turn = queue.get().wants_turn(self.discipline.per_key());
         change(queue.get_mut());
         let after = queue.get().standing(self.discipline.per_key());
+        let wants_turn = queue.get().wants_turn(self.discipline.per_key());
         if queue.get().is_empty() {
             queue.remove();
         }
-        self.follow(hash, before, after);
+        self.follow(before, after);
+        self.follow_in_line(hash, wanted_turn, wants_turn);
     }
 
-    /// Keeps `ready`, `turns` and `blocking` in step with a change of a key's queue.
-    fn follow(&mut self, hash: u64, before: Standing, after: Standing) {
+    fn follow_in_line(&mut self, hash: u64, wanted_turn: bool, wants_turn: bool) {
+        match (self.discipline, wanted_turn, wants_turn) {
+            (Discipline::InTurns { .. }, false, true) => self.turns.join(hash),
+            (Discipline::InTurns { .. }, true, false) => self.turns.leave(hash),
+            _ => {}
+        }
+    }
+
+    /// Keeps `ready`, `in_line_count` and `blocking` in step with a change of a key's queue.
+    fn follow(&mut self, before: Standing, after: Standing) {
         let takes_turns = self.discipline != Discipline::OldestFirst;
         match before {
             Standing::NoneBlocked => {}
-            Standing::Ready { count, .. } if takes_turns => {
-                self.in_line_count -= count;
-                if !matches!(after, Standing::Ready { .. }) {
-                    self.turns.leave(hash);
-                }
-            }
+            Standing::Ready { count, .. } if takes_turns => self.in_line_count -= count,
             Standing::Ready { first, .. } => drop(self.ready.remove(&first)),
             Standing::Blocking { pending, blocked_count } => {
                 self.blocking.remove(&(Reverse(blocked_count), pending));
@@ -305,10 +337,7 @@ impl Order {
         }
         match after {
             Standing::NoneBlocked => {}
-            Standing::Ready { count, .. } if takes_turns => {
-                self.in_line_count += count;
-                self.turns.join(hash);
-            }
+            Standing::Ready { count, .. } if takes_turns => self.in_line_count += count,
             Standing::Ready { first, .. } => drop(self.ready.insert(first)),
             Standing::Blocking { pending, blocked_count } => {
                 self.blocking.insert((Reverse(blocked_count), pending));

@@ -1,7 +1,8 @@
 //! Keeps the [`Order`] of a group in step with its policy, its position and its pending entries.
 //!
 //! * No entry of the order lies ahead of the group.
-//! * With ORDERBY or FAIRBY, the order has every other pending entry that has a key.
+//! * With ORDERBY or FAIRBY, the order has every other pending entry that has a key, unless the
+//!   entry has left the stream.
 //! * Without them, it has only blocked entries that an earlier policy left. All are ready.
 
 use std::ops::RangeInclusive;
@@ -14,8 +15,10 @@ use crate::api::limits::ORDER_BLOCKED_MAX;
 
 use super::block::{Blocks, RawEntry};
 use super::budget::BlockBudget;
+use super::claim_order::Turn;
 use super::group::Group;
 use super::order::{Discipline, Key, Order, Stage};
+use super::pending::{Mark, Pending};
 use super::stream::Stream;
 
 impl Group {
@@ -119,6 +122,7 @@ impl Group {
         let before = std::mem::replace(&mut self.last_id, last_id);
         self.changed = true;
         while let Some(id) = self.last_in_order().filter(|id| *id > last_id) {
+            self.set_turn(id, Turn::None);
             let stage = self.stage_of(id);
             self.order_mut().remove(id, stage);
         }
@@ -137,6 +141,25 @@ impl Group {
         }
     }
 
+    /// Keeps the order in step with a change of a pending entry.
+    pub(super) fn follow_in_order(
+        &mut self,
+        id: EntryId,
+        before: Option<&Pending>,
+        after: &Pending,
+    ) {
+        let awaits_turn = after.turn == Turn::Awaited;
+        if awaits_turn != before.is_some_and(|before| before.turn == Turn::Awaited) {
+            self.order_mut().set_retry(id, awaits_turn);
+        }
+        // Strict order needs the key for as long as a worker may be busy with the entry.
+        let is_in_work =
+            || after.is_owned() && self.policy.as_ref().is_some_and(|it| it.keeps_order());
+        if after.has(Mark::Removed) && !awaits_turn && !is_in_work() {
+            self.free_key(id);
+        }
+    }
+
     /// Notes that an entry has left the pending list, which frees its key.
     pub(super) fn free_key(&mut self, id: EntryId) {
         if let Some(order) = &mut self.order {
@@ -146,6 +169,9 @@ impl Group {
 
     /// Forgets all keys, after ORDERBY or FAIRBY was set, changed or removed. Blocked entries stay.
     pub(super) fn reorder(&mut self) {
+        for id in self.pending_with(|pending| pending.turn != Turn::None) {
+            self.set_turn(id, Turn::None);
+        }
         let key = if self.order_field().is_some() { Key::Unknown } else { Key::Missing };
         if let Some(mut order) = self.order.take() {
             order.reset(self.discipline(), key, |id| self.stage_of(id));
@@ -185,7 +211,8 @@ impl Group {
     /// Derives the queues from the keys of a checkpoint. Returns `false` if a key contradicts the
     /// group.
     pub(super) fn link_order(&mut self) -> bool {
-        let Some(order) = &self.order else { return true };
+        let retries = self.pending_with(|pending| pending.turn == Turn::Awaited);
+        let Some(order) = &self.order else { return retries.is_empty() };
         let entries =
             Vec::from_iter(order.keys.iter().map(|(id, key)| (*id, *key, self.stage_of(*id))));
         let fits = |(id, key, stage): &(EntryId, Key, Stage)| match key {
@@ -193,7 +220,11 @@ impl Group {
             Key::Missing => *stage == Stage::Blocked,
             Key::Unknown | Key::Hash(_) => self.order_field().is_some(),
         };
-        entries.iter().all(fits) && self.order_mut().link(&entries)
+        entries.iter().all(fits) && self.order_mut().link(&entries, &retries)
+    }
+
+    fn pending_with(&self, is_chosen: impl Fn(&Pending) -> bool) -> Vec<EntryId> {
+        self.pending.iter().filter(|(_, pending)| is_chosen(pending)).map(|(id, _)| *id).collect()
     }
 
     /// Adds the pending entries from an id up to the group's position to the order, which must have

@@ -24,6 +24,7 @@ use crate::api::reply::EntryRef;
 use crate::api::settings::ShardSettings;
 use crate::api::texts::Texts;
 
+use super::backlog::Bounds;
 use super::block::{Block, Blocks, RawEntry};
 use super::deletions::Deletions;
 use super::group::{Group, GroupNumber};
@@ -95,8 +96,8 @@ pub(crate) struct Stream {
     pub(crate) block_next: u64,
     pub(crate) groups: BTreeMap<Bytes, Group>,
     pub(crate) group_next: u64,
-    /// `false` only if no group has MAXBACKLOG. It saves appends a search, and is in no checkpoint.
-    pub(crate) may_have_bound: bool,
+    /// `None` only if no group has MAXBACKLOG.
+    pub(crate) bounds: Option<Box<Bounds>>,
     /// The last millisecond at which the stream exists.
     pub(crate) expires_ms: Option<u64>,
     /// The number that WATCH returned for the stream, if the stream hasn't changed since.
@@ -368,6 +369,9 @@ impl Stream {
     pub(crate) fn group_mut(&mut self, name: &[u8]) -> Option<&mut Group> {
         let (name, group) = self.groups.range_mut::<[u8], _>((bound(name), bound(name))).next()?;
         self.changed.list_group(name, group);
+        if let Some(bounds) = &mut self.bounds {
+            bounds.wake(name, group);
+        }
         Some(group)
     }
 
@@ -402,7 +406,10 @@ impl Stream {
 
     /// Removes a group. Returns whether it existed.
     pub(crate) fn drop_group(&mut self, name: &[u8]) -> bool {
-        let Some(group) = self.groups.remove(name) else { return false };
+        let Some((name, mut group)) = self.groups.remove_entry(name) else { return false };
+        if let Some(bounds) = &mut self.bounds {
+            bounds.wake(&name, &mut group);
+        }
         if group.stored {
             self.changed.dropped_prefixes.push(part_key::group_prefix(self.number, group.number));
         }

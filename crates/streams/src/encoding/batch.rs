@@ -1,19 +1,21 @@
 //! One Raft entry of a data shard.
 //!
 //! ```text
-//! version u8 | stamp | in 7: rules u8 | runs count | run ...
+//! version u8 | stamp | from 7 on: rules u8 | in 8: from and until ms of an outage | runs count | run ...
 //! run: node | incarnation count, random | first sequence | lowest unanswered | from 2 on: skips u8
-//!      | from 3 on: splits | in 7: seat, optional | commands count | command ...
+//!      | from 3 on: splits | from 7 on: seat, optional | commands count | command ...
 //! ```
 //! Version 2 is written only if a run skips sequence numbers, which needs format 7 of the cluster.
 //! Version 3 is written only for a shard that has been split, which needs format 7.
 //! Versions 4 and 5 switch the shard to rules V10 and V11, which need format 11.
 //! Version 6 switches it to rules V12, which needs format 12.
 //! Version 7 is written only if a run has a seat, which needs format 12, or to switch to later rules.
+//! Version 8 is written only after an outage, which needs format 14.
 
 use base::{Incarnation, NodeId};
 use bytes::Bytes;
 
+use crate::api::clock::Outage;
 use crate::api::command::{Command, Stamp};
 use crate::api::error::Fault;
 use crate::api::rules::Rules;
@@ -35,6 +37,8 @@ const VERSION_RULES_11: u8 = 5;
 const VERSION_RULES_12: u8 = 6;
 /// The version of a batch in which a run has a seat, or that begins rules after V12.
 const VERSION_SEATS: u8 = 7;
+/// The version of a batch that tells of an outage.
+const VERSION_OUTAGE: u8 = 8;
 
 /// The commands of one Raft entry. After decoding, their byte strings are slices of the entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,6 +47,8 @@ pub struct Batch {
     /// The shard takes over these rules before the first command, unless it has newer ones. A leader
     /// leaves the default here once its shard has the newest.
     pub rules: Rules,
+    /// The shard learns of it before the first command: see [`State::note_outage`](crate::State::note_outage).
+    pub outage: Option<Outage>,
     pub runs: Vec<CommandRun>,
 }
 
@@ -72,14 +78,21 @@ impl Batch {
         let mut buffer = Vec::with_capacity(OTHER_BYTES + bytes);
         buffer.put_u8(version);
         buffer.put_number(self.stamp.now_ms);
-        if version == VERSION_SEATS {
+        if version >= VERSION_SEATS {
             buffer.put_choice(&Rules::ALL, &self.rules);
+        }
+        if let Some(outage) = self.outage {
+            buffer.put_number(outage.from_ms);
+            buffer.put_number(outage.until_ms);
         }
         buffer.put_list(&self.runs, |to, run| put_run(to, run, version));
         Bytes::from(buffer)
     }
 
     fn version(&self) -> u8 {
+        if self.outage.is_some() {
+            return VERSION_OUTAGE;
+        }
         if self.runs.iter().any(|run| run.origin.seat.is_some()) {
             return VERSION_SEATS;
         }
@@ -99,18 +112,25 @@ impl Batch {
 
     /// Decodes the result of [`Batch::encode`]; any other bytes are a [`Fault`].
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {
-        let version = bytes.first().copied().filter(|it| (VERSION..=VERSION_SEATS).contains(it));
+        let version = bytes.first().copied().filter(|it| (VERSION..=VERSION_OUTAGE).contains(it));
         let version = version.unwrap_or(VERSION);
         Reader::decode(bytes, "batch", version, |from| {
             let stamp = Stamp { now_ms: from.number()? };
             let rules = match version {
-                VERSION_SEATS => from.choice(&Rules::ALL)?,
+                VERSION_SEATS | VERSION_OUTAGE => from.choice(&Rules::ALL)?,
                 VERSION_RULES_12 => Rules::V12,
                 VERSION_RULES_11 => Rules::V11,
                 VERSION_RULES_10 => Rules::V10,
                 _ => Rules::V1,
             };
-            let batch = Self { stamp, rules, runs: from.list(|from| read_run(from, version))? };
+            let outage = match version {
+                VERSION_OUTAGE => {
+                    Some(Outage { from_ms: from.number()?, until_ms: from.number()? })
+                }
+                _ => None,
+            };
+            let runs = from.list(|from| read_run(from, version))?;
+            let batch = Self { stamp, rules, outage, runs };
             // Each batch has one valid encoding.
             if batch.version() == version { Ok(batch) } else { Err(from.damaged("version")) }
         })
@@ -142,7 +162,7 @@ fn put_run(buffer: &mut Vec<u8>, run: &CommandRun, version: u8) {
     if version >= VERSION_SPLITS {
         buffer.put_number(run.splits.into());
     }
-    if version == VERSION_SEATS {
+    if version >= VERSION_SEATS {
         buffer.put_option(run.origin.seat, |to, seat| to.put_number(seat.0.into()));
     }
     buffer.put_list(&run.commands, put_command);
@@ -155,7 +175,7 @@ fn read_run(reader: &mut Reader, version: u8) -> Result<CommandRun, Fault> {
     let lowest_unanswered = reader.number()?;
     let skips = version >= VERSION_SKIPS && reader.bool()?;
     let splits = if version >= VERSION_SPLITS { reader.u16()? } else { 0 };
-    let seat = if version == VERSION_SEATS { reader.option(Reader::u16)? } else { None };
+    let seat = if version >= VERSION_SEATS { reader.option(Reader::u16)? } else { None };
     let origin = Origin { node, seat: seat.map(Seat), incarnation };
     let commands = reader.list(read_command)?;
     let run = CommandRun { origin, first, lowest_unanswered, skips, splits, commands };

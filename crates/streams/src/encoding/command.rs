@@ -3,8 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::api::command::{Appends, AutoClaim, Command, Nack, Step, Transaction};
-use crate::api::delivery::Fetch;
+use crate::api::command::{Appends, AutoClaim, Command, Nack, Receiver, Step, Transaction};
 use crate::api::error::Fault;
 use crate::api::policy::{PolicyPatch, RedriveRange, ReleasedPatch};
 use crate::api::scripting::Edition;
@@ -24,8 +23,8 @@ use super::policy_values::{
 use super::primitives::{Put, Reader};
 use super::query::{put_query, read_query};
 use super::reads::{
-    ReadTags, put_start, put_tagged_read, read_deferring_group_read, read_group_read,
-    read_limited_group_read, read_start,
+    ReadTags, put_fetch, put_start, put_tagged_read, read_call, read_deferring_group_read,
+    read_fetch, read_group_read, read_group_read_in_call, read_limited_group_read, read_start,
 };
 use super::restore::{put_piece, read_restore};
 use super::schedule::{put_cron_time, put_schedule, read_cron_time, read_schedule};
@@ -40,6 +39,7 @@ const READ_TAGS: ReadTags<Tag> = ReadTags {
     plain: Tag::ReadGroup,
     limited: Tag::ReadGroupLimited,
     deferring: Tag::ReadGroupDeferring,
+    in_call: Tag::ReadGroupInCall,
 };
 
 impl Command {
@@ -216,12 +216,7 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             put_retention(to, *retention);
             to.put_id(*from);
         }
-        Command::Fetch(fetch) => {
-            let tag = if fetch.defers_last { Tag::FetchDeferring } else { Tag::Fetch };
-            to.put_tagged(tag, &[&fetch.key, &fetch.group, &fetch.consumer]);
-            to.put_number(fetch.entries_max);
-            to.put_number(fetch.bytes_max);
-        }
+        Command::Fetch(fetch) => put_fetch(to, fetch),
         Command::Settle { key, group, settlements } => {
             to.put_tagged(Tag::Settle, &[key, group]);
             to.put_list(settlements, put_settlement);
@@ -357,6 +352,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         },
         Tag::Nack => Command::Nack(read_nack(from)?),
         Tag::ReadGroupLimited => Command::ReadGroup(read_limited_group_read(from)?),
+        Tag::ReadGroupInCall => Command::ReadGroup(read_group_read_in_call(from)?),
         Tag::ReadGroupDeferring => Command::ReadGroup(read_deferring_group_read(from)?),
         Tag::Transaction => Command::Transaction(read_transaction(from)?),
         Tag::Collection => Command::Collection { key: from.bytes()?, change: read_change(from)? },
@@ -425,14 +421,9 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             retention: read_retention(from)?,
             from: from.id()?,
         },
-        tag @ (Tag::Fetch | Tag::FetchDeferring) => Command::Fetch(Fetch {
-            key: from.bytes()?,
-            group: from.bytes()?,
-            consumer: from.bytes()?,
-            entries_max: from.number()?,
-            bytes_max: from.number()?,
-            defers_last: tag == Tag::FetchDeferring,
-        }),
+        Tag::Fetch => Command::Fetch(read_fetch(from, |_| Ok(Receiver::OwnReply))?),
+        Tag::FetchDeferring => Command::Fetch(read_fetch(from, |_| Ok(Receiver::SharedReply))?),
+        Tag::FetchInCall => Command::Fetch(read_fetch(from, read_call)?),
         Tag::Settle => Command::Settle {
             key: from.bytes()?,
             group: from.bytes()?,

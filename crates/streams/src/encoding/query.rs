@@ -14,7 +14,7 @@ use super::long_range::{put_range_rest, read_range_rest};
 use super::primitives::{Put, Reader};
 use super::reads::{
     ReadTags, put_read_limits, put_tagged_read, read_deferring_group_read, read_group_read,
-    read_limited_group_read, read_read_limits,
+    read_group_read_in_call, read_limited_group_read, read_read_limits,
 };
 use super::tags::QueryTag as Tag;
 
@@ -24,6 +24,7 @@ const READ_TAGS: ReadTags<Tag> = ReadTags {
     plain: Tag::WouldDeliver,
     limited: Tag::WouldDeliverLimited,
     deferring: Tag::WouldDeliverDeferring,
+    in_call: Tag::WouldDeliverInCall,
 };
 
 const STRING_ATTRIBUTES: [StringAttribute; 3] =
@@ -232,6 +233,7 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
         Tag::LastIds => Query::LastIds { keys: from.list(Reader::bytes)? },
         Tag::WouldDeliver => Query::WouldDeliver(read_group_read(from)?),
         Tag::WouldDeliverLimited => Query::WouldDeliver(read_limited_group_read(from)?),
+        Tag::WouldDeliverInCall => Query::WouldDeliver(read_group_read_in_call(from)?),
         Tag::WouldDeliverDeferring => Query::WouldDeliver(read_deferring_group_read(from)?),
         Tag::String => {
             Query::String { key: from.bytes()?, attribute: from.choice(&STRING_ATTRIBUTES)? }

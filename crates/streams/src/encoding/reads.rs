@@ -1,30 +1,81 @@
 //! The arguments of reads, as commands and queries encode them.
 
 use crate::api::command::GroupStart;
+use crate::api::delivery::Fetch;
 use crate::api::error::Fault;
-use crate::api::read::{ReadFrom, ReadGroup, ReadLimits};
+use crate::api::read::{CallId, ReadFrom, ReadGroup, ReadLimits, Receiver};
 
 use super::primitives::{Put, Reader};
+use super::tags::CommandTag;
 
-/// The tags of a group read's three forms.
+/// The tags of a group read's forms.
 pub(super) struct ReadTags<T> {
     pub(super) plain: T,
     /// With MAXCOUNT, MAXSIZE or CLAIM.
     pub(super) limited: T,
-    /// With [`ReadGroup::defers_last`], and the fields of the limited form.
+    /// With [`Receiver::SharedReply`], and the fields of the limited form.
     pub(super) deferring: T,
+    /// With the fields of the limited form, and the id of a call or 0.
+    pub(super) in_call: T,
 }
 
 /// Writes a group read in the oldest form that can express it.
 pub(super) fn put_tagged_read<T: Into<u8>>(to: &mut Vec<u8>, read: &ReadGroup, tags: ReadTags<T>) {
-    if !read.defers_last && !has_limits(read) {
+    if read.receiver == Receiver::OwnReply && !has_limits(read) {
         to.put_tag(tags.plain);
         return put_group_read(to, read);
     }
-    to.put_tag(if read.defers_last { tags.deferring } else { tags.limited });
+    to.put_tag(match read.receiver {
+        Receiver::OwnReply => tags.limited,
+        Receiver::SharedReply => tags.deferring,
+        Receiver::Call(_) => tags.in_call,
+    });
     put_group_read(to, read);
     put_read_limits(to, read.limits);
     to.put_option(read.claim_idle_ms, Put::put_number);
+    put_call(to, read.receiver);
+}
+
+pub(super) fn put_fetch(to: &mut Vec<u8>, fetch: &Fetch) {
+    let tag = match fetch.receiver {
+        Receiver::OwnReply => CommandTag::Fetch,
+        Receiver::SharedReply => CommandTag::FetchDeferring,
+        Receiver::Call(_) => CommandTag::FetchInCall,
+    };
+    to.put_tagged(tag, &[&fetch.key, &fetch.group, &fetch.consumer]);
+    to.put_number(fetch.entries_max);
+    to.put_number(fetch.bytes_max);
+    put_call(to, fetch.receiver);
+}
+
+pub(super) fn read_fetch(
+    from: &mut Reader,
+    read_receiver: fn(&mut Reader) -> Result<Receiver, Fault>,
+) -> Result<Fetch, Fault> {
+    Ok(Fetch {
+        key: from.bytes()?,
+        group: from.bytes()?,
+        consumer: from.bytes()?,
+        entries_max: from.number()?,
+        bytes_max: from.number()?,
+        receiver: read_receiver(from)?,
+    })
+}
+
+/// Writes nothing unless the receiver is a call.
+fn put_call(to: &mut Vec<u8>, receiver: Receiver) {
+    if let Receiver::Call(id) = receiver {
+        to.put_number(CallId::number(id));
+    }
+}
+
+pub(super) fn read_call(from: &mut Reader) -> Result<Receiver, Fault> {
+    Ok(Receiver::Call(CallId::of(from.number()?)))
+}
+
+pub(super) fn read_group_read_in_call(from: &mut Reader) -> Result<ReadGroup, Fault> {
+    let read = read_with_limits(from)?;
+    Ok(ReadGroup { receiver: read_call(from)?, ..read })
 }
 
 fn has_limits(read: &ReadGroup) -> bool {
@@ -37,7 +88,7 @@ pub(super) fn read_limited_group_read(from: &mut Reader) -> Result<ReadGroup, Fa
 }
 
 pub(super) fn read_deferring_group_read(from: &mut Reader) -> Result<ReadGroup, Fault> {
-    Ok(ReadGroup { defers_last: true, ..read_with_limits(from)? })
+    Ok(ReadGroup { receiver: Receiver::SharedReply, ..read_with_limits(from)? })
 }
 
 fn read_with_limits(from: &mut Reader) -> Result<ReadGroup, Fault> {
@@ -81,7 +132,7 @@ pub(super) fn read_group_read(from: &mut Reader) -> Result<ReadGroup, Fault> {
         limits: ReadLimits::default(),
         no_ack: from.bool()?,
         claim_idle_ms: None,
-        defers_last: false,
+        receiver: Receiver::OwnReply,
         streams: from.list(|from| {
             let key = from.bytes()?;
             let wanted = match from.u8()? {

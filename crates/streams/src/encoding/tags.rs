@@ -107,6 +107,8 @@ tags! {
         CronsDue = 205,
         AddEach = 206,
         PatchPolicy = 210,
+        ReadGroupInCall = 211,
+        FetchInCall = 212,
     }
 }
 
@@ -151,6 +153,7 @@ tags! {
         KeysAhead = 202,
         Reasons = 203,
         Blocker = 204,
+        WouldDeliverInCall = 210,
     }
 }
 

@@ -62,7 +62,7 @@ impl State {
         let stream = self.loaded(key)?;
         let needs_check = stream.value.is_some()
             || stream.is_expired(self.clock.now_ms)
-            || stream.may_have_bound
+            || stream.bounds.is_some()
             || stream.watched.is_some()
             || key.len() > NAME_BYTES_MAX;
         (!needs_check).then_some(stream.number)

@@ -126,13 +126,13 @@ impl State {
     }
 
     /// The shard clock from which a group read with CLAIM has a pending entry to claim in any of
-    /// its streams; `None` if no entry is pending. If the stream no longer has that entry, the read
+    /// its streams, as it looks at `now_ms`; `None` if no entry is pending. If the stream no longer has that entry, the read
     /// finds out, and the next call returns the time of another one. 0 if a stream is evicted: only
     /// a read can tell then.
-    pub fn claimable_ms(&self, read: &ReadGroup) -> Option<u64> {
+    pub fn claimable_ms(&self, read: &ReadGroup, now_ms: u64) -> Option<u64> {
         if self.names_evicted(read) {
             return Some(0);
         }
-        prospect::claimable_ms(self.at(self.clock.now_ms), read)
+        prospect::claimable_ms(self.at(self.clock.now_ms.max(now_ms)), read)
     }
 }

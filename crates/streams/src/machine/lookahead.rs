@@ -326,7 +326,7 @@ impl Forecast<'_> {
             }
             let due = redeliveries(group, ahead.state.rules, read, ahead.now_ms(), examined);
             self.add_entries(stream, due.into_iter().map(|(id, _)| id));
-            let mut scanned = count.min(group.room());
+            let mut scanned = group.room(ahead.state.rules, ahead.now_ms(), count);
             if group.is_ordered() {
                 self.add_blocked(
                     stream,
@@ -348,7 +348,8 @@ impl Forecast<'_> {
     /// Adds the blocked entries that a read of `count` entries needs.
     fn add_blocked(&mut self, stream: &Stream, group: &Group, count: u64, is_damaged: bool) {
         let Some(order) = &group.order else { return };
-        let mut count = count.min(order.ready_count());
+        let retries_count = if group.is_fair() { group.pending.len() as u64 } else { 0 };
+        let mut count = count.min(order.ready_count() + retries_count);
         if is_damaged && group.is_fair() {
             // Unapplied commands, and the read itself, may change whose turn it is.
             count += ORDER_SCAN_MAX;

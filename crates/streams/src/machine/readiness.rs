@@ -7,6 +7,9 @@ use crate::api::command::ReadGroup;
 use crate::api::policy::Fate;
 use crate::api::query::{After, Query};
 use crate::commands::prospect::would_deliver;
+use crate::data::calls::Offer;
+use crate::data::claim_order::ClaimPosition;
+use crate::data::deadlines::is_retry;
 use crate::data::rate::Allowance;
 use crate::data::section::Section;
 use crate::shard::listed::Listed;
@@ -19,14 +22,28 @@ pub enum Undelivered {
     Gone,
     /// The stream is evicted, so only a read can tell.
     Unknown,
-    /// The number of entries never delivered to the group that its controls may let through, which
-    /// may be too high, and of pending ones that its policy delivers again. Those that are due for
-    /// their last delivery count as `last` only. If RATE holds some back, it allows more at `more_ms`.
-    Entries { new: u64, due: u64, last: u64, more_ms: Option<u64> },
+    Entries(Deliverable),
 }
 
-impl Undelivered {
-    pub const NOTHING: Self = Self::Entries { new: 0, due: 0, last: 0, more_ms: None };
+/// The entries that a group would deliver.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Deliverable {
+    /// The entries never delivered to the group that its controls may let through. May be too high.
+    pub new: u64,
+    /// The pending entries that its policy delivers again, and not for the last time.
+    pub due: u64,
+    /// The last deliveries of entries that were only ever given back.
+    pub last: u64,
+    /// The last deliveries of entries that have timed out.
+    pub suspects: u64,
+    /// If RATE holds some back, when it allows more.
+    pub more_ms: Option<u64>,
+}
+
+impl Deliverable {
+    pub fn is_empty(&self) -> bool {
+        self.new == 0 && self.due == 0 && self.last == 0 && self.suspects == 0
+    }
 }
 
 impl State {
@@ -60,19 +77,31 @@ impl State {
     }
 
     /// The time at which the policy of a group delivers the next pending entry again, or at which
-    /// its pause ends.
+    /// its pause ends. With FAIRBY, also the time at which a delivery times out, which frees its place.
     pub fn next_due_ms(&self, key: &[u8], group: &[u8]) -> Option<u64> {
         // A stream with a policy or a pause is never evicted.
         let group = self.loaded(key)?.groups.get(group)?;
-        let next_ms = || group.deadlines(self.rules)?.next_ms(Fate::delivered(false));
-        group.paused_until_ms.or_else(next_ms)
+        group.paused_until_ms.or_else(|| {
+            let deadlines = group.deadlines(self.rules)?;
+            let freed_ms =
+                deadlines.next_timeout_ms().filter(|_| group.lines_up_retries(self.rules));
+            deadlines.next_ms(is_retry).into_iter().chain(freed_ms).min()
+        })
+    }
+
+    /// What a reader may get of a stream at `now_ms`.
+    pub fn offer(&self, key: &[u8], read: &ReadGroup, now_ms: u64) -> Offer {
+        let group = self.loaded(key).and_then(|stream| stream.groups.get(&read.group));
+        let of_group = group.map(|group| group.offer(self.rules, read.receiver, now_ms));
+        of_group.unwrap_or(Offer::without_calls(read.receiver))
     }
 
     /// How many of `count` entries a group would probably deliver if they were appended now.
     pub fn deliverable(&self, key: &[u8], group: &[u8], count: u64) -> u64 {
         let group = self.loaded(key).and_then(|stream| stream.groups.get(group));
-        let running = group.filter(|group| !group.is_paused(self.clock.now_ms));
-        running.map_or(0, |group| group.allowance(self.clock.now_ms, count.min(group.room())).count)
+        let now_ms = self.clock.now_ms;
+        let running = group.filter(|group| !group.is_paused(now_ms));
+        running.map_or(0, |it| it.allowance(now_ms, it.room(self.rules, now_ms, count)).count)
     }
 
     /// The entries of a stream that the readers of a group would get at `now_ms`, up to `max` of
@@ -86,16 +115,17 @@ impl State {
         };
         let Some(group) = stream.groups.get(group) else { return Undelivered::Gone };
         if group.is_paused(now_ms) {
-            return Undelivered::NOTHING;
+            return Undelivered::Entries(Deliverable::default());
         }
-        let count_due = |fates| {
-            group.deadlines(self.rules).map_or(0, |deadlines| {
-                let due = deadlines.due(fates, now_ms);
-                due.take(usize::try_from(max).unwrap_or(usize::MAX)).count() as u64
-            })
+        let places =
+            usize::try_from(group.free_places(self.rules, now_ms, max)).unwrap_or(usize::MAX);
+        let count_due = |choice: fn(Fate, ClaimPosition) -> bool| {
+            let deadlines = group.deadlines(self.rules);
+            deadlines.map_or(0, |it| it.due(choice, now_ms).take(places).count() as u64)
         };
-        let due = count_due(&[Fate::DeliverAgain]);
-        let last = count_due(&[Fate::DeliverLast]);
+        let due = count_due(|fate, _| fate == Fate::DeliverAgain);
+        let last = count_due(|fate, it| fate == Fate::DeliverLast && !it.is_suspect);
+        let suspects = count_due(|fate, it| fate == Fate::DeliverLast && it.is_suspect);
         let mut entries = 0;
         for section in stream.walk_from(group.last_id) {
             if entries >= max {
@@ -111,14 +141,15 @@ impl State {
                 _ => section.live(),
             };
         }
-        let new = group.new_count(entries).min(max);
+        let new = group.new_count(self.rules, now_ms, entries).min(max);
         // Not every reader takes every kind, so each gets the whole allowance.
-        let Allowance { count, grows_ms } = group.allowance(now_ms, new + due + last);
-        Undelivered::Entries {
+        let Allowance { count, grows_ms } = group.allowance(now_ms, new + due + last + suspects);
+        Undelivered::Entries(Deliverable {
             new: new.min(count),
             due: due.min(count),
             last: last.min(count),
+            suspects: suspects.min(count),
             more_ms: grows_ms,
-        }
+        })
     }
 }

@@ -15,6 +15,7 @@ use crate::api::policy::{Fate, Retention};
 use crate::api::rules::Rules;
 use crate::data::block::Blocks;
 use crate::data::budget::{BlockBudget, ReadBudget};
+use crate::data::deadlines::is_retry;
 use crate::data::group::Group;
 use crate::data::range::RangeRead;
 use crate::data::retention::{AGE_SLACK_MS, BLOCKS_MAX};
@@ -194,7 +195,9 @@ impl Search<'_> {
         if group.pending.len() == 0 || is_paused || self.view.is_dead_letter_blocked(group) {
             return Ok(ids);
         }
-        for (id, _) in deadlines.due(&[Fate::GiveUp], self.view.now_ms()).take(GIVEN_UP_MAX) {
+        for (id, _) in
+            deadlines.due(|fate, _| fate == Fate::GiveUp, self.view.now_ms()).take(GIVEN_UP_MAX)
+        {
             if stream.locate(self.blocks, id)?.is_some_and(|span| !self.copied.admit(&span)) {
                 break;
             }
@@ -208,7 +211,7 @@ impl Search<'_> {
     fn find_lost(&mut self, stream: &Stream) -> Result<(), Fault> {
         for (name, group) in &stream.groups {
             let Some(deadlines) = group.deadlines(self.view.rules()) else { continue };
-            let due = deadlines.due(&[Fate::DeliverAgain, Fate::DeliverLast], self.view.now_ms());
+            let due = deadlines.due(is_retry, self.view.now_ms());
             let parked = deadlines.parked(self.view.now_ms());
             let parked = parked.take_while(|_| group.waits_for_pending());
             let mut ids = Vec::new();

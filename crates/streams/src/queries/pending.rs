@@ -11,7 +11,8 @@ use crate::api::reply::{EntryRef, PendingEntry, PendingStatus, PendingSummary, R
 use crate::commands::context::Outcome;
 use crate::data::block::Blocks;
 use crate::data::budget::ReadBudget;
-use crate::data::group::{ConsumerNumber, Group, Owner};
+use crate::data::group::Group;
+use crate::data::pending::{ConsumerNumber, Owner};
 use crate::data::range::RangeRead;
 use crate::shard::view::View;
 

@@ -289,7 +289,7 @@ fn a_claim_skips_each_deleted_pending_entry_only_once() {
     shard.apply(STAMP, &Command::Trim { key: key(), trim: trim(10, false) });
     shard.evict();
     let claim = ReadGroup { claim_idle_ms: Some(5), ..read_group(1, ReadFrom::New) };
-    assert_eq!(shard.state.claimable_ms(&claim), Some(15));
+    assert_eq!(shard.state.claimable_ms(&claim, 0), Some(15));
     let later = Stamp { now_ms: 15 };
     let command = Command::ReadGroup(claim.clone());
     // Each read skips 1,001 deleted entries, also after the state was loaded.
@@ -303,10 +303,10 @@ fn a_claim_skips_each_deleted_pending_entry_only_once() {
     let Reply::PendingSummary(summary) = shard.answer(later, &summary) else { unreachable!() };
     assert_eq!(summary.total, 2500);
     // The first entry in the claim order exists now.
-    assert_eq!(shard.state.claimable_ms(&claim), Some(15));
+    assert_eq!(shard.state.claimable_ms(&claim, 0), Some(15));
     let rest = ReadGroup { count: 0, ..claim };
     shard.apply(later, &Command::ReadGroup(rest.clone()));
-    assert_eq!(shard.state.claimable_ms(&rest), Some(20));
+    assert_eq!(shard.state.claimable_ms(&rest, 0), Some(20));
 }
 
 #[test]

@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 17] = [
+const CHECKPOINTS: [&str; 18] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -154,6 +154,7 @@ const CHECKPOINTS: [&str; 17] = [
     "checkpoint_collections.txt",
     "checkpoint_dead_letter.txt",
     "checkpoint_quotas.txt",
+    "checkpoint_calls.txt",
 ];
 
 #[test]
@@ -174,6 +175,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_collections.txt", samples::collections::state());
     check_checkpoint("checkpoint_dead_letter.txt", super::defaults::with_dead_letter());
     check_checkpoint("checkpoint_quotas.txt", samples::quotas::state());
+    check_checkpoint("checkpoint_calls.txt", samples::rules_14::state());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {
@@ -233,6 +235,7 @@ fn a_damaged_checkpoint_is_a_fault_or_another_state_but_no_panic() {
     }
     damaged_checkpoints("checkpoint_controls.txt");
     damaged_checkpoints("checkpoint_quotas.txt");
+    damaged_checkpoints("checkpoint_calls.txt");
     damaged_checkpoints("checkpoint_collections.txt");
 }
 

@@ -165,7 +165,7 @@ fn no_blocked_reader_sleeps_on_because_its_stream_is_evicted() {
     assert!(!state.is_ready(&query("xread streams s 5-0")));
     assert!(state.is_ready(&Query::WouldDeliver(group_read())));
     assert_eq!(state.undelivered(b"s", b"g", 0, 10), Undelivered::Unknown);
-    assert_eq!(state.claimable_ms(&group_read()), Some(0));
+    assert_eq!(state.claimable_ms(&group_read(), 0), Some(0));
 }
 
 #[test]

@@ -25,6 +25,7 @@ mod random;
 mod replicas;
 mod restore;
 mod rules_10;
+mod rules_14;
 mod salvage;
 mod samples;
 mod scan;

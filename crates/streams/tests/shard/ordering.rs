@@ -97,7 +97,7 @@ impl Test {
     /// Whether the leader would wake a reader.
     fn has_work(&self) -> bool {
         let found = self.replicas[0].state.undelivered(b"s", b"g", self.now_ms, 10);
-        !matches!(found, Undelivered::Entries { new: 0, due: 0, last: 0, .. })
+        !matches!(found, Undelivered::Entries(entries) if entries.is_empty())
     }
 
     fn is_paused(&self) -> bool {

@@ -6,8 +6,8 @@ use streams::ShardSettings;
 use streams::Texts;
 use streams::command::{
     Add, AddId, AutoClaim, Claim, Command, Delivered, ExpireCondition, ExpireTime, GroupStart,
-    Keep, Nack, NackMode, Producer, ReadFrom, ReadGroup, ReadLimits, References, Step as Taken,
-    Transaction, Trim,
+    Keep, Nack, NackMode, Producer, ReadFrom, ReadGroup, ReadLimits, Receiver, References,
+    Step as Taken, Transaction, Trim,
 };
 use streams::query::{After, KeyAttribute, Query};
 
@@ -180,7 +180,7 @@ impl Script {
             (self.key(), from)
         };
         ReadGroup {
-            defers_last: false,
+            receiver: Receiver::OwnReply,
             group: self.group(),
             consumer: self.consumer(),
             count: self.count(),

@@ -13,16 +13,17 @@ pub(crate) mod rules_10;
 pub(crate) mod rules_11;
 mod rules_12;
 mod rules_13;
-mod rules_14;
+pub(crate) mod rules_14;
 pub(crate) mod scheduled;
 mod scripting;
 pub(crate) mod strings;
 
 use base::{EntryId, Incarnation, NodeId};
 use bytes::Bytes;
+use streams::clock::Outage;
 use streams::command::{
     Add, AddId, AutoClaim, Claim, Command, Delivered, GroupStart, Keep, Nack, NackMode, Producer,
-    ReadFrom, ReadGroup, ReadLimits, References, Stamp, Trim,
+    ReadFrom, ReadGroup, ReadLimits, Receiver, References, Stamp, Trim,
 };
 use streams::error::Refusal;
 use streams::id::StreamNumber;
@@ -192,7 +193,7 @@ fn newer_commands() -> Vec<Command> {
 
 fn read_group() -> ReadGroup {
     ReadGroup {
-        defers_last: false,
+        receiver: Receiver::OwnReply,
         group: b("workers"),
         consumer: b("alice"),
         count: 10,
@@ -279,6 +280,7 @@ pub(crate) fn queries() -> Vec<Query> {
         collections::queries(),
         rules_13::queries(),
         quotas::queries(),
+        rules_14::queries(),
     ]
     .concat()
 }
@@ -499,15 +501,21 @@ pub(crate) fn batches() -> Vec<Batch> {
     let seat = Some(streams::Seat(200));
     let seated = CommandRun { origin: Origin { seat, ..origin() }, ..empty.clone() };
     vec![
-        Batch { stamp, rules: Rules::V1, runs: vec![run, empty.clone()] },
+        Batch { stamp, rules: Rules::V1, outage: None, runs: vec![run, empty.clone()] },
         Batch::default(),
-        Batch { stamp, rules: Rules::V1, runs: vec![skipping, empty.clone()] },
-        Batch { stamp, rules: Rules::V10, runs: vec![empty.clone()] },
-        Batch { stamp, rules: Rules::V11, runs: vec![empty.clone()] },
-        Batch { stamp, rules: Rules::V12, runs: vec![empty.clone()] },
-        Batch { stamp, rules: Rules::V12, runs: vec![empty.clone(), seated] },
-        Batch { stamp, rules: Rules::V13, runs: vec![empty.clone()] },
-        Batch { stamp, rules: Rules::V14, runs: vec![empty] },
+        Batch { stamp, rules: Rules::V1, outage: None, runs: vec![skipping, empty.clone()] },
+        Batch { stamp, rules: Rules::V10, outage: None, runs: vec![empty.clone()] },
+        Batch { stamp, rules: Rules::V11, outage: None, runs: vec![empty.clone()] },
+        Batch { stamp, rules: Rules::V12, outage: None, runs: vec![empty.clone()] },
+        Batch { stamp, rules: Rules::V12, outage: None, runs: vec![empty.clone(), seated] },
+        Batch { stamp, rules: Rules::V13, outage: None, runs: vec![empty.clone()] },
+        Batch { stamp, rules: Rules::V14, outage: None, runs: vec![empty.clone()] },
+        Batch {
+            stamp,
+            rules: Rules::V1,
+            outage: Some(Outage { from_ms: 5, until_ms: 300 }),
+            runs: vec![empty],
+        },
     ]
 }
 

@@ -13,9 +13,9 @@ use base::EntryId;
 use bytes::Bytes;
 use streams::ShardSettings;
 use streams::command::{
-    Add, AddId, AutoClaim, Claim, Command, Delivered, ExpireCondition, ExpireTime, GroupStart,
-    Keep, Nack, NackMode, Producer, ReadFrom, ReadGroup, ReadLimits, References, Step, Transaction,
-    Trim,
+    Add, AddId, AutoClaim, CallId, Claim, Command, Delivered, ExpireCondition, ExpireTime,
+    GroupStart, Keep, Nack, NackMode, Producer, ReadFrom, ReadGroup, ReadLimits, Receiver,
+    References, Step, Transaction, Trim,
 };
 use streams::error::Refusal;
 use streams::query::{After, KeyAttribute, Query};
@@ -38,6 +38,15 @@ pub(crate) fn command(line: &str) -> Command {
 pub(crate) struct Words(VecDeque<String>);
 
 impl Words {
+    /// `deferslast`, or `call` with its id or 0.
+    fn receiver(&mut self) -> Receiver {
+        match self.after("call", Self::number) {
+            Some(number) => Receiver::Call(CallId::of(number)),
+            None if self.take("deferslast") => Receiver::SharedReply,
+            None => Receiver::OwnReply,
+        }
+    }
+
     pub(crate) fn new(line: &str) -> Self {
         Self(line.split_whitespace().map(|word| word.replace("\"\"", "")).collect())
     }
@@ -331,7 +340,7 @@ impl Words {
             limits: self.limits(),
             no_ack: self.take("noack"),
             claim_idle_ms: self.after("claim", Self::number),
-            defers_last: self.take("deferslast"),
+            receiver: self.receiver(),
             streams: self.streams(|position| match position {
                 ">" => ReadFrom::New,
                 id => ReadFrom::History(id_of(id, 0)),

@@ -18,16 +18,18 @@ use std::path::{Path, PathBuf};
 use super::script::{self, Request, Words};
 use super::stored::Stored;
 use bytes::Bytes;
+use streams::clock::Outage;
 use streams::command::{Add, AddId, Command, Stamp};
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::{Rules, Texts, UpkeepPosition};
 
 /// Scripts that pin what later rules do otherwise, with the first such rules.
-const CHANGED_BY: [(&str, Rules); 3] = [
+const CHANGED_BY: [(&str, Rules); 4] = [
     ("before_rules_12.txt", Rules::V12),
     ("order_removals.txt", Rules::V12),
     ("defaults_idle.txt", Rules::V13),
+    ("max_pending.txt", Rules::V14),
 ];
 
 #[derive(Default)]
@@ -67,10 +69,16 @@ impl Runner {
                 10 => Rules::V10,
                 12 => Rules::V12,
                 13 => Rules::V13,
+                14 => Rules::V14,
                 number => panic!("no rules {number}"),
             };
             self.shard.state.adopt_rules(rules.max(self.rules_min));
             return line.to_owned();
+        }
+        if words.take("outage") {
+            let outage = Outage { from_ms: words.number(), until_ms: self.now_ms };
+            self.shard.state.note_outage(outage);
+            return "noted".to_owned();
         }
         if words.take("lost") {
             return self.lost(words.bytes());
@@ -167,9 +175,16 @@ fn scripts_get_the_expected_replies() {
         let (got, expected) = run_file(&path, false, Rules::V10);
         let changed_by = CHANGED_BY.iter().find(|(name, _)| path.ends_with(name));
         let is_same = |rules: &Rules| changed_by.is_none_or(|(_, first)| rules < first);
-        for rules in [Rules::V10, Rules::V11, Rules::V12, Rules::V13].into_iter().filter(is_same) {
+        for rules in
+            [Rules::V10, Rules::V11, Rules::V12, Rules::V13, Rules::V14].into_iter().filter(is_same)
+        {
             let evicted = run_file(&path, true, rules).0;
-            assert_eq!(evicted, got, "{} with streams evicted, {rules:?}", path.display());
+            let differs = evicted.lines().zip(got.lines()).enumerate().find(|(_, (a, b))| a != b);
+            assert!(
+                evicted == got,
+                "{} with streams evicted, {rules:?}: {differs:?}",
+                path.display()
+            );
         }
         if got == expected {
             continue;

@@ -35,6 +35,9 @@ fn run(steps: &[Step]) -> Result<(), String> {
         if at == steps.len() * 3 / 4 {
             replicas.adopt_rules(streams::Rules::V13);
         }
+        if at == steps.len() * 4 / 5 {
+            replicas.adopt_rules(streams::Rules::V14);
+        }
         let done = match step {
             Step::Command(now_ms, command) => replicas.apply(Stamp { now_ms: *now_ms }, command),
             Step::Query(now_ms, query) => replicas.answer(Stamp { now_ms: *now_ms }, query),

@@ -11,7 +11,7 @@ use shard_api::problem::Diagnosis;
 use shard_api::settings::Settings;
 use shard_api::{
     Bus, ClusterView, NodeStatus, Outcome, Pending, Pipeline, ProposeError, ReadAnswer,
-    ReplicaCount, ReplyMemory, Shards, Subscription, Wait,
+    ReplicaCount, ReplyMemory, Shards, StopDelays, Subscription, Wait,
 };
 use streams::command::{Command, Stamp};
 use streams::defaults::PrefixDefaults;
@@ -50,6 +50,7 @@ pub struct FakeShards {
     placement: Option<fn(&[u8]) -> ShardId>,
     clock: Arc<ManualClock>,
     bus: Bus,
+    stop_delays: StopDelays,
     reply_memory: ReplyMemory,
     counts: watch::Sender<Counts>,
     inner: Mutex<Inner>,
@@ -84,6 +85,7 @@ impl FakeShards {
             map: ShardMap::new(count).expect("the number of shards is allowed"),
             placement: None,
             clock,
+            stop_delays: StopDelays::default(),
             bus: Bus::alone(),
             reply_memory: ReplyMemory::new(u64::MAX),
             counts: watch::Sender::default(),
@@ -405,6 +407,10 @@ impl Shards for FakeShards {
 
     fn change_defaults(&self, change: DefaultsChange) -> PendingDefaults<bool> {
         Box::pin(std::future::ready(self.apply_defaults(&change)))
+    }
+
+    fn stop_delays(&self) -> &StopDelays {
+        &self.stop_delays
     }
 
     fn bus(&self) -> Option<&Bus> {

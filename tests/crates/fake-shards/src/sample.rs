@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use base::{EntryId, ManualClock};
 use streams::Texts;
-use streams::command::{Add, AddId, Command, GroupStart, ReadFrom, ReadGroup, ReadLimits, Stamp};
+use streams::command::{
+    Add, AddId, Command, GroupStart, ReadFrom, ReadGroup, ReadLimits, Receiver, Stamp,
+};
 
 use crate::FakeShards;
 
@@ -41,7 +43,7 @@ fn contents() -> Vec<Command> {
         limits: ReadLimits::default(),
         no_ack: false,
         claim_idle_ms: None,
-        defers_last: false,
+        receiver: Receiver::OwnReply,
         streams: vec![("s".into(), ReadFrom::New)],
     };
     vec![

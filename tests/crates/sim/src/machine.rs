@@ -223,6 +223,8 @@ impl Process {
         let stopping = async move {
             node.hand_over().await;
             stop.cancel();
+            let finished = Shards::stop_delays(&*node).ended();
+            drop(tokio::time::timeout(Duration::from_secs(10), finished).await);
             node.stop().await;
         };
         self.gate.run(stopping).await;

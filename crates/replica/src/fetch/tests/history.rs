@@ -193,7 +193,7 @@ pub(super) fn apply_all(
         commands,
         ..CommandRun::default()
     };
-    let batch = Batch { rules: Rules::V11, runs: vec![run], ..Batch::default() };
+    let batch = Batch { rules: Rules::V11, outage: None, runs: vec![run], ..Batch::default() };
     let index = replica.applied().map_or(0, |applied| applied.index) + 1;
     let payload = EntryPayload::Normal(Proposal(batch.encode()));
     let applied = replica.apply(Entry { log_id: log_id(1, index), payload }, true).unwrap();

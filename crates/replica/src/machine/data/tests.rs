@@ -387,7 +387,8 @@ fn a_costly_log_entry_leaves_its_further_transactions_for_the_next_one() {
     let runs = vec![run(1, vec![add, copy]), run(2, vec![Command::Void, transaction])];
     for (rules, answered) in [(Rules::V12, 2), (Rules::V13, 1)] {
         let mut data = StoredData::new();
-        let proposal = Batch { rules, runs: runs.clone(), ..Batch::default() }.encode();
+        let proposal =
+            Batch { rules, outage: None, runs: runs.clone(), ..Batch::default() }.encode();
         assert_eq!(data.apply(&proposal).runs[1].len(), answered);
         assert_eq!(data.apply(&proposal).runs[1].len(), 2);
     }

@@ -5,7 +5,7 @@ use futures::FutureExt;
 use shard_api::Pipeline;
 use shard_api::{Pending, ReadAnswer};
 use streams::Texts;
-use streams::command::{Add, AddId};
+use streams::command::{Add, AddId, Receiver};
 use streams::query::Query;
 
 use super::handle::PENDING_OVERHEAD_BYTES;
@@ -287,7 +287,7 @@ fn the_size_of_a_query_includes_every_name_in_it() {
         limits: streams::command::ReadLimits::default(),
         no_ack: false,
         claim_idle_ms: None,
-        defers_last: false,
+        receiver: Receiver::OwnReply,
         streams: Vec::new(),
     };
     let start = base::EntryId::MIN;

@@ -42,9 +42,9 @@ pub(super) enum Input<'a, R> {
     /// A standing read has this reply; `None` if its outcome is unknown.
     Finished(ProposedRead, Option<Reply<Entry>>),
     /// Time has passed.
-    Tick(Stamp),
+    Tick,
     /// The time of [`LeaderWaits::next_alarm_ms`] has come.
-    Alarm(Stamp),
+    Alarm,
     /// This node no longer leads; the given one may.
     Deposed(Option<NodeId>),
 }
@@ -61,6 +61,7 @@ pub(super) enum Action<R> {
 pub(super) struct View<'a> {
     pub(super) state: &'a State,
     pub(super) now: Instant,
+    pub(super) stamp: Stamp,
     pub(super) connection_of: &'a dyn Fn(NodeId) -> Connection,
 }
 
@@ -141,6 +142,8 @@ impl<R> LeaderWaits<R> {
 
     pub(super) fn step(&mut self, view: &View<'_>, input: Input<'_, R>) -> Vec<Action<R>> {
         let state = view.state;
+        let now_ms = view.stamp.now_ms;
+        self.registry.set_time(now_ms);
         self.pass_over_absent(view);
         match input {
             Input::Message { from, message, reply_to } => {
@@ -153,11 +156,11 @@ impl<R> LeaderWaits<R> {
             }
             Input::Appending(counts) => self.expect_entries(state, counts),
             Input::Finished(read, reply) => self.finish(state, &read, reply),
-            Input::Tick(stamp) => {
-                self.registry.time_passed(state, stamp.now_ms);
+            Input::Tick => {
+                self.registry.time_passed(state, now_ms);
                 self.expire(view);
             }
-            Input::Alarm(stamp) => self.registry.ring_alarms(state, stamp.now_ms),
+            Input::Alarm => self.registry.ring_alarms(state, now_ms),
             Input::Deposed(leader) => {
                 let nodes = std::mem::replace(self, Self::new()).nodes;
                 let polls = nodes.into_values().filter_map(|node| node.poll);

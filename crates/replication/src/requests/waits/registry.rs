@@ -11,7 +11,7 @@ use base::NodeId;
 use bytes::Bytes;
 use streams::command::ReadGroup;
 use streams::query::Query;
-use streams::{State, Undelivered};
+use streams::{Deliverable, Offer, State, Undelivered};
 
 /// Identifies a wait: the client's node, and the id that this node gave the wait.
 pub(crate) type WaitId = (NodeId, u64);
@@ -39,11 +39,15 @@ struct Queue {
     promised: BTreeMap<Place, u64>,
     /// When the group's RATE allows entries that it holds back.
     alarm_ms: Option<u64>,
+    /// Whether a reader was passed over for the state of its call, which time alone can change.
+    has_passed_over: bool,
 }
 
 /// All waits on a shard.
 #[derive(Default)]
 pub(crate) struct Registry {
+    /// The leader's time. A reader that is woken by an earlier time might find nothing, again and again.
+    now_ms: u64,
     next: Place,
     waits: BTreeMap<Place, Wait>,
     places: BTreeMap<WaitId, Place>,
@@ -58,6 +62,20 @@ pub(crate) struct Registry {
 }
 
 impl Registry {
+    pub(crate) fn set_time(&mut self, now_ms: u64) {
+        self.now_ms = now_ms;
+    }
+
+    fn now_ms(&self, state: &State) -> u64 {
+        self.now_ms.max(state.clock().now_ms)
+    }
+
+    /// What the reader in a place may get of a stream. `None` for a read without a group.
+    fn offer(&self, state: &State, key: &[u8], place: Place, now_ms: u64) -> Option<Offer> {
+        let Query::WouldDeliver(read) = &self.waits[&place].query else { return None };
+        Some(state.offer(key, read, now_ms))
+    }
+
     /// Adds a wait behind all others. It may be woken at once.
     pub(crate) fn add(&mut self, state: &State, id: WaitId, query: Query) {
         self.remove(state, id);
@@ -166,8 +184,10 @@ impl Registry {
         for name in self.queues_of_key(key) {
             let (_, Some(group)) = &name else { continue };
             let mut left = state.deliverable(key, group, count);
-            let standing =
-                self.idle(&self.queues[&name]).take_while(|it| stands(self.waits[it].id));
+            let offer = |place: &Place| self.offer(state, key, *place, self.now_ms(state));
+            let idle = self.idle(&self.queues[&name]);
+            let able = idle.filter(|place| offer(place).is_some_and(|it| it.entries_max > 0));
+            let standing = able.take_while(|it| stands(self.waits[it].id));
             let readers: Vec<Place> = standing.take(left as usize).collect();
             for (others, place) in (0..readers.len() as u64).rev().zip(readers) {
                 let wait = &self.waits[&place];
@@ -191,11 +211,12 @@ impl Registry {
     /// by the policy of their group. Also those of a group whose pause is over.
     pub(crate) fn time_passed(&mut self, state: &State, now_ms: u64) {
         if state.has_upkeep() {
-            let is_due = |(key, group): &&QueueName| {
+            let is_due = |((key, group), queue): &(&QueueName, &Queue)| {
                 let due_ms = group.as_ref().and_then(|group| state.next_due_ms(key, group));
-                due_ms.is_some_and(|due_ms| due_ms <= now_ms)
+                queue.has_passed_over || due_ms.is_some_and(|due_ms| due_ms <= now_ms)
             };
-            let due: Vec<QueueName> = self.queues.keys().filter(is_due).cloned().collect();
+            let due =
+                Vec::from_iter(self.queues.iter().filter(is_due).map(|(name, _)| name.clone()));
             due.iter().for_each(|name| self.wake_for_entries(state, name, now_ms));
         }
         for place in self.claims.clone() {
@@ -247,7 +268,7 @@ impl Registry {
 
     /// Wakes the readers in these queues for whom there is something.
     fn wake_ready(&mut self, state: &State, names: &[QueueName]) {
-        let now_ms = state.clock().now_ms;
+        let now_ms = self.now_ms(state);
         names.iter().for_each(|name| self.wake_for_entries(state, name, now_ms));
         // Each reader once, however many streams it names: `may_claim` checks all of them.
         let claiming: BTreeSet<Place> =
@@ -270,10 +291,14 @@ impl Registry {
             }
             Some(group) => match state.undelivered(key, group, now_ms, UNDELIVERED_MAX) {
                 Undelivered::Gone | Undelivered::Unknown => queue.waiting.iter().copied().collect(),
-                Undelivered::Entries { new, due, last, more_ms } => {
-                    let served = self.first_served(queue, new, due, last);
-                    if more_ms.is_some() {
-                        self.set_alarm(name, more_ms);
+                Undelivered::Entries(entries) => {
+                    let offer = |place| self.offer(state, key, place, now_ms);
+                    let (served, has_passed_over) = self.first_served(queue, entries, offer);
+                    self.queues
+                        .entry(name.clone())
+                        .and_modify(|it| it.has_passed_over = has_passed_over);
+                    if entries.more_ms.is_some() {
+                        self.set_alarm(name, entries.more_ms);
                     }
                     served
                 }
@@ -306,39 +331,37 @@ impl Registry {
             queue
                 .is_some_and(|it| it.waiting.contains(&place) && self.promises(it).next().is_none())
         };
-        let at_ms = claim(&wait.query).and_then(|read| state.claimable_ms(read));
+        let at_ms = claim(&wait.query).and_then(|read| state.claimable_ms(read, now_ms));
         wait.queues.iter().all(is_first) && at_ms.is_some_and(|at_ms| at_ms <= now_ms)
     }
 
-    /// The first readers in line, as many as the entries suffice for after those already promised:
-    /// `new` ones, `due` ones that the group's policy delivers again, and `last` ones, each of which
-    /// takes a reader of its own. Readers with NOACK or CLAIM get new ones only.
-    fn first_served(&self, queue: &Queue, new: u64, due: u64, last: u64) -> Vec<Place> {
+    /// The first readers in line, as many as the entries suffice for after those already promised, and
+    /// whether a reader was passed over because it is offered nothing.
+    fn first_served(
+        &self,
+        queue: &Queue,
+        mut left: Deliverable,
+        offer: impl Fn(Place) -> Option<Offer>,
+    ) -> (Vec<Place>, bool) {
         let promised = self.promises(queue).fold(0, u64::saturating_add);
-        let mut new = new.saturating_sub(promised.saturating_sub(due));
-        let mut due = due.saturating_sub(promised);
-        let mut last = last.saturating_sub(self.promises(queue).count() as u64);
+        let woken_count = self.promises(queue).count() as u64;
+        left.new = left.new.saturating_sub(promised.saturating_sub(left.due));
+        left.due = left.due.saturating_sub(promised);
+        left.last = left.last.saturating_sub(woken_count.saturating_sub(left.suspects));
+        left.suspects = left.suspects.saturating_sub(woken_count);
         let mut served = Vec::new();
+        let mut has_passed_over = false;
         for place in self.idle(queue) {
-            if new == 0 && due == 0 && last == 0 {
+            if left.is_empty() {
                 break;
             }
-            let query = &self.waits[&place].query;
-            if last > 0 && takes_last(query) {
-                last -= 1;
-                served.push(place);
-                continue;
-            }
-            let wanted = entries_wanted(query);
-            let due_taken = if takes_due(query) { due.min(wanted) } else { 0 };
-            let new_taken = new.min(wanted - due_taken);
-            if due_taken + new_taken > 0 {
+            let Some(offer) = offer(place) else { continue };
+            has_passed_over |= offer.entries_max == 0;
+            if take_share(&mut left, &self.waits[&place].query, offer) {
                 served.push(place);
             }
-            new -= new_taken;
-            due -= due_taken;
         }
-        served
+        (served, has_passed_over)
     }
 
     fn wake(&mut self, place: Place) {
@@ -384,9 +407,29 @@ fn takes_due(query: &Query) -> bool {
     }
 }
 
-/// Whether the reader also gets an entry's last delivery.
-fn takes_last(query: &Query) -> bool {
-    takes_due(query) && matches!(query, Query::WouldDeliver(read) if !read.defers_last)
+/// Takes from `left` what a reader would get, and returns whether that is anything. A last delivery that
+/// must be alone takes a reader of its own. Readers with NOACK or CLAIM get new entries only.
+fn take_share(left: &mut Deliverable, query: &Query, offer: Offer) -> bool {
+    let wanted = entries_wanted(query).min(offer.entries_max);
+    let take = |count: &mut u64, most: u64| {
+        let taken = most.min(*count);
+        *count -= taken;
+        taken
+    };
+    let mut taken = 0;
+    if takes_due(query) {
+        if offer.takes_suspect && take(&mut left.suspects, 1) > 0 {
+            return true;
+        }
+        if offer.takes_last && !offer.shares_last && take(&mut left.last, 1) > 0 {
+            return true;
+        }
+        if offer.takes_last {
+            taken += take(&mut left.last, wanted);
+        }
+        taken += take(&mut left.due, wanted - taken);
+    }
+    taken + take(&mut left.new, wanted - taken) > 0
 }
 
 /// How many entries of a stream the reader may take.
@@ -401,7 +444,8 @@ fn entries_wanted(query: &Query) -> u64 {
 mod tests {
     use base::EntryId;
     use streams::command::{
-        Add, AddId, Command, GroupStart, ReadFrom, ReadGroup, ReadLimits, References, Stamp,
+        Add, AddId, Command, GroupStart, ReadFrom, ReadGroup, ReadLimits, Receiver, References,
+        Stamp,
     };
     use streams::controls::Pause;
     use streams::delivery::{Action, Fetch, Token};
@@ -735,7 +779,10 @@ mod tests {
         shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });
         (1..=2).for_each(|ms| shard.add_entry("s", ms));
         shard.apply(&Command::ReadGroup(read("c", 10)));
-        shard.wait(1, Query::WouldDeliver(ReadGroup { defers_last: true, ..read("c", 10) }));
+        shard.wait(
+            1,
+            Query::WouldDeliver(ReadGroup { receiver: Receiver::SharedReply, ..read("c", 10) }),
+        );
         (2..=4).for_each(|id| shard.wait(id, in_group(10)));
         shard.waits.time_passed(&shard.state, 101);
         assert_eq!(shard.woken(), [2, 3]);
@@ -783,7 +830,7 @@ mod tests {
                     consumer: key("c"),
                     entries_max: 10,
                     bytes_max: u64::MAX,
-                    defers_last: false,
+                    receiver: Receiver::OwnReply,
                 }));
                 (1..=2).for_each(|id| shard.wait(id, in_group(1)));
                 assert_eq!(shard.woken(), [], "{controls:?}");
@@ -835,7 +882,7 @@ mod tests {
     fn undelivered_entries_are_counted_across_blocks_and_deletions() {
         let mut shard = Shard::with_group();
         (1..=250).for_each(|ms| shard.add_entry("s", ms));
-        let new = |new| Undelivered::Entries { new, due: 0, last: 0, more_ms: None };
+        let new = |new| Undelivered::Entries(Deliverable { new, ..Deliverable::default() });
         let left = |shard: &Shard| shard.state.undelivered(b"s", b"g", 1, 1000);
         assert_eq!(left(&shard), new(250));
         assert_eq!(shard.state.undelivered(b"s", b"g", 1, 7), new(7));

@@ -107,13 +107,13 @@ impl WaitServer {
             self.waits.next_alarm_ms().map(|ms| ms.saturating_sub(self.clock.stamp().now_ms));
         // Even a sleep of no time is pending at first, so steady requests would keep it from ending.
         if alarm == Some(0) {
-            return Some(self.step(Input::Alarm(self.clock.stamp())));
+            return Some(self.step(Input::Alarm));
         }
         let alarm =
             OptionFuture::from(alarm.map(|ms| tokio::time::sleep(Duration::from_millis(ms))));
         Some(tokio::select! {
             biased;
-            _ = self.tick.tick(), if !self.waits.is_idle() => self.step(Input::Tick(self.clock.stamp())),
+            _ = self.tick.tick(), if !self.waits.is_idle() => self.step(Input::Tick),
             Some(()) = alarm => Vec::new(),
             Some(events) = self.events.next() => self.step(Input::Applied(&events)),
             Some((read, reply)) = self.proposed.next() => self.step(Input::Finished(read, reply)),
@@ -171,7 +171,12 @@ impl WaitServer {
     /// start of its wait.
     fn step_with(&mut self, data: &Data, input: Input<'_, ReplyTo>) -> Vec<Action<ReplyTo>> {
         let connection_of = &|node| connection_of(&self.router, node);
-        let view = View { state: data.state(), now: Instant::now(), connection_of };
+        let view = View {
+            state: data.state(),
+            now: Instant::now(),
+            stamp: self.clock.stamp(),
+            connection_of,
+        };
         let actions = self.waits.step(&view, input);
         self.wants_events.store(!self.waits.is_idle(), Ordering::SeqCst);
         actions

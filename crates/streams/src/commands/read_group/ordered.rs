@@ -2,6 +2,7 @@
 //! now, then those ahead of the group. An entry ahead whose key is taken becomes blocked.
 //!
 //! With FAIRBY the steps are swapped: every entry ahead becomes blocked, and then the keys take turns.
+//! In its turn a key delivers a retry, if it has one that is due.
 
 use base::EntryId;
 
@@ -10,16 +11,18 @@ use crate::api::error::Fault;
 use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX};
 use crate::data::block::RawEntry;
 use crate::data::budget::BlockBudget;
-use crate::data::group::Pending;
+use crate::data::claim_order::Turn;
 use crate::data::order::Stage;
+use crate::data::pending::Pending;
 
 use super::super::claim::admits_entry;
-use super::Reader;
+use super::retries::Retried;
+use super::{Delivered, Reader, first_delivery};
 
 /// How far one read of one stream has come.
-struct OrderedRead {
-    no_ack: bool,
-    delivered: Vec<EntryId>,
+struct OrderedRead<'a> {
+    read: &'a ReadGroup,
+    delivered: Vec<Delivered>,
     entries_max: u64,
     /// How many more entries the read may look at without delivering them.
     scans_left: u64,
@@ -27,20 +30,20 @@ struct OrderedRead {
 }
 
 impl Reader<'_> {
-    /// Delivers up to `entries_max` entries for the first time, at most one or PERKEY of each key unless the
+    /// Delivers up to `entries_max` entries, at most one or PERKEY of each key unless the
     /// read has NOACK.
     pub(super) fn deliver_in_order(
         &mut self,
         read: &ReadGroup,
         entries_max: u64,
-    ) -> Result<Vec<EntryId>, Fault> {
+    ) -> Result<Vec<Delivered>, Fault> {
         let mut blocks = BlockBudget::of_streams(self.streams);
         let scans_max = (ORDER_SCAN_MAX / self.streams as u64).max(1);
         let scans =
             self.group.read_unknown_keys(self.stream, self.blocks, &mut blocks, scans_max)?;
         self.keys_read += scans as usize;
         let mut progress = OrderedRead {
-            no_ack: read.no_ack,
+            read,
             delivered: Vec::new(),
             entries_max,
             scans_left: scans_max - scans,
@@ -60,7 +63,7 @@ impl Reader<'_> {
         Ok(progress.delivered)
     }
 
-    fn deliver_in_turns(&mut self, progress: &mut OrderedRead) -> Result<(), Fault> {
+    fn deliver_in_turns(&mut self, progress: &mut OrderedRead<'_>) -> Result<(), Fault> {
         // The search has its own budget, so that it leaves some for the delivery.
         let mut search = OrderedRead {
             delivered: Vec::new(),
@@ -79,17 +82,21 @@ impl Reader<'_> {
         self.deliver_ready(progress)
     }
 
-    fn may_go_on(&self, progress: &OrderedRead) -> bool {
+    fn may_go_on(&self, progress: &OrderedRead<'_>) -> bool {
         let has_enough = progress.delivered.len() as u64 >= progress.entries_max;
         !has_enough && progress.scans_left > 0 && !self.budget.is_spent()
     }
 
-    /// Delivers blocked entries whose keys are free.
-    fn deliver_ready(&mut self, progress: &mut OrderedRead) -> Result<(), Fault> {
+    /// Delivers blocked entries whose keys are free, and retries whose turn has come.
+    fn deliver_ready(&mut self, progress: &mut OrderedRead<'_>) -> Result<(), Fault> {
         while self.may_go_on(progress)
-            && let Some(id) = self.group.order_mut().first_ready()
+            && let Some(id) = self.next_ready()
             && admits_entry(self.stream, self.blocks, id, &mut progress.blocks)?
         {
+            if let Some(pending) = self.group.pending.get(&id).copied() {
+                self.retry_in_turn(progress, id, &pending)?;
+                continue;
+            }
             // Under rules V1 a removal leaves its blocked entries in the order.
             if !self.stream.still_contains(self.blocks, id)? {
                 self.group.lose_blocked(&[id]);
@@ -100,18 +107,56 @@ impl Reader<'_> {
                 break;
             }
             self.group.order_mut().end_turn();
-            if progress.no_ack {
+            if progress.read.no_ack {
                 self.group.order_mut().remove(id, Stage::Blocked)
             } else {
                 self.group.set_pending(id, Pending::of(self.consumer, self.now_ms, 1))
             }
-            progress.delivered.push(id);
+            progress.delivered.push(first_delivery(progress.read, id));
+        }
+        Ok(())
+    }
+
+    fn next_ready(&mut self) -> Option<EntryId> {
+        let blocked = self.group.order_mut().first_ready();
+        match self.group.order_mut().first_retry() {
+            Some(retry) if blocked.is_none() || !self.group.yield_once(self.rules, retry) => {
+                Some(retry)
+            }
+            Some(_) | None => blocked,
+        }
+    }
+
+    /// Uses the turn of a key for its retry. If this read can't deliver it, a later one does.
+    fn retry_in_turn(
+        &mut self,
+        progress: &mut OrderedRead<'_>,
+        id: EntryId,
+        pending: &Pending,
+    ) -> Result<(), Fault> {
+        let Self { rules, now_ms, .. } = *self;
+        let fate = match progress.read.claim_idle_ms {
+            Some(min_idle_ms) => self.group.fate_on_claim(rules, id, pending, min_idle_ms, now_ms),
+            None if progress.read.no_ack => None,
+            None => {
+                self.group.deadlines(rules).and_then(|it| it.fate_at(pending.position(id), now_ms))
+            }
+        };
+        self.group.order_mut().end_turn();
+        self.free_places = self.group.free_places(rules, now_ms, 1);
+        match fate.map_or(Ok(Retried::NoRoom), |fate| self.retry(progress.read, id, fate))? {
+            Retried::Delivered(entry) => progress.delivered.push(entry),
+            Retried::Removed => progress.scans_left -= 1,
+            Retried::NoRoom => {
+                self.group.set_turn(id, Turn::Granted);
+                progress.entries_max -= 1;
+            }
         }
         Ok(())
     }
 
     /// Moves the group on, and delivers or blocks each entry that it passes.
-    fn read_ahead(&mut self, progress: &mut OrderedRead) -> Result<(), Fault> {
+    fn read_ahead(&mut self, progress: &mut OrderedRead<'_>) -> Result<(), Fault> {
         let Self { stream, blocks, .. } = *self;
         let Some(start) = self.group.last_id.next() else { return Ok(()) };
         let mut passed = Vec::new();
@@ -132,13 +177,13 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn may_read_ahead(&self, progress: &OrderedRead) -> bool {
+    fn may_read_ahead(&self, progress: &OrderedRead<'_>) -> bool {
         self.may_go_on(progress) && self.group.may_block()
     }
 
     /// Delivers or blocks the next entry. Returns `false` if the reply has no room for it, which
     /// spends the read's budget.
-    fn pass(&mut self, entry: &RawEntry<'_>, progress: &mut OrderedRead) -> bool {
+    fn pass(&mut self, entry: &RawEntry<'_>, progress: &mut OrderedRead<'_>) -> bool {
         let id = entry.id;
         let key = self.group.key_of(entry);
         if self.group.is_fair() || self.group.order_mut().is_taken(key) {
@@ -152,13 +197,13 @@ impl Reader<'_> {
             return false;
         }
         self.budget.charge_texts(entry.texts_count as u64);
-        if !progress.no_ack {
+        if !progress.read.no_ack {
             self.group.set_pending(id, Pending::of(self.consumer, self.now_ms, 1));
         }
-        if !progress.no_ack || self.group.pending.get(&id).is_some() {
+        if !progress.read.no_ack || self.group.pending.get(&id).is_some() {
             self.group.order_mut().insert(id, key, Stage::Pending);
         }
-        progress.delivered.push(id);
+        progress.delivered.push(first_delivery(progress.read, id));
         true
     }
 }

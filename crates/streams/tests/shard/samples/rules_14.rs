@@ -1,10 +1,13 @@
 //! Samples of what format 14 adds.
 
-use streams::command::Command;
+use streams::clock::Outage;
+use streams::command::{CallId, Command, ReadGroup, Receiver, Stamp};
 use streams::error::Refusal;
 use streams::policy::PolicyOption;
+use streams::query::Query;
 use streams::reply::Reply;
 use streams::scripting::{Edition, Effect, Script};
+use streams::{NoBlocks, Rules, State};
 
 use crate::script::command;
 
@@ -18,6 +21,8 @@ pub(super) fn commands() -> Vec<Command> {
         format!("xgroup setpolicy s g deadletter {{s}}d{}", options.concat())
     });
     let lines = Vec::from_iter([patch].into_iter().chain(lone_dead_letters));
+    let in_calls = ["fetch s g ann 10 call 0", "fetch s g ann 10 call 300"].map(command);
+    let in_calls = in_calls.into_iter().chain([Command::ReadGroup(read_in_call())]);
     let script = Script {
         program: "program".into(),
         keys: Vec::new(),
@@ -27,7 +32,42 @@ pub(super) fn commands() -> Vec<Command> {
         edition: Edition::Fourth,
         channels: None,
     };
-    lines.iter().map(|line| command(line)).chain([Command::Script(script)]).collect()
+    lines
+        .iter()
+        .map(|line| command(line))
+        .chain([Command::Script(script)])
+        .chain(in_calls)
+        .collect()
+}
+
+fn read_in_call() -> ReadGroup {
+    ReadGroup { receiver: Receiver::Call(CallId::of(300)), ..super::read_group() }
+}
+
+pub(super) fn queries() -> Vec<Query> {
+    vec![Query::WouldDeliver(read_in_call())]
+}
+
+/// A group with a stalled call, a grace period, a promise, a removed entry and a retry in line.
+pub(crate) fn state() -> State {
+    let mut state = State::new();
+    state.adopt_rules(Rules::V14);
+    let lines = [
+        (1, "ensure s g 0 ackwait 100 maxdeliver 3 deadletter {s}d fairby k"),
+        (1, "xadd s 1 k a"),
+        (1, "xadd s 2 k a"),
+        (1, "xadd s 3 k b"),
+        (1, "fetch s g ann 10 call 0"),
+        (2, "xdel s 3"),
+        (200, "fetch s g bob 1 call 0"),
+        (201, "xextend s g bob 1"),
+        (202, "xgroup patch s g ack_wait_ms ackwait 50"),
+    ];
+    for (now_ms, line) in lines {
+        state.apply(&NoBlocks, Stamp { now_ms }, &command(line)).unwrap();
+    }
+    state.note_outage(Outage { from_ms: 210, until_ms: 900 });
+    state
 }
 
 pub(super) fn replies<E>() -> Vec<Reply<E>> {

@@ -17,7 +17,7 @@ impl Words {
                 consumer: self.bytes(),
                 entries_max: self.number(),
                 bytes_max: self.after("bytes", Self::number).unwrap_or(u64::MAX),
-                defers_last: self.take("deferslast"),
+                receiver: self.receiver(),
             }),
             "settle" => Command::Settle {
                 key,

@@ -119,7 +119,7 @@ fn deliveries_text(count: u64) -> String {
 mod tests {
     use base::EntryId;
     use bytes::Bytes;
-    use streams::command::{Add, Command, GroupStart, Stamp};
+    use streams::command::{Add, Command, GroupStart, Receiver, Stamp};
     use streams::controls::Pause;
     use streams::delivery::Fetch;
     use streams::query::Query;
@@ -154,7 +154,7 @@ mod tests {
             consumer: "ann".into(),
             entries_max: 1,
             bytes_max: 999,
-            defers_last: false,
+            receiver: Receiver::OwnReply,
         };
         state.apply(&NoBlocks, stamp, &Command::Fetch(fetch)).unwrap();
     }

@@ -1,0 +1,307 @@
+//! A group, its consumers and its pending entries in a checkpoint. Numbers are LEB128.
+//!
+//! ```text
+//! group           1 to 8 | name | last id | entries read? | next consumer number | in 1: its consumers
+//!                 | from 3 on: policy? | count | number of a deleted consumer ...
+//!                 | from 4 on: lost entries | in 5: the end of its pause, ms
+//!                 | in 6: the end of its pause? | key and id of its last dead letter
+//!                 | from 7 on: the end of its pause? | its last dead letter? | entries ahead
+//!                 | in 8: count | stalled call ... | last settlement ms | grace?
+//!   grace         count | start of an outage, ms ... | end ms
+//!   policy        as in `encoding/policy_values.rs`
+//! consumer chunk  1 | count | consumer ...
+//!   consumer      number | name | seen ms | active ms?
+//! pending chunk   1 to 4 | count | pending ...
+//!   pending       ms − previous | seq (− previous where ms is the same) | from 2 on: flags u8
+//!                 | consumer, or turn if released | delivered ms | deliveries
+//!                 | from 3 on: the number in its token, or 0
+//!                 | in 4: its call, or 0 | marks u8 | turn u8 | promised ms
+//!   flags         1: the entry was deleted; 2: XNACK released it. Version 1 has neither
+//! ```
+
+use std::num::NonZeroU64;
+use std::sync::Arc;
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::error::Fault;
+use crate::api::read::CallId;
+use crate::data::calls::STALLED_MAX;
+use crate::data::claim_order::{Promise, Turn};
+use crate::data::grace::{Grace, OUTAGES_MAX};
+use crate::data::group::{Consumer, Group, GroupNumber};
+use crate::data::pending::{ConsumerNumber, Marks, Owner, Pending};
+use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::{put_policy, read_policy};
+
+use super::order_values::{put_id_after, read_id_after};
+use super::values::{VERSION, version_of};
+
+/// The version of a group whose consumers are in chunks. In version 1 the group contains them.
+const VERSION_CHUNKED: u8 = 2;
+/// The version of a group with a policy, or with deleted consumers that have entries to give back.
+const VERSION_POLICY: u8 = 3;
+/// The version of a group that has lost entries. It has the fields for a policy, too.
+const VERSION_LOSSES: u8 = 4;
+/// The version of a group with a pause. It has the fields of version 4.
+const VERSION_PAUSE: u8 = 5;
+/// The version of a group that knows its last dead letter.
+const VERSION_DEAD_LETTER: u8 = 6;
+/// The version of a group with MAXBACKLOG that has entries ahead.
+const VERSION_BACKLOG: u8 = 7;
+/// The version of a group with calls or a grace period.
+const VERSION_CALLS: u8 = 8;
+
+/// The version of a pending chunk in which an entry has a flag.
+const VERSION_FLAGS: u8 = 2;
+/// The version of a pending chunk in which an entry has a token. It has flags, too.
+const VERSION_TOKENS: u8 = 3;
+/// The version of a pending chunk in which an entry has anything of rules V14.
+const VERSION_MARKS: u8 = 4;
+
+pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
+    let version = if group.has_calls_or_grace() {
+        VERSION_CALLS
+    } else if group.ahead_count > 0 {
+        VERSION_BACKLOG
+    } else if group.last_dead_letter.is_some() {
+        VERSION_DEAD_LETTER
+    } else if group.paused_until_ms.is_some() {
+        VERSION_PAUSE
+    } else if group.lost_count > 0 {
+        VERSION_LOSSES
+    } else if group.policy.is_some() || !group.leaving.is_empty() {
+        VERSION_POLICY
+    } else {
+        VERSION_CHUNKED
+    };
+    let mut to = vec![version];
+    to.put_bytes(name);
+    to.put_id(group.last_id);
+    to.put_option(group.entries_read, Put::put_number);
+    to.put_number(group.consumer_next);
+    if version >= VERSION_POLICY {
+        to.put_option(group.policy.as_deref(), put_policy);
+        let leaving: Vec<ConsumerNumber> = group.leaving.iter().copied().collect();
+        to.put_list(&leaving, |to, number| to.put_number(number.0));
+    }
+    if version >= VERSION_LOSSES {
+        to.put_number(group.lost_count);
+    }
+    if version >= VERSION_BACKLOG {
+        to.put_option(group.paused_until_ms, Put::put_number);
+        to.put_option(group.last_dead_letter.as_deref(), put_dead_letter);
+        to.put_number(group.ahead_count);
+    } else if let Some(letter) = &group.last_dead_letter {
+        to.put_option(group.paused_until_ms, Put::put_number);
+        put_dead_letter(&mut to, letter);
+    } else if let Some(until_ms) = group.paused_until_ms {
+        to.put_number(until_ms);
+    }
+    if version >= VERSION_CALLS {
+        put_calls_and_grace(&mut to, group);
+    }
+    Bytes::from(to)
+}
+
+pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, Group), Fault> {
+    let version = version_of(value, VERSION_CALLS);
+    Reader::decode(value, "group", version, |from| {
+        let name = Bytes::copy_from_slice(&from.bytes()?);
+        let mut group = Group {
+            number,
+            last_id: from.id()?,
+            entries_read: from.option(Reader::number)?,
+            consumer_next: from.number()?,
+            stored: true,
+            ..Group::default()
+        };
+        if version >= VERSION_POLICY {
+            group.policy = from.option(read_policy)?.map(Arc::new);
+            let leaving = from.list(|from| from.number().map(ConsumerNumber))?;
+            group.leaving = leaving.into_iter().collect();
+        }
+        if version >= VERSION_LOSSES {
+            group.lost_count = from.number()?;
+        }
+        if version >= VERSION_BACKLOG {
+            group.paused_until_ms = from.option(Reader::number)?;
+            group.last_dead_letter = from.option(read_dead_letter)?;
+            group.ahead_count = from.number()?;
+        } else if version == VERSION_DEAD_LETTER {
+            group.paused_until_ms = from.option(Reader::number)?;
+            group.last_dead_letter = Some(read_dead_letter(from)?);
+        } else if version == VERSION_PAUSE {
+            group.paused_until_ms = Some(from.number()?);
+        } else if version == VERSION_LOSSES && group.lost_count == 0 {
+            return Err(from.damaged("a group with losses has none"));
+        }
+        if version >= VERSION_CALLS {
+            read_calls_and_grace(from, &mut group)?;
+        }
+        if version < VERSION_CHUNKED {
+            // Group and consumers count as changed, so the next checkpoint writes both in the new
+            // version.
+            group.changed = true;
+            for (number, consumer) in from.list(read_consumer)? {
+                let new = group.names.insert(consumer.name.clone(), number).is_none();
+                if group.consumers.insert(number, consumer).is_some() || !new {
+                    return Err(from.damaged("consumer twice"));
+                }
+            }
+        }
+        Ok((name, group))
+    })
+}
+
+pub(super) fn put_calls_and_grace(to: &mut Vec<u8>, group: &Group) {
+    let calls = group.calls.as_deref();
+    to.put_list(calls.map_or(&[], |it| &it.stalled[..]), |to, call| to.put_number(call.0.get()));
+    to.put_number(calls.map_or(0, |calls| calls.worked_ms));
+    to.put_option(group.grace.as_deref(), |to, grace| {
+        to.put_list(&grace.outages_from_ms, |to, from_ms| to.put_number(*from_ms));
+        to.put_number(grace.until_ms);
+    });
+}
+
+fn read_calls_and_grace(from: &mut Reader, group: &mut Group) -> Result<(), Fault> {
+    let calls = group.calls.get_or_insert_default();
+    calls.stalled =
+        from.list(|from| CallId::of(from.number()?).ok_or_else(|| from.damaged("call")))?;
+    calls.worked_ms = from.number()?;
+    let grace = from.option(|from| {
+        Ok(Grace { outages_from_ms: from.list(Reader::number)?, until_ms: from.number()? })
+    })?;
+    let outages_count = grace.as_ref().map_or(0, |grace| grace.outages_from_ms.len());
+    if calls.stalled.len() > STALLED_MAX || outages_count > OUTAGES_MAX {
+        return Err(from.damaged("too many stalled calls or outages"));
+    }
+    group.grace = grace.map(Box::new);
+    Ok(())
+}
+
+fn put_dead_letter(to: &mut Vec<u8>, (key, id): &(Bytes, EntryId)) {
+    to.put_bytes(key);
+    to.put_id(*id);
+}
+
+fn read_dead_letter(from: &mut Reader) -> Result<Box<(Bytes, EntryId)>, Fault> {
+    Ok(Box::new((Bytes::copy_from_slice(&from.bytes()?), from.id()?)))
+}
+
+pub(crate) fn put_consumer_chunk(chunk: &[(ConsumerNumber, Consumer)]) -> Bytes {
+    let mut to = vec![VERSION];
+    to.put_list(chunk, |to, (number, consumer)| {
+        to.put_number(number.0);
+        to.put_bytes(&consumer.name);
+        to.put_number(consumer.seen_ms);
+        to.put_option(consumer.active_ms, Put::put_number);
+    });
+    Bytes::from(to)
+}
+
+pub(crate) fn read_consumer_chunk(value: &Bytes) -> Result<Vec<(ConsumerNumber, Consumer)>, Fault> {
+    Reader::decode(value, "consumer chunk", VERSION, |from| from.list(read_consumer))
+}
+
+fn read_consumer(from: &mut Reader) -> Result<(ConsumerNumber, Consumer), Fault> {
+    let number = ConsumerNumber(from.number()?);
+    let consumer = Consumer {
+        name: Bytes::copy_from_slice(&from.bytes()?),
+        seen_ms: from.number()?,
+        active_ms: from.option(Reader::number)?,
+        ..Consumer::default()
+    };
+    Ok((number, consumer))
+}
+
+/// The flags of a pending entry, in chunks that have any.
+const DELETED: u8 = 1;
+const RELEASED: u8 = 2;
+
+fn flags_of(pending: &Pending) -> u8 {
+    let is_released = matches!(pending.owner, Owner::Released { .. });
+    u8::from(pending.entry_deleted) * DELETED + u8::from(is_released) * RELEASED
+}
+
+pub(crate) fn put_pending_chunk(chunk: &[(EntryId, Pending)]) -> Bytes {
+    let needed = |(_, pending): &(EntryId, Pending)| match (pending.token, flags_of(pending)) {
+        _ if pending.needs_rules_14() => VERSION_MARKS,
+        (Some(_), _) => VERSION_TOKENS,
+        (None, 0) => VERSION,
+        (None, _) => VERSION_FLAGS,
+    };
+    let version = chunk.iter().map(needed).max().unwrap_or(VERSION);
+    let mut to = vec![version];
+    let mut previous = EntryId::MIN;
+    to.put_list(chunk, |to, (id, pending)| {
+        put_id_after(to, previous, *id);
+        if version >= VERSION_FLAGS {
+            to.put_u8(flags_of(pending));
+        }
+        to.put_number(match pending.owner {
+            Owner::Consumer(number) => number.0,
+            Owner::Released { turn } => turn,
+        });
+        to.put_number(pending.delivered_ms);
+        to.put_number(pending.deliveries);
+        if version >= VERSION_TOKENS {
+            to.put_number(pending.token.map_or(0, NonZeroU64::get));
+        }
+        if version >= VERSION_MARKS {
+            put_marks(to, pending);
+        }
+        previous = *id;
+    });
+    Bytes::from(to)
+}
+
+pub(crate) fn read_pending_chunk(value: &Bytes) -> Result<Vec<(EntryId, Pending)>, Fault> {
+    let version = version_of(value, VERSION_MARKS);
+    Reader::decode(value, "pending chunk", version, |from| {
+        let mut previous = EntryId::MIN;
+        let items = from.list(|from| {
+            previous = read_id_after(from, previous)?;
+            let flags = if version >= VERSION_FLAGS { from.u8()? } else { 0 };
+            if flags > DELETED + RELEASED {
+                return Err(from.damaged("flags of a pending entry"));
+            }
+            let number = from.number()?;
+            let owner = match flags & RELEASED {
+                0 => Owner::Consumer(ConsumerNumber(number)),
+                _ => Owner::Released { turn: number },
+            };
+            let mut pending = Pending::new(owner, from.number()?, from.number()?);
+            pending.entry_deleted = flags & DELETED != 0;
+            if version >= VERSION_TOKENS {
+                pending.token = NonZeroU64::new(from.number()?);
+            }
+            if version >= VERSION_MARKS {
+                read_marks(from, &mut pending)?;
+            }
+            Ok((previous, pending))
+        })?;
+        Ok(items)
+    })
+}
+
+/// Whether a pending chunk has anything of rules V14.
+pub(super) fn has_marks(pending_chunk: &Bytes) -> bool {
+    pending_chunk.first() == Some(&VERSION_MARKS)
+}
+
+pub(super) fn put_marks(to: &mut Vec<u8>, pending: &Pending) {
+    to.put_number(CallId::number(pending.call));
+    to.put_u8(pending.marks.bits());
+    to.put_choice(&Turn::ALL, &pending.turn);
+    to.put_number(pending.promise.0.into());
+}
+
+fn read_marks(from: &mut Reader, pending: &mut Pending) -> Result<(), Fault> {
+    pending.call = CallId::of(from.number()?);
+    pending.marks = Marks::from_bits(from.u8()?).ok_or_else(|| from.damaged("marks"))?;
+    pending.turn = from.choice(&Turn::ALL)?;
+    pending.promise = Promise(from.u32()?);
+    Ok(())
+}

@@ -1,0 +1,199 @@
+//! The pending entries that a read delivers again: those that are due or that its CLAIM reaches, and
+//! the consumer's own in a read of its history.
+
+use base::EntryId;
+
+use crate::api::command::ReadGroup;
+use crate::api::error::Fault;
+use crate::api::policy::Fate;
+use crate::api::reply::PreviousDelivery;
+use crate::data::budget::BlockBudget;
+use crate::data::losses::Losses;
+use crate::data::pending::{Mark, Pending};
+use crate::data::range::entries_max;
+use crate::data::resp_size;
+
+use super::super::claim::admits_entry;
+use super::super::prospect::{has_new, history, is_ahead, redeliveries, scans_max, unlined};
+use super::{Delivered, Reader};
+
+/// What a read has done with a pending entry that it came to.
+pub(super) enum Retried {
+    Delivered(Delivered),
+    /// The entry is gone, was given up, or comes again as a new one.
+    Removed,
+    /// The reply or MAXPENDING has no room for it.
+    NoRoom,
+}
+
+impl Reader<'_> {
+    /// Claims pending entries of any consumer for this one.
+    pub(super) fn deliver_again(
+        &mut self,
+        read: &ReadGroup,
+        mut entries_max: u64,
+    ) -> Result<Vec<Delivered>, Fault> {
+        let Self { rules, now_ms, .. } = *self;
+        for (id, _) in unlined(self.group, rules, read, now_ms) {
+            self.group.line_up(id);
+            self.keys_read += 1;
+        }
+        let candidates = redeliveries(self.group, rules, read, now_ms, scans_max(entries_max));
+        let has_rival = !candidates.is_empty()
+            && !self.group.is_fair()
+            && has_new(self.stream, self.group, rules, now_ms);
+        let mut blocks = BlockBudget::of_streams(self.streams);
+        let mut delivered = Vec::new();
+        for (id, fate) in candidates {
+            if fate != Fate::GiveUp && self.group.needs_turn(rules, id) {
+                continue;
+            }
+            if has_rival
+                && (delivered.len() as u64) < entries_max
+                && self.group.yield_once(rules, id)
+            {
+                entries_max -= 1;
+            }
+            let enough = delivered.len() as u64 >= entries_max || self.budget.is_spent();
+            if enough || !admits_entry(self.stream, self.blocks, id, &mut blocks)? {
+                break;
+            }
+            match self.retry(read, id, fate)? {
+                Retried::Delivered(entry) => delivered.push(entry),
+                Retried::Removed => {}
+                Retried::NoRoom => break,
+            }
+        }
+        self.budget.charge_blocks(blocks.bytes);
+        Ok(delivered)
+    }
+
+    /// Deals with a pending entry that is due, or that the read's CLAIM reaches.
+    pub(super) fn retry(
+        &mut self,
+        read: &ReadGroup,
+        id: EntryId,
+        fate: Fate,
+    ) -> Result<Retried, Fault> {
+        let Some(before) = self.group.pending.get(&id).copied() else {
+            return Ok(Retried::Removed);
+        };
+        if !self.stream.still_contains(self.blocks, id)? {
+            self.forget(read, id);
+            return Ok(Retried::Removed);
+        }
+        if fate == Fate::GiveUp {
+            self.exhausted.push(self.group.exhaust(id, before.deliveries, self.now_ms));
+            return Ok(Retried::Removed);
+        }
+        if is_ahead(self.group, self.rules, id) {
+            // The entry comes again as a new one. If it stayed pending, it could fill MAXPENDING, and
+            // the group would never reach it.
+            if self.group.waits_for_pending() {
+                self.group.drop_pending(id);
+            }
+            return Ok(Retried::Removed);
+        }
+        let idle_ms = before.idle_ms(self.now_ms);
+        let deliveries = before.deliveries;
+        if !self.redeliver(id, before, fate, resp_size::previous(idle_ms, deliveries))? {
+            return Ok(Retried::NoRoom);
+        }
+        self.group.set_active(self.consumer, self.now_ms);
+        Ok(Retried::Delivered((id, Some(PreviousDelivery { idle_ms, deliveries }))))
+    }
+
+    /// Deals with a pending entry that would be delivered again, but that the stream no longer has.
+    fn forget(&mut self, read: &ReadGroup, id: EntryId) {
+        if read.claim_idle_ms.is_none() || self.group.strict_deadlines(self.rules).is_some() {
+            self.group.lose_pending(id, Losses::under(self.rules));
+        } else if id <= self.stream.last_id {
+            // As in Redis it stays pending. An id above the last one may still be added.
+            self.group.mark_deleted(id);
+        }
+    }
+
+    pub(super) fn deliver_history(
+        &mut self,
+        read: &ReadGroup,
+        after: EntryId,
+    ) -> Result<Vec<Delivered>, Fault> {
+        let entries_max = self.limit_to(entries_max(read.count, 1));
+        let mut blocks = BlockBudget::of_streams(self.streams);
+        let mut delivered = Vec::new();
+        let has_policy = self.group.strict_deadlines(self.rules).is_some();
+        let scans_max = if has_policy { scans_max(entries_max) } else { entries_max as usize };
+        let mut ids = Vec::new();
+        for id in history(self.group, self.consumer, after).take(scans_max) {
+            if !admits_entry(self.stream, self.blocks, id, &mut blocks)? {
+                break;
+            }
+            ids.push(id);
+        }
+        for id in ids {
+            if delivered.len() as u64 >= entries_max {
+                break;
+            }
+            if !self.stream.still_contains(self.blocks, id)? {
+                // As in Redis, the reply has the id without fields.
+                if !self.admit(id, 0)? {
+                    break;
+                }
+                delivered.push((id, None));
+                if has_policy {
+                    self.group.lose_pending(id, Losses::Counted);
+                }
+                continue;
+            }
+            let Some(pending) = self.group.pending.get(&id).copied() else { continue };
+            match self.group.fate_on_claim(self.rules, id, &pending, 0, self.now_ms) {
+                None => {}
+                Some(Fate::GiveUp) => {
+                    self.exhausted.push(self.group.exhaust(id, pending.deliveries, self.now_ms));
+                }
+                Some(fate @ (Fate::DeliverAgain | Fate::DeliverLast)) => {
+                    // The caller continues behind the last id that it got, so nothing is passed over.
+                    if !self.redeliver(id, pending, fate, 0)? {
+                        break;
+                    }
+                    delivered.push((id, None));
+                }
+            }
+        }
+        self.budget.charge_blocks(blocks.bytes);
+        Ok(delivered)
+    }
+
+    /// Records one more delivery of a pending entry, which takes `more_bytes` beside the entry. One that
+    /// must be alone ends the read. Returns `false`, and changes nothing, if there is no room for it.
+    fn redeliver(
+        &mut self,
+        id: EntryId,
+        before: Pending,
+        fate: Fate,
+        more_bytes: u64,
+    ) -> Result<bool, Fault> {
+        let is_alone = self.offer.isolates(fate, before.is_suspect());
+        let fits = self.offer.takes(fate, before.is_suspect())
+            && !(is_alone && self.budget.has_delivered());
+        let mut free_places = self.free_places;
+        if !fits
+            || !self.group.take_place(self.rules, id, self.now_ms, &mut free_places)
+            || !self.admit(id, more_bytes)?
+        {
+            return Ok(false);
+        }
+        self.free_places = free_places;
+        let mut pending =
+            Pending::of(self.consumer, self.now_ms, before.counted_deliveries().saturating_add(1));
+        if is_alone {
+            self.has_last = true;
+            self.budget.end();
+        } else if fate == Fate::DeliverLast && pending.deliveries > 1 {
+            pending = pending.with(Mark::SharedLast);
+        }
+        self.group.hand_over(self.rules, id, pending);
+        self.redelivered += 1;
+        Ok(true)
+    }
+}

@@ -1,0 +1,70 @@
+//! Keeps retries from crowding out other entries.
+//!
+//! With FAIRBY, a retry that is due joins the queue of its key, and uses one of that key's turns. In any
+//! group, an entry that keeps failing lets a new one go first before each further retry.
+
+use base::EntryId;
+use base::planted::{Bug, is_planted};
+
+use crate::api::policy::Fate;
+use crate::api::rules::Rules;
+
+use super::claim_order::{ClaimPosition, Turn};
+use super::group::Group;
+use super::order::Key;
+use super::pending::{Mark, Pending};
+
+/// After this many deliveries, each retry of an entry yields to a new one.
+const YIELDS_AFTER: u64 = 2;
+
+impl Group {
+    /// Whether retries go through the line of keys.
+    pub(crate) fn lines_up_retries(&self, rules: Rules) -> bool {
+        rules >= Rules::V14 && self.is_fair() && !is_planted(Bug::RetrySkipsLine)
+    }
+
+    /// Whether an entry in this position needs a turn before it is delivered again. Only for a group
+    /// that [keeps marks](Group::keeps_marks).
+    pub(super) fn awaits_turn(&self, position: ClaimPosition) -> bool {
+        self.lines_up_retries(Rules::V14) && position.turn != Turn::Granted
+    }
+
+    /// Whether a due entry can only be delivered in its key's turn. One without a key has left the
+    /// stream, or is ahead of the group.
+    pub(crate) fn needs_turn(&self, rules: Rules, id: EntryId) -> bool {
+        self.lines_up_retries(rules)
+            && self.key_in_order(id).is_some()
+            && self.pending.get(&id).is_some_and(|pending| pending.turn != Turn::Granted)
+    }
+
+    /// Puts a due entry into the queue of its key, if that is known.
+    pub(crate) fn line_up(&mut self, id: EntryId) {
+        if let Some(Key::Hash(_)) = self.key_in_order(id) {
+            self.set_turn(id, Turn::Awaited);
+        }
+    }
+
+    pub(crate) fn set_turn(&mut self, id: EntryId, turn: Turn) {
+        if self.pending.get(&id).is_some_and(|pending| pending.turn != turn) {
+            self.change_pending(id, |pending| Pending { turn, ..pending });
+        }
+    }
+
+    /// Whether a due entry lets a new one go first. It does so once for each retry.
+    pub(crate) fn yield_once(&mut self, rules: Rules, id: EntryId) -> bool {
+        let deadlines = self.marked_deadlines(rules);
+        let yields = self.pending.get(&id).zip(deadlines).is_some_and(|(pending, deadlines)| {
+            pending.deliveries >= YIELDS_AFTER
+                && !pending.has(Mark::Yielded)
+                && deadlines.fate(pending.position(id).count) == Some(Fate::DeliverAgain)
+        });
+        if yields {
+            self.change_pending(id, |pending| pending.with(Mark::Yielded));
+        }
+        yields
+    }
+
+    fn key_in_order(&self, id: EntryId) -> Option<Key> {
+        self.order.as_ref()?.keys.get(&id).copied()
+    }
+}

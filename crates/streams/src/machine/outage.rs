@@ -1,0 +1,37 @@
+//! Tells the groups of a shard that it was out of service, so that no delivery times out for that.
+
+use bytes::Bytes;
+
+use crate::api::clock::Outage;
+use crate::api::rules::Rules;
+use crate::shard::dirty;
+use crate::shard::state::State;
+
+impl State {
+    /// The part of an outage that the shard doesn't know of. It was in service at the time of its clock.
+    /// `None`, too, if no group has a policy.
+    pub fn unknown_part(&self, outage: Outage) -> Option<Outage> {
+        let outage = Outage { from_ms: outage.from_ms.max(self.clock.now_ms), ..outage };
+        (outage.length_ms() >= Outage::MS_MIN && self.has_upkeep()).then_some(outage)
+    }
+
+    /// Grants the owners of pending entries a grace period. A repeated call changes nothing. The cost is
+    /// proportional to the groups of the streams that have a policy or a retention.
+    pub fn note_outage(&mut self, outage: Outage) {
+        let Some(outage) = self.unknown_part(outage).filter(|_| self.rules >= Rules::V14) else {
+            return;
+        };
+        self.clock.now_ms = outage.until_ms;
+        for number in Vec::from_iter(self.upkeep.iter().copied()) {
+            let groups = self.streams.get(&number).into_iter().flat_map(|stream| &stream.groups);
+            let needing = groups.filter(|(_, group)| group.needs_grace());
+            let names: Vec<Bytes> = needing.map(|(name, _)| name.clone()).collect();
+            self.dirty.bytes += dirty::RECORD_BYTES * names.len();
+            for name in names {
+                if let Some(group) = self.numbered_mut(number).and_then(|it| it.group_mut(&name)) {
+                    group.grant_grace(outage);
+                }
+            }
+        }
+    }
+}
