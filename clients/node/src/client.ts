@@ -39,6 +39,8 @@ export interface When {
   cron?: string;
   /** The time zone of `cron`; UTC by default. */
   zone?: string;
+  /** Skips the times of `everyMs` or `cron` while a group has yet to finish the last entry. */
+  noOverlap?: boolean;
   /** An entry that waits under this name stays, unless you `replace` it. */
   name?: string;
   replace?: boolean;
@@ -139,14 +141,15 @@ export class Client {
   }
 }
 
-function dueOf({ delayMs, at, everyMs, cron, zone, ...rest }: When): ScheduleRequest {
+function dueOf({ delayMs, at, everyMs, cron, zone, noOverlap, ...rest }: When): ScheduleRequest {
   refuseUnknown(rest);
   if ([delayMs, at, everyMs, cron].filter((it) => it !== undefined).length !== 1 || (zone && !cron)) {
     throw new TypeError("give one of delayMs, at, everyMs and cron; zone goes with cron");
   }
+  if (noOverlap && everyMs === undefined && !cron) throw new TypeError("noOverlap goes with everyMs or cron");
   if (delayMs !== undefined) return { delayMs: whole("delayMs", delayMs) };
   if (at !== undefined) return { timeMs: whole("at", Number(at)) };
-  return { repeat: { everyMs: whole("everyMs", everyMs), cron, zone } };
+  return { repeat: { everyMs: whole("everyMs", everyMs), cron, zone, noOverlap } };
 }
 
 function addIfUnknown(metadata: Record<string, string>): (error: unknown) => never {

@@ -109,6 +109,8 @@ pub enum Feature {
     FourthEdition,
     /// A log entry switches a shard to the rules of format 14, and tells it of outages.
     RulesV14,
+    /// A repeat with NOOVERLAP, and a scheduled entry whose name is a request id.
+    ScheduleGuards,
 }
 
 impl Feature {
@@ -161,7 +163,7 @@ impl Feature {
             | Self::ThirdEdition
             | Self::Standbys
             | Self::JoinedAppends => const { Format::supported(13) },
-            Self::PolicyPatches | Self::FourthEdition | Self::RulesV14 => {
+            Self::PolicyPatches | Self::FourthEdition | Self::RulesV14 | Self::ScheduleGuards => {
                 const { Format::supported(14) }
             }
         }

@@ -47,6 +47,7 @@ pub fn next_ms(cron: &Cron, after_ms: u64) -> Result<u64, CronError> {
         .year(Year::Disallowed)
         .fixed_time_rule(FixedTimeRule::NoWildcard)
         .sloppy_ranges(true)
+        .dom_and_dow(needs_both_days(&cron.expression))
         .build();
     let pattern =
         parser.parse(&cron.expression).map_err(|error| CronError::Expression(error.to_string()))?;
@@ -59,6 +60,15 @@ pub fn next_ms(cron: &Cron, after_ms: u64) -> Result<u64, CronError> {
         .find_next_occurrence(&after.to_zoned_datetime(zone), false)
         .map_err(|_| CronError::Never)?;
     u64::try_from(next.timestamp().as_millisecond()).map_err(|_| CronError::Never)
+}
+
+/// As in crontab, a date must match both the day and the weekday if one of the two fields begins with `*`,
+/// even as `*/2`. Otherwise either is enough.
+fn needs_both_days(expression: &str) -> bool {
+    let mut fields = expression.split_whitespace().rev();
+    let weekday = fields.next();
+    let day = fields.nth(1);
+    weekday.into_iter().chain(day).any(|field| field.starts_with('*'))
 }
 
 #[cfg(test)]
@@ -97,6 +107,15 @@ mod tests {
             times("30 * * * *", "2026-10-25T00:00:00.999Z"),
             ["2026-10-25T00:30:00Z", "2026-10-25T01:30:00Z"]
         );
+    }
+
+    #[test]
+    fn a_day_field_that_begins_with_a_star_must_match_together_with_the_other() {
+        let days =
+            |expression| times(expression, "2026-03-01T12:00Z").map(|it| it[..10].to_owned());
+        assert_eq!(days("0 12 1-7 * */7"), ["2026-04-05", "2026-05-03"], "first Sundays");
+        assert_eq!(days("0 0 12 */2 * MON"), ["2026-03-09", "2026-03-23"], "odd Mondays");
+        assert_eq!(days("0 12 3 * MON"), ["2026-03-02", "2026-03-03"], "either");
     }
 
     #[test]

@@ -25,6 +25,7 @@ impl StreamsService {
     ) -> Result<v1::ScheduleResponse, CallFailure> {
         let schedule = Schedule {
             key: convert::key_with_bytes_twin(request.stream, request.stream_bytes)?,
+            no_overlap: matches!(&request.due, Some(Due::Repeat(repeat)) if repeat.no_overlap),
             when: when(request.due)?,
             naming: naming(name(request.name, request.name_bytes)?, request.replace)?,
             fields: convert::fields(request.fields, request.fields_text, self.entry_bytes_max)?,
@@ -131,11 +132,19 @@ fn response(page: ScheduledPage) -> v1::ListScheduledResponse {
 fn message(scheduled: Scheduled) -> v1::ScheduledEntry {
     let (name, name_bytes) = convert::text_or_bytes(scheduled.name);
     let fields = convert::field_messages(&scheduled.fields);
+    let no_overlap = scheduled.skipped_count.is_some();
     let repeat = scheduled.repeat.map(|repeat| match repeat {
-        Repeat::EveryMs(every_ms) => v1::Repeat { every_ms, ..v1::Repeat::default() },
+        Repeat::EveryMs(every_ms) => v1::Repeat { every_ms, no_overlap, ..v1::Repeat::default() },
         Repeat::Cron(Cron { expression, zone }) => {
-            v1::Repeat { every_ms: 0, cron: expression, zone }
+            v1::Repeat { every_ms: 0, cron: expression, zone, no_overlap }
         }
     });
-    v1::ScheduledEntry { name, name_bytes, due_ms: scheduled.position.ms, fields, repeat }
+    v1::ScheduledEntry {
+        name,
+        name_bytes,
+        due_ms: scheduled.position.ms,
+        fields,
+        repeat,
+        skipped_count: scheduled.skipped_count.unwrap_or(0),
+    }
 }

@@ -5,5 +5,6 @@ pub mod create;
 pub mod fetch;
 mod last_delivery;
 pub mod settle;
+pub mod workers;
 
 pub use call::GroupCall;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use parking_lot::Mutex;
+use streams::controls::Obstacle;
 use streams::limits::{
     COLLECTIONS_BYTES_MAX, ELEMENT_BYTES_MAX, STRING_BYTES_MAX, STRINGS_BYTES_MAX,
 };
@@ -25,6 +26,9 @@ pub const STANDBY_LAG_MAX: Duration = Duration::from_secs(30);
 
 /// A text names this many shards or nodes, and counts the rest.
 const NAMED_MAX: usize = 8;
+
+/// A text has this much of the name of a stream or group.
+const NAME_BYTES_SHOWN: usize = 100;
 
 /// With fewer replicas, a shard stops when one of its nodes fails.
 const TOLERANT_REPLICAS: usize = 3;
@@ -104,10 +108,12 @@ pub enum ProblemKind {
     /// A shard would stop with one zone, a node lacks the zone that others have, or no node votes in
     /// the zone that leaders prefer.
     Zone,
+    /// A rejected entry holds back others of its group.
+    RejectedEntry,
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 25] = [
         Self::Unreachable,
         Self::PeerCertificate,
         Self::Enrolment,
@@ -132,6 +138,7 @@ impl ProblemKind {
         Self::StandbyBehind,
         Self::FewReplicas,
         Self::Zone,
+        Self::RejectedEntry,
     ];
 
     /// The name in the gRPC API and in JSON.
@@ -161,6 +168,7 @@ impl ProblemKind {
             Self::StandbyBehind => "standby_behind",
             Self::FewReplicas => "few_replicas",
             Self::Zone => "zone",
+            Self::RejectedEntry => "rejected_entry",
         }
     }
 
@@ -207,6 +215,25 @@ impl ProblemBoard {
         };
         self.by_key.lock().values().map(blamed).collect()
     }
+}
+
+/// The problem of rejected entries that hold back others. Names the first of them.
+pub fn of_obstacles(first: &Obstacle, groups_count: usize) -> Problem {
+    let shown = |name: &[u8]| name[..name.len().min(NAME_BYTES_SHOWN)].escape_ascii().to_string();
+    let others = match groups_count {
+        0 | 1 => String::new(),
+        count => format!(". {count} groups have such an entry"),
+    };
+    let cause = format!(
+        "the rejected entry {} holds back others in the group '{}' of '{}', which has no dead-letter \
+         stream{others}",
+        first.id,
+        shown(&first.group),
+        shown(&first.key),
+    );
+    let next_step = "acknowledge it, retry it with `weir group requeue`, or set a stream with `weir group \
+                     policy --dead-letter`";
+    ProblemKind::RejectedEntry.at(None, cause, next_step)
 }
 
 /// `shard 1` or `shards 1, 2`. A long list ends with the number of those that are left out.

@@ -448,7 +448,13 @@ async fn a_read_that_waits_for_the_disk_delays_only_the_later_reads_of_its_calle
 fn schedule(when: When, number: u64) -> Command {
     let name = Bytes::from(number.to_string());
     let fields = Texts::of([&b"n"[..], &name]);
-    Command::Schedule(Schedule { key: key(0), when, naming: Naming::Replacing(name), fields })
+    Command::Schedule(Schedule {
+        key: key(0),
+        when,
+        naming: Naming::Replacing(name),
+        no_overlap: false,
+        fields,
+    })
 }
 
 fn send(node: &ShardService, command: Command) -> shard_api::Pending {

@@ -67,7 +67,13 @@ fn measure(what: &str, entries: u32, naming: impl Fn() -> Naming) {
     let mut scheduling = Duration::ZERO;
     for _ in 0..entries {
         let when = When::AtMs(DUE.now_ms);
-        let schedule = Schedule { key: "s".into(), when, naming: naming(), fields: fields.clone() };
+        let schedule = Schedule {
+            key: "s".into(),
+            when,
+            naming: naming(),
+            no_overlap: false,
+            fields: fields.clone(),
+        };
         scheduling += shard.apply(NOW, &Command::Schedule(schedule));
     }
     let written_bytes = shard.written_bytes / entries as usize;

@@ -28,6 +28,8 @@ pub(crate) const FORMAT_QUEUES: u32 = 11;
 
 /// The format that quotas and repeats need.
 pub(crate) const FORMAT_QUOTAS: u32 = 13;
+/// The first format with repeats that skip their times.
+pub(crate) const FORMAT_NO_OVERLAP: u32 = 14;
 
 /// A request to replace a lost node by a new one.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -39,6 +39,26 @@ pub struct Holds {
     pub backlog: Option<u64>,
     /// Whether that bound refuses appends.
     pub backlog_full: bool,
+    /// The keys with the most blocked entries in a group whose keys take turns, the largest first. Only
+    /// [`ConsumerGroup::holds`](crate::ConsumerGroup::holds) returns them.
+    pub largest_keys: Vec<KeyBacklog>,
+    /// Whether [`Controls::pending_max`] allows no further entry. `None` without it, and before format 14.
+    pub pending_full: Option<bool>,
+    /// Whether the group has no consumer, or has entries that none has asked for in 5 s. Only
+    /// [`ConsumerGroup::holds`](crate::ConsumerGroup::holds) tells.
+    pub no_worker: bool,
+}
+
+/// A key that takes turns, and its entries that the group has read and not finished.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeyBacklog {
+    /// The value, or the beginning of a long one.
+    pub value: Bytes,
+    /// The number of those that wait for their first delivery.
+    pub blocked_count: u64,
+    /// The number of those that are pending.
+    pub pending_count: u64,
 }
 
 /// For how long a group delivers nothing.
@@ -115,6 +135,19 @@ impl From<v1::Holds> for Holds {
             rate_wait: Duration::from_millis(holds.rate_wait_ms),
             backlog: holds.backlog,
             backlog_full: holds.backlog_full,
+            largest_keys: holds.largest_keys.into_iter().map(KeyBacklog::from).collect(),
+            pending_full: holds.pending_full,
+            no_worker: holds.no_worker,
+        }
+    }
+}
+
+impl From<v1::KeyBacklog> for KeyBacklog {
+    fn from(key: v1::KeyBacklog) -> Self {
+        Self {
+            value: pages::name(key.value, key.value_bytes),
+            blocked_count: key.blocked_count,
+            pending_count: key.pending_count,
         }
     }
 }

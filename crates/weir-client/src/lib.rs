@@ -44,7 +44,7 @@ pub use cluster::{Lag, Node, NodeStatus, Progress, Replacement, Shard};
 pub use conditional::Conditions;
 pub use connect::{Builder, Client};
 pub use consumer::{Consumer, ConsumerOptions};
-pub use controls::{BlockingKey, Controls, Holds, Pause};
+pub use controls::{BlockingKey, Controls, Holds, KeyBacklog, Pause};
 pub use defaults::Defaults;
 pub use delivery::{Delivery, Settled, Settling, Verdict};
 pub use diagnosis::{ArchiveStatus, Diagnosis, NodeZone, Problem, ShardCopy};

@@ -9,7 +9,7 @@ use weir_proto::v1;
 use weir_proto::v1::schedule_request::Due;
 
 use crate::call::method;
-use crate::cluster::{FORMAT_QUEUES, FORMAT_QUOTAS};
+use crate::cluster::{FORMAT_NO_OVERLAP, FORMAT_QUEUES, FORMAT_QUOTAS};
 use crate::entry::{field_messages, fields_of};
 use crate::error::Effect;
 use crate::policy::{ms, since_epoch};
@@ -22,6 +22,7 @@ pub struct Schedule {
     stream: Bytes,
     timing: Timing,
     naming: Naming,
+    no_overlap: bool,
     fields: Vec<(Bytes, Bytes)>,
 }
 
@@ -74,6 +75,8 @@ pub struct ScheduledEntry {
     pub fields: Vec<(Bytes, Bytes)>,
     /// `None` if the entry is appended only once.
     pub repeat: Option<Repeat>,
+    /// How many times it has skipped; `None` without [`Schedule::no_overlap`].
+    pub skipped_count: Option<u64>,
 }
 
 impl Schedule {
@@ -83,6 +86,7 @@ impl Schedule {
             stream: stream.into(),
             timing: Timing::Once(when),
             naming: Naming::Made,
+            no_overlap: false,
             fields: Vec::new(),
         }
     }
@@ -94,6 +98,7 @@ impl Schedule {
             stream: stream.into(),
             timing: Timing::Repeating(repeat),
             naming: Naming::Given(name.into()),
+            no_overlap: false,
             fields: Vec::new(),
         }
     }
@@ -112,6 +117,11 @@ impl Schedule {
     /// Names the entry. If one is scheduled under this name, the new one takes its place.
     pub fn replacing(self, name: impl Into<Bytes>) -> Self {
         Self { naming: Naming::Replacing(name.into()), ..self }
+    }
+
+    /// Makes a repeating entry skip its times while a group has yet to finish the last one.
+    pub fn no_overlap(self) -> Self {
+        Self { no_overlap: true, ..self }
     }
 
     /// Whether a second attempt within `timeout` does no harm. A name is free again once its entry is
@@ -151,6 +161,14 @@ impl Client {
             Naming::Given(name) | Naming::Replacing(name) => name,
         };
         let (due, format) = match schedule.timing {
+            Timing::Once(_) if schedule.no_overlap => {
+                return Err(Error::Invalid(Detail::new(
+                    "`no_overlap` needs an entry that repeats",
+                )));
+            }
+            Timing::Repeating(repeat) if schedule.no_overlap => {
+                (Due::Repeat(v1::Repeat { no_overlap: true, ..repeat.into() }), FORMAT_NO_OVERLAP)
+            }
             Timing::Once(when) => (when.into(), FORMAT_QUEUES),
             Timing::Repeating(repeat) => (Due::Repeat(repeat.into()), FORMAT_QUOTAS),
         };
@@ -257,6 +275,11 @@ impl From<v1::ScheduledEntry> for ScheduledEntry {
             name: pages::name(entry.name, entry.name_bytes),
             due: SystemTime::UNIX_EPOCH + Duration::from_millis(entry.due_ms),
             fields: fields_of(entry.fields),
+            skipped_count: entry
+                .repeat
+                .as_ref()
+                .filter(|it| it.no_overlap)
+                .map(|_| entry.skipped_count),
             repeat: entry.repeat.map(Into::into),
         }
     }
@@ -266,7 +289,7 @@ impl From<Repeat> for v1::Repeat {
     fn from(repeat: Repeat) -> Self {
         match repeat {
             Repeat::Every(interval) => Self { every_ms: ms(interval), ..Self::default() },
-            Repeat::Cron { expression, zone } => Self { every_ms: 0, cron: expression, zone },
+            Repeat::Cron { expression, zone } => Self { cron: expression, zone, ..Self::default() },
         }
     }
 }

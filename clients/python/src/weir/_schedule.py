@@ -17,6 +17,7 @@ class When(TypedDict, total=False):
     every: Seconds
     cron: str
     zone: str
+    no_overlap: bool
     name: str
     replace: bool
 
@@ -26,6 +27,8 @@ def schedule_request(stream: str, fields: Fields, when: When) -> streams_pb2.Sch
         raise TypeError(f"unknown options: {', '.join(sorted(unknown))}")
     if len(when.keys() & {"delay", "at", "every", "cron"}) != 1 or ("zone" in when and "cron" not in when):
         raise TypeError("give one of delay, at, every and cron; zone goes with cron")
+    if when.get("no_overlap") and not when.keys() & {"every", "cron"}:
+        raise TypeError("no_overlap goes with every or cron")
     request = streams_pb2.ScheduleRequest(
         stream=stream, fields=field_messages(fields), name=when.get("name"), replace=when.get("replace", False)
     )
@@ -38,6 +41,7 @@ def schedule_request(stream: str, fields: Fields, when: When) -> streams_pb2.Sch
         request.time_ms = ms(when["at"].timestamp())
     else:
         repeat = streams_pb2.Repeat(every_ms=ms(when.get("every", 0)), cron=when.get("cron"), zone=when.get("zone"))
+        repeat.no_overlap = when.get("no_overlap", False)
         request.repeat.CopyFrom(repeat)
     # The others need the caller's name, and the node says so.
     if not (request.name or request.replace or request.HasField("repeat")):

@@ -17,7 +17,8 @@ pub(crate) static XSCHEDULE: Doc = Doc {
     summary: "Appends an entry when it is due, and returns the name under which it waits. An entry \
               that waits under this name already stays, unless REPLACE is given. After IN or AT in \
               capitals, `name` and `replace` in lower case are fields. It has no option of XADD. \
-              With EVERY or CRON, which need NAME, it is appended again and again.",
+              With EVERY or CRON, which need NAME, it is appended again and again. NOOVERLAP \
+              skips its times while a group has yet to finish the last entry.",
     group: DocGroup::Stream,
     since: ONLY_WEIR,
     complexity: "O(log N) in the number of scheduled entries",
@@ -90,6 +91,23 @@ fn entry(
     rest: &[Bytes],
 ) -> Result<Command, SyntaxError> {
     let (naming, fields) = naming(&args[2], rest)?;
+    let (no_overlap, fields) = match fields {
+        // With an even number of further arguments, it is the name of a field, as it has always been.
+        [option, fields @ ..]
+            if edition >= Edition::Fourth
+                && is_word(option, "NOOVERLAP")
+                && fields.len().is_multiple_of(2) =>
+        {
+            (true, fields)
+        }
+        fields => (false, fields),
+    };
+    // Taken for a field and its value, these two would silently have no effect.
+    let is_swapped =
+        matches!(fields, [first, second, ..] if first == "NOOVERLAP" && second == "REPLACE");
+    if no_overlap && when.repeat().is_none() || is_swapped && edition >= Edition::Fourth {
+        return Err(SyntaxError::NoOverlapMisplaced);
+    }
     // Taken for a field, a misplaced TZ would leave the entry in UTC.
     let lacks_zone = matches!(when, When::Cron(_)) && !is_word(&args[4], "TZ");
     let has_late_zone =
@@ -105,7 +123,8 @@ fn entry(
     if fields.is_empty() || !fields.len().is_multiple_of(2) {
         return Err(SyntaxError::Arity("xschedule".to_owned()));
     }
-    let entry = Schedule { key: args[1].clone(), when, naming, fields: Texts::of(fields) };
+    let entry =
+        Schedule { key: args[1].clone(), when, naming, no_overlap, fields: Texts::of(fields) };
     entry.when.check()?;
     Ok(Command::Schedule(entry))
 }
@@ -185,7 +204,13 @@ mod tests {
     use crate::protocol::arguments::args;
 
     fn check(line: &str, when: When, naming: Naming, fields: &str) {
-        let expected = Schedule { key: "s".into(), when, naming, fields: Texts::of(args(fields)) };
+        let expected = Schedule {
+            key: "s".into(),
+            when,
+            naming,
+            no_overlap: false,
+            fields: Texts::of(args(fields)),
+        };
         assert_eq!(schedule(&args(line)), Ok(Command::Schedule(expected)), "{line}");
     }
 
@@ -220,6 +245,8 @@ mod tests {
             ("IN 5 NAME n REPLACE a", arity()),
             ("IN 5 REPLACE a 1", E::ReplaceWithoutName),
             ("IN 5 REPLACE NAME n a 1", E::ReplaceWithoutName),
+            ("IN 5 NAME n NOOVERLAP a 1", E::NoOverlapMisplaced),
+            ("EVERY 50 NAME n NOOVERLAP REPLACE a 1", E::NoOverlapMisplaced),
             ("IN 5 IFLAST 0-0 n 2", E::OptionOfAppend("IFLAST")),
             ("in 5 iflast 0-0 n 2", E::OptionOfAppend("IFLAST")),
             ("IN 5 NAME n REPLACE IFLAST 0-0 n 2", E::OptionOfAppend("IFLAST")),

@@ -334,6 +334,8 @@ pub enum SyntaxError {
     DueTimeNegative,
     #[error("ERR syntax error, REPLACE must follow NAME <name>")]
     ReplaceWithoutName,
+    #[error("ERR NOOVERLAP needs EVERY or CRON, and stands behind NAME <name> [REPLACE]")]
+    NoOverlapMisplaced,
     #[error("ERR syntax error, {0} is an option of XADD, which XSCHEDULE does not have")]
     OptionOfAppend(&'static str),
     #[error("ERR {0}")]

@@ -5,8 +5,9 @@ use port_common::backend::Backend;
 use port_common::checks;
 use port_common::failure::{CallFailure, Code};
 use port_common::group::GroupCall;
+use port_common::group::workers::has_no_worker;
 use streams::command::Command;
-use streams::controls::{BlockingKey, Holds, Pause};
+use streams::controls::{BlockingKey, Holds, KeyBacklog, Pause};
 use streams::quotas::QuotaUsage;
 use streams::reply::GroupStatus;
 use weir_proto::v1;
@@ -52,7 +53,17 @@ pub(super) async fn holds(
         0 => BLOCKING_KEYS_DEFAULT,
         count => u64::from(count),
     };
-    Ok(message(call.backend.holds(&call.key, &call.group, keys_max).await?))
+    let holds = call.backend.holds(&call.key, &call.group, keys_max).await?;
+    Ok(v1::Holds {
+        no_worker: lacks_worker(&call, &holds).await.unwrap_or(false),
+        ..message(holds)
+    })
+}
+
+/// Fails for a user who may not see the group's consumers.
+async fn lacks_worker(call: &GroupCall, holds: &Holds) -> Result<bool, CallFailure> {
+    let consumers = call.backend.consumers(&call.key, &call.group).await?;
+    Ok(has_no_worker(&call.status().await?, holds, &consumers))
 }
 
 /// The message for a group of the stream `key`, with what holds it back.
@@ -89,6 +100,9 @@ fn message(holds: Holds) -> v1::Holds {
         rate_wait_ms,
         backlog,
         backlog_full: is_full,
+        largest_keys: holds.largest.into_iter().flatten().map(backlog_message).collect(),
+        pending_full: holds.is_pending_full,
+        no_worker: false,
     }
 }
 
@@ -96,4 +110,14 @@ fn key_message(key: BlockingKey) -> v1::BlockingKey {
     let (value, value_bytes) = convert::text_or_bytes(key.value);
     let pending_id = Some(convert::id_message(key.pending));
     v1::BlockingKey { value, value_bytes, pending_id, blocked_count: key.blocked_count }
+}
+
+fn backlog_message(key: KeyBacklog) -> v1::KeyBacklog {
+    let (value, value_bytes) = convert::text_or_bytes(key.value);
+    v1::KeyBacklog {
+        value,
+        value_bytes,
+        blocked_count: key.blocked_count,
+        pending_count: key.pending_count,
+    }
 }

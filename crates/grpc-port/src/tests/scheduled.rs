@@ -41,6 +41,7 @@ async fn a_page_of_large_entries_ends_early_and_goes_on_after_its_last() {
     {
         let entry = |seq| Scheduled {
             repeat: None,
+            skipped_count: None,
             position: EntryId::new(7, seq),
             name: "n".into(),
             fields: Texts::of(["f", &"v".repeat(value_bytes)]),

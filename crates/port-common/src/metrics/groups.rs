@@ -112,7 +112,7 @@ impl Groups {
             let oldest = oldest_unacknowledged(shards, &group).await;
             let oldest_ms = oldest.map_or(0, |oldest| now_ms.saturating_sub(oldest.ms));
             let activity = activity_of(&group.name.0, &group.name.1).unwrap_or_default();
-            let Holds { pause, blocked_count, quotas, reasons_count, .. } =
+            let Holds { pause, blocked_count, quotas, reasons_count, is_pending_full, .. } =
                 holds(shards, &group.name).await;
             let is_paused = pause != Pause::None;
             let backlog = Backlog {
@@ -120,6 +120,7 @@ impl Groups {
                 activity,
                 blocked_count,
                 is_paused,
+                is_full: is_pending_full.unwrap_or(group.backlog.is_full),
                 quotas: quotas.unwrap_or_default(),
                 reasons_count,
                 ..group.backlog

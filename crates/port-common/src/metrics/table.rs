@@ -129,7 +129,7 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_group_full",
-        help: "1 while the group has MAXPENDING pending entries, and delivers only retries.",
+        help: "1 while MAXPENDING holds back the new entries of the group.",
         source: Source::Group(|group| group.is_full.into()),
     },
     Metric {

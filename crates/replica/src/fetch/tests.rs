@@ -143,7 +143,8 @@ async fn the_cold_queries_of_a_batch_share_their_fetches() {
 async fn a_list_of_scheduled_entries_is_fetched_in_three_steps_off_the_shards_thread() {
     let mut history = History::evicting(Offload::threads());
     let fields = add(KEY).fields;
-    let schedule = Schedule { key: KEY, when: When::InMs(5), naming: Naming::Made, fields };
+    let schedule =
+        Schedule { key: KEY, when: When::InMs(5), naming: Naming::Made, no_overlap: false, fields };
     apply_all(&history.replica, vec![Command::Schedule(schedule); 500]);
     history.restart();
     let queries = [Query::Scheduled { key: KEY, after: None, count: 400 }];

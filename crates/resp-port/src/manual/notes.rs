@@ -191,7 +191,7 @@ static NOTES: &[(&str, &str, &str)] = &[
     ("XREAD", "[COUNT <count>] [MAXCOUNT <count>] [MAXSIZE <bytes>] [BLOCK <ms>] STREAMS <key> [<key> ...] <id|$|+> [<id|$|+> ...]", "streams of several shards can be read together. A blocked client sees a change of the leader as a delay."),
     ("XREADGROUP", "GROUP <group> <consumer> [COUNT <count>] [MAXCOUNT <count>] [MAXSIZE <bytes>] [BLOCK <ms>] [CLAIM <min-idle-ms>] [NOACK] STREAMS <key> [<key> ...] <id|>> [<id|>> ...]", "deliveries, and the delivery counts of history reads, are on the disks of a majority before the reply."),
     ("XREVRANGE", "<key> <end> <start> [COUNT <count>]", "a range above 64 MiB is [sent as it is read](guarantees.md#whole-or-not-at-all), and refused in a transaction or script."),
-    ("XSCHEDULE", "<key> IN <ms>|AT <unix-ms>|EVERY <ms>|CRON <expression> [TZ <zone>] [NAME <name> [REPLACE]] <field> <value> [<field> <value> ...]", ""),
+    ("XSCHEDULE", "<key> IN <ms>|AT <unix-ms>|EVERY <ms>|CRON <expression> [TZ <zone>] [NAME <name> [REPLACE] [NOOVERLAP]] <field> <value> [<field> <value> ...]", ""),
     ("XSCHEDULED", "<key> [AFTER <cursor>] [COUNT <count>]", ""),
     ("XSETID", "<key> <id> [ENTRIESADDED <count>] [MAXDELETEDID <id>]", ""),
     ("XTRIM", "<key> MAXLEN|MINID [=|~] <threshold> [LIMIT <count>] [KEEPREF|DELREF|ACKED]", "MINID keeps the entries that [ORDERBY](groups.md#order-by-key) has blocked in a group that has read up to that id."),

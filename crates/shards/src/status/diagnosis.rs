@@ -105,6 +105,7 @@ impl Diagnoser {
             problems.extend(status.peers.iter().filter_map(|peer| self.stuck_join(peer)));
             problems.extend(self.stuck_moves(status));
             problems.extend(self.stuck_split(shards, &meta));
+            problems.extend(obstacles(shards));
         }
         problems.sort();
         let copies = self.keeper.copies();
@@ -256,6 +257,15 @@ impl Diagnoser {
         let cause = format!("its copy for the split of shard {} {why}", split.shard);
         Some(ProblemKind::SplitStuck.at(self.me, cause, format!("{remedy}{cancel}")))
     }
+}
+
+/// The rejected entries that hold back others, in the replicas of this node.
+fn obstacles(shards: &LocalShards) -> Option<Problem> {
+    let mut all = Vec::new();
+    for group in shards.data_groups() {
+        group.replica.with(|data| all.extend(data.state().obstacles()));
+    }
+    all.first().map(|first| problem::of_obstacles(first, all.len()))
 }
 
 /// A member with an address that leads other machines to themselves, beside one without.

@@ -29,6 +29,27 @@ pub struct Holds {
     pub quotas: Option<QuotaUsage>,
     /// The pending entries that have a reason.
     pub reasons_count: u64,
+    /// With FAIRBY, the keys with the most blocked entries, the largest first. `None` before rules V14.
+    pub largest: Option<Vec<KeyBacklog>>,
+    /// Whether MAXPENDING allows no further entry. `None` without it, and before rules V14.
+    pub is_pending_full: Option<bool>,
+}
+
+/// A value of the field of FAIRBY, and how many of its entries the group has read and not finished.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyBacklog {
+    /// The value, or the beginning of a long one.
+    pub value: Bytes,
+    pub blocked_count: u64,
+    pub pending_count: u64,
+}
+
+/// An entry that a worker has rejected, that no dead-letter stream takes, and behind which others wait.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Obstacle {
+    pub key: Bytes,
+    pub group: Bytes,
+    pub id: EntryId,
 }
 
 /// A value of the field of ORDERBY or FAIRBY, behind whose pending entry others wait.

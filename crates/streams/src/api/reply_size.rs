@@ -101,7 +101,10 @@ impl<E> Reply<E> {
             Self::KeysAhead(page) => named_items(page.keys.iter().map(|(key, _)| key)),
             Self::Crons(crons) => crons.iter().map(|it| ITEM_BYTES + it.bytes()).sum(),
             Self::Reasons(list) => named_items(list.iter().map(|(_, reason)| reason)),
-            Self::Holds(holds) => named_items(holds.blocking.iter().map(|it| &it.value)),
+            Self::Holds(holds) => {
+                let largest = holds.largest.iter().flatten().map(|it| &it.value);
+                named_items(holds.blocking.iter().map(|it| &it.value).chain(largest))
+            }
             Self::Scheduled(page) => page.entries.len() * ITEM_BYTES + page.text_bytes(),
             Self::AutoClaimed { claimed, deleted, .. } => {
                 let ids = if let Claimed::Ids(ids) = claimed { ids.len() } else { 0 };

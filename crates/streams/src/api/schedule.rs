@@ -15,6 +15,8 @@ pub struct Schedule {
     pub key: Bytes,
     pub when: When,
     pub naming: Naming,
+    /// NOOVERLAP: a repeat skips its times while a group has yet to finish its last entry.
+    pub no_overlap: bool,
     /// Non-empty and of even length: name, value, name, value.
     pub fields: Texts,
 }
@@ -112,10 +114,6 @@ impl When {
             Self::Cron(time) => Some(Repeat::Cron(time.cron.clone())),
         }
     }
-
-    pub(crate) fn feature(&self) -> Feature {
-        if self.repeat().is_some() { Feature::Repeats } else { Feature::Schedules }
-    }
 }
 
 /// The name by which a scheduled entry is cancelled.
@@ -127,6 +125,9 @@ pub enum Naming {
     Given(Bytes),
     /// NAME with REPLACE: the new entry takes the place of one with this name.
     Replacing(Bytes),
+    /// As [`Naming::Given`], and the name is a request id: the stream remembers it once the entry is
+    /// appended, and drops a new entry for as long.
+    Request(Bytes),
 }
 
 /// An entry that is not due yet.
@@ -137,6 +138,8 @@ pub struct Scheduled {
     pub name: Bytes,
     pub fields: Texts,
     pub repeat: Option<Repeat>,
+    /// How many times a repeat has skipped; `None` without NOOVERLAP.
+    pub skipped_count: Option<u64>,
 }
 
 /// A part of the scheduled entries of a stream, in the order in which they are due.
@@ -150,6 +153,16 @@ pub struct ScheduledPage {
 }
 
 impl Schedule {
+    pub(crate) fn feature(&self) -> Feature {
+        if self.no_overlap || matches!(self.naming, Naming::Request(_)) {
+            Feature::ScheduleGuards
+        } else if self.when.repeat().is_some() {
+            Feature::Repeats
+        } else {
+            Feature::Schedules
+        }
+    }
+
     /// The size of its key, its name and its fields.
     pub fn bytes(&self) -> usize {
         self.key.len() + self.naming.name().map_or(0, Bytes::len) + self.fields.encoded_bytes()
@@ -161,7 +174,7 @@ impl Naming {
     pub fn name(&self) -> Option<&Bytes> {
         match self {
             Self::Made => None,
-            Self::Given(name) | Self::Replacing(name) => Some(name),
+            Self::Given(name) | Self::Replacing(name) | Self::Request(name) => Some(name),
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::api::limits::PIECE_BYTES;
 use crate::api::restore::Piece;
 use crate::api::rules::Rules;
 use crate::data::part_key::{PartKey, TimetablePart, stream_prefix};
-use crate::data::timetable::record::has_repeat;
+use crate::data::timetable::record;
 
 /// Takes the parts of a checkpoint in the order of their keys.
 #[derive(Debug, Default)]
@@ -101,7 +101,10 @@ impl Piece {
             Some(PartKey::TurnChunk(..) | PartKey::RateChunk(..) | PartKey::ReasonChunk(..)) => {
                 Rules::V13
             }
-            Some(PartKey::Timetable(..)) if has_repeat(value) => Rules::V13,
+            Some(PartKey::Timetable(..)) => match record::feature_of(value) {
+                Feature::Schedules => Rules::V1,
+                later => Rules::of(later.since()),
+            },
             Some(PartKey::Elements(..)) => Rules::V12,
             _ => Rules::V1,
         };
@@ -122,8 +125,7 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
     match part {
         PartKey::TurnChunk(..) | PartKey::RateChunk(..) => Feature::Quotas,
         PartKey::ReasonChunk(..) => Feature::Reasons,
-        PartKey::Timetable(..) if has_repeat(value) => Feature::Repeats,
-        PartKey::Timetable(..) => Feature::Schedules,
+        PartKey::Timetable(..) => record::feature_of(value),
         PartKey::Touched(_) => Feature::Defaults,
         PartKey::KeyChunk(..) => Feature::Controls,
         PartKey::PendingChunk(..) if group_values::has_marks(value) => Feature::RulesV14,

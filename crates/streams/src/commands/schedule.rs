@@ -8,7 +8,7 @@ use base::EntryId;
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
-use crate::api::command::{Add, AddId, Stamp};
+use crate::api::command::{Add, AddId, Producer, Stamp};
 use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::limits::{
     SCHEDULED_AHEAD_MS_MAX, SCHEDULED_NAME_BYTES_MAX, SCHEDULED_PAGE_BYTES_MAX,
@@ -18,7 +18,7 @@ use crate::api::reply::Reply;
 use crate::api::schedule::{Cron, CronTime, Naming, Repeat, Schedule, When};
 use crate::data::block::Blocks;
 use crate::data::timetable::Timetable;
-use crate::data::timetable::record::{Record, made_name};
+use crate::data::timetable::record::{Guard, Record, made_name};
 use crate::shard::dirty::{self, Dirty};
 
 use super::context::{ApplyContext, Outcome};
@@ -51,12 +51,23 @@ pub(crate) fn reached_ms(stamp: Stamp) -> u64 {
 
 impl ApplyContext<'_> {
     pub(super) fn schedule(&mut self, schedule: &Schedule) -> Outcome {
-        let Schedule { key, when, naming, fields } = schedule;
+        let Schedule { key, when, naming, fields, .. } = schedule;
         let mut due_ms = self.due_ms(when)?;
         let repeat = when.repeat();
         let given_name = naming.name();
         if given_name.is_some_and(|name| !(1..=SCHEDULED_NAME_BYTES_MAX).contains(&name.len())) {
             return Err(Refusal::ScheduledNameInvalid.into());
+        }
+        if let Naming::Request(name) = naming
+            && self
+                .added_before(&Add {
+                    key: key.clone(),
+                    producer: Some(request(name)),
+                    ..Add::default()
+                })
+                .is_some()
+        {
+            return Ok(Reply::Text(Bytes::copy_from_slice(name)));
         }
         let replaced = match given_name {
             Some(name) => self.find_scheduled(key, name)?,
@@ -68,7 +79,7 @@ impl ApplyContext<'_> {
             // Only a clock that was ahead leaves a later time than the rule gives. A time up to the
             // shard's clock may have been served already.
             let comes_back = is_same_repeat && self.now_ms < due_ms && due_ms < present.position.ms;
-            if let Naming::Given(name) = naming {
+            if let Naming::Given(name) | Naming::Request(name) = naming {
                 if comes_back {
                     self.reschedule(key, present, due_ms)?;
                 }
@@ -90,11 +101,12 @@ impl ApplyContext<'_> {
             Some(name) => (self.take_position(due_ms), Bytes::copy_from_slice(name)),
             None => self.make_name(key, due_ms)?,
         };
+        let guard = guard_of(schedule, replaced.as_ref());
         self.change_timetable(key, |timetable, blocks| {
             if let Some(replaced) = &replaced {
                 timetable.remove(blocks, replaced)?;
             }
-            timetable.insert(blocks, position, given_name, fields, repeat)
+            timetable.insert(blocks, position, given_name, fields, repeat, guard)
         })?;
         Ok(Reply::Text(name))
     }
@@ -110,26 +122,29 @@ impl ApplyContext<'_> {
     pub(super) fn schedule_due(&mut self, key: &Bytes, times: &[CronTime]) -> Outcome {
         let due = self.due_records(key)?;
         let mut finished = Vec::new();
-        let mut appended = 0;
+        let mut handled = 0;
         let mut needed = Vec::new();
         for (at, record) in due.iter().enumerate() {
             let Some(handling) = self.handling_of(record, times) else {
                 needed = crons_of(&due[at..]);
                 break;
             };
-            if !matches!(handling, Handling::PutOff(_)) {
-                if !self.append_scheduled(key, record)? {
-                    break;
-                }
-                appended += 1;
+            let mut record = record.clone();
+            if matches!(handling, Handling::PutOff(_)) {
+                // It is neither appended nor skipped.
+            } else if self.skip_overlap(key, &mut record)? {
+                handled += 1;
+            } else if self.append_scheduled(key, &mut record)? {
+                self.state.repeated_count += u64::from(record.repeat.is_some());
+                handled += 1;
+            } else {
+                break;
             }
             match handling {
-                Handling::Append => finished.push(record.clone()),
-                Handling::Repeat(next_ms) => {
-                    self.state.repeated_count += 1;
-                    self.reschedule(key, record, next_ms)?;
+                Handling::Append => finished.push(record),
+                Handling::Repeat(next_ms) | Handling::PutOff(next_ms) => {
+                    self.reschedule(key, &record, next_ms)?;
                 }
-                Handling::PutOff(next_ms) => self.reschedule(key, record, next_ms)?,
             }
         }
         let keeps_them = is_planted(Bug::ScheduledTwice) && self.now_ms.is_multiple_of(2);
@@ -141,7 +156,7 @@ impl ApplyContext<'_> {
         }
         // Stops the timer of a stream whose ids are exhausted.
         self.state.update_timer(key);
-        Ok(if needed.is_empty() { Reply::Count(appended) } else { Reply::Crons(needed) })
+        Ok(if needed.is_empty() { Reply::Count(handled) } else { Reply::Crons(needed) })
     }
 
     /// `None` if the entry needs a time from the leader.
@@ -174,6 +189,7 @@ impl ApplyContext<'_> {
                 record.given_name.as_ref(),
                 &fields,
                 record.repeat.clone(),
+                record.guard,
             )
         })
     }
@@ -194,8 +210,20 @@ impl ApplyContext<'_> {
         Ok(listing.records)
     }
 
+    /// Counts a skipped time if the entry has NOOVERLAP, and a group has yet to finish its last append.
+    fn skip_overlap(&self, key: &[u8], record: &mut Record) -> Result<bool, Fault> {
+        let Guard::NoOverlap { last_id: Some(last_id), skipped_count } = &mut record.guard else {
+            return Ok(false);
+        };
+        let Some(stream) = self.state.stream(key) else { return Ok(false) };
+        let overlaps =
+            stream.is_referenced(*last_id) && stream.still_contains(self.blocks, *last_id)?;
+        *skipped_count += u64::from(overlaps);
+        Ok(overlaps)
+    }
+
     /// Returns `false` if the stream refuses the entry, which then stays scheduled.
-    fn append_scheduled(&mut self, key: &Bytes, record: &Record) -> Result<bool, Fault> {
+    fn append_scheduled(&mut self, key: &Bytes, record: &mut Record) -> Result<bool, Fault> {
         let Some(timetable) = self.timetable(key) else { return Ok(false) };
         let add = Add {
             key: key.clone(),
@@ -203,12 +231,23 @@ impl ApplyContext<'_> {
             fields: timetable.fields(self.blocks, record)?,
             must_exist: true,
             trim: None,
-            producer: None,
+            producer: record
+                .given_name
+                .as_ref()
+                .filter(|_| record.guard == Guard::Request)
+                .map(request),
         };
         // Bounds the bytes that the steps of many streams append in one log entry.
         self.state.copied_bytes += record.fields_bytes() as u64;
         match self.add(&add) {
-            Ok(_) => Ok(true),
+            Ok(reply) => {
+                if let (Guard::NoOverlap { last_id, .. }, Reply::Added(id)) =
+                    (&mut record.guard, reply)
+                {
+                    *last_id = Some(id);
+                }
+                Ok(true)
+            }
             Err(Stop::Refused(_)) => Ok(false),
             Err(Stop::Fault(fault)) => Err(fault),
         }
@@ -274,6 +313,22 @@ impl ApplyContext<'_> {
         estimate.freed_bytes += after.freed_bytes - before.freed_bytes;
         self.state.update_timer(key);
         Ok(())
+    }
+}
+
+/// The producer under which a stream remembers the request that scheduled an entry.
+fn request(name: &Bytes) -> Producer {
+    Producer::new(name.clone(), Bytes::from_static(b"scheduled"))
+}
+
+/// A repeat with NOOVERLAP takes over what the one that it replaces has appended and skipped.
+fn guard_of(schedule: &Schedule, replaced: Option<&Record>) -> Guard {
+    let no_overlap = schedule.no_overlap && schedule.when.repeat().is_some();
+    match replaced.map(|record| record.guard) {
+        Some(guard @ Guard::NoOverlap { .. }) if no_overlap => guard,
+        _ if no_overlap => Guard::NoOverlap { last_id: None, skipped_count: 0 },
+        _ if matches!(schedule.naming, Naming::Request(_)) => Guard::Request,
+        _ => Guard::None,
     }
 }
 

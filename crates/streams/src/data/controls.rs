@@ -75,6 +75,14 @@ impl Group {
         self.order_field().is_some() || self.pending_max().is_some()
     }
 
+    /// A rejected entry that no dead-letter stream takes, if it keeps a key or a place from others.
+    pub(crate) fn obstacle(&self, rules: Rules, now_ms: u64) -> Option<EntryId> {
+        let policy = self.policy.as_ref()?;
+        let keeps_place = policy.pending_max.is_some() && !self.lines_up_retries(rules);
+        let keeps_key = policy.order_by.is_some() || policy.per_key.is_some();
+        self.deadlines(rules).filter(|_| keeps_place || keeps_key)?.parked(now_ms).next()
+    }
+
     /// Whether a policy can keep entries from workers that ask for them.
     pub(crate) fn has_bounds(&self) -> bool {
         self.waits_for_pending() || self.rate().is_some()
@@ -170,7 +178,7 @@ impl Group {
         self.changed = true;
     }
 
-    fn pending_max(&self) -> Option<u64> {
+    pub(crate) fn pending_max(&self) -> Option<u64> {
         self.policy.as_ref()?.pending_max
     }
 }

@@ -7,6 +7,7 @@
 //! derived   queues     key -> its pending ids, its blocked ids, its retries that wait for a turn
 //!           ready      the blocked ids that nothing holds back any more
 //!           blocking   the pending ids, by the number of entries behind them
+//!           largest    with FAIRBY, the keys by the number of their blocked entries
 //!           unknown    the ids whose keys have yet to be read from the stream
 //! ```
 
@@ -76,6 +77,14 @@ pub(crate) struct Blocking {
     pub(crate) blocked_count: u64,
 }
 
+/// The entries of a key that has blocked ones.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct KeySize {
+    pub(crate) first_blocked: EntryId,
+    pub(crate) blocked_count: u64,
+    pub(crate) pending_count: u64,
+}
+
 /// The order by key of one group.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Order {
@@ -84,6 +93,7 @@ pub(crate) struct Order {
     queues: BTreeMap<u64, KeyQueue>,
     ready: BTreeSet<EntryId>,
     blocking: BTreeSet<(Reverse<usize>, EntryId)>,
+    largest: BTreeSet<(Reverse<usize>, u64)>,
     unknown: BTreeSet<EntryId>,
     blocked_count: u64,
     discipline: Discipline,
@@ -177,6 +187,18 @@ impl Order {
             let Key::Hash(hash) = self.keys.get(&pending)? else { return None };
             let first_blocked = self.queues.get(hash)?.blocked.first()?;
             Some(Blocking { pending, first_blocked, blocked_count: count as u64 })
+        })
+    }
+
+    /// With FAIRBY, the keys that have blocked entries, the one with the most first.
+    pub(crate) fn largest(&self) -> impl Iterator<Item = KeySize> {
+        self.largest.iter().filter_map(|(Reverse(count), hash)| {
+            let queue = self.queues.get(hash)?;
+            Some(KeySize {
+                first_blocked: queue.blocked.first()?,
+                blocked_count: *count as u64,
+                pending_count: queue.pending.len() as u64,
+            })
         })
     }
 
@@ -306,7 +328,13 @@ impl Order {
         };
         let before = queue.get().standing(self.discipline.per_key());
         let wanted_turn = queue.get().wants_turn(self.discipline.per_key());
+        let blocked_before = queue.get().blocked.len();
         change(queue.get_mut());
+        let blocked_after = queue.get().blocked.len();
+        if blocked_before != blocked_after && self.discipline != Discipline::OldestFirst {
+            self.largest.remove(&(Reverse(blocked_before), hash));
+            self.largest.extend((blocked_after > 0).then_some((Reverse(blocked_after), hash)));
+        }
         let after = queue.get().standing(self.discipline.per_key());
         let wants_turn = queue.get().wants_turn(self.discipline.per_key());
         if queue.get().is_empty() {

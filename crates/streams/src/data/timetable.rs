@@ -27,7 +27,7 @@ use super::block::Blocks;
 use map::{PagedMap, Summary};
 use page::{Item, Kind};
 use parts::{Parts, damaged};
-use record::{Fields, Record, key_of, position_in_name, position_of};
+use record::{Fields, Guard, Record, key_of, position_in_name, position_of};
 
 /// The scheduled entries of one stream.
 #[derive(Clone, Debug)]
@@ -147,6 +147,7 @@ impl Timetable {
         given_name: Option<&Bytes>,
         fields: &Texts,
         repeat: Option<Repeat>,
+        guard: Guard,
     ) -> Result<(), Fault> {
         let fields = if fields.encoded_bytes() <= SCHEDULED_INLINE_BYTES_MAX {
             Fields::Inline(fields.clone())
@@ -154,7 +155,8 @@ impl Timetable {
             Fields::Apart(self.parts.add(record::encode_fields(fields)))
         };
         let key = key_of(position);
-        let value = Record { position, given_name: given_name.cloned(), fields, repeat }.encode();
+        let value =
+            Record { position, given_name: given_name.cloned(), fields, repeat, guard }.encode();
         self.entries.insert(&mut self.parts, blocks, Item { key: &key, value: &value })?;
         if let Some(name) = given_name {
             self.names.insert(&mut self.parts, blocks, Item { key: name, value: &key })?;

@@ -3,7 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::controls::{BlockingKey, Holds, Pause};
+use crate::api::controls::{BlockingKey, Holds, KeyBacklog, Pause};
 use crate::api::error::Fault;
 
 use super::primitives::{Put, Reader};
@@ -38,9 +38,17 @@ fn needs_later_tag(holds: &Holds) -> bool {
     holds.quotas.is_some() || holds.reasons_count > 0
 }
 
+fn has_places(holds: &Holds) -> bool {
+    holds.largest.is_some() || holds.is_pending_full.is_some()
+}
+
 pub(super) fn put_holds(to: &mut impl Put, holds: &Holds) {
-    let has_more = needs_later_tag(holds);
-    to.put_tag(if has_more { ReplyTag::HoldsWithQuotas } else { ReplyTag::Holds });
+    let has_more = needs_later_tag(holds) || has_places(holds);
+    to.put_tag(match (has_places(holds), has_more) {
+        (true, _) => ReplyTag::HoldsWithPlaces,
+        (false, true) => ReplyTag::HoldsWithQuotas,
+        (false, false) => ReplyTag::Holds,
+    });
     put_pause(to, holds.pause);
     to.put_number(holds.blocked_count);
     to.put_list(&holds.blocking, |to, key| {
@@ -51,6 +59,16 @@ pub(super) fn put_holds(to: &mut impl Put, holds: &Holds) {
     if has_more {
         to.put_option(holds.quotas, put_usage);
         to.put_number(holds.reasons_count);
+    }
+    if has_places(holds) {
+        to.put_option(holds.largest.as_ref(), |to, largest| {
+            to.put_list(largest, |to, key| {
+                to.put_bytes(&key.value);
+                to.put_number(key.blocked_count);
+                to.put_number(key.pending_count);
+            });
+        });
+        to.put_option(holds.is_pending_full, Put::put_bool);
     }
 }
 
@@ -66,9 +84,27 @@ pub(super) fn read_holds(from: &mut Reader) -> Result<Holds, Fault> {
     })
 }
 
-pub(super) fn read_holds_with_quotas(from: &mut Reader) -> Result<Holds, Fault> {
+fn read_up_to_reasons(from: &mut Reader) -> Result<Holds, Fault> {
     let holds = read_holds(from)?;
-    let holds = Holds { quotas: from.option(read_usage)?, reasons_count: from.number()?, ..holds };
+    Ok(Holds { quotas: from.option(read_usage)?, reasons_count: from.number()?, ..holds })
+}
+
+pub(super) fn read_holds_with_places(from: &mut Reader) -> Result<Holds, Fault> {
+    let key = |from: &mut Reader| {
+        Ok(KeyBacklog {
+            value: from.bytes()?,
+            blocked_count: from.number()?,
+            pending_count: from.number()?,
+        })
+    };
+    let holds = read_up_to_reasons(from)?;
+    let largest = from.option(|from| from.list(key))?;
+    let holds = Holds { largest, is_pending_full: from.option(Reader::bool)?, ..holds };
+    if has_places(&holds) { Ok(holds) } else { Err(from.damaged("holds without keys or places")) }
+}
+
+pub(super) fn read_holds_with_quotas(from: &mut Reader) -> Result<Holds, Fault> {
+    let holds = read_up_to_reasons(from)?;
     if needs_later_tag(&holds) {
         Ok(holds)
     } else {

@@ -17,7 +17,10 @@ use crate::api::reply::{
 
 use super::clock::{put_ahead_page, read_ahead_page};
 use super::collections::{put_listing, read_listing};
-use super::controls::{put_holds, put_reasons, read_holds, read_holds_with_quotas, read_reasons};
+use super::controls::{
+    put_holds, put_reasons, read_holds, read_holds_with_places, read_holds_with_quotas,
+    read_reasons,
+};
 use super::descriptions::{
     put_group, put_group_full, put_group_page, put_page, put_pending_status, put_stream_status,
     put_summary, read_consumer, read_group, read_group_full, read_group_page_with_losses,
@@ -29,7 +32,8 @@ use super::policy_values::{put_policy, read_policy};
 use super::primitives::{Put, Reader};
 use super::refusal::{put_refusal, read_refusal};
 use super::schedule::{
-    put_cron, put_scheduled_page, read_cron, read_page_with_repeats, read_scheduled_page,
+    put_cron, put_scheduled_page, read_cron, read_page_with_repeats, read_page_with_skips,
+    read_scheduled_page,
 };
 use super::scripting::{put_items, put_message, read_items, read_message};
 use super::tags::ReplyTag as Tag;
@@ -438,6 +442,8 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
         Tag::Scheduled => Reply::Scheduled(read_scheduled_page(from)?),
         Tag::HoldsWithQuotas => Reply::Holds(read_holds_with_quotas(from)?),
         Tag::ScheduledWithRepeats => Reply::Scheduled(read_page_with_repeats(from)?),
+        Tag::ScheduledWithSkips => Reply::Scheduled(read_page_with_skips(from)?),
+        Tag::HoldsWithPlaces => Reply::Holds(read_holds_with_places(from)?),
         Tag::Crons => Reply::Crons(from.list(read_cron)?),
         Tag::Reasons => Reply::Reasons(read_reasons(from)?),
         Tag::Publishing => {

@@ -19,6 +19,9 @@ const CRON: u8 = 4;
 const MADE: u8 = 1;
 const GIVEN: u8 = 2;
 const REPLACING: u8 = 3;
+const REQUEST: u8 = 4;
+/// Stands before the form of the name.
+const NO_OVERLAP: u8 = 5;
 
 pub(super) fn put_schedule(to: &mut Vec<u8>, schedule: &Schedule) {
     to.put_bytes(&schedule.key);
@@ -31,10 +34,14 @@ pub(super) fn put_schedule(to: &mut Vec<u8>, schedule: &Schedule) {
             put_cron_time(to, time);
         }
     }
+    if schedule.no_overlap {
+        to.put_u8(NO_OVERLAP);
+    }
     match &schedule.naming {
         Naming::Made => to.put_u8(MADE),
         Naming::Given(name) => to.put_tagged(GIVEN, &[name]),
         Naming::Replacing(name) => to.put_tagged(REPLACING, &[name]),
+        Naming::Request(name) => to.put_tagged(REQUEST, &[name]),
     }
     to.put_texts(&schedule.fields);
 }
@@ -48,18 +55,27 @@ pub(super) fn read_schedule(from: &mut Reader) -> Result<Schedule, Fault> {
         CRON => When::Cron(Box::new(read_cron_time(from)?)),
         _ => return Err(from.damaged("unknown form of a due time")),
     };
-    let naming = match from.u8()? {
+    let (no_overlap, form) = match from.u8()? {
+        NO_OVERLAP => (true, from.u8()?),
+        form => (false, form),
+    };
+    let naming = match form {
         MADE => Naming::Made,
         GIVEN => Naming::Given(from.bytes()?),
         REPLACING => Naming::Replacing(from.bytes()?),
+        REQUEST => Naming::Request(from.bytes()?),
         _ => return Err(from.damaged("unknown form of a name")),
     };
-    Ok(Schedule { key, when, naming, fields: read_fields(from)? })
+    Ok(Schedule { key, when, naming, no_overlap, fields: read_fields(from)? })
 }
 
 pub(super) fn put_scheduled_page(to: &mut impl Put, page: &ScheduledPage) {
     let has_repeats = page.entries.iter().any(|entry| entry.repeat.is_some());
-    to.put_tag(if has_repeats { ReplyTag::ScheduledWithRepeats } else { ReplyTag::Scheduled });
+    to.put_tag(match (has_skips(page), has_repeats) {
+        (true, _) => ReplyTag::ScheduledWithSkips,
+        (false, true) => ReplyTag::ScheduledWithRepeats,
+        (false, false) => ReplyTag::Scheduled,
+    });
     to.put_list(&page.entries, |to, entry| {
         to.put_id(entry.position);
         to.put_bytes(&entry.name);
@@ -70,6 +86,13 @@ pub(super) fn put_scheduled_page(to: &mut impl Put, page: &ScheduledPage) {
     if has_repeats {
         page.entries.iter().for_each(|entry| to.put_option(entry.repeat.as_ref(), put_repeat));
     }
+    if has_skips(page) {
+        page.entries.iter().for_each(|entry| to.put_option(entry.skipped_count, Put::put_number));
+    }
+}
+
+fn has_skips(page: &ScheduledPage) -> bool {
+    page.entries.iter().any(|entry| entry.repeat.is_some() && entry.skipped_count.is_some())
 }
 
 pub(super) fn read_scheduled_page(from: &mut Reader) -> Result<ScheduledPage, Fault> {
@@ -79,6 +102,7 @@ pub(super) fn read_scheduled_page(from: &mut Reader) -> Result<ScheduledPage, Fa
             name: from.bytes()?,
             fields: read_fields(from)?,
             repeat: None,
+            skipped_count: None,
         })
     };
     Ok(ScheduledPage {
@@ -95,6 +119,14 @@ pub(super) fn read_page_with_repeats(from: &mut Reader) -> Result<ScheduledPage,
     }
     let has_repeats = page.entries.iter().any(|entry| entry.repeat.is_some());
     if has_repeats { Ok(page) } else { Err(from.damaged("a page without repeats")) }
+}
+
+pub(super) fn read_page_with_skips(from: &mut Reader) -> Result<ScheduledPage, Fault> {
+    let mut page = read_page_with_repeats(from)?;
+    for entry in &mut page.entries {
+        entry.skipped_count = from.option(Reader::number)?;
+    }
+    if has_skips(&page) { Ok(page) } else { Err(from.damaged("a page without NOOVERLAP")) }
 }
 
 fn put_ms(to: &mut impl Put, tag: u8, ms: u64) {

@@ -240,6 +240,8 @@ tags! {
         ScheduledWithRepeats = 203,
         Crons = 204,
         Reasons = 205,
+        ScheduledWithSkips = 210,
+        HoldsWithPlaces = 211,
     }
 }
 

@@ -17,7 +17,7 @@ use crate::data::range::RangeRead;
 use crate::data::section::Section;
 use crate::data::stream::Stream;
 use crate::data::walk::Walk;
-use crate::queries::holds::worst_keys;
+use crate::queries::holds;
 use crate::queries::info::NODES_BLOCKS_PAGED_MAX;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
@@ -105,8 +105,7 @@ impl<'a> Forecast<'a> {
             Query::Scheduled { after, count, .. } => self.add_scheduled(stream, *after, *count),
             Query::Holds { group, keys_max, .. } => {
                 let group = stream.groups.get(group).into_iter();
-                for key in group.flat_map(|group| worst_keys(group, *keys_max)) {
-                    let id = key.first_blocked;
+                for id in group.flat_map(|group| holds::read_ids(group, *keys_max)) {
                     self.add_range(stream, RangeRead::range(id, id, false, 1));
                 }
             }

@@ -3,15 +3,16 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::controls::{BlockingKey, Holds};
+use crate::api::controls::{BlockingKey, Holds, KeyBacklog};
 use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::limits::{HOLDS_KEYS_MAX, HOLDS_VALUE_BYTES_MAX};
 use crate::api::quotas::QuotaUsage;
 use crate::api::reply::Reply;
+use crate::api::rules::Rules;
 use crate::data::block::{Blocks, RawEntry};
 use crate::data::budget::BlockBudget;
 use crate::data::group::Group;
-use crate::data::order::Blocking;
+use crate::data::order::{Blocking, KeySize};
 use crate::data::stream::Stream;
 use crate::shard::view::View;
 
@@ -25,15 +26,27 @@ pub(super) fn of_group<E>(
     let stream = view.stream(key).ok_or(Refusal::GroupNeedsKey)?;
     let group = stream.groups.get(name).ok_or_else(|| Refusal::no_group_for_key(key, name))?;
     let mut budget = BlockBudget::default();
+    let mut value_of = |id| -> Result<Option<Bytes>, Fault> {
+        if stream.locate(blocks, id)?.is_some_and(|span| !budget.admit(&span)) {
+            return Ok(None);
+        }
+        Ok(Some(shown_value(stream, blocks, group, id)?.unwrap_or_default()))
+    };
     let mut blocking = Vec::new();
     for Blocking { pending, first_blocked, blocked_count } in worst_keys(group, keys_max) {
-        if stream.locate(blocks, first_blocked)?.is_some_and(|span| !budget.admit(&span)) {
-            break;
-        }
         // The pending entry may have been trimmed. A blocked one leaves the order when it is.
-        let value = shown_value(stream, blocks, group, first_blocked)?.unwrap_or_default();
+        let Some(value) = value_of(first_blocked)? else { break };
         blocking.push(BlockingKey { value, pending, blocked_count });
     }
+    let has_rules = view.rules() >= Rules::V14;
+    let mut largest = Vec::new();
+    for KeySize { first_blocked, blocked_count, pending_count } in
+        largest_keys(group, keys_max).filter(|_| has_rules)
+    {
+        let Some(value) = value_of(first_blocked)? else { break };
+        largest.push(KeyBacklog { value, blocked_count, pending_count });
+    }
+    let has_places = has_rules && group.pending_max().is_some();
     let pause = group.pause(view.now_ms());
     let quotas = group.has_quotas().then(|| QuotaUsage {
         keys_in_line: group.order.as_ref().map_or(0, |order| order.turns.line.len() as u64),
@@ -47,11 +60,23 @@ pub(super) fn of_group<E>(
         blocking,
         quotas,
         reasons_count: group.reasons_count(),
+        largest: (has_rules && group.is_fair()).then_some(largest),
+        is_pending_full: has_places.then(|| group.room(view.rules(), view.now_ms(), 1) == 0),
     }))
 }
 
-/// The keys that the query lists.
-pub(crate) fn worst_keys(group: &Group, keys_max: u64) -> impl Iterator<Item = Blocking> {
+/// The entries from which the query reads the values of the keys that it lists.
+pub(crate) fn read_ids(group: &Group, keys_max: u64) -> impl Iterator<Item = EntryId> {
+    let of_worst = worst_keys(group, keys_max).map(|key| key.first_blocked);
+    of_worst.chain(largest_keys(group, keys_max).map(|key| key.first_blocked))
+}
+
+fn largest_keys(group: &Group, keys_max: u64) -> impl Iterator<Item = KeySize> {
+    let all = group.order.iter().flat_map(|order| order.largest());
+    all.take(keys_max.min(HOLDS_KEYS_MAX) as usize)
+}
+
+fn worst_keys(group: &Group, keys_max: u64) -> impl Iterator<Item = Blocking> {
     let all = group.order.iter().flat_map(|order| order.blocking());
     all.take(keys_max.min(HOLDS_KEYS_MAX) as usize)
 }

@@ -10,6 +10,7 @@ use crate::api::limits::{SCHEDULED_LIST_BYTES, SCHEDULED_LIST_ENTRIES_MAX};
 use crate::api::reply::Reply;
 use crate::api::schedule::{Scheduled, ScheduledPage};
 use crate::data::block::Blocks;
+use crate::data::timetable::record::Guard;
 use crate::data::timetable::{Listing, Timetable};
 use crate::shard::view::View;
 
@@ -33,6 +34,10 @@ pub(super) fn page<E>(
             name: record.name(),
             fields,
             repeat: record.repeat.clone(),
+            skipped_count: match record.guard {
+                Guard::NoOverlap { skipped_count, .. } => Some(skipped_count),
+                Guard::None | Guard::Request => None,
+            },
         });
     }
     let last = records.last().map(|record| record.position).or(after);

@@ -36,7 +36,7 @@ fn new_shard() -> Stored {
 fn schedule(key: &str, due_ms: u64, naming: Naming, value_bytes: usize) -> Command {
     let fields = Texts::of(["f", &"v".repeat(value_bytes)]);
     let key = Bytes::from(key.to_owned());
-    Command::Schedule(Schedule { key, when: When::AtMs(due_ms), naming, fields })
+    Command::Schedule(Schedule { key, when: When::AtMs(due_ms), naming, no_overlap: false, fields })
 }
 
 fn named(number: u64) -> Naming {

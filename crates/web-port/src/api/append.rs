@@ -40,8 +40,13 @@ pub(super) async fn run(
     let producer = idempotency_key.map(|it| producer(format, user, it, entries.all.len()));
     let key = request.names.key;
     if let Some(when) = when {
-        let naming = producer.map_or(Naming::Made, |it| Naming::Given(it.name));
-        let schedule = Schedule { key, when, naming, fields: entries.into_scheduled()? };
+        let naming = match producer {
+            Some(request) if format.has(Feature::ScheduleGuards) => Naming::Request(request.name),
+            Some(request) => Naming::Given(request.name),
+            None => Naming::Made,
+        };
+        let schedule =
+            Schedule { key, when, naming, no_overlap: false, fields: entries.into_scheduled()? };
         let name = append::schedule(&backend, schedule, None).await?;
         return Ok(response::json(StatusCode::OK, json!({ "name": Text(&name) }).to_string()));
     }

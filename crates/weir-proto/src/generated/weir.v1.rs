@@ -3214,6 +3214,32 @@ pub struct Holds {
     /// Whether `backlog_max` refuses appends.
     #[prost(bool, tag = "8")]
     pub backlog_full: bool,
+    /// With `fair_by`, the keys with the most blocked entries, the largest first. Only from `GetHolds`, and
+    /// from format 14 on.
+    #[prost(message, repeated, tag = "9")]
+    pub largest_keys: ::prost::alloc::vec::Vec<KeyBacklog>,
+    /// Whether `pending_max` allows no further entry. Only with `pending_max`, and from format 14 on.
+    #[prost(bool, optional, tag = "10")]
+    pub pending_full: ::core::option::Option<bool>,
+    /// Whether the group has no consumer, or has entries that none has asked for in 5 s. Only from `GetHolds`.
+    #[prost(bool, tag = "11")]
+    pub no_worker: bool,
+}
+/// A value of the field `fair_by`, and its entries that the group has read and not finished.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyBacklog {
+    /// The value, or the beginning of a long one.
+    #[prost(string, tag = "1")]
+    pub value: ::prost::alloc::string::String,
+    /// `value` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub value_bytes: ::prost::bytes::Bytes,
+    /// How many of them wait for their first delivery.
+    #[prost(uint64, tag = "3")]
+    pub blocked_count: u64,
+    /// How many of them are pending.
+    #[prost(uint64, tag = "4")]
+    pub pending_count: u64,
 }
 /// A value of the field `order_by`, behind whose pending entry others are blocked.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5519,6 +5545,9 @@ pub struct Repeat {
     /// With `cron`, the IANA name of a time zone. UTC if empty.
     #[prost(string, tag = "3")]
     pub zone: ::prost::alloc::string::String,
+    /// Skips a time while a group has yet to finish the entry of the last one. Needs format 14.
+    #[prost(bool, tag = "4")]
+    pub no_overlap: bool,
 }
 /// The response of `Schedule`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5600,6 +5629,9 @@ pub struct ScheduledEntry {
     /// Unset if the entry is appended only once.
     #[prost(message, optional, tag = "5")]
     pub repeat: ::core::option::Option<Repeat>,
+    /// The times that the repeat has skipped for `no_overlap`.
+    #[prost(uint64, tag = "6")]
+    pub skipped_count: u64,
 }
 /// The request of `Range`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -152,14 +152,16 @@ class ScheduleRequest(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., fields_text: _Optional[_Iterable[_Union[TextField, _Mapping]]] = ..., delay_ms: _Optional[int] = ..., time_ms: _Optional[int] = ..., repeat: _Optional[_Union[Repeat, _Mapping]] = ..., name: _Optional[str] = ..., name_bytes: _Optional[bytes] = ..., replace: bool = ...) -> None: ...
 
 class Repeat(_message.Message):
-    __slots__ = ("every_ms", "cron", "zone")
+    __slots__ = ("every_ms", "cron", "zone", "no_overlap")
     EVERY_MS_FIELD_NUMBER: _ClassVar[int]
     CRON_FIELD_NUMBER: _ClassVar[int]
     ZONE_FIELD_NUMBER: _ClassVar[int]
+    NO_OVERLAP_FIELD_NUMBER: _ClassVar[int]
     every_ms: int
     cron: str
     zone: str
-    def __init__(self, every_ms: _Optional[int] = ..., cron: _Optional[str] = ..., zone: _Optional[str] = ...) -> None: ...
+    no_overlap: bool
+    def __init__(self, every_ms: _Optional[int] = ..., cron: _Optional[str] = ..., zone: _Optional[str] = ..., no_overlap: bool = ...) -> None: ...
 
 class ScheduleResponse(_message.Message):
     __slots__ = ("name", "name_bytes")
@@ -210,18 +212,20 @@ class ListScheduledResponse(_message.Message):
     def __init__(self, entries: _Optional[_Iterable[_Union[ScheduledEntry, _Mapping]]] = ..., next_page_token: _Optional[bytes] = ..., scheduled_count: _Optional[int] = ...) -> None: ...
 
 class ScheduledEntry(_message.Message):
-    __slots__ = ("name", "name_bytes", "due_ms", "fields", "repeat")
+    __slots__ = ("name", "name_bytes", "due_ms", "fields", "repeat", "skipped_count")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NAME_BYTES_FIELD_NUMBER: _ClassVar[int]
     DUE_MS_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     REPEAT_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_COUNT_FIELD_NUMBER: _ClassVar[int]
     name: str
     name_bytes: bytes
     due_ms: int
     fields: _containers.RepeatedCompositeFieldContainer[_types_pb2.Field]
     repeat: Repeat
-    def __init__(self, name: _Optional[str] = ..., name_bytes: _Optional[bytes] = ..., due_ms: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., repeat: _Optional[_Union[Repeat, _Mapping]] = ...) -> None: ...
+    skipped_count: int
+    def __init__(self, name: _Optional[str] = ..., name_bytes: _Optional[bytes] = ..., due_ms: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., repeat: _Optional[_Union[Repeat, _Mapping]] = ..., skipped_count: _Optional[int] = ...) -> None: ...
 
 class RangeRequest(_message.Message):
     __slots__ = ("stream", "stream_text", "start", "end", "limit", "reverse", "message_bytes_max", "after")

@@ -37,7 +37,7 @@ pub(crate) fn holds(out: &mut Writer<'_>, holds: &Holds) {
         Pause::ForMs(ms) => Some(ms),
         Pause::None | Pause::UntilResumed => None,
     };
-    out.map(if holds.quotas.is_some() { 7 } else { 4 });
+    out.map(if holds.quotas.is_some() { 7 } else { 4 } + usize::from(holds.largest.is_some()));
     out.bulk("paused");
     out.unsigned(u64::from(holds.pause != Pause::None));
     number_or_null(out, "resumes-in", resumes_in_ms);
@@ -54,6 +54,15 @@ pub(crate) fn holds(out: &mut Writer<'_>, holds: &Holds) {
         number_or_null(out, "keys-in-line", Some(usage.keys_in_line));
         number_or_null(out, "rate-wait", Some(usage.rate_wait_ms));
         number_or_null(out, "backlog", usage.backlog);
+    }
+    if let Some(largest) = &holds.largest {
+        out.bulk("largest");
+        each(out, largest, |out, key| {
+            out.array(3);
+            out.bulk(&key.value);
+            out.unsigned(key.blocked_count);
+            out.unsigned(key.pending_count);
+        });
     }
 }
 
@@ -78,18 +87,22 @@ pub(super) fn scheduled(out: &mut Writer<'_>, page: &ScheduledPage) {
         out.bulk(&entry.name);
         out.unsigned(entry.position.ms);
         texts(out, &entry.fields);
+        let skips_count = usize::from(entry.skipped_count.is_some());
         match &entry.repeat {
             None => {}
             Some(Repeat::EveryMs(ms)) => {
-                out.map(1);
+                out.map(1 + skips_count);
                 number_or_null(out, "every", Some(*ms));
             }
             Some(Repeat::Cron(cron)) => {
-                out.map(2);
+                out.map(2 + skips_count);
                 ["cron", &cron.expression, "tz", &cron.zone]
                     .into_iter()
                     .for_each(|text| out.bulk(text));
             }
+        }
+        if entry.repeat.is_some() && entry.skipped_count.is_some() {
+            number_or_null(out, "skipped", entry.skipped_count);
         }
     });
 }

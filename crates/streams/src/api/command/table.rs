@@ -36,7 +36,7 @@ impl Command {
                     .with_list(add)
                     .with_bytes(producer_bytes(add.producer.as_ref()))
             }
-            Self::Schedule(schedule) => grows(schedule.when.feature(), One(&schedule.key))
+            Self::Schedule(schedule) => grows(schedule.feature(), One(&schedule.key))
                 .creating(&schedule.key)
                 .appending(slice::from_ref(&schedule.fields))
                 .with_bytes(schedule.naming.name().map_or(0, Bytes::len))

@@ -5,12 +5,13 @@
 //! value    given name? | 0 | fields                    or, if the fields are long:
 //!          given name? | 1 | part number | its size | its checksum u64 LE
 //!          a repeat has 2 | rule behind its name
+//!          with NOOVERLAP, 3 | last appended id? | skipped times follow; a request id has 4
 //! rule     3 | interval ms; or 4 | cron expression | zone
 //! fields   count | length, bytes of each text
 //! a part with long fields    version 1 u8 | kind 3 u8 | fields
 //! ```
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 
 use crate::api::error::Fault;
@@ -25,6 +26,8 @@ use super::parts::PartRef;
 const INLINE: u8 = 0;
 const APART: u8 = 1;
 const REPEATS: u8 = 2;
+const NO_OVERLAP: u8 = 3;
+const REQUEST: u8 = 4;
 
 /// A name that the shard makes is this, followed by the position.
 const MADE_PREFIX: &str = "at-";
@@ -37,6 +40,20 @@ pub(crate) struct Record {
     pub(crate) given_name: Option<Bytes>,
     pub(crate) fields: Fields,
     pub(crate) repeat: Option<Repeat>,
+    pub(crate) guard: Guard,
+}
+
+/// What keeps an entry from being appended too often.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Guard {
+    None,
+    /// NOOVERLAP, with the id under which the repeat was last appended.
+    NoOverlap {
+        last_id: Option<EntryId>,
+        skipped_count: u64,
+    },
+    /// The entry's name is a request id.
+    Request,
 }
 
 /// Where the fields of a scheduled entry are.
@@ -57,13 +74,21 @@ impl Record {
             REPEATS => (Some(read_repeat(&mut from)?), from.u8()?),
             place => (None, place),
         };
+        let (guard, place) = match place {
+            NO_OVERLAP => {
+                let last_id = from.option(Reader::id)?;
+                (Guard::NoOverlap { last_id, skipped_count: from.number()? }, from.u8()?)
+            }
+            REQUEST => (Guard::Request, from.u8()?),
+            place => (Guard::None, place),
+        };
         let fields = match place {
             INLINE => Fields::Inline(read_fields(&mut from)?),
             APART => Fields::Apart(PartRef::read(&mut from)?),
             _ => return Err(from.damaged("unknown place of the fields")),
         };
         from.finish()?;
-        Ok(Self { position, given_name, fields, repeat })
+        Ok(Self { position, given_name, fields, repeat, guard })
     }
 
     /// The value of its item.
@@ -73,6 +98,15 @@ impl Record {
         if let Some(repeat) = &self.repeat {
             to.put_u8(REPEATS);
             put_repeat(&mut to, repeat);
+        }
+        match self.guard {
+            Guard::None => {}
+            Guard::NoOverlap { last_id, skipped_count } => {
+                to.put_u8(NO_OVERLAP);
+                to.put_option(last_id, Put::put_id);
+                to.put_number(skipped_count);
+            }
+            Guard::Request => to.put_u8(REQUEST),
         }
         match &self.fields {
             Fields::Inline(fields) => {
@@ -136,9 +170,17 @@ pub(crate) fn decode_fields(part: &Bytes) -> Result<Texts, Fault> {
     })
 }
 
-/// Whether a part of a timetable is a page with an entry that repeats.
-pub(crate) fn has_repeat(part: &Bytes) -> bool {
+/// What a cluster needs for a part of a timetable.
+pub(crate) fn feature_of(part: &Bytes) -> Feature {
+    if Kind::of(part) != Some(Kind::Entries) {
+        return Feature::Schedules;
+    }
     let records =
         page::items(part).map(|item| Record::decode(item.key, part.slice_ref(item.value)));
-    Kind::of(part) == Some(Kind::Entries) && records.flatten().any(|record| record.repeat.is_some())
+    let of_record = |record: Record| match (record.guard, record.repeat) {
+        (Guard::None, None) => Feature::Schedules,
+        (Guard::None, Some(_)) => Feature::Repeats,
+        (Guard::NoOverlap { .. } | Guard::Request, _) => Feature::ScheduleGuards,
+    };
+    records.flatten().map(of_record).max_by_key(|it| it.since()).unwrap_or(Feature::Schedules)
 }

@@ -23,8 +23,11 @@ const RELEASED_FORMAT: u32 = 13;
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, u8, Feature); 1] =
-    [("refusal", RefusalTag::PolicyIncomplete as u8, Feature::PolicyPatches)];
+const NEW_IN_REPLIES: [(&str, u8, Feature); 3] = [
+    ("refusal", RefusalTag::PolicyIncomplete as u8, Feature::PolicyPatches),
+    ("reply", ReplyTag::ScheduledWithSkips as u8, Feature::ScheduleGuards),
+    ("reply", ReplyTag::HoldsWithPlaces as u8, Feature::RulesV14),
+];
 
 /// The position of the tag in a sample: behind the version.
 const TAG_AT: usize = 1;

@@ -19,8 +19,15 @@ fn fields() -> Texts {
 }
 
 pub(crate) fn commands() -> Vec<Command> {
-    let schedule =
-        |when, naming| Command::Schedule(Schedule { key: b("s"), when, naming, fields: fields() });
+    let schedule = |when, naming| {
+        Command::Schedule(Schedule {
+            key: b("s"),
+            when,
+            naming,
+            no_overlap: false,
+            fields: fields(),
+        })
+    };
     let pause = |pause| Command::Pause { key: b("s"), group: b("g"), pause };
     let policy = Box::new(Policy {
         protect: true,
@@ -63,7 +70,13 @@ pub(crate) fn queries() -> Vec<Query> {
 
 pub(crate) fn replies<E>() -> Vec<Reply<E>> {
     let blocking = vec![BlockingKey { value: b("ann"), pending: ID, blocked_count: 4 }];
-    let entries = vec![Scheduled { position: ID, name: b("n"), fields: fields(), repeat: None }];
+    let entries = vec![Scheduled {
+        position: ID,
+        name: b("n"),
+        fields: fields(),
+        repeat: None,
+        skipped_count: None,
+    }];
     vec![
         Reply::Holds(Holds {
             pause: Pause::ForMs(300),

@@ -62,6 +62,7 @@ pub(super) fn replies<E>() -> Vec<Reply<E>> {
         name: "n".into(),
         fields: Texts::of(["f", "v"]),
         repeat,
+        skipped_count: None,
     };
     let entries = [None, Some(Repeat::EveryMs(500)), Some(Repeat::Cron(cron.clone()))].map(entry);
     vec![

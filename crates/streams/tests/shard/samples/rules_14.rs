@@ -1,13 +1,16 @@
 //! Samples of what format 14 adds.
 
+use base::EntryId;
 use streams::clock::Outage;
 use streams::command::{CallId, Command, ReadGroup, Receiver, Stamp};
+use streams::controls::{Holds, KeyBacklog};
 use streams::error::Refusal;
 use streams::policy::PolicyOption;
 use streams::query::Query;
 use streams::reply::Reply;
+use streams::schedule::{Repeat, Scheduled, ScheduledPage};
 use streams::scripting::{Edition, Effect, Script};
-use streams::{NoBlocks, Rules, State};
+use streams::{NoBlocks, Rules, State, Texts};
 
 use crate::script::command;
 
@@ -23,6 +26,9 @@ pub(super) fn commands() -> Vec<Command> {
     let lines = Vec::from_iter([patch].into_iter().chain(lone_dead_letters));
     let in_calls = ["fetch s g ann 10 call 0", "fetch s g ann 10 call 300"].map(command);
     let in_calls = in_calls.into_iter().chain([Command::ReadGroup(read_in_call())]);
+    let guarded =
+        ["xschedule s every 50 name n nooverlap f v", "xschedule s in 5 name n request f v"]
+            .map(command);
     let script = Script {
         program: "program".into(),
         keys: Vec::new(),
@@ -37,6 +43,7 @@ pub(super) fn commands() -> Vec<Command> {
         .map(|line| command(line))
         .chain([Command::Script(script)])
         .chain(in_calls)
+        .chain(guarded)
         .collect()
 }
 
@@ -48,7 +55,8 @@ pub(super) fn queries() -> Vec<Query> {
     vec![Query::WouldDeliver(read_in_call())]
 }
 
-/// A group with a stalled call, a grace period, a promise, a removed entry and a retry in line.
+/// A group with a stalled call, a grace period, a promise, a removed entry and a retry in line; and
+/// scheduled entries with guards.
 pub(crate) fn state() -> State {
     let mut state = State::new();
     state.adopt_rules(Rules::V14);
@@ -61,6 +69,8 @@ pub(crate) fn state() -> State {
         (2, "xdel s 3"),
         (200, "fetch s g bob 1 call 0"),
         (201, "xextend s g bob 1"),
+        (202, "xschedule s every 50 name n nooverlap f v"),
+        (202, "xschedule s in 5000 name order-7 request f v"),
         (202, "xgroup patch s g ack_wait_ms ackwait 50"),
     ];
     for (now_ms, line) in lines {
@@ -71,5 +81,18 @@ pub(crate) fn state() -> State {
 }
 
 pub(super) fn replies<E>() -> Vec<Reply<E>> {
-    vec![Reply::Refused(Refusal::PolicyIncomplete(PolicyOption::PerKey))]
+    let entry = Scheduled {
+        position: EntryId::new(5, 1),
+        name: "n".into(),
+        fields: Texts::of(["f", "v"]),
+        repeat: Some(Repeat::EveryMs(50)),
+        skipped_count: Some(3),
+    };
+    let largest =
+        Some(vec![KeyBacklog { value: "a".into(), blocked_count: 146, pending_count: 2 }]);
+    vec![
+        Reply::Refused(Refusal::PolicyIncomplete(PolicyOption::PerKey)),
+        Reply::Scheduled(ScheduledPage { entries: vec![entry], next: None, total: 1 }),
+        Reply::Holds(Holds { largest, is_pending_full: Some(true), ..Holds::default() }),
+    ]
 }

@@ -12,7 +12,8 @@ pub(crate) fn state() -> State {
     state.adopt_rules(Rules::V11);
     for (naming, value_bytes) in [(Naming::Made, 1), (Naming::Given(b("n")), 260)] {
         let fields = Texts::of(["f", &"v".repeat(value_bytes)]);
-        let schedule = Schedule { key: b("s"), when: When::InMs(300), naming, fields };
+        let schedule =
+            Schedule { key: b("s"), when: When::InMs(300), naming, no_overlap: false, fields };
         state.apply(&NoBlocks, Stamp { now_ms: 1000 }, &Command::Schedule(schedule)).unwrap();
     }
     state

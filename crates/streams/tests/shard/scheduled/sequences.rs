@@ -146,13 +146,19 @@ impl Test {
         let fields = Texts::of([self.random.below(u64::MAX).to_string(), value]);
         let (mut due_ms, when) = self.any_time(naming != Naming::Made);
         let repeat = when.repeat();
-        let schedule = Schedule { key: KEY, when, naming: naming.clone(), fields: fields.clone() };
+        let schedule = Schedule {
+            key: KEY,
+            when,
+            naming: naming.clone(),
+            no_overlap: false,
+            fields: fields.clone(),
+        };
         let Reply::Text(name) = self.apply(&Command::Schedule(schedule)) else { panic!() };
 
         assert!(naming.name().is_none_or(|given| *given == name));
         match (self.planned.iter().position(|it| it.name == name), naming) {
             (None, _) => {}
-            (Some(_), Naming::Given(_)) => return,
+            (Some(_), Naming::Given(_) | Naming::Request(_)) => return,
             (Some(at), Naming::Replacing(_)) => {
                 let old = self.planned.remove(at);
                 if repeat.is_some() && old.repeat == repeat {

@@ -3,7 +3,7 @@
 use base::Feature;
 use bytes::Bytes;
 use streams::command::Command;
-use streams::controls::{Holds, Pause};
+use streams::controls::{Holds, KeyBacklog, Pause};
 use streams::policy::{Policy, PolicyOption, PolicyPatch};
 use streams::query::Query;
 
@@ -61,5 +61,13 @@ pub(super) fn shown_holds(holds: &Holds) -> String {
     let keys = list(&holds.blocking, |key| {
         format!("{}: {} behind {}", text(&key.value), key.blocked_count, key.pending)
     });
-    format!("pause {:?} blocked {} {keys}", holds.pause, holds.blocked_count)
+    let size = |key: &KeyBacklog| {
+        format!("{}: {} + {}", text(&key.value), key.blocked_count, key.pending_count)
+    };
+    let largest = holds
+        .largest
+        .as_ref()
+        .map(|all| format!(" largest {}", list(all, size)))
+        .unwrap_or_default();
+    format!("pause {:?} blocked {} {keys}{largest}", holds.pause, holds.blocked_count)
 }

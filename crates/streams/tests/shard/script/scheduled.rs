@@ -20,11 +20,13 @@ impl Words {
         };
         let naming = match self.after("name", Self::bytes) {
             Some(name) if self.take("replace") => Naming::Replacing(name),
+            Some(name) if self.take("request") => Naming::Request(name),
             Some(name) => Naming::Given(name),
             None => Naming::Made,
         };
+        let no_overlap = self.take("nooverlap");
         let fields = Texts::of([self.bytes(), self.bytes()]);
-        Command::Schedule(Schedule { key, when, naming, fields })
+        Command::Schedule(Schedule { key, when, naming, no_overlap, fields })
     }
 
     /// An expression, and the time that a leader would fill in.
@@ -47,7 +49,14 @@ impl Words {
 pub(super) fn shown(page: &ScheduledPage) -> String {
     let entries = list(&page.entries, |entry| {
         let fields: Vec<_> = entry.fields.iter().map(|it| it.escape_ascii().to_string()).collect();
-        format!("{} due {}: {}", entry.name.escape_ascii(), entry.position.ms, fields.join(" "))
+        let skipped =
+            entry.skipped_count.map(|count| format!(" skipped {count}")).unwrap_or_default();
+        format!(
+            "{} due {}{skipped}: {}",
+            entry.name.escape_ascii(),
+            entry.position.ms,
+            fields.join(" ")
+        )
     });
     format!("{entries} of {}, next {}", page.total, or_nil(page.next))
 }

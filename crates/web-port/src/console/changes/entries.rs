@@ -46,7 +46,7 @@ fn schedule(visit: &Visit<'_>, key: Bytes, json: &str, due: &str) -> Result<Chan
         operation: Operation::Schedule,
         question: None,
         back: Link::scheduled(&key),
-        command: Command::Schedule(Schedule { key, when, naming, fields }),
+        command: Command::Schedule(Schedule { key, when, naming, no_overlap: false, fields }),
         done: Done::Scheduled,
     })
 }

@@ -7,6 +7,7 @@ use base::{EntryId, Feature};
 use bytes::Bytes;
 use maud::{Markup, html};
 use port_common::failure::CallFailure;
+use port_common::group::workers::has_no_worker;
 use port_common::rights::Operation;
 use streams::controls::{Holds, Pause};
 use streams::limits::DELIVERIES_MAX;
@@ -180,12 +181,15 @@ impl Subject<'_> {
         let backend = self.visit.client.doing(Operation::ListConsumers)?;
         let mut all = backend.consumers(&self.key, &self.name).await?;
         if all.is_empty() {
-            return Ok(parts::empty("No worker reads from this group.", self.read_command()));
+            return Ok(parts::empty("No worker is connected.", self.read_command()));
         }
         all.sort_by_key(|it| Reverse(it.pending_count));
         let rows = all.iter().take(CONSUMERS_MAX).map(|it| self.consumer_row(it));
         let left_out = all.len().saturating_sub(CONSUMERS_MAX);
         Ok(html! {
+            @if has_no_worker(&self.status, &self.holds, &all) {
+                p.notice.warn #unserved { "No worker is connected." }
+            }
             (table(&CONSUMER_COLUMNS, rows))
             @if left_out > 0 {
                 p.muted { "And " (left_out) " more. These have the most pending entries." }

@@ -8,7 +8,7 @@ use port_common::failure::CallFailure;
 use port_common::metrics::reached_pending_max;
 use port_common::rights::Operation;
 use streams::Texts;
-use streams::controls::{BlockingKey, Holds, Pause};
+use streams::controls::{BlockingKey, Holds, KeyBacklog, Pause};
 use streams::limits::{HOLDS_VALUE_BYTES_MAX, ORDER_BLOCKED_MAX};
 use streams::reply::GroupStatus;
 
@@ -19,6 +19,9 @@ use crate::console::visit::Visit;
 
 const COLUMNS: [Column; 3] =
     [Column::text("Key"), Column::text("Waits for"), Column::number("Blocked entries")];
+
+const LARGEST_COLUMNS: [Column; 3] =
+    [Column::text("Key"), Column::number("Blocked entries"), Column::number("Pending entries")];
 
 /// Whether an entry that a group has read past, and that is not pending, is blocked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,14 +56,15 @@ pub(super) fn order_field(group: &GroupStatus) -> Option<&Bytes> {
 /// A notice for each reason why the group delivers no new entries, or refuses appends.
 pub(super) fn notices(group: &GroupStatus, holds: &Holds) -> Markup {
     let usage = holds.quotas.unwrap_or_default();
+    let reached_max = reached_pending_max(group).filter(|_| holds.is_pending_full != Some(false));
     html! {
         @if let Some(end) = end_of_pause(holds.pause) {
             p.notice.warn #paused { strong { "Paused" } " " (end) ". Its readers find nothing." }
         }
-        @if let Some(count) = reached_pending_max(group) {
+        @if let Some(count) = reached_max {
             p.notice.warn #full {
                 strong { "Full: MAXPENDING reached." } " With " (units::entries(count))
-                " pending, only retries are delivered."
+                " pending, no new one is delivered."
             }
         }
         @if usage.rate_wait_ms > 0 {
@@ -116,11 +120,12 @@ fn end_of_pause(pause: Pause) -> Option<String> {
 /// The keys that block most. Empty for a group without ORDERBY or FAIRBY.
 pub(super) fn card(visit: &Visit<'_>, key: &[u8], group: &GroupStatus, holds: &Holds) -> Markup {
     let Some(field) = order_field(group) else { return Markup::default() };
+    let largest = holds.largest.as_deref().unwrap_or_default();
     let body = if !visit.client.may_use(Operation::ListHolds, key) {
         parts::empty("They need the permission for XGROUP HOLDS.", None)
     } else if holds.blocking.is_empty() && holds.blocked_count > 0 {
         parts::empty(
-            "No key is held back by its pending entries. The blocked entries wait for a worker.",
+            "No key is held back by its pending entries. The blocked entries wait for their turn.",
             None,
         )
     } else if holds.blocking.is_empty() {
@@ -128,7 +133,21 @@ pub(super) fn card(visit: &Visit<'_>, key: &[u8], group: &GroupStatus, holds: &H
     } else {
         table(&COLUMNS, holds.blocking.iter().map(|it| row(key, field, it)))
     };
-    parts::card("blocking", "Keys that block most", body)
+    html! {
+        @if !largest.is_empty() {
+            @let rows = largest.iter().map(|it| largest_row(field, it));
+            (parts::card("largest", "Keys with the largest backlog", table(&LARGEST_COLUMNS, rows)))
+        }
+        (parts::card("blocking", "Keys that block most", body))
+    }
+}
+
+fn largest_row(field: &[u8], backlog: &KeyBacklog) -> Markup {
+    html! {
+        td { span.muted { (names::shown(field)) " " } (names::shown(&backlog.value)) }
+        td.number { (units::count(backlog.blocked_count)) }
+        td.number { (units::count(backlog.pending_count)) }
+    }
 }
 
 fn row(key: &[u8], field: &[u8], blocking: &BlockingKey) -> Markup {

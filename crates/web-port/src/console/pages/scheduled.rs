@@ -100,6 +100,9 @@ fn row(visit: &Visit<'_>, key: &[u8], entry: &Scheduled) -> Markup {
                 Some(Repeat::Cron(cron)) => div.muted { code { (cron.expression) } " " (cron.zone) },
                 None => {},
             }
+            @if let Some(count) = entry.skipped_count {
+                div.muted { "no overlap; times skipped: " (units::count(count)) }
+            }
         }
         td.wide.time.muted { (units::time(entry.position.ms)) }
         td.wide.name { (names::shown(&entry.name)) }

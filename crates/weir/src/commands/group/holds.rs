@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use weir_client::{BlockingKey, ConsumerGroup, Error, Holds, Pause};
+use weir_client::{BlockingKey, ConsumerGroup, Error, Holds, KeyBacklog, Pause};
 
 use crate::cli::group as cli;
 use crate::cli::values::ms;
@@ -34,6 +34,8 @@ pub(super) async fn show(group: ConsumerGroup, args: &cli::Holds) -> Result<(), 
         rate_wait,
         backlog,
         backlog_full,
+        largest_keys,
+        no_worker,
         ..
     } = group.holds(args.limit).await?;
     let quotas = status.policy.as_ref().and_then(|it| it.quotas.clone()).unwrap_or_default();
@@ -48,8 +50,13 @@ pub(super) async fn show(group: ConsumerGroup, args: &cli::Holds) -> Result<(), 
         line["rate_wait_ms"] = ms(rate_wait).into();
         line["backlog"] = backlog.into();
         line["backlog_full"] = backlog_full.into();
+        line["largest_keys"] = largest_keys.iter().map(Row::json).collect();
+        line["no_worker"] = no_worker.into();
         out::print(line);
         return Ok(());
+    }
+    if no_worker {
+        out::print("no worker is connected");
     }
     print_pause(pause, false);
     let limit = pending_max.map(|max| format!(" of at most {max}")).unwrap_or_default();
@@ -72,6 +79,9 @@ pub(super) async fn show(group: ConsumerGroup, args: &cli::Holds) -> Result<(), 
     }
     if !blocking_keys.is_empty() {
         listing::print_rows(&blocking_keys, false);
+    }
+    if !largest_keys.is_empty() {
+        listing::print_rows(&largest_keys, false);
     }
     Ok(())
 }
@@ -119,6 +129,23 @@ impl Row for BlockingKey {
             "value": Text(&self.value),
             "pending_id": self.pending_id.to_string(),
             "blocked_count": self.blocked_count,
+        })
+    }
+}
+
+impl Row for KeyBacklog {
+    const HEAD: &[&str] = &["largest keys", "blocked", "pending"];
+    const EMPTY: &str = "no key has blocked entries";
+
+    fn cells(&self) -> Vec<String> {
+        vec![word(&self.value), self.blocked_count.to_string(), self.pending_count.to_string()]
+    }
+
+    fn json(&self) -> Value {
+        json!({
+            "value": Text(&self.value),
+            "blocked_count": self.blocked_count,
+            "pending_count": self.pending_count,
         })
     }
 }

@@ -38,7 +38,9 @@ impl Row for (Bytes, GroupStatus) {
         let is_fair =
             policy.and_then(|it| it.quotas.as_ref()).is_some_and(|it| it.fair_by.is_some());
         let pending = match controls.and_then(|controls| controls.pending_max) {
-            Some(max) if group.pending_count >= max => format!("{} (full)", group.pending_count),
+            Some(max) if group.holds.pending_full.unwrap_or(group.pending_count >= max) => {
+                format!("{} (full)", group.pending_count)
+            }
             Some(_) | None => group.pending_count.to_string(),
         };
         let dead_letters = match policy.and_then(|policy| policy.dead_letter.as_ref()) {

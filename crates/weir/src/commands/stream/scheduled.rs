@@ -23,6 +23,8 @@ struct Line<'a> {
     fields: WrittenFields<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     repeat: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    skipped_count: Option<u64>,
 }
 
 pub(super) async fn list(client: &Client, args: &cli::Scheduled) -> Result<(), Error> {
@@ -74,7 +76,9 @@ fn text(entry: &ScheduledEntry) -> String {
         Some(Repeat::Cron { expression, zone }) => format!(" (cron {expression} in {zone})"),
         Some(_) | None => String::new(),
     };
-    format!("{due} {}{rule} {}", word(&entry.name), out::fields(&entry.fields))
+    let skips = entry.skipped_count.map(|count| format!(" (no overlap, {count} skipped)"));
+    let skips = skips.unwrap_or_default();
+    format!("{due} {}{rule}{skips} {}", word(&entry.name), out::fields(&entry.fields))
 }
 
 fn json(entry: &ScheduledEntry) -> String {
@@ -86,7 +90,12 @@ fn json(entry: &ScheduledEntry) -> String {
         }
         Some(_) | None => None,
     };
-    let line =
-        Line { name: Text(&entry.name), due_ms, fields: WrittenFields(&entry.fields), repeat };
+    let line = Line {
+        name: Text(&entry.name),
+        due_ms,
+        fields: WrittenFields(&entry.fields),
+        repeat,
+        skipped_count: entry.skipped_count,
+    };
     serde_json::to_string(&line).expect("strings and lists of strings are valid JSON")
 }

@@ -1,0 +1,28 @@
+//! Whether any worker serves a group. A group sees no connections, so it goes by their reads.
+
+use streams::controls::{Holds, Pause};
+use streams::reply::{ConsumerInfo, GroupStatus};
+
+/// A worker that waits for entries takes them long before this time is over.
+const SILENT_MS_MAX: u64 = 5000;
+
+/// Whether the group has no consumer, or has entries to deliver that none of its consumers asks for. One
+/// that holds entries may be busy with them until the group's ACKWAIT is over.
+pub fn has_no_worker(group: &GroupStatus, holds: &Holds, consumers: &[ConsumerInfo]) -> bool {
+    let ack_wait_ms = group.policy.as_ref().and_then(|policy| policy.ack_wait_ms);
+    let is_gone = |consumer: &ConsumerInfo| {
+        let is_in_time = ack_wait_ms.is_none_or(|ms| consumer.idle_ms < ms);
+        consumer.idle_ms >= SILENT_MS_MAX && !(consumer.pending_count > 0 && is_in_time)
+    };
+    consumers.is_empty() || has_entries_ready(group, holds) && consumers.iter().all(is_gone)
+}
+
+fn has_entries_ready(group: &GroupStatus, holds: &Holds) -> bool {
+    let usage = holds.quotas.unwrap_or_default();
+    let is_held =
+        holds.pause != Pause::None || usage.rate_wait_ms > 0 || holds.is_pending_full == Some(true);
+    let lag = group.info.lag.or(group.info.unread).unwrap_or(0);
+    let has_free_key =
+        usage.keys_in_line > 0 || holds.blocked_count > 0 && group.info.pending_count == 0;
+    !is_held && (lag > holds.blocked_count || has_free_key)
+}
