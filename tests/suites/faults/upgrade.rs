@@ -154,6 +154,17 @@ fn data_backup_and_repository_of_the_fifth_release_are_read_completely() {
     assert_eq!(cluster.status().unwrap()["format"], 13);
     cluster.restart(0).unwrap();
     stored.check(&cluster);
+    assert_refused_until_finished(&cluster, 0, &OF_FORMAT_14);
+    let (done, said) = finish(&cluster);
+    assert!(done, "{said}");
+    let mut client = cluster.client(0);
+    client.ask("XGROUP CREATE newest g 0 MKSTREAM");
+    let is_accepted = || client.text(OF_FORMAT_14[0]) == "+OK";
+    tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
+    client.ask_all(OF_FORMAT_14.map(String::from)).unwrap();
+    client.ask("DEL newest");
+    cluster.restart(0).unwrap();
+    stored.check(&cluster);
     cluster.wait_equal(HANG_LIMIT).unwrap();
 }
 
@@ -218,6 +229,12 @@ const OF_FORMAT_13: [&str; 7] = [
     "XGROUP REASONS newest g",
     "XSCHEDULE newest EVERY 60000 NAME often f v",
     "XSCHEDULE newest CRON @daily NAME daily f v",
+];
+
+/// Requests that nodes of the fifth release couldn't apply.
+const OF_FORMAT_14: [&str; 2] = [
+    "XGROUP SETPOLICY newest g DEADLETTER {newest}:dead",
+    "XSCHEDULE newest EVERY 60000 NAME often NOOVERLAP f v",
 ];
 
 fn assert_refused_until_finished(cluster: &Cluster, index: usize, requests: &[&str]) {

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! An operation with an unknown outcome may or may not have happened. Some features have histories of
-//! their own: see [`queue`], [`counter`], [`collection`], [`schedule`], [`ordered`] and [`atomic`].
+//! their own: see [`queue`], [`justice`], [`counter`], [`collection`], [`schedule`], [`ordered`] and [`atomic`].
 
 pub mod atomic;
 mod clock_order;
@@ -18,6 +18,7 @@ pub mod counter;
 mod follow;
 mod groups;
 pub mod history;
+pub mod justice;
 pub mod ledger;
 mod length;
 mod linear;

@@ -2,7 +2,8 @@
 //!
 //! * Every job is acknowledged, or in the dead-letter stream exactly once.
 //! * No job is delivered more often than the policy allows, or before it is due, on any path.
-//! * A reply has a job once, and a job's last delivery is alone in its reply.
+//! * A reply has a job once, and a job's last delivery is alone in its reply. Over gRPC, one that was
+//!   only ever given back may share it, and then gets one more.
 //! * A job that is given back after its last delivery becomes a dead letter at once.
 //! * No token is used twice, and a former owner settles nothing.
 //!
@@ -107,7 +108,8 @@ impl Job<'_> {
     fn broken_rules(&self, dead: &[DeadLetter]) -> impl Iterator<Item = &'static str> + use<> {
         let given_up = dead.len();
         let possible = |action| self.possible_actions().filter(|it| *it == action).count();
-        let deliveries_max = self.policy.deliveries_max * (1 + possible(Action::Redrive))
+        let deliveries_max = (self.policy.deliveries_max + usize::from(self.may_share_last()))
+            * (1 + possible(Action::Redrive))
             + possible(Action::Release);
         let acknowledged = self.ops.iter().filter(|op| op.is_done(Action::Ack)).count();
         let rules = [
@@ -175,12 +177,24 @@ impl Job<'_> {
             && !self.possible_actions().any(lowers_count)
     }
 
+    /// Whether a delivery with a token may have been the last, after all others were given back.
+    fn may_share_last(&self) -> bool {
+        let is_retry = |op: &Op| matches!(op.what, OpKind::Settled { action: Action::Retry { .. }, outcome, .. } if outcome.is_possible());
+        self.deliveries().any(|last| {
+            let retries = self.ops.iter().filter(|op| is_retry(op) && op.call < last.ret);
+            matches!(last.what, OpKind::Delivered { token: Some(_), .. })
+                && retries.count() + 1 >= self.policy.deliveries_max
+        })
+    }
+
     /// Whether every delivery that may be the last one came with other jobs.
     fn shares_last_reply(&self) -> bool {
         let may_be_last = |op: &&Op| self.deliveries().all(|other| other.call <= op.ret);
         let is_shared =
             |op: &Op| matches!(&op.what, OpKind::Delivered { reply, .. } if reply.len() > 1);
-        self.is_exhausted() && self.deliveries().filter(may_be_last).all(is_shared)
+        self.is_exhausted()
+            && !self.may_share_last()
+            && self.deliveries().filter(may_be_last).all(is_shared)
     }
 
     /// Whether the job was given back after its last delivery, and its dead letter is younger than
@@ -273,6 +287,7 @@ mod tests {
     fn each_rule_finds_its_violation_and_no_other() {
         assert_eq!(violations("0 a release:a b 1 c 100 ack:c", &[]), [""; 0]);
         assert_eq!(violations("0 shared:a claim:b retry:b 10", &[10]), [""; 0]);
+        assert_eq!(violations("0 a retry:a shared:b c", &[1]), [""; 0]);
         for (history, dead_letters, rule) in [
             ("0 a", &[][..], "forgotten"),
             ("0 a", &[1, 1], "more than once"),

@@ -151,7 +151,7 @@ pub(crate) fn seen(entry: &v1::Entry) -> Option<ReadEntry> {
 }
 
 /// Runs a call inside the node's process; `None` without a reply, at once if the process ends.
-async fn call_node<T: Send + 'static>(
+pub(crate) async fn call_node<T: Send + 'static>(
     process: &Process,
     delay: &Delay,
     call: impl Future<Output = T> + Send + 'static,

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use base::{Clock, Entropy, NodeId, SeededEntropy, SimDisk};
+use futures::FutureExt;
 use grpc_port::{GroupsService, StreamsService};
 use parking_lot::Mutex;
 use port_common::access::Access;
@@ -196,7 +197,9 @@ impl Process {
         self.connections.lock().push(cut);
         let serving =
             self.gate.within(|| self.resp.serve(server, address(), address(), self.stop.clone()));
-        tokio::spawn(self.gate.run(serving));
+        // A real node, too, answers its clients before it stops.
+        let delay = self.node.stop_delays().add();
+        tokio::spawn(self.gate.run(serving.map(|_| drop(delay))));
         client
     }
 
@@ -223,7 +226,7 @@ impl Process {
         let stopping = async move {
             node.hand_over().await;
             stop.cancel();
-            let finished = Shards::stop_delays(&*node).ended();
+            let finished = node.stop_delays().ended();
             drop(tokio::time::timeout(Duration::from_secs(10), finished).await);
             node.stop().await;
         };

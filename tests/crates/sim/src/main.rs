@@ -16,6 +16,7 @@ mod options;
 mod pipe;
 mod planted;
 mod promotion;
+mod queue;
 mod random;
 mod runtime;
 #[cfg(test)]
@@ -62,6 +63,9 @@ struct Arguments {
     /// Serve reads under the leader's lease.
     #[arg(long)]
     lease: bool,
+    /// Simulate one queue with workers of all kinds, and judge how its jobs are treated.
+    #[arg(long, conflicts_with_all = ["faults", "record"])]
+    queue: bool,
     /// Simulations that run in parallel (default: the number of processors).
     #[arg(long, value_name = "N", requires = "seeds")]
     jobs: Option<usize>,
@@ -95,6 +99,7 @@ impl Arguments {
     fn chosen(&self) -> Overrides {
         Overrides {
             seconds: Some(self.seconds),
+            is_queue: self.queue,
             reads: self.lease.then_some(shards::Reads::Lease),
             kinds: (!self.faults.is_empty()).then(|| self.faults.clone()),
         }

@@ -208,6 +208,9 @@ fn arguments_of(seed: u64, arguments: &Arguments) -> Vec<OsString> {
     if arguments.lease {
         args.push("--lease".to_owned());
     }
+    if arguments.queue {
+        args.push("--queue".to_owned());
+    }
     if let Some(bug) = arguments.bug {
         args.extend(["--bug".to_owned(), bug.name().to_owned()]);
     }

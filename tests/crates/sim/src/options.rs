@@ -57,6 +57,8 @@ pub(crate) struct Options {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Overrides {
     pub(crate) seconds: Option<u64>,
+    /// Whether to run [`crate::queue`] in place of the usual clients and faults.
+    pub(crate) is_queue: bool,
     pub(crate) reads: Option<Reads>,
     pub(crate) kinds: Option<Vec<Kind>>,
 }

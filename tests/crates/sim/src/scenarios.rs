@@ -86,7 +86,7 @@ fn options(seed: u64) -> Options {
 
 /// The last released format that lacks a feature.
 fn format_before(feature: Feature) -> Format {
-    let released = [11u32, 7, 1].map(Format::of);
+    let released = [13u32, 12, 11, 7, 1].map(Format::of);
     released.into_iter().find(|format| !format.has(feature)).expect("the first release lacks it")
 }
 

@@ -21,6 +21,7 @@ use crate::machine::Process;
 use crate::options::{Options, Overrides};
 use crate::pipe;
 use crate::promotion::add_standby;
+use crate::queue;
 use crate::runtime;
 use crate::trace::Trace;
 
@@ -68,6 +69,9 @@ pub(crate) fn run(seed: u64, chosen: &Overrides, shown: bool) -> thread::Result<
     runtime::run(seed, async |entropy| {
         let trace = Trace::new(shown);
         let options = Options::draw(seed, &*entropy, chosen);
+        if chosen.is_queue {
+            return queue::run(options, entropy, trace).await;
+        }
         trace.note(&options);
         if !shown {
             // With many seeds only a failed simulation shows its options.

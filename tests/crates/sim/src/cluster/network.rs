@@ -160,7 +160,6 @@ impl SimNet {
     }
 
     /// Partitions a node from all others, in both directions.
-    #[cfg(all(test, feature = "slow"))]
     pub(crate) fn isolate(&self, node: NodeId) {
         let others: Vec<NodeId> = self.0.nodes.lock().keys().copied().collect();
         for other in others.into_iter().filter(|other| *other != node) {

@@ -1,0 +1,99 @@
+//! A just history, and for each check a change of it that the check must find.
+
+use super::*;
+
+const ACK_WAIT_MS: u64 = 2000;
+
+/// One call of one worker gets job 0 after 1 s and job 1 after 2 s, and acknowledges each after 100 ms.
+fn just_history() -> History {
+    let policy = Policy {
+        ack_wait_ms: ACK_WAIT_MS,
+        deliveries_max: Some(2),
+        pending_max: Some(1),
+        is_fair: true,
+    };
+    let mut history = History {
+        holders: vec![Holder { life: 0, is_call: true, open: 0..100_000 }],
+        silences: vec![Vec::new()],
+        policies: vec![(0, policy)],
+        backlogs: vec![(2, 2)],
+        ..History::default()
+    };
+    for key in 0..2 {
+        history.jobs.push(Job {
+            key,
+            is_good: true,
+            sent_ms: 0,
+            added_ms: Some(10),
+            settled_by_id_ms: None,
+            finished_ms: None,
+            deliveries: Vec::new(),
+        });
+    }
+    deliver(&mut history, 0, 1000);
+    deliver(&mut history, 1, 2000);
+    history
+}
+
+fn deliver(history: &mut History, job: usize, at_ms: u64) -> &mut Delivery {
+    history.jobs[job].deliveries.push(history.deliveries.len());
+    history.deliveries.push(Delivery {
+        job,
+        holder: 0,
+        at_ms,
+        count: None,
+        told_ms: ACK_WAIT_MS,
+        extended_ms: at_ms,
+        settled: Some((at_ms + 100, false)),
+    });
+    history.deliveries.last_mut().unwrap()
+}
+
+#[track_caller]
+fn assert_found(words: &str, change: impl FnOnce(&mut History)) {
+    let mut history = just_history();
+    change(&mut history);
+    let found = check(&history);
+    assert!(found.iter().any(|line| line.contains(words)), "{found:?}");
+}
+
+#[test]
+fn a_just_history_passes() {
+    assert_eq!(check(&just_history()), [""; 0]);
+}
+
+#[test]
+fn a_good_job_is_a_dead_letter_only_if_its_worker_held_it_alone_and_was_silent() {
+    let give_up = |history: &mut History| {
+        history.dead_letters.insert("1-0".into(), DeadLetter { job: 0, holder: 0, seen_ms: 9000 });
+    };
+    assert_found("its last worker lived", give_up);
+    assert_found("held others, too", |history| {
+        give_up(history);
+        history.silences[0].push(1050..9000);
+        history.deliveries[0].settled = None;
+    });
+}
+
+#[test]
+fn other_charges_are_found() {
+    assert_found("taken from its owner", |history| _ = deliver(history, 1, 2050));
+    assert_found("nobody saw", |history| history.deliveries[0].count = Some(2));
+    assert_found("is forgotten", |history| history.deliveries[1].settled = None);
+    assert_found("a frozen call", |history| {
+        history.silences[0].push(0..20_000);
+        deliver(history, 0, 9000).settled = None;
+        deliver(history, 1, 9010).settled = None;
+    });
+}
+
+#[test]
+fn unjust_shares_are_found() {
+    assert_found("under MAXPENDING 1", |history| history.deliveries[0].settled = None);
+    assert_found("has a backlog of 3", |history| history.backlogs.push((3, 2)));
+    assert_found("job 1 waits", |history| {
+        for step in 0..20 {
+            deliver(history, 0, 1200 + step);
+        }
+    });
+}
