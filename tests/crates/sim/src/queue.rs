@@ -14,6 +14,7 @@ use base::{Entropy, SeededEntropy};
 use checker::justice::{self, History, Job};
 use parking_lot::Mutex;
 use resp::Value;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::Cluster;
@@ -47,6 +48,8 @@ struct World {
     behaviours: Mutex<Vec<Behaviour>>,
     /// Set when jobs are no longer added, and workers no longer freeze.
     is_ending: AtomicBool,
+    /// Asks the producer for a burst.
+    burst: Notify,
 }
 
 impl World {
@@ -66,6 +69,12 @@ impl World {
         sleep(Duration::from_millis(1 + self.entropy.below(most_ms))).await;
     }
 
+    /// Returns at some moment of a burst of jobs, so that a fault finds deliveries under way.
+    async fn keep_workers_busy(&self) {
+        self.burst.notify_one();
+        self.sleep_below(60).await;
+    }
+
     fn any_process(&self) -> Process {
         self.one_of(&self.processes.lock())
     }
@@ -82,8 +91,12 @@ impl World {
         let bad_behaviours = [(); 2].map(|()| self.one_of(&Behaviour::BAD));
         let bad_percent = self.one_of(&[5, 20, 50]);
         while !self.is_ending() {
-            self.sleep_below(500).await;
-            for _ in 0..self.one_of(&[1, 1, 2, 12]) {
+            let count = tokio::select! {
+                biased;
+                () = self.burst.notified() => 12,
+                () = self.sleep_below(500) => self.one_of(&[1, 1, 2, 12]),
+            };
+            for _ in 0..count {
                 let (key, behaviour) = if self.entropy.below(100) < bad_percent {
                     (BAD_KEY, self.one_of(&bad_behaviours))
                 } else {
@@ -126,6 +139,7 @@ pub(crate) async fn run(drawn: Options, entropy: Arc<SeededEntropy>, trace: Trac
         history: Mutex::default(),
         behaviours: Mutex::default(),
         is_ending: AtomicBool::new(false),
+        burst: Notify::new(),
     });
     let mut operator = Operator::start(Cluster::new(options, entropy, trace.clone()), &world).await;
     let producer = tokio::spawn(world.clone().produce());

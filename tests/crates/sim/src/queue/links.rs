@@ -20,6 +20,8 @@ use crate::connection::call_node;
 /// How long a worker waits for the reply to a settlement before it tries another node.
 const ATTEMPT: Duration = Duration::from_millis(250);
 
+const PAUSE_MS_MAX: u64 = 500;
+
 const WAIT_MS: u32 = 1000;
 
 #[derive(Clone, Copy, Debug)]
@@ -221,11 +223,13 @@ pub(super) async fn settle(world: &World, delivery: &Received, action: Action) {
             history.jobs[delivery.job].settled_by_id_ms.get_or_insert(now_ms);
         }
     }
+    let began_ms = world.now_ms();
     loop {
         let sent_ms = world.now_ms();
         let Ok(Some(is_done)) = timeout(ATTEMPT, attempt(world, &delivery.receipt, action)).await
         else {
-            world.sleep_below(20).await;
+            // As in real clients, the pauses grow during an outage.
+            world.sleep_below(20 + ((sent_ms - began_ms) / 4).min(PAUSE_MS_MAX)).await;
             continue;
         };
         let mut history = world.history.lock();

@@ -164,6 +164,7 @@ impl Operator {
     /// Stops and starts one node after the other, as for an upgrade.
     async fn restart_in_turn(&mut self) {
         for id in self.cluster.all() {
+            self.world.keep_workers_busy().await;
             self.world.trace.fault(format_args!("node {id} stops"));
             self.cluster.process(id).stop().await;
             self.cluster.kill(id);
@@ -174,6 +175,7 @@ impl Operator {
 
     /// Cuts the power of one node or of all, or all connections between them.
     async fn cause_outage(&mut self) {
+        self.world.keep_workers_busy().await;
         let from_ms = self.world.now_ms().saturating_sub(1000);
         let all = self.cluster.all();
         let crashed = self.world.one_of(&[&all[..], &all[..1], &all[1..2], &[]]);
