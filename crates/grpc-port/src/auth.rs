@@ -41,6 +41,7 @@ pub(super) const METHODS: &[(&str, Operation)] = &[
     ("Groups/Requeue", Operation::Requeue),
     ("Groups/Redrive", Operation::Redrive),
     ("Groups/CreateGroup", Operation::CreateGroup),
+    ("Groups/DeclareGroup", Operation::Deliver),
     ("Groups/UpdateGroup", Operation::SetPolicy),
     ("Groups/GetGroup", Operation::ListGroups),
     ("Groups/ListGroups", Operation::ListGroups),

@@ -24,23 +24,29 @@ use super::limits::MAJORITY_INTERVAL;
 const REASON: &str = "CUT_OFF";
 const MESSAGE: &str = "this node has lost the majority of the nodes; continue at another one";
 
-/// Tells the waiting calls each time this node loses the majority.
-#[derive(Clone, Default)]
-pub(super) struct CutOff(watch::Sender<()>);
+/// Whether this node has lost the majority. Only a loss wakes the waiting calls.
+#[derive(Clone, Debug, Default)]
+pub(super) struct CutOff(watch::Sender<bool>);
 
 impl CutOff {
-    /// Watches the node without end. It reads the status only while calls wait.
+    /// Watches the node without end.
     pub(super) async fn watch(&self, shards: Arc<dyn Shards>) -> Infallible {
         let mut had_majority = false;
         loop {
             tokio::time::sleep(MAJORITY_INTERVAL).await;
-            let has_calls = self.0.receiver_count() > 0;
-            let has_majority = has_calls && shard_api::reaches_majority(&shards.outline().peers);
-            if had_majority && !has_majority {
-                self.0.send_replace(());
-            }
+            let has_majority = shard_api::reaches_majority(&shards.outline().peers);
+            let is_loss = had_majority && !has_majority;
+            self.0.send_if_modified(|is_cut_off| {
+                *is_cut_off = is_loss || (*is_cut_off && !has_majority);
+                is_loss
+            });
             had_majority = has_majority;
         }
+    }
+
+    /// Whether the node has had the majority, and has none now.
+    pub(super) fn is_cut_off(&self) -> bool {
+        *self.0.borrow()
     }
 }
 

@@ -96,6 +96,14 @@ impl Groups for GroupsService {
         Ok(Response::new(manage::create(group, request).await?))
     }
 
+    async fn declare_group(
+        &self,
+        request: Request<v1::DeclareGroupRequest>,
+    ) -> Answer<v1::DeclareGroupResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(manage::declare(group, request).await?))
+    }
+
     async fn update_group(
         &self,
         request: Request<v1::UpdateGroupRequest>,

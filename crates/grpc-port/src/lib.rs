@@ -17,6 +17,7 @@ mod cut_off;
 mod defaults;
 mod diagnosis;
 mod error;
+mod go_away;
 mod groups;
 mod health;
 pub mod limits;
@@ -55,6 +56,7 @@ use weir_proto::v1;
 
 use cluster::ClusterService;
 use cut_off::CutOff;
+use go_away::GoAway;
 pub use groups::GroupsService;
 pub use lobby::NOT_ENROLLED;
 pub use lobby::serve_lobby;
@@ -86,9 +88,10 @@ pub async fn serve(
     options: Options,
     stopping: CancellationToken,
 ) -> Result<(), Error> {
-    let incoming = accept::incoming(listener, options.connections_max, options.tls.clone())
-        .map(|connection| connection.map(authority::AnyAuthority::new));
     let cut_off = CutOff::default();
+    let wrap = |connection| authority::AnyAuthority::new(GoAway::new(connection, cut_off.clone()));
+    let incoming = accept::incoming(listener, options.connections_max, options.tls.clone())
+        .map(|connection| connection.map(wrap));
     let routes = routes(Arc::clone(&shards), members, &options, stopping.clone(), cut_off.clone())?;
     // The deadline counts from here. Layers inside the router run only when the call gets its turn.
     let router = limits::apply(Server::builder())
@@ -138,7 +141,7 @@ fn routes(
         .layer(from_fn(waiting::admit))
         .layer(from_fn(receiving::charge))
         .layer(from_fn_with_state(Arc::clone(&options.access), auth::admit))
-        .layer(from_fn(tonic_errors::translate))
+        .layer(from_fn_with_state(options.entry_bytes_max, tonic_errors::translate))
         .layer(from_fn(waiting::time));
     Ok(Routes::from(router))
 }

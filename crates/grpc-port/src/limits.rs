@@ -75,7 +75,11 @@ pub const DELIVERY_GROWTH_MAX: u64 = 4;
 /// the call. The gateway limits their bytes.
 pub const SETTLING_MAX: usize = 64;
 
-/// How often a node with waiting calls checks that it still reaches a majority of the nodes. Small
+/// How long a node without the majority lets a client use a new connection. So clients that find no
+/// better node connect at most this often.
+pub const CUT_OFF_CONNECTION_AGE: Duration = Duration::from_secs(1);
+
+/// How often a node checks that it still reaches a majority of the nodes. Small
 /// beside the seconds after which a silent peer counts as gone.
 pub const MAJORITY_INTERVAL: Duration = Duration::from_millis(250);
 

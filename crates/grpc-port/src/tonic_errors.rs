@@ -1,7 +1,7 @@
 //! Translates errors made by tonic into the codes and details that `types.proto` promises. Errors
 //! made by Weir pass unchanged.
 
-use axum::extract::Request;
+use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use port_common::deadline::Deadline;
@@ -31,6 +31,12 @@ const READS: &[&str] = &[
     "/weir.v1.Cluster/ListUsers",
 ];
 
+/// The methods with one request, whose size is that of its entries.
+const WITH_ENTRIES: &[&str] =
+    &["/weir.v1.Streams/Append", "/weir.v1.Streams/AppendAll", "/weir.v1.Streams/Schedule"];
+
+const TOO_BIG: &str = "MESSAGE_TOO_BIG";
+
 /// The header that tells a client whose compression was refused which ones it may use.
 const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
 
@@ -39,7 +45,11 @@ const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
 const SHOWN_CHARS_MAX: usize = 100;
 
 /// Middleware that ends a call at its deadline and translates tonic's errors.
-pub(super) async fn translate(request: Request, next: Next) -> Response {
+pub(super) async fn translate(
+    State(entry_bytes_max): State<usize>,
+    request: Request,
+    next: Next,
+) -> Response {
     let uri = request.uri().clone();
     let deadline = request.extensions().get::<Deadline>().copied();
     let response = next.run(request);
@@ -53,7 +63,12 @@ pub(super) async fn translate(request: Request, next: Next) -> Response {
     // The headers have the status only if the call failed before its first response message.
     let failure = Status::from_header_map(response.headers()).and_then(|status| {
         let is_missing = status.code() == tonic::Code::Unimplemented && status.message().is_empty();
-        if is_missing { Some(no_such_method(uri.path())) } else { translated(&status) }
+        if is_missing {
+            return Some(no_such_method(uri.path()));
+        }
+        let failure = translated(&status)?;
+        let has_large_entries = failure.reason() == TOO_BIG && WITH_ENTRIES.contains(&uri.path());
+        Some(if has_large_entries { entries_too_big(entry_bytes_max) } else { failure })
     });
     let Some(failure) = failure else { return response };
     let mut translated: Response = Status::from(failure).into_http();
@@ -69,12 +84,21 @@ pub(super) fn translated(status: &Status) -> Option<CallFailure> {
         return None;
     }
     let (code, reason) = match status.code() {
-        tonic::Code::OutOfRange => (Code::InvalidArgument, "MESSAGE_TOO_BIG"),
+        tonic::Code::OutOfRange => (Code::InvalidArgument, TOO_BIG),
         tonic::Code::Internal => (Code::InvalidArgument, "MALFORMED"),
         tonic::Code::Unimplemented => (Code::Unimplemented, "NO_COMPRESSION"),
         _ => return None,
     };
     Some(CallFailure::refused(code, reason, status.message()))
+}
+
+/// tonic's own error names the limit for a message, which is above that for an entry.
+fn entries_too_big(entry_bytes_max: usize) -> CallFailure {
+    let message = format!(
+        "the request is too large: an entry may have at most {entry_bytes_max} bytes \
+         (`entry_bytes_max`), and all entries of a request together little more"
+    );
+    CallFailure::invalid(TOO_BIG, message)
 }
 
 fn deadline_exceeded(path: &str) -> CallFailure {

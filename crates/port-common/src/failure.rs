@@ -4,6 +4,7 @@
 //! No [`CallFailure`] can be made without its [`Outcome`]. The match on [`Refusal`] has no catch-all arm,
 //! so a new refusal must get a code and an outcome here.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -233,7 +234,10 @@ impl From<Rejection> for CallFailure {
 }
 
 /// The part of a name that a message has. gRPC sends it in a header, whose size clients limit.
-const NAME_SHOWN_BYTES_MAX: usize = 128;
+pub(crate) fn name_shown(name: &[u8]) -> Cow<'_, str> {
+    const BYTES_MAX: usize = 128;
+    String::from_utf8_lossy(&name[..name.len().min(BYTES_MAX)])
+}
 
 /// The error for a refusal by the state machine.
 #[deny(clippy::wildcard_enum_match_arm)]
@@ -277,7 +281,7 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
             failed("READS_TOO_MUCH", "the trim exceeds the limit for reads; trim less at a time")
         }
         Refusal::BacklogFull { group, .. } => {
-            let group = String::from_utf8_lossy(&group[..group.len().min(NAME_SHOWN_BYTES_MAX)]);
+            let group = name_shown(group);
             let message =
                 format!("the backlog of the group {group:?} is full; retry when it has caught up");
             CallFailure::refused(ResourceExhausted, "BACKLOG_FULL", message)

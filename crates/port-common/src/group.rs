@@ -2,6 +2,7 @@
 
 mod call;
 pub mod create;
+pub mod declare;
 pub mod fetch;
 mod last_delivery;
 pub mod settle;

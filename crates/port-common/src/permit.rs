@@ -40,6 +40,11 @@ impl Permit {
         Ok(permit)
     }
 
+    /// The same caller's permit for another operation. Only its steps are checked.
+    pub(crate) fn for_operation(&self, operation: Operation) -> Self {
+        Self(self.0.as_ref().map(|(caller, _)| (Arc::clone(caller), operation)))
+    }
+
     /// Checks a step ahead of its time. A denial is audited as that of the step itself.
     pub fn foresee(
         caller: Arc<Caller>,

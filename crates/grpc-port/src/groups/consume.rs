@@ -170,12 +170,12 @@ impl Consume {
     }
 
     fn deliver(&mut self, fetched: v1::FetchResponse) -> v1::ConsumeResponse {
-        let v1::FetchResponse { deliveries, ack_wait_ms } = fetched;
+        let v1::FetchResponse { deliveries, ack_wait_ms, retry_rules } = fetched;
         let entries = deliveries.iter().flat_map(|delivery| &delivery.entry);
         let bytes: usize = entries.map(|entry| fields_bytes(&entry.fields)).sum();
         self.fetching = None;
         self.credit_entries -= deliveries.len() as u64;
         self.credit_bytes = self.credit_bytes.saturating_sub_unsigned(bytes as u64);
-        v1::ConsumeResponse { deliveries, ack_wait_ms, ..Default::default() }
+        v1::ConsumeResponse { deliveries, ack_wait_ms, retry_rules, ..Default::default() }
     }
 }

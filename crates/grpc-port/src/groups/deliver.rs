@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use weir_proto::{Message, v1};
 
 use super::messages;
+use super::policy::retry_rules;
 use crate::convert;
 use crate::error::entry_too_large;
 use crate::limits::DELIVERY_GROWTH_MAX;
@@ -49,10 +50,11 @@ impl Client {
         let bytes = bytes.min(message_bytes_max as u64 / DELIVERY_GROWTH_MAX);
         let fetching = call.fetch(self.recipient.clone(), entries, bytes, until);
         Box::pin(async move {
-            let Deliveries { entries, ack_wait_ms } = fetching.await?;
+            let Deliveries { entries, ack_wait_ms, policy } = fetching.await?;
             let response = v1::FetchResponse {
                 deliveries: entries.into_iter().filter_map(messages::delivery).collect(),
                 ack_wait_ms: ack_wait_ms.unwrap_or(0),
+                retry_rules: policy.as_deref().map(retry_rules),
             };
             checked(response, message_bytes_max)
         })

@@ -3,6 +3,7 @@
 use base::EntryId;
 use port_common::failure::CallFailure;
 use port_common::group::GroupCall;
+use port_common::group::declare::{Declaration, Declared};
 use streams::command::{Command, GroupStart};
 use streams::policy::{Policy, PolicyPatch};
 use weir_proto::v1;
@@ -15,11 +16,25 @@ pub(super) async fn create(
     request: v1::CreateGroupRequest,
 ) -> Result<v1::CreateGroupResponse, CallFailure> {
     let stated = policy::stated(&request.policy.unwrap_or_default())?;
-    let start = match request.position {
-        Some(position) => messages::start(position)?,
-        None => GroupStart::After(EntryId::MIN),
-    };
+    let start = start_of_new(request.position)?;
     Ok(v1::CreateGroupResponse { created: call.create(&stated, start).await? })
+}
+
+pub(super) async fn declare(
+    call: GroupCall,
+    request: v1::DeclareGroupRequest,
+) -> Result<v1::DeclareGroupResponse, CallFailure> {
+    let declaration = Declaration {
+        patch: policy::listed(request.patch.unwrap_or_default())?,
+        start: start_of_new(request.position)?,
+        keep_finished_ms: request.keep_finished_ms,
+    };
+    let Declared { is_new, warnings } = call.declare(declaration).await?;
+    Ok(v1::DeclareGroupResponse { created: is_new, warnings })
+}
+
+fn start_of_new(position: Option<v1::Position>) -> Result<GroupStart, CallFailure> {
+    position.map_or(Ok(GroupStart::After(EntryId::MIN)), messages::start)
 }
 
 pub(super) async fn update(
@@ -28,6 +43,9 @@ pub(super) async fn update(
 ) -> Result<v1::UpdateGroupResponse, CallFailure> {
     let command = match request.change {
         Some(Change::Policy(stated)) => updating(&call, policy::stated(&stated)?).await?,
+        Some(Change::Patch(listed)) if listed.options.is_empty() => {
+            return Err(CallFailure::invalid("NO_CHANGE", "`options` names no option"));
+        }
         Some(Change::Patch(listed)) => patching(&call, policy::listed(listed)?),
         Some(Change::RemovePolicy(true)) => set_policy(&call, None),
         _ => return Err(CallFailure::invalid("NO_CHANGE", "set `policy` or `remove_policy`")),

@@ -28,9 +28,6 @@ pub(super) fn listed(patch: v1::PolicyPatch) -> Result<PolicyPatch, CallFailure>
         })
     };
     let options = patch.options.iter().map(option_of).collect::<Result<Vec<_>, _>>()?;
-    if options.is_empty() {
-        return Err(CallFailure::invalid("NO_CHANGE", "`options` names no option"));
-    }
     patch_of(&patch.policy.unwrap_or_default(), options.into_iter())
 }
 
@@ -68,8 +65,18 @@ fn value(policy: &v1::Policy, option: PolicyOption) -> Result<Option<Value>, Cal
     }))
 }
 
+pub(super) fn retry_rules(policy: &Policy) -> v1::RetryRules {
+    v1::RetryRules {
+        has_backoff: !policy.backoff_ms.is_empty(),
+        deliveries_max: small(policy.deliveries_max),
+    }
+}
+
+fn small(number: Option<u64>) -> u32 {
+    u32::try_from(number.unwrap_or(0)).unwrap_or(u32::MAX)
+}
+
 pub(super) fn message(policy: Policy) -> v1::Policy {
-    let small = |number: Option<u64>| u32::try_from(number.unwrap_or(0)).unwrap_or(u32::MAX);
     let (dead_letter_stream, dead_letter_stream_bytes) =
         convert::text_or_bytes(policy.dead_letter_stream.clone().unwrap_or_default());
     let (order_by, order_by_bytes) =

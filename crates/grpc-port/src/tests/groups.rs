@@ -7,6 +7,8 @@ use base::EntryId;
 use streams::command::{Command, GroupStart};
 use streams::delivery::{Action, Fetched, Token};
 use streams::reply::{Entry, Reply};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tonic::{Code, Request};
 use weir_proto::v1;
 use weir_proto::v1::groups_client::GroupsClient;
@@ -77,15 +79,7 @@ async fn a_wait_ends_when_the_node_stops() {
     assert_eq!((status.code(), info(&status).reason.as_str()), (Code::Unavailable, "STOPPING"));
 }
 
-#[tokio::test]
-async fn waiting_calls_end_when_the_node_loses_the_majority() {
-    let server = with_idle_group().await;
-    let mut groups = GroupsClient::new(server.channel().await);
-    let fetching = tokio::spawn(async move { groups.fetch(fetch()).await });
-    in_time(server.shards.wait_for(|counts| counts.subscriptions == 1)).await;
-    let request = v1::TailRequest { stream: "s".into(), ..Default::default() };
-    let mut tail = in_time(server.streams().await.tail(request)).await.unwrap().into_inner();
-    in_time(tail.message()).await.unwrap();
+async fn lose_the_majority(server: &TestServer) {
     // The node must first have seen the majority.
     in_time(async {
         while server.shards.counts().status_reads == 0 {
@@ -96,6 +90,44 @@ async fn waiting_calls_end_when_the_node_loses_the_majority() {
     server.shards.update_status(|status| {
         status.peers[1..].iter_mut().for_each(|peer| peer.connected = false);
     });
+}
+
+#[tokio::test]
+async fn a_node_without_the_majority_tells_its_clients_to_connect_anew() {
+    const PREFACE_AND_SETTINGS: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+    const PING: &[u8] = b"\0\0\x08\x06\0\0\0\0\x0012345678";
+    const GO_AWAY: u8 = 7;
+    let server = TestServer::start().await;
+    let mut socket = TcpStream::connect(&server.address).await.unwrap();
+    socket.write_all(PREFACE_AND_SETTINGS).await.unwrap();
+    lose_the_majority(&server).await;
+    let go_away = async {
+        loop {
+            socket.write_all(PING).await.unwrap();
+            let mut head = [0; 9];
+            socket.read_exact(&mut head).await.unwrap();
+            let mut payload = vec![0; head[2].into()];
+            socket.read_exact(&mut payload).await.unwrap();
+            if head[3] == GO_AWAY {
+                return payload;
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    // No error, and no call is given up.
+    assert_eq!(in_time(go_away).await, [0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0]);
+}
+
+#[tokio::test]
+async fn waiting_calls_end_when_the_node_loses_the_majority() {
+    let server = with_idle_group().await;
+    let mut groups = GroupsClient::new(server.channel().await);
+    let fetching = tokio::spawn(async move { groups.fetch(fetch()).await });
+    in_time(server.shards.wait_for(|counts| counts.subscriptions == 1)).await;
+    let request = v1::TailRequest { stream: "s".into(), ..Default::default() };
+    let mut tail = in_time(server.streams().await.tail(request)).await.unwrap().into_inner();
+    in_time(tail.message()).await.unwrap();
+    lose_the_majority(&server).await;
     let ended = in_time(tail.message()).await.unwrap_err();
     assert_eq!((ended.code(), info(&ended).reason.as_str()), (Code::Unavailable, "CUT_OFF"));
     let ended = info(&in_time(fetching).await.unwrap().unwrap_err());

@@ -38,6 +38,7 @@ async fn a_message_above_the_limit_is_refused_and_the_connection_stays_open() {
         (status.code(), info(&status).reason.as_str()),
         (Code::InvalidArgument, "MESSAGE_TOO_BIG")
     );
+    assert!(status.message().contains("at most 1000 bytes"), "{status}");
     in_time(streams.append(append("s", "v"))).await.unwrap();
 }
 

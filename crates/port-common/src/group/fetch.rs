@@ -14,6 +14,8 @@ use parking_lot::Mutex;
 use shard_api::{Subscription, Wait};
 use streams::command::{CallId, Command, Receiver};
 use streams::delivery::{Action, Fetch, Fetched, Token};
+use streams::policy::Policy;
+use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
@@ -41,6 +43,8 @@ pub struct Recipient {
 pub struct Deliveries {
     pub entries: Vec<Fetched<Entry>>,
     pub ack_wait_ms: Option<u64>,
+    /// As this node knows it after the fetch, which may lack a change of the last moments.
+    pub policy: Option<Box<Policy>>,
 }
 
 /// Deliveries that are in no response yet. Either the call takes them, or the task that releases them.
@@ -85,7 +89,7 @@ impl Recipient {
             (Some(first), Receiver::OwnReply) if is_last => self.last_delivery.receive(first),
             _ => {}
         }
-        Ok(Deliveries { entries, ack_wait_ms })
+        Ok(Deliveries { entries, ack_wait_ms, policy: None })
     }
 }
 
@@ -115,6 +119,10 @@ impl GroupCall {
         let kept = unsent.clone();
         shard_api::tasks::spawn(async move {
             let waited = self.wait_for_entries(fetch, &recipient, until, &left, &kept).await;
+            if !kept.lock().entries.is_empty() {
+                let policy = self.policy_here().await;
+                kept.lock().policy = policy;
+            }
             drop(sender.send(waited));
             tokio::select! {
                 biased;
@@ -179,6 +187,16 @@ impl GroupCall {
             if left.is_cancelled() || recipient.stop.is_cancelled() || is_late() {
                 return Ok(());
             }
+        }
+    }
+
+    /// Reads this node's own replica, so that no delivery waits for another round trip.
+    async fn policy_here(&self) -> Option<Box<Policy>> {
+        let shards = &self.backend.shards;
+        let query = Query::Policy { key: self.key.clone(), group: self.group.clone() };
+        match shards.read_here(shards.shard_of(&self.key), query).await {
+            Ok(Reply::Policy(policy)) => policy,
+            _ => None,
         }
     }
 

@@ -51,6 +51,7 @@ macro_rules! only_consume {
 
 only_consume! {
     create_group(CreateGroupRequest) -> CreateGroupResponse,
+    declare_group(DeclareGroupRequest) -> DeclareGroupResponse,
     update_group(UpdateGroupRequest) -> UpdateGroupResponse,
     get_group(GetGroupRequest) -> Group,
     list_groups(ListGroupsRequest) -> ListGroupsResponse,

@@ -3180,7 +3180,8 @@ pub struct Controls {
     /// `order_by` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub order_by_bytes: ::prost::bytes::Bytes,
-    /// With this many pending entries, only those that are due again are delivered. 0 is no limit.
+    /// With this many pending entries, no new one is delivered. From format 14 on, consumers never hold
+    /// more than this many, also after a redrive. 0 is no limit.
     #[prost(uint64, tag = "3")]
     pub pending_max: u64,
     /// Each delay of `backoff_ms` is lengthened by up to this share of itself. At most 100.
@@ -3355,6 +3356,43 @@ pub struct CreateGroupResponse {
     /// False if the group existed.
     #[prost(bool, tag = "1")]
     pub created: bool,
+}
+/// The request of `DeclareGroup`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeclareGroupRequest {
+    /// The name of the stream.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub group_bytes: ::prost::bytes::Bytes,
+    /// The options to set. It may name none.
+    #[prost(message, optional, tag = "5")]
+    pub patch: ::core::option::Option<PolicyPatch>,
+    /// Where a new group begins. If unset, at the start.
+    #[prost(message, optional, tag = "6")]
+    pub position: ::core::option::Option<Position>,
+    /// Removes finished entries this long after their append: it sets `protect`, and this `age_ms` of the
+    /// stream's retention. Refused with `GROUP_NOT_PROTECTED` while another group of the stream lacks
+    /// `protect`. 0 removes the age.
+    #[prost(uint64, optional, tag = "7")]
+    pub keep_finished_ms: ::core::option::Option<u64>,
+}
+/// The response of `DeclareGroup`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeclareGroupResponse {
+    /// False if the group existed.
+    #[prost(bool, tag = "1")]
+    pub created: bool,
+    /// What the caller should log, such as why a new group has no dead-letter stream.
+    #[prost(string, repeated, tag = "2")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The request of `UpdateGroup`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3612,6 +3650,19 @@ pub struct FetchResponse {
     /// The time to settle or extend these deliveries; 0 is no limit.
     #[prost(uint64, tag = "2")]
     pub ack_wait_ms: u64,
+    /// Beside deliveries of a group with a policy. Older servers, up to version 0.4.0, don't set it.
+    #[prost(message, optional, tag = "3")]
+    pub retry_rules: ::core::option::Option<RetryRules>,
+}
+/// What a worker needs to know of a group's policy to give an entry back.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetryRules {
+    /// Without a backoff, a RETRY is due at once unless it has a `delay_ms`.
+    #[prost(bool, tag = "1")]
+    pub has_backoff: bool,
+    /// As in `Policy`. With 1, an entry must not be released once its handler has begun.
+    #[prost(uint32, tag = "2")]
+    pub deliveries_max: u32,
 }
 /// What to do with one delivery.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3712,6 +3763,9 @@ pub struct ConsumeResponse {
     /// The answer to `stop`: no later response of this call has a delivery.
     #[prost(bool, tag = "5")]
     pub stopped: bool,
+    /// As in `FetchResponse`.
+    #[prost(message, optional, tag = "6")]
+    pub retry_rules: ::core::option::Option<RetryRules>,
 }
 /// The request of `ListPending`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4049,6 +4103,36 @@ pub mod groups_client {
                 .insert(GrpcMethod::new("weir.v1.Groups", "CreateGroup"));
             self.inner.unary(req, path, codec).await
         }
+        /// Creates a group and its stream, or sets the named options of a group that exists and keeps all
+        /// others. It needs the permission to consume, and further ones only for what it has to change. So
+        /// every worker may call it when it starts, also while two releases with different options run.
+        ///
+        /// A new group gets the dead-letter stream `{STREAM}:dead`, and `protect` if its stream has a
+        /// retention, unless the request names these options.
+        pub async fn declare_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeclareGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeclareGroupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Groups/DeclareGroup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Groups", "DeclareGroup"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Replaces the policy of a group, but its `controls` only if they are set. It applies to pending
         /// entries, too.
         pub async fn update_group(
@@ -4258,8 +4342,9 @@ pub mod groups_client {
         /// Delivers entries while the client has credit, and takes settlements on the same call. The first
         /// response comes at once. When the client ends its requests, the server answers the remaining
         /// settlements and ends the call. If the node stops or loses the majority, the call fails: continue
-        /// at another node, where all tokens stay valid. A call has at most one unsettled redelivery that
-        /// is an entry's last.
+        /// at another node, where all tokens stay valid. The last delivery of an entry that has ever timed
+        /// out is the only open one of its call. A call that has let a delivery time out gets one at a time
+        /// until it settles one. Before format 14, a call only has at most one last delivery open.
         ///
         /// To stop cleanly, send `stop` and read on until a response has `stopped`. Settle the deliveries
         /// that you have begun, RELEASE the others, and end your requests.
@@ -4399,6 +4484,19 @@ pub mod groups_server {
             tonic::Response<super::CreateGroupResponse>,
             tonic::Status,
         >;
+        /// Creates a group and its stream, or sets the named options of a group that exists and keeps all
+        /// others. It needs the permission to consume, and further ones only for what it has to change. So
+        /// every worker may call it when it starts, also while two releases with different options run.
+        ///
+        /// A new group gets the dead-letter stream `{STREAM}:dead`, and `protect` if its stream has a
+        /// retention, unless the request names these options.
+        async fn declare_group(
+            &self,
+            request: tonic::Request<super::DeclareGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeclareGroupResponse>,
+            tonic::Status,
+        >;
         /// Replaces the policy of a group, but its `controls` only if they are set. It applies to pending
         /// entries, too.
         async fn update_group(
@@ -4475,8 +4573,9 @@ pub mod groups_server {
         /// Delivers entries while the client has credit, and takes settlements on the same call. The first
         /// response comes at once. When the client ends its requests, the server answers the remaining
         /// settlements and ends the call. If the node stops or loses the majority, the call fails: continue
-        /// at another node, where all tokens stay valid. A call has at most one unsettled redelivery that
-        /// is an entry's last.
+        /// at another node, where all tokens stay valid. The last delivery of an entry that has ever timed
+        /// out is the only open one of its call. A call that has let a delivery time out gets one at a time
+        /// until it settles one. Before format 14, a call only has at most one last delivery open.
         ///
         /// To stop cleanly, send `stop` and read on until a response has `stopped`. Settle the deliveries
         /// that you have begun, RELEASE the others, and end your requests.
@@ -4621,6 +4720,51 @@ pub mod groups_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CreateGroupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Groups/DeclareGroup" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeclareGroupSvc<T: Groups>(pub Arc<T>);
+                    impl<
+                        T: Groups,
+                    > tonic::server::UnaryService<super::DeclareGroupRequest>
+                    for DeclareGroupSvc<T> {
+                        type Response = super::DeclareGroupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeclareGroupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Groups>::declare_group(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeclareGroupSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -196,6 +196,32 @@ class CreateGroupResponse(_message.Message):
     created: bool
     def __init__(self, created: bool = ...) -> None: ...
 
+class DeclareGroupRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "patch", "position", "keep_finished_ms")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    PATCH_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    KEEP_FINISHED_MS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    patch: PolicyPatch
+    position: Position
+    keep_finished_ms: int
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., patch: _Optional[_Union[PolicyPatch, _Mapping]] = ..., position: _Optional[_Union[Position, _Mapping]] = ..., keep_finished_ms: _Optional[int] = ...) -> None: ...
+
+class DeclareGroupResponse(_message.Message):
+    __slots__ = ("created", "warnings")
+    CREATED_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    created: bool
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, created: bool = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class UpdateGroupRequest(_message.Message):
     __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "policy", "remove_policy", "patch")
     STREAM_FIELD_NUMBER: _ClassVar[int]
@@ -377,12 +403,22 @@ class FetchRequest(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., consumer: _Optional[str] = ..., entries_max: _Optional[int] = ..., bytes_max: _Optional[int] = ..., wait_ms: _Optional[int] = ..., message_bytes_max: _Optional[int] = ...) -> None: ...
 
 class FetchResponse(_message.Message):
-    __slots__ = ("deliveries", "ack_wait_ms")
+    __slots__ = ("deliveries", "ack_wait_ms", "retry_rules")
     DELIVERIES_FIELD_NUMBER: _ClassVar[int]
     ACK_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    RETRY_RULES_FIELD_NUMBER: _ClassVar[int]
     deliveries: _containers.RepeatedCompositeFieldContainer[Delivery]
     ack_wait_ms: int
-    def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ...) -> None: ...
+    retry_rules: RetryRules
+    def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ..., retry_rules: _Optional[_Union[RetryRules, _Mapping]] = ...) -> None: ...
+
+class RetryRules(_message.Message):
+    __slots__ = ("has_backoff", "deliveries_max")
+    HAS_BACKOFF_FIELD_NUMBER: _ClassVar[int]
+    DELIVERIES_MAX_FIELD_NUMBER: _ClassVar[int]
+    has_backoff: bool
+    deliveries_max: int
+    def __init__(self, has_backoff: bool = ..., deliveries_max: _Optional[int] = ...) -> None: ...
 
 class Settlement(_message.Message):
     __slots__ = ("token", "action", "delay_ms", "reason")
@@ -441,18 +477,20 @@ class ConsumeRequest(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., consumer: _Optional[str] = ..., credit_entries: _Optional[int] = ..., credit_bytes: _Optional[int] = ..., settlements: _Optional[_Iterable[_Union[Settlement, _Mapping]]] = ..., message_bytes_max: _Optional[int] = ..., stop: bool = ...) -> None: ...
 
 class ConsumeResponse(_message.Message):
-    __slots__ = ("deliveries", "ack_wait_ms", "results", "can_stop", "stopped")
+    __slots__ = ("deliveries", "ack_wait_ms", "results", "can_stop", "stopped", "retry_rules")
     DELIVERIES_FIELD_NUMBER: _ClassVar[int]
     ACK_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     RESULTS_FIELD_NUMBER: _ClassVar[int]
     CAN_STOP_FIELD_NUMBER: _ClassVar[int]
     STOPPED_FIELD_NUMBER: _ClassVar[int]
+    RETRY_RULES_FIELD_NUMBER: _ClassVar[int]
     deliveries: _containers.RepeatedCompositeFieldContainer[Delivery]
     ack_wait_ms: int
     results: _containers.RepeatedScalarFieldContainer[SettleResult]
     can_stop: bool
     stopped: bool
-    def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ..., results: _Optional[_Iterable[_Union[SettleResult, str]]] = ..., can_stop: bool = ..., stopped: bool = ...) -> None: ...
+    retry_rules: RetryRules
+    def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ..., results: _Optional[_Iterable[_Union[SettleResult, str]]] = ..., can_stop: bool = ..., stopped: bool = ..., retry_rules: _Optional[_Union[RetryRules, _Mapping]] = ...) -> None: ...
 
 class ListPendingRequest(_message.Message):
     __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "consumer", "idle_ms_min", "page_size", "page_token")

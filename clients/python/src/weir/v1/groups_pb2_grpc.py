@@ -45,6 +45,11 @@ class GroupsStub(object):
                 request_serializer=weir_dot_v1_dot_groups__pb2.CreateGroupRequest.SerializeToString,
                 response_deserializer=weir_dot_v1_dot_groups__pb2.CreateGroupResponse.FromString,
                 _registered_method=True)
+        self.DeclareGroup = channel.unary_unary(
+                '/weir.v1.Groups/DeclareGroup',
+                request_serializer=weir_dot_v1_dot_groups__pb2.DeclareGroupRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_groups__pb2.DeclareGroupResponse.FromString,
+                _registered_method=True)
         self.UpdateGroup = channel.unary_unary(
                 '/weir.v1.Groups/UpdateGroup',
                 request_serializer=weir_dot_v1_dot_groups__pb2.UpdateGroupRequest.SerializeToString,
@@ -136,6 +141,18 @@ class GroupsServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def DeclareGroup(self, request, context):
+        """Creates a group and its stream, or sets the named options of a group that exists and keeps all
+        others. It needs the permission to consume, and further ones only for what it has to change. So
+        every worker may call it when it starts, also while two releases with different options run.
+
+        A new group gets the dead-letter stream `{STREAM}:dead`, and `protect` if its stream has a
+        retention, unless the request names these options.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def UpdateGroup(self, request, context):
         """Replaces the policy of a group, but its `controls` only if they are set. It applies to pending
         entries, too.
@@ -207,8 +224,9 @@ class GroupsServicer(object):
         """Delivers entries while the client has credit, and takes settlements on the same call. The first
         response comes at once. When the client ends its requests, the server answers the remaining
         settlements and ends the call. If the node stops or loses the majority, the call fails: continue
-        at another node, where all tokens stay valid. A call has at most one unsettled redelivery that
-        is an entry's last.
+        at another node, where all tokens stay valid. The last delivery of an entry that has ever timed
+        out is the only open one of its call. A call that has let a delivery time out gets one at a time
+        until it settles one. Before format 14, a call only has at most one last delivery open.
 
         To stop cleanly, send `stop` and read on until a response has `stopped`. Settle the deliveries
         that you have begun, RELEASE the others, and end your requests.
@@ -253,6 +271,11 @@ def add_GroupsServicer_to_server(servicer, server):
                     servicer.CreateGroup,
                     request_deserializer=weir_dot_v1_dot_groups__pb2.CreateGroupRequest.FromString,
                     response_serializer=weir_dot_v1_dot_groups__pb2.CreateGroupResponse.SerializeToString,
+            ),
+            'DeclareGroup': grpc.unary_unary_rpc_method_handler(
+                    servicer.DeclareGroup,
+                    request_deserializer=weir_dot_v1_dot_groups__pb2.DeclareGroupRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_groups__pb2.DeclareGroupResponse.SerializeToString,
             ),
             'UpdateGroup': grpc.unary_unary_rpc_method_handler(
                     servicer.UpdateGroup,
@@ -358,6 +381,33 @@ class Groups(object):
             '/weir.v1.Groups/CreateGroup',
             weir_dot_v1_dot_groups__pb2.CreateGroupRequest.SerializeToString,
             weir_dot_v1_dot_groups__pb2.CreateGroupResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DeclareGroup(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Groups/DeclareGroup',
+            weir_dot_v1_dot_groups__pb2.DeclareGroupRequest.SerializeToString,
+            weir_dot_v1_dot_groups__pb2.DeclareGroupResponse.FromString,
             options,
             channel_credentials,
             insecure,

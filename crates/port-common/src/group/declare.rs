@@ -1,0 +1,198 @@
+//! Declaring a group: creating it, or setting some of its options. It writes only what differs.
+//!
+//! *Invariant:* a stream gets its retention last, when every group protects the entries that it needs.
+
+use base::Feature;
+use bytes::Bytes;
+use streams::command::{Command, GroupStart};
+use streams::policy::{Policy, PolicyOption, PolicyPatch, Retention, Value};
+
+use super::call::GroupCall;
+use super::create::ACK_WAIT_MS_DEFAULT;
+use crate::backend::{Answer, Backend};
+use crate::failure::{CallFailure, Code, name_shown};
+use crate::limits::ITEMS_MAX;
+use crate::policy::difference;
+use crate::rights::Operation;
+
+/// What a worker states about its group at each start.
+pub struct Declaration {
+    pub patch: PolicyPatch,
+    /// Where a new group begins.
+    pub start: GroupStart,
+    /// The age at which the stream loses entries that no group needs. 0 removes that limit.
+    pub keep_finished_ms: Option<u64>,
+}
+
+#[derive(Default)]
+pub struct Declared {
+    pub is_new: bool,
+    pub warnings: Vec<String>,
+}
+
+/// The reasons for which a new group does without a dead-letter stream that nobody has asked for.
+const NO_DEAD_LETTER_STREAM: [&str; 3] =
+    ["FORMAT_TOO_OLD", "NO_PERMISSION", "DEAD_LETTER_ELSEWHERE"];
+
+impl GroupCall {
+    pub async fn declare(&self, declaration: Declaration) -> Result<Declared, CallFailure> {
+        let Declaration { mut patch, start, keep_finished_ms } = declaration;
+        let stream = if_found(self.backend.stream(&self.key).await)?;
+        let retention = stream.map(|it| it.retention).unwrap_or_default();
+        let new_age_ms = keep_finished_ms.filter(|ms| *ms != retention.age_ms.unwrap_or(0));
+        let mut declared = Declared::default();
+
+        if keep_finished_ms.is_some_and(|ms| ms > 0) {
+            patch = protecting(&patch)?;
+            match self.check_other_groups().await? {
+                Some(refusal) if new_age_ms.is_some() => return Err(refusal),
+                Some(refusal) => declared.warnings.push(refusal.message().to_owned()),
+                None => {}
+            }
+        }
+
+        if if_found(self.status().await)?.is_none() {
+            let has_retention = retention != Retention::default();
+            let base = Policy { protect: has_retention, ..first_policy() };
+            declared.is_new = self.create_from(&base, &patch, start, &mut declared).await?;
+        }
+        if !declared.is_new {
+            self.adapt(&patch).await?;
+        }
+
+        if new_age_ms.is_some() {
+            let changes = Retention { age_ms: new_age_ms, ..Retention::default() };
+            let key = self.key.clone();
+            let command = Command::SetRetention { key, changes, duration_ms: None, ids_max: None };
+            let written = self.write_as(Operation::SetRetention, command).await;
+            written.map_err(CallFailure::after_changes)?;
+        }
+        Ok(declared)
+    }
+
+    /// The refusal that names another group of the stream without PROTECT, if there is one.
+    async fn check_other_groups(&self) -> Result<Option<CallFailure>, CallFailure> {
+        let mut next = Some(Bytes::new());
+        while let Some(from) = next {
+            let page = self.backend.groups(&self.key, from, ITEMS_MAX.into()).await;
+            let Some(page) = if_found(page)? else { break };
+            let mut others = page.items.iter().filter(|it| it.info.name != self.group);
+            if let Some(other) = others.find(|it| !it.policy.as_ref().is_some_and(|it| it.protect))
+            {
+                let name = name_shown(&other.info.name);
+                let message = format!(
+                    "the group {name:?} lacks `protect`, so the stream's retention would remove \
+                     entries that it has not finished; set that option first"
+                );
+                let code = Code::FailedPrecondition;
+                return Ok(Some(CallFailure::refused(code, "GROUP_NOT_PROTECTED", message)));
+            }
+            next = page.next;
+        }
+        Ok(None)
+    }
+
+    /// Returns false if another worker has created the group meanwhile.
+    async fn create_from(
+        &self,
+        base: &Policy,
+        patch: &PolicyPatch,
+        start: GroupStart,
+        declared: &mut Declared,
+    ) -> Result<bool, CallFailure> {
+        let needed = patched(&self.key, base, patch);
+        if needed.dead_letter_stream.is_some() || patch.names(PolicyOption::DeadLetter) {
+            return self.ensure(needed, start).await;
+        }
+        let dead_letter_stream = Some(usual_dead_letter_stream(&self.key));
+        match self.ensure(Policy { dead_letter_stream, ..needed.clone() }, start).await {
+            Err(failure) if NO_DEAD_LETTER_STREAM.contains(&failure.reason()) => {
+                declared.warnings.push(format!(
+                    "the group gets no dead-letter stream, so rejected entries stay pending: {}",
+                    failure.message()
+                ));
+                self.ensure(needed, start).await
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn ensure(&self, policy: Policy, start: GroupStart) -> Result<bool, CallFailure> {
+        let key = self.key.clone();
+        let group = self.group.clone();
+        let command = Command::GroupEnsure { key, group, start, policy: policy.into() };
+        match self.backend_for(Operation::CreateGroup).count(command, self.deadline).await {
+            Err(failure) if failure.code() == Code::AlreadyExists => Ok(false),
+            outcome => outcome.map(|count| count > 0),
+        }
+    }
+
+    /// Sets the options in which a group that exists differs from the patch.
+    async fn adapt(&self, patch: &PolicyPatch) -> Result<(), CallFailure> {
+        let present = self.status().await?.policy;
+        let wanted = patched(&self.key, &present.clone().unwrap_or_else(first_policy), patch);
+        if present.as_ref() == Some(&wanted) {
+            return Ok(());
+        }
+        let present = present.unwrap_or_default();
+        let key = self.key.clone();
+        let group = self.group.clone();
+        let command = if self.backend.shards.format().has(Feature::PolicyPatches) {
+            let patch = PolicyPatch::of(&wanted, |it| wanted.get(it) != present.get(it));
+            Command::UpdatePolicy { key, group, patch: patch.into() }
+        } else {
+            Command::SetPolicy { key, group, policy: Some(wanted.clone().into()) }
+        };
+        match self.write_as(Operation::SetPolicy, command).await {
+            Err(failure) if failure.code() == Code::PermissionDenied => {
+                Err(failure.explained(&difference(&present, &wanted)))
+            }
+            outcome => outcome.map(drop),
+        }
+    }
+
+    async fn write_as(&self, operation: Operation, command: Command) -> Answer {
+        self.backend_for(operation).write(command, self.deadline).await
+    }
+
+    fn backend_for(&self, operation: Operation) -> Backend {
+        Backend { permit: self.backend.permit.for_operation(operation), ..self.backend.clone() }
+    }
+}
+
+fn if_found<T>(outcome: Result<T, CallFailure>) -> Result<Option<T>, CallFailure> {
+    match outcome {
+        Err(failure) if failure.code() == Code::NotFound => Ok(None),
+        outcome => outcome.map(Some),
+    }
+}
+
+/// The options of a group that has no policy yet, before the patch.
+fn first_policy() -> Policy {
+    Policy { ack_wait_ms: Some(ACK_WAIT_MS_DEFAULT), ..Policy::default() }
+}
+
+/// The patch with PROTECT. Fails if it clears that option.
+fn protecting(patch: &PolicyPatch) -> Result<PolicyPatch, CallFailure> {
+    if patch.names(PolicyOption::Protect) && !patch.values().protect {
+        let message = "removing only finished entries needs `protect`";
+        return Err(CallFailure::invalid("GROUP_NOT_PROTECTED", message));
+    }
+    Ok(patch.changes().chain([(PolicyOption::Protect, Some(Value::Flag))]).collect())
+}
+
+/// The policy after the patch, with the dead-letter stream that MAXDELIVER needs.
+fn patched(key: &Bytes, base: &Policy, patch: &PolicyPatch) -> Policy {
+    let mut policy = patch.applied_to(base);
+    if policy.deliveries_max.is_some() && !patch.names(PolicyOption::DeadLetter) {
+        policy.dead_letter_stream.get_or_insert_with(|| usual_dead_letter_stream(key));
+    }
+    policy
+}
+
+/// A key in the slot of `key`, which may have a tag in braces already.
+fn usual_dead_letter_stream(key: &[u8]) -> Bytes {
+    let parts: &[&[u8]] =
+        if key.contains(&b'}') { &[key, b":dead"] } else { &[b"{", key, b"}:dead"] };
+    parts.concat().into()
+}
