@@ -12,6 +12,8 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::time::Instant;
 use tonic::Request;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
@@ -44,6 +46,8 @@ pub(crate) struct Inner {
     /// The newest format that the cluster has reported. It is never lowered.
     pub(crate) format: AtomicU32,
     builder: Builder,
+    /// Runs the connections.
+    runtime: Handle,
 }
 
 struct Nodes {
@@ -57,6 +61,7 @@ struct Nodes {
 struct Node {
     address: String,
     channel: Channel,
+    opened: Instant,
 }
 
 /// The node that a call was sent to. After a failure the call passes it to [`Client::leave`].
@@ -148,6 +153,7 @@ impl Builder {
             timeout,
             format: AtomicU32::new(0),
             builder: self,
+            runtime: Handle::current(),
         })))
     }
 }
@@ -191,7 +197,7 @@ impl Node {
                     .connect_with_connector_lazy(connector)
             }
         };
-        Ok(Self { address: address.to_owned(), channel })
+        Ok(Self { address: address.to_owned(), channel, opened: Instant::now() })
     }
 }
 
@@ -236,16 +242,32 @@ impl Client {
     }
 
     /// Sends later calls to the leader at this address if it is known, otherwise to the next node.
-    /// Does nothing if another call has already left `node`.
+    /// With one address, they get a new connection. Does nothing if another call has already left `node`.
     pub(crate) fn leave(&self, node: &ChosenNode, leader: Option<&str>) {
         let mut nodes = self.0.nodes.lock();
         if nodes.current != node.index {
             return;
         }
+        if let [only] = &mut nodes.known[..] {
+            self.reconnect(only);
+        }
         let leader = leader
             .and_then(|address| nodes.known.iter().position(|known| known.address == address));
         let next = (nodes.current + 1) % nodes.known.len();
         nodes.current = leader.filter(|index| *index != node.index).unwrap_or(next);
+    }
+
+    /// Calls that are under way keep the old connection.
+    fn reconnect(&self, node: &mut Node) {
+        if node.opened.elapsed() < limits::RECONNECT_AFTER {
+            return;
+        }
+        let _runtime = self.0.runtime.enter();
+        let turn = limits::turn(self.0.timeout, 1);
+        // The same arguments were valid when the client was built.
+        if let Ok(new) = Node::new(&node.address, self.0.builder.tls.as_ref(), turn) {
+            *node = new;
+        }
     }
 
     /// A gRPC request with the client's password.

@@ -70,6 +70,8 @@ pub(crate) struct Receipt {
     /// The credit that the entry uses.
     pub(crate) bytes: u64,
     pub(crate) ack_wait: Option<Duration>,
+    /// `None` from an older node, and for a group without a policy.
+    pub(crate) retry_rules: Option<v1::RetryRules>,
     /// Whether the application has received the delivery.
     pub(crate) is_seen: bool,
     pub(crate) settlements: mpsc::UnboundedSender<Settlement>,

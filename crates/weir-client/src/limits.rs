@@ -81,6 +81,20 @@ pub const REASON_BYTES: usize = 1024;
 /// gives a pod.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
 
+/// A worker's delay after the first failure of an entry, in a group without a backoff. It doubles with
+/// each further failure, up to [`RETRY_DELAY_MAX`].
+pub const RETRY_DELAY_FIRST: Duration = Duration::from_secs(1);
+
+/// The longest delay that a worker gives a failed entry by itself.
+pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
+
+/// The most entries that a worker remembers as handled although their acknowledgement is unconfirmed.
+pub const UNCONFIRMED_SUCCESSES: usize = 10_000;
+
+/// How long a client with one address keeps a new connection whose calls fail. A load balancer may give
+/// the next one to another node.
+pub const RECONNECT_AFTER: Duration = Duration::from_secs(1);
+
 /// One node's share of a call's timeout.
 pub(crate) fn turn(timeout: Duration, nodes_count: usize) -> Duration {
     let share = timeout.checked_div(u32::try_from(nodes_count).unwrap_or(u32::MAX));

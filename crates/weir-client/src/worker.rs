@@ -1,15 +1,15 @@
 //! `Worker`: runs a handler for each entry of a group.
 
-use std::convert::Infallible;
+mod runs;
+
 use std::pin::pin;
 use std::time::Duration;
 
 use futures::StreamExt;
-use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::delivery::Receipt;
-use crate::{ConsumerGroup, ConsumerOptions, Delivery, Entry, Error, Settled, Verdict, limits};
+use crate::{ConsumerGroup, ConsumerOptions, Entry, Error, Verdict, limits};
+use runs::Runs;
 
 /// Runs a handler for each entry of a group, from [`ConsumerGroup::worker`].
 #[derive(Clone, Debug)]
@@ -18,14 +18,20 @@ pub struct Worker {
     group: ConsumerGroup,
     name: String,
     concurrency: u32,
+    timeout: Option<Duration>,
     drain_timeout: Duration,
 }
 
 impl ConsumerGroup {
     /// Returns a worker that handles one entry at a time.
     pub fn worker(&self) -> Worker {
-        let drain_timeout = limits::DRAIN_TIMEOUT;
-        Worker { group: self.clone(), name: String::new(), concurrency: 1, drain_timeout }
+        Worker {
+            group: self.clone(),
+            name: String::new(),
+            concurrency: 1,
+            timeout: None,
+            drain_timeout: limits::DRAIN_TIMEOUT,
+        }
     }
 }
 
@@ -40,8 +46,14 @@ impl Worker {
         Self { concurrency: handlers.max(1), ..self }
     }
 
+    /// Sets how long a handler may take. Then it is cancelled, and has failed. By default there is no limit.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout: Some(timeout), ..self }
+    }
+
     /// Sets how long running handlers may take at shutdown, [`limits::DRAIN_TIMEOUT`] by default. Then
-    /// they are cancelled, and their entries are retried.
+    /// they are cancelled, and their entries are released. In a group that delivers an entry only once,
+    /// they become dead letters.
     pub fn drain_timeout(self, drain_timeout: Duration) -> Self {
         Self { drain_timeout, ..self }
     }
@@ -49,9 +61,9 @@ impl Worker {
     /// Calls `handler` with each entry and its delivery count until `shutdown` is ready. Then it takes
     /// no more entries, releases those that no handler has begun, and waits for the running handlers.
     ///
-    /// Each handler is a task of its own. Its delivery is extended for as long as it runs, so it needs
-    /// its own timeout and must not block the thread. A panic is a retry. The worker waits out any
-    /// outage of the cluster.
+    /// Each handler is a task of its own, and must not block the thread. Its delivery is extended for
+    /// as long as it runs. A panic is a retry. In a group without a backoff, a retry gets a delay that
+    /// doubles from [`limits::RETRY_DELAY_FIRST`] on. The worker waits out any outage of the cluster.
     ///
     /// # Errors
     ///
@@ -70,19 +82,18 @@ impl Worker {
             .credit(self.concurrency)
             .credit_bytes(u64::MAX);
         let mut consumer = self.group.consume(options.clone());
-        let mut running = JoinSet::new();
+        let mut runs = Runs::new(self.timeout);
         let mut shutdown = pin!(shutdown);
         loop {
+            let has_room = runs.count() < self.concurrency as usize;
             let next = tokio::select! {
                 biased;
                 _ = &mut shutdown => break,
-                Some(_) = running.join_next() => continue,
-                next = consumer.next(), if running.len() < self.concurrency as usize => next,
+                () = runs.advance() => continue,
+                next = consumer.next(), if has_room => next,
             };
             match next {
-                Some(Ok(Delivery { entry, deliveries, receipt })) => {
-                    running.spawn(handle(handler(entry, deliveries), receipt));
-                }
+                Some(Ok(delivery)) => runs.take(delivery, &mut handler),
                 Some(Err(Error::Unavailable(_) | Error::Unknown(_) | Error::Exhausted(_))) => {
                     sleep(limits::PAUSE_FIRST).await;
                     consumer = self.group.consume(options.clone());
@@ -92,30 +103,10 @@ impl Worker {
             }
         }
         let closed = consumer.close();
-        let drained = async { while running.join_next().await.is_some() {} };
-        if timeout(self.drain_timeout, drained).await.is_err() {
-            running.shutdown().await;
+        if timeout(self.drain_timeout, runs.finish()).await.is_err() {
+            runs.cancel();
+            runs.finish().await;
         }
         closed.await
     }
-}
-
-async fn handle(handler: impl Future<Output = Verdict>, mut receipt: Receipt) {
-    let verdict = tokio::select! {
-        biased;
-        verdict = handler => verdict,
-        never = keep_extending(&receipt) => match never {},
-    };
-    receipt.settle(verdict);
-}
-
-/// Extends after each third of the time allowed, which leaves two thirds for a failover.
-async fn keep_extending(receipt: &Receipt) -> Infallible {
-    while let Some(ack_wait) = receipt.ack_wait {
-        sleep(ack_wait / 3).await;
-        if receipt.extend().await != Ok(Settled::Done) {
-            break;
-        }
-    }
-    std::future::pending().await
 }

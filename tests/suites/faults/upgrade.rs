@@ -9,6 +9,7 @@ use tests::cluster::{Cluster, Options, edit, run};
 use tests::grpc::{self, block_on};
 use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
+use weir_client::Declaration;
 use weir_proto::v1::FetchRequest;
 use weir_proto::v1::groups_client::GroupsClient;
 
@@ -155,10 +156,10 @@ fn data_backup_and_repository_of_the_fifth_release_are_read_completely() {
     cluster.restart(0).unwrap();
     stored.check(&cluster);
     assert_refused_until_finished(&cluster, 0, &OF_FORMAT_14);
+    assert_groups_are_declared_in_an_older_format(&cluster);
     let (done, said) = finish(&cluster);
     assert!(done, "{said}");
     let mut client = cluster.client(0);
-    client.ask("XGROUP CREATE newest g 0 MKSTREAM");
     let is_accepted = || client.text(OF_FORMAT_14[0]) == "+OK";
     tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
     client.ask_all(OF_FORMAT_14.map(String::from)).unwrap();
@@ -166,6 +167,17 @@ fn data_backup_and_repository_of_the_fifth_release_are_read_completely() {
     cluster.restart(0).unwrap();
     stored.check(&cluster);
     cluster.wait_equal(HANG_LIMIT).unwrap();
+}
+
+fn assert_groups_are_declared_in_an_older_format(cluster: &Cluster) {
+    block_on(async {
+        let group = grpc::client(cluster, 0).group("newest", "g");
+        let declared = group.declare(Declaration::default().protect(true)).await.unwrap();
+        assert!(declared.warnings[0].contains("weir upgrade finish"), "{declared:?}");
+        drop(group.declare(Declaration::default().deliveries_max(2)).await.unwrap());
+        let policy = group.status().await.unwrap().policy.unwrap();
+        assert_eq!((policy.protect, policy.dead_letter), (true, Some((2, "{newest}:dead".into()))));
+    });
 }
 
 /// Whether an entry that fails at its last delivery becomes a dead letter at once.

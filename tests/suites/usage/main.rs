@@ -3,6 +3,7 @@
 
 mod clients;
 mod commands;
+mod declarations;
 mod group_commands;
 mod groups;
 mod grpc;

@@ -215,9 +215,14 @@ impl Task {
                 entry.fields.iter().map(|(name, value)| (name.len() + value.len()) as u64).sum();
             self.used.add(1, bytes.cast_signed());
             granted.add(-1, -bytes.cast_signed());
-            let settlements = self.settlement_sender.clone();
-            let receipt =
-                Receipt { token: Some(token), bytes, ack_wait, is_seen: false, settlements };
+            let receipt = Receipt {
+                token: Some(token),
+                bytes,
+                ack_wait,
+                retry_rules: response.retry_rules,
+                is_seen: false,
+                settlements: self.settlement_sender.clone(),
+            };
             // If the consumer is gone, dropping the receipt releases the entry.
             drop(self.deliveries.send(Ok(Delivery { entry, deliveries, receipt })));
         }

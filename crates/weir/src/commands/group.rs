@@ -73,7 +73,7 @@ async fn list(client: &Client, args: &cli::List) -> Result<(), Error> {
 
 async fn create(group: ConsumerGroup, args: &cli::Create) -> Result<(), Error> {
     let position = if args.only_new { Position::End } else { Position::Start };
-    group.create(changed(Policy::default(), &args.names, &args.policy), position).await?;
+    group.create(changed(Policy::default(), &group, &args.policy), position).await?;
     print_policy(&group, args.common.json).await
 }
 
@@ -92,7 +92,7 @@ fn remove(args: &cli::Remove) -> Result<(), CommandError> {
 }
 
 async fn policy(group: ConsumerGroup, args: &cli::Policy) -> Result<(), Error> {
-    let with_changes = |policy| changed(policy, &args.names, &args.changes);
+    let with_changes = |policy| changed(policy, &group, &args.changes);
     match group.status().await {
         Err(Error::NotFound(_)) if args.create => {
             group.create(with_changes(Policy::default()), Position::Start).await?
@@ -115,27 +115,27 @@ async fn print_policy(group: &ConsumerGroup, is_json: bool) -> Result<(), Error>
     Ok(())
 }
 
-fn changed(mut policy: Policy, names: &cli::Names, changes: &cli::PolicyChanges) -> Policy {
+fn changed(mut policy: Policy, group: &ConsumerGroup, changes: &cli::PolicyChanges) -> Policy {
     policy.ack_wait = changes.ack_wait.or(policy.ack_wait).filter(|wait| !wait.is_zero());
     policy.backoff = changes.backoff.clone().unwrap_or(policy.backoff);
     policy.protect = changes.protect.unwrap_or(policy.protect);
     policy.controls = changed_controls(policy.controls.unwrap_or_default(), changes);
     policy.quotas = changed_quotas(policy.quotas.unwrap_or_default(), changes);
-    policy.dead_letter = changed_dead_letter(policy.dead_letter, names, changes);
+    policy.dead_letter = changed_dead_letter(policy.dead_letter, group, changes);
     policy
 }
 
 /// `--max-deliver 0` also removes the dead-letter stream, unless `--dead-letter` names one.
 fn changed_dead_letter(
     before: Option<(u32, Bytes)>,
-    names: &cli::Names,
+    group: &ConsumerGroup,
     changes: &cli::PolicyChanges,
 ) -> Option<(u32, Bytes)> {
     let named = changes.dead_letter.clone().map(Bytes::from);
     if named.is_none() && changes.max_deliver.is_none_or(|count| count == 0) {
         return before.filter(|_| changes.max_deliver.is_none());
     }
-    let (count, stream) = before.unwrap_or_else(|| (0, dead_letter_key(&names.stream)));
+    let (count, stream) = before.unwrap_or_else(|| (0, group.usual_dead_letter_stream()));
     Some((changes.max_deliver.unwrap_or(count), named.unwrap_or(stream)))
 }
 
@@ -164,12 +164,6 @@ fn changed_quotas(before: Quotas, changes: &cli::PolicyChanges) -> Option<Quotas
     quotas.rate = changes.rate.or(quotas.rate).filter(|(count, _)| *count > 0);
     quotas.backlog_max = changes.max_backlog.or(quotas.backlog_max).filter(|max| *max > 0);
     (quotas != before).then_some(quotas)
-}
-
-/// A key in the slot of `stream`, which may have a tag in braces already.
-fn dead_letter_key(stream: &str) -> Bytes {
-    if stream.contains('}') { format!("{stream}:dead") } else { format!("{{{stream}}}:dead") }
-        .into()
 }
 
 async fn requeue(group: ConsumerGroup, args: &cli::Requeue) -> Result<(), Error> {

@@ -1,0 +1,168 @@
+//! `Declaration`: the options of a group that a worker states at each start.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use weir_proto::v1;
+
+use crate::call::method;
+use crate::groups::about;
+use crate::policy::ms;
+use crate::{ConsumerGroup, Error, Policy, Position};
+
+/// Some options of a group, for [`ConsumerGroup::declare`]. A limit of 0 or an empty name clears its option.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[must_use]
+pub struct Declaration {
+    /// The names of the fields of `policy` that are stated.
+    options: Vec<String>,
+    policy: v1::Policy,
+    position: Option<Position>,
+    keep_finished: Option<Duration>,
+}
+
+/// The result of [`ConsumerGroup::declare`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+#[must_use = "log its warnings"]
+pub struct Declared {
+    /// What the application should log, such as why a new group has no dead-letter stream.
+    pub warnings: Vec<String>,
+}
+
+impl Declaration {
+    fn with(mut self, option: &str, set: impl FnOnce(&mut v1::Policy)) -> Self {
+        self.options.push(option.to_owned());
+        set(&mut self.policy);
+        self
+    }
+
+    fn with_control(self, option: &str, set: impl FnOnce(&mut v1::Controls)) -> Self {
+        self.with(option, |policy| set(policy.controls.get_or_insert_default()))
+    }
+
+    fn with_quota(self, option: &str, set: impl FnOnce(&mut v1::Quotas)) -> Self {
+        self.with(option, |policy| set(policy.quotas.get_or_insert_default()))
+    }
+
+    /// Sets how long a consumer may take to settle a delivery. A new group has 30 s.
+    pub fn ack_wait(self, wait: Duration) -> Self {
+        self.with("ack_wait_ms", |it| it.ack_wait_ms = Some(ms(wait)))
+    }
+
+    /// Sets the delays between deliveries. The last one repeats.
+    pub fn backoff(self, delays: impl IntoIterator<Item = Duration>) -> Self {
+        self.with("backoff_ms", |it| it.backoff_ms = delays.into_iter().map(ms).collect())
+    }
+
+    /// Sets after how many deliveries an entry becomes a dead letter.
+    pub fn deliveries_max(self, count: u32) -> Self {
+        self.with("deliveries_max", |it| it.deliveries_max = count)
+    }
+
+    /// Sets the stream for dead letters. A new group has `{STREAM}:dead`.
+    pub fn dead_letter_stream(self, stream: impl Into<Bytes>) -> Self {
+        self.with("dead_letter_stream", |it| it.dead_letter_stream_bytes = stream.into())
+    }
+
+    /// Sets whether retention keeps the entries that the group still needs.
+    pub fn protect(self, is_on: bool) -> Self {
+        self.with("protect", |it| it.protect = is_on)
+    }
+
+    /// Delivers the entries with the same value in this field one at a time, in order.
+    pub fn order_by(self, field: impl Into<Bytes>) -> Self {
+        self.with_control("order_by", |it| it.order_by_bytes = field.into())
+    }
+
+    /// Sets the most pending entries.
+    pub fn pending_max(self, count: u64) -> Self {
+        self.with_control("pending_max", |it| it.pending_max = count)
+    }
+
+    /// Lengthens each delay of the backoff by up to this share of itself.
+    pub fn jitter_percent(self, percent: u32) -> Self {
+        self.with_control("jitter_percent", |it| it.jitter_percent = percent)
+    }
+
+    /// Lets the values of this field take turns.
+    pub fn fair_by(self, field: impl Into<Bytes>) -> Self {
+        self.with_quota("fair_by", |it| it.fair_by_bytes = field.into())
+    }
+
+    /// With [`Declaration::fair_by`], sets the most pending entries of one value.
+    pub fn per_key(self, count: u64) -> Self {
+        self.with_quota("per_key", |it| it.per_key = count)
+    }
+
+    /// Sets the most deliveries in any `window`.
+    pub fn rate(self, deliveries: u64, window: Duration) -> Self {
+        self.with_quota("rate_deliveries", |it| it.rate_deliveries = deliveries)
+            .with_quota("rate_window_ms", |it| it.rate_window_ms = ms(window))
+    }
+
+    /// Sets with how many unread and pending entries the stream refuses appends.
+    pub fn backlog_max(self, count: u64) -> Self {
+        self.with_quota("backlog_max", |it| it.backlog_max = count)
+    }
+
+    /// Removes finished entries this long after their append, by the stream's retention and
+    /// [`Declaration::protect`]. It is refused while another group of the stream lacks that option.
+    pub fn keep_finished(self, age: Duration) -> Self {
+        Self { keep_finished: Some(age), ..self }
+    }
+
+    /// Sets where a new group begins, by default at the start.
+    pub fn position(self, position: Position) -> Self {
+        Self { position: Some(position), ..self }
+    }
+}
+
+impl ConsumerGroup {
+    /// Creates the group and its stream, or sets the stated options and keeps all others. It writes
+    /// nothing if they match, so every worker may call it when it starts, also one that may only consume.
+    ///
+    /// # Errors
+    ///
+    /// If an option is invalid, or the user may not make a change that is needed.
+    pub async fn declare(&self, declaration: Declaration) -> Result<Declared, Error> {
+        let Declaration { options, policy, position: start, keep_finished } = declaration;
+        let patch = Some(v1::PolicyPatch { options, policy: Some(policy.clone()) });
+        let position = start.map(Into::into);
+        let keep_finished_ms = keep_finished.map(ms);
+        let message = about!(self, DeclareGroupRequest { patch, position, keep_finished_ms });
+        match self.checked().await?.idempotent(message, method!(groups, declare_group)).await {
+            Ok(response) => Ok(Declared { warnings: response.warnings }),
+            Err(Error::Unexpected(detail)) if detail.reason == "NO_SUCH_METHOD" => {
+                self.create_if_missing(policy, start.unwrap_or(Position::Start)).await?;
+                let warning =
+                    "the node is too old for `declare`, which only creates a missing group";
+                Ok(Declared { warnings: vec![warning.to_owned()] })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn create_if_missing(&self, stated: v1::Policy, start: Position) -> Result<(), Error> {
+        let has_ack_wait = stated.ack_wait_ms.is_some();
+        let mut policy = Policy::from(stated);
+        if !has_ack_wait {
+            policy.ack_wait = Policy::default().ack_wait;
+        }
+        if let Some((_, stream)) = policy.dead_letter.as_mut().filter(|it| it.1.is_empty()) {
+            *stream = self.usual_dead_letter_stream();
+        }
+        match self.create(policy, start).await {
+            Err(Error::Exists(_)) => Ok(()),
+            outcome => outcome,
+        }
+    }
+
+    /// `{STREAM}:dead`, or `STREAM:dead` if the stream has a tag in braces: a key in the stream's slot.
+    pub fn usual_dead_letter_stream(&self) -> Bytes {
+        let key = &self.stream[..];
+        let parts: &[&[u8]] =
+            if key.contains(&b'}') { &[key, b":dead"] } else { &[b"{", key, b"}:dead"] };
+        parts.concat().into()
+    }
+}

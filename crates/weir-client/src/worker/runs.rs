@@ -1,0 +1,182 @@
+//! `Runs`: the handlers that a worker has begun. It extends their deliveries, and settles them.
+//!
+//! *Invariant:* an entry that comes again only because this worker was too late is not handled again. Its
+//! delivery count is higher then, whereas a redrive or a seek begins at 1.
+
+use std::collections::{BTreeMap, HashMap};
+use std::mem::replace;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use tokio::task::{Id, JoinError, JoinSet};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::delivery::Receipt;
+use crate::{Delivery, Entry, EntryId, Settled, Verdict, limits};
+
+pub(super) struct Runs {
+    timeout: Option<Duration>,
+    handlers: JoinSet<Verdict>,
+    /// By the task of the handler.
+    running: HashMap<Id, Run>,
+    /// No extension is due before this.
+    extend_at: Option<Instant>,
+    /// The delivery counts of the entries that are handled, until their acknowledgement is confirmed.
+    unconfirmed: BTreeMap<EntryId, u64>,
+    /// Each gives its entry if the acknowledgement has taken effect.
+    acknowledgements: FuturesUnordered<BoxFuture<'static, Option<EntryId>>>,
+}
+
+struct Run {
+    id: EntryId,
+    deliveries: u64,
+    receipt: Receipt,
+    extend_at: Option<Instant>,
+}
+
+impl Runs {
+    pub(super) fn new(timeout: Option<Duration>) -> Self {
+        Self {
+            timeout,
+            handlers: JoinSet::new(),
+            running: HashMap::new(),
+            extend_at: None,
+            unconfirmed: BTreeMap::new(),
+            acknowledgements: FuturesUnordered::new(),
+        }
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.running.len()
+    }
+
+    /// Begins a handler for the delivery, unless one runs for its entry or has succeeded.
+    pub(super) fn take<F>(&mut self, delivery: Delivery, handler: impl FnOnce(Entry, u64) -> F)
+    where
+        F: Future<Output = Verdict> + Send + 'static,
+    {
+        let Delivery { entry, deliveries, receipt } = delivery;
+        let id = entry.id;
+        let run = Run { id, deliveries, extend_at: next_extension(&receipt), receipt };
+        self.extend_at = self.extend_at.into_iter().chain(run.extend_at).min();
+
+        if self.unconfirmed.remove(&id).is_some_and(|handled| handled < deliveries) {
+            self.settle(run, Verdict::Ack);
+        } else if let Some(earlier) = self.earlier_run(&run) {
+            // Its token is no longer valid, so this only frees its credit.
+            replace(earlier, run).receipt.settle(Verdict::Release);
+        } else {
+            let task = self.handlers.spawn(within(self.timeout, handler(entry, deliveries)));
+            self.running.insert(task.id(), run);
+        }
+    }
+
+    fn earlier_run(&mut self, run: &Run) -> Option<&mut Run> {
+        if run.deliveries == 1 {
+            return None;
+        }
+        self.running.values_mut().find(|it| it.id == run.id && it.deliveries < run.deliveries)
+    }
+
+    /// Waits for one event and handles it. Cancelling this loses nothing.
+    pub(super) async fn advance(&mut self) {
+        let extend_at = self.extend_at;
+        tokio::select! {
+            biased;
+            () = sleep_until(extend_at.unwrap_or_else(Instant::now)), if extend_at.is_some() => {
+                self.extend();
+            }
+            Some(ended) = self.handlers.join_next_with_id() => self.end(ended),
+            Some(confirmed) = self.acknowledgements.next() => {
+                if let Some(id) = confirmed {
+                    self.unconfirmed.remove(&id);
+                }
+            }
+            else => std::future::pending().await,
+        }
+    }
+
+    /// Waits until every handler has ended.
+    pub(super) async fn finish(&mut self) {
+        while self.count() > 0 {
+            self.advance().await;
+        }
+    }
+
+    pub(super) fn cancel(&mut self) {
+        self.handlers.abort_all();
+    }
+
+    fn extend(&mut self) {
+        let now = Instant::now();
+        for run in self.running.values_mut().filter(|it| it.extend_at.is_some_and(|at| at <= now)) {
+            drop(run.receipt.extend());
+            run.extend_at = next_extension(&run.receipt);
+        }
+        self.extend_at = self.running.values().filter_map(|run| run.extend_at).min();
+    }
+
+    fn end(&mut self, ended: Result<(Id, Verdict), JoinError>) {
+        let task = ended.as_ref().map_or_else(JoinError::id, |(task, _)| *task);
+        let Some(run) = self.running.remove(&task) else { return };
+        let verdict = match ended {
+            Ok((_, verdict)) => verdict,
+            Err(error) if error.is_panic() => failure("the handler has panicked"),
+            Err(_) if run.may_run_again() => Verdict::Release,
+            Err(_) => failure("the worker has stopped before its handler ended"),
+        };
+        self.settle(run, verdict);
+    }
+
+    fn settle(&mut self, mut run: Run, verdict: Verdict) {
+        let verdict = match (verdict, run.own_delay()) {
+            (Verdict::Retry, Some(delay)) => Verdict::RetryAfter(delay),
+            (Verdict::RetryBecause { reason, delay }, own) => {
+                Verdict::RetryBecause { reason, delay: delay.or(own) }
+            }
+            (verdict, _) => verdict,
+        };
+        let is_success = verdict == Verdict::Ack;
+        let settling = run.receipt.settle(verdict);
+        if is_success {
+            if self.unconfirmed.len() >= limits::UNCONFIRMED_SUCCESSES {
+                self.unconfirmed.pop_first();
+            }
+            let id = run.id;
+            self.unconfirmed.insert(id, run.deliveries);
+            let confirmed = settling.map(move |result| (result == Ok(Settled::Done)).then_some(id));
+            self.acknowledgements.push(confirmed.boxed());
+        }
+    }
+}
+
+impl Run {
+    /// The delay of a retry in a group without a backoff.
+    fn own_delay(&self) -> Option<Duration> {
+        self.receipt.retry_rules.filter(|rules| !rules.has_backoff)?;
+        let doublings = self.deliveries.saturating_sub(1).min(20);
+        Some((limits::RETRY_DELAY_FIRST * (1 << doublings)).min(limits::RETRY_DELAY_MAX))
+    }
+
+    /// Whether the group is known to allow a second handler for an entry.
+    fn may_run_again(&self) -> bool {
+        self.receipt.retry_rules.is_some_and(|rules| rules.deliveries_max != 1)
+    }
+}
+
+/// A third of the time allowed leaves two thirds for a failover.
+fn next_extension(receipt: &Receipt) -> Option<Instant> {
+    Some(Instant::now() + receipt.ack_wait? / 3)
+}
+
+async fn within(limit: Option<Duration>, handler: impl Future<Output = Verdict>) -> Verdict {
+    let Some(limit) = limit else { return handler.await };
+    let too_long = |_| failure(format!("the handler has taken longer than {limit:?}"));
+    timeout(limit, handler).await.unwrap_or_else(too_long)
+}
+
+fn failure(reason: impl Into<String>) -> Verdict {
+    Verdict::RetryBecause { reason: reason.into(), delay: None }
+}
