@@ -1,21 +1,29 @@
 """The Python library, through its own fixtures."""
 
 import asyncio
+import multiprocessing
 import signal
+import socket
 import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
+import grpc
 import pytest
 import weir
-from weir.v1 import cluster_pb2, groups_pb2
+from weir.testing import work_until_empty
+from weir.v1 import cluster_pb2, groups_pb2, streams_pb2
 
 
-def take_away(client: weir.Client) -> None:
-    """Gives the only entry of `jobs` to another consumer."""
-    pending = client.call(lambda node: node.groups.ListPending, groups_pb2.ListPendingRequest(stream="jobs", group="g"))
-    requeue = groups_pb2.RequeueRequest(stream="jobs", group="g", ids=[pending.entries[0].id])
-    client.call(lambda node: node.groups.Requeue, requeue)
-    client.call(lambda node: node.groups.Fetch, groups_pb2.FetchRequest(stream="jobs", group="g", consumer="other"))
+def take_away(client: weir.Client, then: groups_pb2.Action = groups_pb2.EXTEND) -> None:
+    """Gives the only entry of `jobs` to another consumer, which settles it."""
+    names = {"stream": "jobs", "group": "g"}
+    pending = client.call(lambda node: node.groups.ListPending, groups_pb2.ListPendingRequest(**names))
+    client.call(lambda node: node.groups.Requeue, groups_pb2.RequeueRequest(**names, ids=[pending.entries[0].id]))
+    [delivery] = client.call(lambda node: node.groups.Fetch, groups_pb2.FetchRequest(**names, consumer="other")).deliveries
+    settle = groups_pb2.SettleRequest(**names, settlements=[{"token": delivery.token, "action": then}])
+    client.call(lambda node: node.groups.Settle, settle)
 
 
 def test_entries_are_appended_once_scheduled_and_read(weir_client: weir.Client) -> None:
@@ -38,8 +46,12 @@ def test_slips_are_refused_with_their_cause(weir_client: weir.Client, weir_serve
         group.worker(print).run()
     with pytest.raises(weir.Error, match="only the request has ack_wait_ms=5000"):
         group.create().create(ack_wait=5, exist_ok=True).create(ack_wait=5)
-    with pytest.raises(TypeError, match="'data' is a dict"):
-        weir_client.append("s", {"data": {}})
+    with pytest.raises(TypeError, match="'data' cannot be stored as JSON"):
+        weir_client.append("s", {"data": {1, 2}})
+    with pytest.raises(TypeError, match="request_id must be text"):
+        weir_client.append("s", {"n": 1}, request_id=7)
+    with pytest.raises(TypeError, match="max_delivers"):
+        group.declare(max_delivers=5)
     with pytest.raises(ValueError, match="zone"):
         weir_client.schedule("s", {"n": 1}, at=datetime.fromisoformat("2030-01-01T00:00"))
     with pytest.raises(weir.Unavailable, match="gRPC ports"):
@@ -89,15 +101,151 @@ def test_a_handler_is_told_that_it_has_lost_its_entry(weir_client: weir.Client, 
     assert told[0]
 
 
-def test_a_stopping_worker_gives_up_a_handler_that_hangs(weir_client: weir.Client) -> None:
-    def hang(_: weir.Job) -> None:
-        worker.stop()
-        threading.Event().wait()
+def test_other_values_are_json_and_a_job_is_a_mapping(weir_client: weir.Client) -> None:
+    jobs = []
+    weir_client.append_all("jobs", [{"cart": {"items": ["Köln", None]}, "paid": True}, {"n": 2}])
+    assert work_until_empty(weir_client.group("jobs", "g").declare(), jobs.append) == 2
+    assert jobs[0].json("cart") == {"items": ["Köln", None]}
+    assert list(map(dict, jobs)) == [{"cart": '{"items":["Köln",null]}', "paid": "true"}, {"n": "2"}]
+
+
+def test_dead_letters_are_counted_and_redriven(weir_client: weir.Client) -> None:
+    async def reject(_: weir.Job) -> None:
+        raise weir.Reject("not yet")
+
+    group = weir_client.group("jobs", "g").declare()
+    weir_client.append("jobs", {"n": 1})
+    assert group.depth() == (1, 0, 0)
+    work_until_empty(group, reject)
+    assert (group.depth(), group.redrive(), group.depth()) == ((0, 0, 1), (1, 0), (0, 1, 0))
+    with pytest.raises(KeyError, match="typo"):
+        work_until_empty(group, lambda job: job["typo"])
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_each_of_many_concurrent_appends_has_its_own_outcome(weir_client: weir.Client, is_async: bool) -> None:
+    weir_client.group("full", "g").declare(max_backlog=5)
+    streams = ["full", "free"] * 100
+
+    def append(n: int) -> str | weir.Error:
+        try:
+            return weir_client.append(streams[n], {"n": n})
+        except weir.Error as error:
+            return error
+
+    async def append_all() -> list[str | BaseException]:
+        client = weir.AsyncClient(weir_client)
+        return await asyncio.gather(*(client.append(it, {"n": n}) for n, it in enumerate(streams)), return_exceptions=True)
+
+    with ThreadPoolExecutor(20) as threads:
+        outcomes = asyncio.run(append_all()) if is_async else list(threads.map(append, range(len(streams))))
+    stored = {int(entry["n"]): entry.id for stream in ["full", "free"] for entry in weir_client.read(stream)}
+    assert stored == {n: it for n, it in enumerate(outcomes) if isinstance(it, str)}
+    assert [(type(it), it.reason) for it in outcomes if not isinstance(it, str)] == [(weir.Error, "BACKLOG_FULL")] * 95
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_snooze_uses_up_no_delivery_and_a_timeout_does(weir_client: weir.Client, is_async: bool) -> None:
+    counts = []
+
+    def begin(job: weir.Job) -> bool:
+        """Returns whether the handler must hang."""
+        counts.append(job.deliveries)
+        if len(counts) == 1:
+            raise weir.Snooze(0.01)
+        if job.deliveries == 2:
+            worker.stop()
+        return job.deliveries == 1
+
+    def handle(job: weir.Job) -> None:
+        if begin(job):
+            threading.Event().wait()
+
+    async def handle_async(job: weir.Job) -> None:
+        if begin(job):
+            await asyncio.Event().wait()
 
     weir_client.append("jobs", {"n": 1})
-    worker = weir_client.group("jobs", "g").create(max_deliver=1).worker(hang, drain_timeout=0.05)
+    worker = weir_client.group("jobs", "g").declare(backoff=[0.01]).worker(handle_async if is_async else handle, timeout=1)
     worker.run()
-    assert "the worker has stopped" in next(iter(weir_client.follow("{jobs}:dead", after="0")))["weir-reason"]
+    assert counts == [1, 1, 2]
+
+
+def test_a_success_that_came_too_late_is_not_repeated_but_a_seek_is(weir_client: weir.Client) -> None:
+    names = {"stream": "jobs", "group": "g"}
+    counts = []
+
+    def handle(job: weir.Job) -> None:
+        counts.append(job.deliveries)
+        if len(counts) == 1:
+            # Another consumer gets the entry, and fails.
+            take_away(weir_client, then=groups_pb2.RETRY)
+
+    def counts_when_empty() -> list[int]:
+        while any(group.depth()):
+            time.sleep(0.01)
+        return counts
+
+    group = weir_client.group("jobs", "g").declare(ack_wait=3600)
+    weir_client.append("jobs", {"n": 1})
+    worker = group.worker(handle)
+    running = threading.Thread(target=worker.run, daemon=True)
+    running.start()
+    assert counts_when_empty() == [1]
+    weir_client.call(lambda node: node.groups.SeekGroup, groups_pb2.SeekGroupRequest(**names, position={"start": True}))
+    assert counts_when_empty() == [1, 1]
+    worker.stop()
+    running.join()
+
+
+def test_a_child_process_has_the_usual_signals(weir_client: weir.Client) -> None:
+    codes = []
+
+    def handle(_: weir.Job) -> None:
+        child = multiprocessing.get_context("fork").Process(target=time.sleep, args=[3600], daemon=True)
+        child.start()
+        child.terminate()
+        child.join()
+        codes.append(child.exitcode)
+        # As from `timeout`, which signals its child and then the whole group.
+        for _ in range(2):
+            signal.raise_signal(signal.SIGTERM)
+
+    weir_client.append("jobs", {"n": 1})
+    weir_client.group("jobs", "g").declare().worker(handle).run()
+    assert codes == [-signal.SIGTERM]
+
+
+def test_loopback_bypasses_a_proxy_and_an_error_names_it(weir_server: weir.testing.Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        proxy = f"127.0.0.1:{refusing.getsockname()[1]}"
+        for name in ["no_proxy", "no_grpc_proxy", "grpc_proxy"]:
+            monkeypatch.delenv(name, raising=False)
+        monkeypatch.setenv("https_proxy", f"http://ann:secret@{proxy}")
+        weir.Client(weir_server.grpc).append("s", {"n": 1})
+        with pytest.raises(weir.Unavailable, match=f"names the proxy {proxy};"):
+            weir.Client("weir.invalid:6381", timeout=0.2).append("s", {"n": 1})
+
+
+def test_a_client_with_one_address_connects_anew() -> None:
+    peers = []
+
+    def answer(_request: bytes, context: grpc.ServicerContext) -> bytes:
+        peers.append(context.peer())
+        if context.peer() == peers[0]:
+            context.abort(grpc.StatusCode.UNAVAILABLE, "this connection is to a node without the majority")
+        return streams_pb2.AppendResponse(id={"ms": 7}).SerializeToString()
+
+    class Balancer(grpc.GenericRpcHandler):
+        def service(self, _details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler:
+            return grpc.unary_unary_rpc_method_handler(answer)
+
+    server = grpc.server(ThreadPoolExecutor(1), [Balancer()])
+    port = server.add_insecure_port("127.0.0.1:0")
+    server.start()
+    assert weir.Client(f"127.0.0.1:{port}", timeout=120).append("s", {"n": 1}) == "7-0"
+    server.stop(None)
 
 
 @pytest.mark.parametrize("is_async", [False, True])

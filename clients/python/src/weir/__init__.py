@@ -4,24 +4,29 @@ from ._async_client import AsyncClient
 from ._client import Client
 from ._entry import Entry
 from ._errors import Error, Unavailable, UnknownOutcome
-from ._group import Group
-from ._job import Job, Reject, Retry
+from ._group import Depth, Group, Redriven
+from ._job import Job, Reject, Retry, Snooze
 from ._nodes import Tls
 from ._reading import Entries
-from ._worker import Worker
+from ._worker import Worker, run, run_async
 
 __all__ = [
     "AsyncClient",
     "Client",
+    "Depth",
     "Entries",
     "Entry",
     "Error",
     "Group",
     "Job",
+    "Redriven",
     "Reject",
     "Retry",
+    "Snooze",
     "Tls",
     "Unavailable",
     "UnknownOutcome",
     "Worker",
+    "run",
+    "run_async",
 ]

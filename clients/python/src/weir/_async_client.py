@@ -1,6 +1,7 @@
 """`AsyncClient`: the writes of a `Client`, for asyncio."""
 
 import asyncio
+from collections.abc import Iterable
 from typing import Unpack
 
 from ._client import Client
@@ -9,7 +10,7 @@ from ._schedule import When
 
 
 class AsyncClient:
-    """Runs the calls of a `Client` on the loop's executor. A write that is cancelled may still happen."""
+    """Runs the calls of a `Client` on other threads. A write that is cancelled may still happen."""
 
     def __init__(self, client: Client | None = None) -> None:
         self._client = client or Client()
@@ -19,7 +20,12 @@ class AsyncClient:
         self.close = self._client.close
 
     async def append(self, stream: str, fields: Fields, *, request_id: str | None = None, producer: str = "app") -> str:
-        return await asyncio.to_thread(self._client.append, stream, fields, request_id=request_id, producer=producer)
+        return await self._client._appender.append_async(self._client._append_request(stream, fields, request_id, producer))
+
+    async def append_all(
+        self, stream: str, entries: Iterable[Fields], *, request_id: str | None = None, producer: str = "app"
+    ) -> list[str]:
+        return await asyncio.to_thread(self._client.append_all, stream, entries, request_id=request_id, producer=producer)
 
     async def schedule(self, stream: str, fields: Fields, **when: Unpack[When]) -> str:
         return await asyncio.to_thread(self._client.schedule, stream, fields, **when)

@@ -2,12 +2,13 @@
 
 import os
 import secrets
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any, Self, Unpack
 
 from google.protobuf.message import Message
 
+from ._appender import Appender
 from ._entry import Fields, field_messages, id_message, id_of
 from ._errors import UnknownOutcome
 from ._group import Group
@@ -24,6 +25,7 @@ class Client:
 
     Without `nodes`, it reads `WEIR_NODE`, `WEIR_USER`, `WEIR_PASSWORD` and the paths `WEIR_TLS_CA`, `WEIR_TLS_CERT` and
     `WEIR_TLS_KEY`, and falls back to the nodes of `weir dev`. `timeout` is the seconds for all attempts of a call.
+    With `proxy`, nodes other than on loopback are reached through the proxy that `https_proxy` names.
     """
 
     def __init__(
@@ -34,6 +36,7 @@ class Client:
         password: str | None = None,
         tls: Tls | None = None,
         timeout: float = 15,
+        proxy: bool = True,
     ) -> None:
         if nodes is None:
             nodes = os.environ.get("WEIR_NODE") or _DEV_NODES
@@ -41,7 +44,8 @@ class Client:
             password = password or os.environ.get("WEIR_PASSWORD")
             tls = tls or _tls_of_environment()
         addresses = nodes.replace(",", " ").split() if isinstance(nodes, str) else nodes
-        self._nodes = Nodes(addresses, user, password, tls, timeout)
+        self._nodes = Nodes(addresses, user, password, tls, timeout, proxy)
+        self._appender = Appender(self._nodes)
         self._producer = secrets.token_urlsafe(9)
 
     def __enter__(self) -> Self:
@@ -59,17 +63,36 @@ class Client:
         With a `request_id` of your own, such as an order's number, a later call of the same `producer` adds nothing
         either. The metadata of an `UnknownOutcome` has both, for another try.
         """
-        if request_id is None:
-            producer = self._producer
-            request_id = secrets.token_urlsafe(12)
-        request = streams_pb2.AppendRequest(
-            stream=stream.encode(), fields=field_messages(fields), producer=producer, request_id=request_id
-        )
+        return self._appender.append(self._append_request(stream, fields, request_id, producer))
+
+    def append_all(
+        self, stream: str, entries: Iterable[Fields], *, request_id: str | None = None, producer: str = "app"
+    ) -> list[str]:
+        """As `append`, for up to 1,000 entries: all or none."""
+        producer, request_id = self._once(producer, request_id)
+        messages = [streams_pb2.NewEntry(fields=field_messages(fields)) for fields in entries]
+        if not messages:
+            return []
+        request = streams_pb2.AppendAllRequest(stream=stream, entries=messages, producer=producer, request_id=request_id)
         try:
-            return id_of(self.call(lambda node: node.streams.Append, request, repeatable=True).id)
+            return [id_of(it) for it in self.call(lambda node: node.streams.AppendAll, request, repeatable=True).ids]
         except UnknownOutcome as error:
             error.metadata.update(producer=producer, request_id=request_id)
             raise
+
+    def _append_request(self, stream: str, fields: Fields, request_id: str | None, producer: str) -> streams_pb2.AppendRequest:
+        producer, request_id = self._once(producer, request_id)
+        return streams_pb2.AppendRequest(
+            stream=stream.encode(), fields=field_messages(fields), producer=producer, request_id=request_id
+        )
+
+    def _once(self, producer: str, request_id: str | None) -> tuple[str, str]:
+        """The producer and the request id by which a node knows a repeated append."""
+        if request_id is None:
+            return self._producer, secrets.token_hex(12)
+        if not isinstance(request_id, str | bytes):
+            raise TypeError(f"request_id must be text, not {type(request_id).__name__}: write str({request_id!r})")
+        return producer, request_id
 
     def schedule(self, stream: str, fields: Fields, **when: Unpack[When]) -> str:
         """Appends an entry after a `delay`, `at` a time, `every` so often, or by `cron` in a `zone`. Returns its name.

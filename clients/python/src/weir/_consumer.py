@@ -1,49 +1,37 @@
 """Receives deliveries, extends them and settles them. It has threads of its own, so no handler holds it up.
 
 Deliveries come over `Consume`, with credit only for handlers that are free. Settlements go by `Settle`, which any
-node takes, and which may be repeated.
+node takes, and which may be repeated. One batch of them is under way at a time, and its credit is granted as it is sent,
+so that the node can commit both at once.
 """
 
 import math
 import threading
 import time
-from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
 from queue import Empty, SimpleQueue
-from typing import Any
+from typing import Any, Protocol
 
 import grpc
 
-from ._entry import entry_of
 from ._errors import Error, UnknownOutcome
-from ._job import Job, Retry, settlement_of
+from ._job import job_of, retry_rules_of
 from ._nodes import MESSAGE_BYTES_MAX, Node, Nodes, log, pauses
+from ._runs import Batch, Delivery, Run, Runs
 from .v1 import groups_pb2
-
-_SETTLEMENTS_MAX = 1000
 
 # The longest sleep of a worker's main thread, in seconds. Python runs signal handlers only on that thread, and does not
 # wake it if the kernel has given the signal to another one.
 SIGNAL_CHECK_EVERY = 0.1
 
 
-@dataclass
-class Delivery:
-    """It takes a place of the worker until its settlement is confirmed."""
+class Handlers(Protocol):
+    """Calls the handler. No method may block."""
 
-    job: Job
-    token: str
-    extend_every: float
-    extend_at: float
-    settlement: groups_pb2.Settlement | None = None
-    cancel: Callable[[], object] | None = None
+    def begin(self, runs: list[Run]) -> None: ...
 
-    def lose(self) -> None:
-        self.extend_at = math.inf
-        self.job.lost.set()
-        if self.cancel:
-            self.cancel()
+    def replace(self, count: int) -> None:
+        """Makes up for handlers that were given up, and may never return."""
 
 
 class Consumer:
@@ -57,7 +45,8 @@ class Consumer:
         self._stops: SimpleQueue[Exception | None] = SimpleQueue()
         # Guards all that follows.
         self._changed = threading.Condition()
-        self._held: dict[str, Delivery] = {}
+        self._runs = Runs()
+        self._batch: Batch = []
         self._requests: SimpleQueue[groups_pb2.ConsumeRequest | None] = SimpleQueue()
         self._call: Any = None
         self._is_receiving = True
@@ -67,57 +56,59 @@ class Consumer:
     def stop(self) -> None:
         self._stops.put(None)
 
-    def run(self, begin: Callable[[Delivery], None], drain_timeout: float) -> None:
-        """Passes each delivery to `begin`, which must not block, until `stop` or an error that waiting can't mend."""
+    def run(self, handlers: Handlers, timeout: float | None, drain_timeout: float) -> None:
+        """Works until `stop`, or an error that waiting can't mend."""
         if self._is_stopping:
             raise RuntimeError("a worker runs only once")
-        threading.Thread(target=self._receive, args=[begin], name="weir-receive", daemon=True).start()
+        threading.Thread(target=self._receive, args=[handlers], name="weir-receive", daemon=True).start()
         threading.Thread(target=self._settle, name="weir-settle", daemon=True).start()
         try:
-            error = self._wait_for_stop()
+            error = self._wait_for_stop(handlers, timeout)
         finally:
             self._drain(drain_timeout)
         if error:
             raise error
-        if self._held:
-            raise UnknownOutcome(f"{len(self._held)} settlements are not confirmed; their entries may come again")
+        if count := self._unconfirmed_count():
+            raise UnknownOutcome(f"{count} settlements are not confirmed; their entries may come again")
 
-    def finish(self, delivery: Delivery, error: BaseException | None) -> None:
-        """Takes the outcome of a handler."""
+    def finish(self, run: Run, error: BaseException | None) -> bool:
+        """Takes the outcome of a handler. Returns False if that was given up before."""
         with self._changed:
-            delivery.settlement = delivery.settlement or settlement_of(delivery.token, error)
             self._changed.notify_all()
+            return self._runs.end(run, error)
 
-    def _wait_for_stop(self) -> Exception | None:
+    def _unconfirmed_count(self) -> int:
+        return len(self._batch) + len(self._runs.ended)
+
+    def _wait_for_stop(self, handlers: Handlers, timeout: float | None) -> Exception | None:
         while True:
             with suppress(Empty):
                 return self._stops.get(timeout=SIGNAL_CHECK_EVERY)
+            with self._changed:
+                if timeout and (count := self._runs.give_up_longer_than(timeout, time.monotonic())):
+                    handlers.replace(count)
+                    self._changed.notify_all()
 
     def _drain(self, timeout: float) -> None:
-        def is_handled() -> bool:
-            return not self._is_receiving and all(delivery.settlement for delivery in self._held.values())
-
         with self._changed:
             self._is_stopping = True
             self._requests.put(groups_pb2.ConsumeRequest(stop=True))
             self._changed.notify_all()
-            self._changed.wait_for(is_handled, timeout)
-            for delivery in self._held.values():
-                if not delivery.settlement:
-                    self.finish(delivery, Retry("the worker has stopped before its handler ended"))
-                    delivery.lose()
-            self._changed.wait_for(lambda: not (self._held and self._is_settling), self._nodes.timeout)
+            self._changed.wait_for(lambda: not self._is_receiving and not self._runs.running, timeout)
+            self._runs.give_up_all()
+            self._changed.notify_all()
+            self._changed.wait_for(lambda: not (self._unconfirmed_count() and self._is_settling), self._nodes.timeout)
             self._is_settling = False
             self._changed.notify_all()
             if self._call is not None:
                 self._call.cancel()
 
-    def _receive(self, begin: Callable[[Delivery], None]) -> None:
+    def _receive(self, handlers: Handlers) -> None:
         try:
             for pause in pauses():
                 node = self._nodes.current
                 try:
-                    self._consume_at(node, begin)
+                    self._consume_at(node, handlers)
                 except grpc.RpcError as failure:
                     if self._is_stopping:
                         return
@@ -135,7 +126,7 @@ class Consumer:
                 self._is_receiving = False
                 self._changed.notify_all()
 
-    def _consume_at(self, node: Node, begin: Callable[[Delivery], None]) -> None:
+    def _consume_at(self, node: Node, handlers: Handlers) -> None:
         with self._changed:
             if self._is_stopping:
                 return
@@ -143,7 +134,7 @@ class Consumer:
                 stream=self._stream,
                 group=self._group,
                 consumer=self._name,
-                credit_entries=self.concurrency - len(self._held),
+                credit_entries=self.concurrency - self._runs.places_count,
                 message_bytes_max=MESSAGE_BYTES_MAX,
             )
             self._requests = SimpleQueue()
@@ -151,51 +142,58 @@ class Consumer:
             self._call = node.groups.Consume(iter(self._requests.get, None), metadata=self._nodes.metadata)
         try:
             for response in self._call:
-                for message in response.deliveries:
-                    self._accept(message, response.ack_wait_ms, begin)
+                self._accept(response, handlers)
                 if response.stopped:
                     return
         finally:
             self._requests.put(None)
 
-    def _accept(self, message: groups_pb2.Delivery, ack_wait_ms: int, begin: Callable[[Delivery], None]) -> None:
-        entry = entry_of(message.entry)
+    def _accept(self, response: groups_pb2.ConsumeResponse, handlers: Handlers) -> None:
+        now = time.monotonic()
+        rules = retry_rules_of(response)
         # A third of the time leaves two thirds for a failover.
-        every = ack_wait_ms / 3000 or math.inf
-        delivery = Delivery(Job(entry.id, entry.fields, message.deliveries), message.token, every, time.monotonic() + every)
+        every = response.ack_wait_ms / 3000 or math.inf
+        runs = [Run(job_of(it), Delivery(it.token, it.deliveries, rules, every, now + every), now) for it in response.deliveries]
         with self._changed:
-            self._held[delivery.token] = delivery
             if self._is_stopping:
-                delivery.settlement = groups_pb2.Settlement(token=delivery.token, action=groups_pb2.RELEASE)
+                for run in runs:
+                    self._runs.release(run)
             else:
-                begin(delivery)
+                places_before = self._runs.places_count
+                handlers.begin([run for run in runs if self._runs.take(run)])
+                # A delivery for a handler that runs already takes no further place.
+                self._grant(places_before + len(runs) - self._runs.places_count)
             self._changed.notify_all()
+
+    def _grant(self, credit: int) -> None:
+        if credit and not self._is_stopping:
+            self._requests.put(groups_pb2.ConsumeRequest(credit_entries=credit))
 
     def _settle(self) -> None:
         try:
-            while settlements := self._next_settlements():
-                self._send(settlements)
+            while self._wait_for_batch():
+                self._send_batch()
         except Exception as error:  # noqa: BLE001 - `run` raises it.
             self._stops.put(error)
         with self._changed:
             self._is_settling = False
             self._changed.notify_all()
 
-    def _next_settlements(self) -> list[groups_pb2.Settlement]:
-        """Waits until some are due. Returns none once the worker has ended."""
+    def _wait_for_batch(self) -> bool:
+        """Returns False once the worker has ended. A batch that has failed stays."""
         with self._changed:
-            while self._is_settling:
+            while self._is_settling and not self._batch:
                 now = time.monotonic()
-                due = [it for it in self._held.values() if it.settlement or it.extend_at <= now][:_SETTLEMENTS_MAX]
-                if due:
-                    return [it.settlement or groups_pb2.Settlement(token=it.token, action=groups_pb2.EXTEND) for it in due]
-                next_at = min((it.extend_at for it in self._held.values()), default=math.inf)
-                self._changed.wait(None if next_at == math.inf else next_at - now)
-            return []
+                places_before = self._runs.places_count
+                self._batch = self._runs.next_batch(now)
+                self._grant(places_before - self._runs.places_count)
+                if not self._batch:
+                    self._changed.wait(None if self._runs.extend_at == math.inf else self._runs.extend_at - now)
+            return self._is_settling
 
-    def _send(self, settlements: list[groups_pb2.Settlement]) -> None:
+    def _send_batch(self) -> None:
+        settlements = [settlement for _, settlement in self._batch]
         request = groups_pb2.SettleRequest(stream=self._stream, group=self._group, settlements=settlements)
-        sent_at = time.monotonic()
         try:
             response = self._nodes.call(lambda node: node.groups.Settle, request, repeatable=True)
         except Error as error:
@@ -203,24 +201,9 @@ class Consumer:
                 raise
             log.warning("cannot settle, trying again: %s", error)
             return
+        now = time.monotonic()
         with self._changed:
-            held_before = len(self._held)
-            for settlement, result in zip(settlements, response.results, strict=True):
-                delivery = self._held[settlement.token]
-                _warn_of(result, delivery.job)
-                if settlement.action != groups_pb2.EXTEND:
-                    del self._held[settlement.token]
-                elif result == groups_pb2.NOT_YOURS:
-                    delivery.lose()
-                else:
-                    delivery.extend_at = sent_at + delivery.extend_every
-            if freed := held_before - len(self._held):
-                self._requests.put(groups_pb2.ConsumeRequest(credit_entries=freed))
-                self._changed.notify_all()
-
-
-def _warn_of(result: int, job: Job) -> None:
-    if result == groups_pb2.PARKED:
-        log.warning("entry %s will not come again: its group has no policy, or no dead-letter stream", job.id)
-    elif result == groups_pb2.NOT_YOURS and not job.lost.is_set():
-        log.warning("entry %s was settled or delivered again meanwhile", job.id)
+            for (run, settlement), result in zip(self._batch, response.results, strict=True):
+                self._runs.note_result(run, settlement, result, now)
+            self._batch = []
+            self._changed.notify_all()

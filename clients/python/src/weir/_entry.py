@@ -1,13 +1,16 @@
 """Entries, ids and times, to and from their messages."""
 
+import json
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
+from typing import Any
 
 from .v1 import types_pb2
 
-Fields = Mapping[str, str | bytes | int | float]
+Fields = Mapping[str, object]
+"""Text and bytes are stored as they are, other values as JSON."""
 Seconds = float | timedelta
 
 
@@ -31,6 +34,20 @@ class Entry:
             return self[name]
         except KeyError:
             return default
+
+    def json(self, name: str) -> Any:  # noqa: ANN401
+        """The value of a field that was stored as JSON."""
+        try:
+            return json.loads(self.raw(name))
+        except ValueError as error:
+            raise ValueError(f"the field {name!r} is no JSON: {error}") from None
+
+    def keys(self) -> list[str]:
+        """The names of the fields, each once."""
+        return list(dict.fromkeys(name.decode() for name, _ in self.fields))
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.keys())
 
     def __getitem__(self, name: str) -> str:
         return self.raw(name).decode()
@@ -56,17 +73,22 @@ def id_message(text: str) -> types_pb2.EntryId:
 
 
 def field_messages(fields: Fields) -> list[types_pb2.Field]:
+    if not hasattr(fields, "items"):
+        raise TypeError(f"the fields of an entry must be a dict, not a {type(fields).__name__}; `append_all` takes a list of dicts")
     return [types_pb2.Field(name=name.encode(), value=_bytes_of(name, value)) for name, value in fields.items()]
 
 
 def _bytes_of(name: str, value: object) -> bytes:
-    if isinstance(value, bytes):
-        return value
     if isinstance(value, str):
         return value.encode()
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value)
     if isinstance(value, int | float) and not isinstance(value, bool):
         return str(value).encode()
-    raise TypeError(f"the field {name!r} is a {type(value).__name__}; convert it to text, as json.dumps does")
+    try:
+        return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+    except (TypeError, ValueError) as error:
+        raise TypeError(f"the field {name!r} cannot be stored as JSON: {error}") from None
 
 
 def ms(time: Seconds) -> int:

@@ -1,15 +1,33 @@
-"""`Group`: creating a consumer group, and its workers."""
+"""`Group`: declaring and inspecting a consumer group, and its workers."""
 
 import socket
-from collections.abc import Sequence
-from typing import Self
+from typing import NamedTuple, Self, Unpack
 
 from ._consumer import Consumer
 from ._entry import Seconds, ms
 from ._errors import Error
-from ._nodes import Nodes
-from ._worker import Handler, Worker
+from ._handlers import Handler
+from ._nodes import Nodes, log
+from ._policy import Options, patch_of, policy_of
+from ._worker import Worker
 from .v1 import groups_pb2
+
+
+class Depth(NamedTuple):
+    """The numbers of a group's entries that are not finished."""
+
+    waiting: int
+    """Not delivered yet."""
+    pending: int
+    """With a worker, or waiting for a retry."""
+    dead: int
+    """The length of the dead-letter stream, which other groups may share."""
+
+
+class Redriven(NamedTuple):
+    redriven: int
+    kept: int
+    """Dead letters that stay, because their entries no longer exist."""
 
 
 class Group:
@@ -20,45 +38,40 @@ class Group:
         self.stream = stream
         self.name = name
 
-    def create(
-        self,
-        *,
-        ack_wait: Seconds = 30,
-        backoff: Sequence[Seconds] = (),
-        max_deliver: int = 0,
-        dead_letter: str = "",
-        protect: bool = False,
-        order_by: str = "",
-        max_pending: int = 0,
-        jitter_percent: int = 0,
-        fair_by: str = "",
-        per_key: int = 0,
-        rate: tuple[int, Seconds] = (0, 0),
-        max_backlog: int = 0,
-        from_end: bool = False,
-        exist_ok: bool = False,
-    ) -> Self:
-        """Creates the group and its stream, unless it exists with this policy. Every worker may call it at its start.
+    def declare(self, *, keep_finished: Seconds | None = None, from_end: bool = False, **options: Unpack[Options]) -> Self:
+        """Creates the group and its stream, or sets these options and keeps all others. Every worker may call it at its start.
 
-        The options are those of `XGROUP SETPOLICY`, and 0 is no limit. `dead_letter` is `{STREAM}:dead` by default.
-        A group with another policy is an error, or stays as it is with `exist_ok`.
+        It writes nothing if they match. A new group gets the dead-letter stream `{STREAM}:dead`, and with `from_end` skips
+        the entries that exist. `keep_finished` removes finished entries that long after their append, and is refused while
+        another group of the stream lacks `protect`.
         """
-        if max_deliver and not dead_letter:
-            dead_letter = f"{self.stream}:dead" if "}" in self.stream else f"{{{self.stream}}}:dead"
-        controls = groups_pb2.Controls(order_by=order_by, pending_max=max_pending, jitter_percent=jitter_percent)
-        quotas = groups_pb2.Quotas(
-            fair_by=fair_by, per_key=per_key, rate_deliveries=rate[0], rate_window_ms=ms(rate[1]), backlog_max=max_backlog
+        request = groups_pb2.DeclareGroupRequest(
+            stream=self.stream,
+            group=self.name,
+            patch=patch_of(options),
+            position=groups_pb2.Position(end=True) if from_end else None,
+            keep_finished_ms=None if keep_finished is None else ms(keep_finished),
         )
-        policy = groups_pb2.Policy(
-            ack_wait_ms=ms(ack_wait),
-            backoff_ms=map(ms, backoff),
-            deliveries_max=max_deliver,
-            dead_letter_stream=dead_letter,
-            protect=protect,
-            # Unset, they accept what an operator has added.
-            controls=controls if controls.ByteSize() else None,
-            quotas=quotas if quotas.ByteSize() else None,
-        )
+        try:
+            warnings = self._nodes.call(lambda node: node.groups.DeclareGroup, request, repeatable=True).warnings
+        except Error as error:
+            if error.reason != "NO_SUCH_METHOD":
+                raise
+            self.create(from_end=from_end, exist_ok=True, **options)
+            warnings = ["the node is too old for `declare`, which only creates a missing group"]
+        for warning in warnings:
+            log.warning("group %s of %s: %s", self.name, self.stream, warning)
+        return self
+
+    def create(self, *, from_end: bool = False, exist_ok: bool = False, **options: Unpack[Options]) -> Self:
+        """Creates the group and its stream, unless it exists with this policy.
+
+        With `max_deliver`, `dead_letter` is `{STREAM}:dead` by default. A group with another policy is an error, or stays as
+        it is with `exist_ok`.
+        """
+        policy = policy_of(options)
+        if policy.deliveries_max and not policy.dead_letter_stream:
+            policy.dead_letter_stream = f"{self.stream}:dead" if "}" in self.stream else f"{{{self.stream}}}:dead"
         position = groups_pb2.Position(end=True) if from_end else None
         request = groups_pb2.CreateGroupRequest(stream=self.stream, group=self.name, policy=policy, position=position)
         try:
@@ -68,12 +81,34 @@ class Group:
                 raise
         return self
 
-    def worker(self, handler: Handler, *, concurrency: int = 1, name: str = "", drain_timeout: Seconds = 25) -> Worker:
+    def depth(self) -> Depth:
+        request = groups_pb2.GetGroupRequest(stream=self.stream, group=self.name)
+        group = self._nodes.call(lambda node: node.groups.GetGroup, request, repeatable=True)
+        return Depth(group.lag, group.pending_count, group.dead_letters_count)
+
+    def redrive(self, *, add_missing: bool = False) -> Redriven:
+        """Gives all its dead letters back to the group.
+
+        `add_missing` appends entries anew that no longer exist. All groups of the stream then get them.
+        """
+        request = groups_pb2.RedriveRequest(stream=self.stream, group=self.name, all=True, add_missing=add_missing)
+        total = Redriven(0, 0)
+        while True:
+            step = self._nodes.call(lambda node: node.groups.Redrive, request, repeatable=False)
+            total = Redriven(total.redriven + step.redriven, total.kept + step.kept)
+            if not step.next_page_token:
+                return total
+            request.page_token = step.next_page_token
+
+    def worker(
+        self, handler: Handler, *, concurrency: int = 1, name: str = "", timeout: Seconds = 0, drain_timeout: Seconds = 25
+    ) -> Worker:
         """A worker that runs `handler` for up to `concurrency` entries at a time.
 
-        `name` is that of its consumer, by default the host's. A stopping worker gives its handlers `drain_timeout`.
+        `name` is that of its consumer, by default the host's. A handler that takes longer than `timeout` has failed; 0 is no
+        limit. A stopping worker gives its handlers `drain_timeout`.
         """
         if concurrency < 1:
             raise ValueError("concurrency must be at least 1")
         consumer = Consumer(self._nodes, self.stream, self.name, name or socket.gethostname(), concurrency)
-        return Worker(consumer, handler, ms(drain_timeout) / 1000)
+        return Worker(consumer, handler, ms(timeout) / 1000 or None, ms(drain_timeout) / 1000)

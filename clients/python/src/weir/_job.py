@@ -3,12 +3,16 @@
 import threading
 from dataclasses import dataclass, field
 
-from ._entry import Entry, Seconds, ms
+from ._entry import Entry, Seconds, entry_of, ms
 from .v1 import groups_pb2
 
 # The limits of a node, which would refuse a whole batch of settlements for one above them.
 _DELAY_MS_MAX = 30 * 86_400_000
 _REASON_MAX = 1024
+
+# In a group without a backoff, the delay after the first failure doubles with each further one.
+_RETRY_MS_FIRST = 1000
+_RETRY_MS_MAX = 300_000
 
 
 @dataclass(frozen=True)
@@ -33,16 +37,47 @@ class Reject(Exception):
     """Raise it to make the entry a dead letter at once."""
 
 
-def settlement_of(token: str, error: BaseException | None) -> groups_pb2.Settlement:
+class Snooze(Exception):
+    """Raise it to get the entry again after `delay`, without using up a delivery."""
+
+    def __init__(self, delay: Seconds) -> None:
+        super().__init__(delay)
+        self.delay_ms = min(ms(delay), _DELAY_MS_MAX)
+
+
+def is_failure(error: BaseException | None) -> bool:
+    """Whether a handler has raised something else than a request for a settlement."""
+    return error is not None and not isinstance(error, Retry | Reject | Snooze)
+
+
+def job_of(message: groups_pb2.Delivery) -> Job:
+    entry = entry_of(message.entry)
+    return Job(entry.id, entry.fields, message.deliveries)
+
+
+def retry_rules_of(response: groups_pb2.ConsumeResponse | groups_pb2.FetchResponse) -> groups_pb2.RetryRules | None:
+    """None from an older node, and for a group without a policy."""
+    return response.retry_rules if response.HasField("retry_rules") else None
+
+
+def settlement_of(
+    token: str, error: BaseException | None, deliveries: int, rules: groups_pb2.RetryRules | None
+) -> groups_pb2.Settlement:
     if error is None:
         return groups_pb2.Settlement(token=token, action=groups_pb2.ACK)
+    if isinstance(error, Snooze):
+        return groups_pb2.Settlement(token=token, action=groups_pb2.RELEASE, delay_ms=error.delay_ms or None)
+    if isinstance(error, Reject):
+        return groups_pb2.Settlement(token=token, action=groups_pb2.DEAD_LETTER, reason=_reason_of(error))
+    delay_ms = error.delay_ms if isinstance(error, Retry) else None
+    if delay_ms is None and rules is not None and not rules.has_backoff:
+        delay_ms = min(_RETRY_MS_FIRST << min(deliveries - 1, 20), _RETRY_MS_MAX)
+    return groups_pb2.Settlement(token=token, action=groups_pb2.RETRY, delay_ms=delay_ms, reason=_reason_of(error))
+
+
+def _reason_of(error: BaseException) -> str:
     try:
-        reason = str(error) if isinstance(error, Retry | Reject) else f"{type(error).__name__}: {error}"
+        reason = f"{type(error).__name__}: {error}" if is_failure(error) else str(error)
     except Exception:  # noqa: BLE001 - An exception that can't be printed must not keep its entry for ever.
         reason = type(error).__name__
-    return groups_pb2.Settlement(
-        token=token,
-        action=groups_pb2.DEAD_LETTER if isinstance(error, Reject) else groups_pb2.RETRY,
-        delay_ms=error.delay_ms if isinstance(error, Retry) else None,
-        reason=reason[:_REASON_MAX].encode(errors="replace").decode(),
-    )
+    return reason[:_REASON_MAX].encode(errors="replace").decode()

@@ -12,6 +12,7 @@ import grpc
 from google.protobuf.message import Message
 
 from ._errors import Error, Unavailable, UnknownOutcome, error_of
+from ._proxy import may_use_proxy, proxy_hint
 from .v1 import cluster_pb2_grpc, groups_pb2_grpc, streams_pb2_grpc
 
 log = logging.getLogger("weir")
@@ -21,6 +22,9 @@ MESSAGE_BYTES_MAX = 72 << 20
 
 # In seconds. The time doubles after each attempt that has used it up, for a slow line or a busy cluster.
 _FIRST_ATTEMPT = 2.0
+
+# The seconds for which a client with one address keeps a new connection whose calls fail.
+_RECONNECT_AFTER = 1.0
 
 _NEVER_REACHED = "no node has answered; check TLS, and that these are gRPC ports (6381, not 6379)"
 
@@ -34,6 +38,8 @@ _CHANNEL_OPTIONS = [
     # grpcio takes this for the timeout of connecting.
     ("grpc.min_reconnect_backoff_ms", 5000),
     ("grpc.max_reconnect_backoff_ms", 1000),
+    # Otherwise a new channel would share the connection of an old one.
+    ("grpc.use_local_subchannel_pool", 1),
 ]
 
 
@@ -49,13 +55,21 @@ class Tls:
 class Node:
     """The generated stubs for one node."""
 
-    def __init__(self, address: str, tls: Tls | None) -> None:
+    def __init__(self, address: str, tls: Tls | None, proxy: bool = True) -> None:
         self.address = address
-        if tls:
-            credentials = grpc.ssl_channel_credentials(tls.ca, tls.key, tls.cert)
-            self.channel = grpc.secure_channel(address, credentials, _CHANNEL_OPTIONS)
+        self.may_use_proxy = proxy and may_use_proxy(address)
+        self._tls = tls
+        self.connect()
+
+    def connect(self) -> None:
+        """Makes a new channel. Calls that are under way keep the old one, which closes after the last of them."""
+        options = [*_CHANNEL_OPTIONS, ("grpc.enable_http_proxy", int(self.may_use_proxy))]
+        if self._tls:
+            credentials = grpc.ssl_channel_credentials(self._tls.ca, self._tls.key, self._tls.cert)
+            self.channel = grpc.secure_channel(self.address, credentials, options)
         else:
-            self.channel = grpc.insecure_channel(address, _CHANNEL_OPTIONS)
+            self.channel = grpc.insecure_channel(self.address, options)
+        self.connected_at = time.monotonic()
         self.streams = streams_pb2_grpc.StreamsStub(self.channel)
         self.groups = groups_pb2_grpc.GroupsStub(self.channel)
         self.cluster = cluster_pb2_grpc.ClusterStub(self.channel)
@@ -64,15 +78,30 @@ class Node:
 Method = Callable[[Node], Any]
 
 
+@dataclass
+class Attempts:
+    """What the attempts of one call share."""
+
+    deadline: float
+    may_have_happened: bool = False
+    may_retry: bool = True
+
+
 class Nodes:
     """All calls go to one node, until it fails."""
 
     def __init__(
-        self, addresses: Sequence[str], user: str | None, password: str | None, tls: Tls | None, timeout: float
+        self,
+        addresses: Sequence[str],
+        user: str | None,
+        password: str | None,
+        tls: Tls | None,
+        timeout: float,
+        proxy: bool,
     ) -> None:
         if not addresses or any("://" in address or ":" not in address for address in addresses):
             raise ValueError("name the gRPC ports of the nodes, such as '127.0.0.1:6381,127.0.0.1:6391'")
-        self._all = [Node(address, tls) for address in addresses]
+        self._all = [Node(address, tls, proxy) for address in addresses]
         self.current = self._all[0]
         self.timeout = timeout
         self._has_answer = False
@@ -86,16 +115,25 @@ class Nodes:
     def note_failure(self, node: Node, failure: grpc.RpcError) -> Error:
         """Leaves a node that doesn't serve. Calls that fail there together move on by one node only."""
         error = error_of(failure)
+        if error.is_temporary and not error.reason and node.may_use_proxy:
+            error = Error(f"{error}{proxy_hint()}", error.code)
         if error.is_temporary and error.reason != "OVERLOADED" and node is self.current:
             log.info("leaving the node %s: %s", node.address, error)
             self.current = self._all[(self._all.index(node) + 1) % len(self._all)]
+            # The only address may be that of a load balancer, which gives a new connection to another node.
+            if node is self.current and time.monotonic() - node.connected_at >= _RECONNECT_AFTER:
+                node.connect()
         return error
 
-    def call(self, method: Method, request: Message, *, repeatable: bool) -> Any:  # noqa: ANN401
+    def attempts(self) -> Attempts:
+        """For a call that begins now."""
+        return Attempts(time.monotonic() + self.timeout)
+
+    def call(self, method: Method, request: Message, *, repeatable: bool, attempts: Attempts | None = None) -> Any:  # noqa: ANN401
         """Sends a request until a node answers it, or it must not be sent again."""
-        deadline = time.monotonic() + self.timeout
+        attempts = attempts or self.attempts()
+        deadline = attempts.deadline
         limit = _FIRST_ATTEMPT
-        may_have_happened = False
         for pause in pauses():
             node = self.current
             began = time.monotonic()
@@ -111,14 +149,14 @@ class Nodes:
             except grpc.RpcError as failure:
                 error = self.note_failure(node, failure)
             outcome = error.metadata.get("outcome", "UNKNOWN" if error.is_temporary else "NONE")
-            may_have_happened |= is_sent and outcome != "NONE"
-            may_repeat = error.is_temporary and (repeatable or not may_have_happened)
+            attempts.may_have_happened |= is_sent and outcome != "NONE"
+            may_repeat = attempts.may_retry and error.is_temporary and (repeatable or not attempts.may_have_happened)
             if not may_repeat or time.monotonic() + pause >= deadline:
                 break
             if time.monotonic() - began > limit / 2:
                 limit *= 2
             time.sleep(pause)
-        if may_have_happened:
+        if attempts.may_have_happened:
             raise UnknownOutcome.after(error, "no node has confirmed the call, which may have taken effect")
         summary = "no node has served the call in time" if self._has_answer else _NEVER_REACHED
         raise Unavailable.after(error, summary) if error.is_temporary else error

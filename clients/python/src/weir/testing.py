@@ -1,11 +1,17 @@
-"""A throwaway Weir for tests. It needs the program `weir` on the path, or in `WEIR_PROGRAM`."""
+"""Helpers for tests. A throwaway Weir needs the program `weir` on the path, or in `WEIR_PROGRAM`."""
 
+import asyncio
 import json
 import os
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
+
+from ._group import Group
+from ._handlers import Handler, call_plain, is_async
+from ._job import Reject, Retry, Snooze, job_of, retry_rules_of, settlement_of
+from .v1 import groups_pb2
 
 
 @dataclass(frozen=True)
@@ -35,3 +41,28 @@ def temporary_server() -> Iterator[Server]:
             yield Server(node["grpc"], node["resp"], node["http"])
         finally:
             process.terminate()
+
+
+def work_until_empty(group: Group, handler: Handler) -> int:
+    """Handles one entry after the other until none is due, and returns their number.
+
+    It raises the handler's exception, unless that is a `Retry`, `Reject` or `Snooze`. A coroutine runs on a new event loop.
+    """
+    fetch = groups_pb2.FetchRequest(stream=group.stream, group=group.name)
+    count = 0
+    with closing(asyncio.Runner()) as runner:
+        while (fetched := group._nodes.call(lambda node: node.groups.Fetch, fetch, repeatable=True)).deliveries:
+            [delivery] = fetched.deliveries
+            outcome = None
+            try:
+                if is_async(handler):
+                    runner.run(handler(job_of(delivery)))
+                else:
+                    call_plain(handler, job_of(delivery))
+            except (Retry, Reject, Snooze) as request:
+                outcome = request
+            settlement = settlement_of(delivery.token, outcome, delivery.deliveries, retry_rules_of(fetched))
+            settle = groups_pb2.SettleRequest(stream=group.stream, group=group.name, settlements=[settlement])
+            group._nodes.call(lambda node: node.groups.Settle, settle, repeatable=True)
+            count += 1
+    return count

@@ -1,0 +1,67 @@
+"""The options of a group, to their messages."""
+
+from collections.abc import Sequence
+from typing import TypedDict
+
+from ._entry import Seconds, ms
+from .v1 import groups_pb2
+
+
+class Options(TypedDict, total=False):
+    """Those of `XGROUP SETPOLICY`. 0 is no limit."""
+
+    ack_wait: Seconds
+    backoff: Sequence[Seconds]
+    max_deliver: int
+    dead_letter: str
+    protect: bool
+    order_by: str
+    max_pending: int
+    jitter_percent: int
+    fair_by: str
+    per_key: int
+    rate: tuple[int, Seconds]
+    max_backlog: int
+
+
+# The options whose fields in the messages have other names.
+_FIELDS = {
+    "ack_wait": ["ack_wait_ms"],
+    "backoff": ["backoff_ms"],
+    "max_deliver": ["deliveries_max"],
+    "dead_letter": ["dead_letter_stream"],
+    "max_pending": ["pending_max"],
+    "rate": ["rate_deliveries", "rate_window_ms"],
+    "max_backlog": ["backlog_max"],
+}
+
+
+def policy_of(options: Options) -> groups_pb2.Policy:
+    if unknown := options.keys() - Options.__optional_keys__:
+        raise TypeError(f"unknown options: {', '.join(sorted(unknown))}")
+    controls = groups_pb2.Controls(
+        order_by=options.get("order_by"), pending_max=options.get("max_pending"), jitter_percent=options.get("jitter_percent")
+    )
+    deliveries, window = options.get("rate", (0, 0))
+    quotas = groups_pb2.Quotas(
+        fair_by=options.get("fair_by"),
+        per_key=options.get("per_key"),
+        rate_deliveries=deliveries,
+        rate_window_ms=ms(window),
+        backlog_max=options.get("max_backlog"),
+    )
+    return groups_pb2.Policy(
+        ack_wait_ms=ms(options.get("ack_wait", 30)),
+        backoff_ms=map(ms, options.get("backoff", ())),
+        deliveries_max=options.get("max_deliver"),
+        dead_letter_stream=options.get("dead_letter"),
+        protect=options.get("protect", False),
+        # Unset, they accept what an operator has added.
+        controls=controls if controls.ByteSize() else None,
+        quotas=quotas if quotas.ByteSize() else None,
+    )
+
+
+def patch_of(options: Options) -> groups_pb2.PolicyPatch:
+    fields = [field for name in options for field in _FIELDS.get(name, [name])]
+    return groups_pb2.PolicyPatch(options=fields, policy=policy_of(options))

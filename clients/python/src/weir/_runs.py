@@ -1,0 +1,157 @@
+"""The handlers that a worker has begun, and the settlements that they need. It does no I/O, and has no lock.
+
+An entry that comes again only because this worker was too late is not handled again. Its delivery count is higher then,
+whereas a redrive or a seek begins at 1.
+"""
+
+import math
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from ._job import Job, Retry, Snooze, settlement_of
+from ._nodes import log
+from .v1 import groups_pb2
+
+_SETTLEMENTS_MAX = 1000
+_UNCONFIRMED_MAX = 10_000
+
+# The seconds for which a newer delivery may still be on its way here after an extension was refused.
+_NEWER_DELIVERY_WITHIN = 0.25
+
+
+@dataclass(slots=True)
+class Delivery:
+    token: str
+    count: int
+    rules: groups_pb2.RetryRules | None
+    extend_every: float
+    extend_at: float
+    was_refused: bool = False
+
+
+@dataclass(slots=True, eq=False)
+class Run:
+    """One call of the handler."""
+
+    job: Job
+    delivery: Delivery
+    """The newest one of its entry."""
+    began_at: float
+    cancel: Callable[[], object] | None = None
+
+    def lose(self) -> None:
+        self.job.lost.set()
+        if self.cancel:
+            self.cancel()
+
+
+Batch = list[tuple[Run, groups_pb2.Settlement]]
+
+
+class Runs:
+    def __init__(self) -> None:
+        self.running: set[Run] = set()
+        self.ended: Batch = []
+        self.extend_at = math.inf
+        """No extension is due before this."""
+        # The delivery counts of the entries that are handled, by id, until their acknowledgement is confirmed.
+        self._unconfirmed: dict[str, int] = {}
+
+    @property
+    def places_count(self) -> int:
+        return len(self.running) + len(self.ended)
+
+    def take(self, run: Run) -> bool:
+        """Returns whether the handler must be called: not if one runs for this entry, or has succeeded."""
+        delivery = run.delivery
+        if self._unconfirmed.pop(run.job.id, math.inf) < delivery.count:
+            self._settle(run, None)
+            return False
+        if earlier := self._earlier_run(run):
+            # The delivery may have waited for most of its time.
+            self.extend_at = delivery.extend_at = run.began_at
+            earlier.delivery = delivery
+            return False
+        self.running.add(run)
+        self.extend_at = min(self.extend_at, delivery.extend_at)
+        return True
+
+    def _earlier_run(self, run: Run) -> Run | None:
+        if run.delivery.count == 1:
+            return None
+        return next((it for it in self.running if it.job.id == run.job.id and it.delivery.count < run.delivery.count), None)
+
+    def release(self, run: Run) -> None:
+        """For a delivery that no handler has begun."""
+        self._settle(run, Snooze(0))
+
+    def end(self, run: Run, error: BaseException | None) -> bool:
+        """Takes the outcome of a handler. Returns False if that was given up before."""
+        if run not in self.running:
+            return False
+        self.running.remove(run)
+        # A handler that was told to stop may have returned early.
+        self._settle(run, Snooze(0) if run.job.lost.is_set() else error)
+        return True
+
+    def give_up_longer_than(self, limit: float, now: float) -> int:
+        """Returns how many handlers it has given up."""
+        late = [run for run in self.running if now - run.began_at > limit]
+        for run in late:
+            log.warning("the handler of entry %s has taken longer than %g s", run.job.id, limit)
+            self.end(run, Retry(f"the handler has taken longer than {limit:g} s"))
+            run.lose()
+        return len(late)
+
+    def give_up_all(self) -> None:
+        """For a worker that ends."""
+        for run in list(self.running):
+            rules = run.delivery.rules
+            may_run_again = rules is not None and rules.deliveries_max != 1
+            log.warning("the worker stops before the handler of entry %s has ended", run.job.id)
+            self.end(run, Snooze(0) if may_run_again else Retry("the worker has stopped before its handler ended"))
+            run.lose()
+
+    def _settle(self, run: Run, error: BaseException | None) -> None:
+        delivery = run.delivery
+        self.ended.append((run, settlement_of(delivery.token, error, delivery.count, delivery.rules)))
+        if error is None:
+            if len(self._unconfirmed) == _UNCONFIRMED_MAX:
+                del self._unconfirmed[next(iter(self._unconfirmed))]
+            self._unconfirmed[run.job.id] = delivery.count
+
+    def next_batch(self, now: float) -> Batch:
+        """The extensions that are due, and the settlements that fit beside them."""
+        batch: Batch = []
+        if self.extend_at <= now:
+            for run in [it for it in self.running if it.delivery.extend_at <= now][:_SETTLEMENTS_MAX]:
+                run.delivery.extend_at = now + run.delivery.extend_every
+                batch.append((run, groups_pb2.Settlement(token=run.delivery.token, action=groups_pb2.EXTEND)))
+            self.extend_at = min((run.delivery.extend_at for run in self.running), default=math.inf)
+        room = _SETTLEMENTS_MAX - len(batch)
+        batch += self.ended[:room]
+        del self.ended[:room]
+        return batch
+
+    def note_result(self, run: Run, settlement: groups_pb2.Settlement, result: int, now: float) -> None:
+        if result == groups_pb2.SETTLED:
+            if settlement.action == groups_pb2.ACK:
+                self._unconfirmed.pop(run.job.id, None)
+        elif result == groups_pb2.PARKED:
+            log.warning("entry %s will not come again: its group has no policy, or no dead-letter stream", run.job.id)
+        elif settlement.action != groups_pb2.EXTEND:
+            if not run.job.lost.is_set():
+                log.warning("entry %s was settled or delivered again meanwhile", run.job.id)
+        elif run in self.running and settlement.token == run.delivery.token:
+            self._note_refused_extension(run, now)
+
+    def _note_refused_extension(self, run: Run, now: float) -> None:
+        delivery = run.delivery
+        if delivery.was_refused:
+            log.warning("entry %s was settled or delivered again while its handler runs", run.job.id)
+            delivery.extend_at = math.inf
+            run.lose()
+        else:
+            delivery.was_refused = True
+            delivery.extend_at = now + _NEWER_DELIVERY_WITHIN
+            self.extend_at = min(self.extend_at, delivery.extend_at)
