@@ -1,14 +1,16 @@
 // `Client`: appending, scheduling and reading.
 
-import { randomBytes } from "node:crypto";
+import { randomBytes, randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { Appender } from "./appender";
 import { Entry, type Fields, fieldMessages, idMessage, idOf, refuseUnknown, whole } from "./entry";
 import { UnknownOutcome } from "./errors";
-import type { AppendResponse__Output } from "./generated/weir/v1/AppendResponse";
+import type { AppendAllResponse__Output } from "./generated/weir/v1/AppendAllResponse";
 import type { ScheduleRequest } from "./generated/weir/v1/ScheduleRequest";
 import type { UnscheduleResponse__Output } from "./generated/weir/v1/UnscheduleResponse";
 import { Group } from "./group";
-import { type Attempt, MESSAGE_BYTES_MAX, type Node, Nodes, type Settings } from "./nodes";
+import { MESSAGE_BYTES_MAX, type Node } from "./node";
+import { type Attempt, Nodes, type Settings } from "./nodes";
 import { responses } from "./reading";
 
 const DEV_NODES = "127.0.0.1:6381,127.0.0.1:6391,127.0.0.1:6401";
@@ -26,7 +28,7 @@ export interface ClientOptions extends Settings {
 
 export interface AppendOptions {
   /** An id of your own, such as an order's number. A later append with it, by the same producer, adds nothing. */
-  requestId?: string;
+  requestId?: string | number | bigint;
   /** Whose `requestId` it is; `app` by default. */
   producer?: string;
 }
@@ -55,15 +57,17 @@ export interface ReadOptions {
 /** A client of one cluster. */
 export class Client {
   readonly #nodes: Nodes;
+  readonly #appender: Appender;
   readonly #producer = randomName();
 
   constructor(options: ClientOptions | string = {}) {
     const stated = typeof options === "string" ? { nodes: options } : options;
     const all: ClientOptions = stated.nodes === undefined ? { ...loginOfEnvironment(), ...stated } : stated;
-    const { nodes = process.env.WEIR_NODE || DEV_NODES, user, password, tls, timeoutMs, ...rest } = all;
+    const { nodes = process.env.WEIR_NODE || DEV_NODES, user, password, tls, timeoutMs, proxy, ...rest } = all;
     refuseUnknown(rest);
     const addresses = typeof nodes === "string" ? nodes.split(/[,\s]+/).filter(Boolean) : nodes;
-    this.#nodes = new Nodes(addresses, { user, password, tls, timeoutMs });
+    this.#nodes = new Nodes(addresses, { user, password, tls, timeoutMs, proxy });
+    this.#appender = new Appender(this.#nodes);
   }
 
   close(): void {
@@ -74,16 +78,33 @@ export class Client {
    * Appends an entry once, at whichever node serves, and returns its id when a majority has it on disk. The metadata of an
    * `UnknownOutcome` has the `producer` and the `requestId` for another try.
    */
-  async append(stream: string, fields: Fields, { requestId, producer = "app", ...rest }: AppendOptions = {}): Promise<string> {
-    refuseUnknown(rest);
-    const once = requestId === undefined ? { producer: this.#producer, requestId: randomName() } : { producer, requestId };
+  async append(stream: string, fields: Fields | object, options: AppendOptions = {}): Promise<string> {
+    const once = this.#once(options);
     const request = { stream: Buffer.from(stream), fields: fieldMessages(fields), ...once };
-    const sent = this.#nodes.call<AppendResponse__Output>((node, ...rest) => node.streams.append(request, ...rest), true);
-    return idOf((await sent.catch(addIfUnknown(once))).id);
+    return await this.#appender.append(request).catch(addIfUnknown(once));
+  }
+
+  /** As `append`, for up to 1,000 entries: all or none. */
+  async appendAll(stream: string, entries: readonly (Fields | object)[], options: AppendOptions = {}): Promise<string[]> {
+    const once = this.#once(options);
+    if (!Array.isArray(entries)) throw new TypeError("appendAll takes an array of entries");
+    if (entries.length === 0) return [];
+    const request = { stream, entries: entries.map((fields) => ({ fields: fieldMessages(fields) })), ...once };
+    const sent = this.#nodes.call<AppendAllResponse__Output>((node, ...rest) => node.streams.appendAll(request, ...rest), true);
+    return (await sent.catch(addIfUnknown(once))).ids.map(idOf);
+  }
+
+  /** The producer and the request id by which a node knows a repeated append. */
+  #once({ requestId, producer = "app", ...rest }: AppendOptions): { producer: string; requestId: string } {
+    refuseUnknown(rest);
+    if (requestId === undefined) return { producer: this.#producer, requestId: randomUUID() };
+    // The encoder has always made text of a number. Of `null` or an object it would make the same id for all.
+    if (!["string", "number", "bigint"].includes(typeof requestId)) throw new TypeError("requestId must be text or a number");
+    return { producer, requestId: String(requestId) };
   }
 
   /** Appends an entry later, and returns its name. The metadata of an `UnknownOutcome` has that, too. */
-  async schedule(stream: string, fields: Fields, { name = "", replace = false, ...time }: When): Promise<string> {
+  async schedule(stream: string, fields: Fields | object, { name = "", replace = false, ...time }: When): Promise<string> {
     const due = dueOf(time);
     // The others need the caller's name, and the node says so.
     const named = { name: name || replace || due.repeat ? name : randomName() };

@@ -2,9 +2,9 @@
 
 import type { Entry__Output } from "./generated/weir/v1/Entry";
 import type { EntryId__Output } from "./generated/weir/v1/EntryId";
-import type { Field } from "./generated/weir/v1/Field";
 
-export type Fields = Record<string, string | Uint8Array | number | bigint | boolean>;
+/** Text and bytes are stored as they are, other values as JSON. */
+export type Fields = Record<string, unknown>;
 
 /** An entry of a stream. */
 export class Entry {
@@ -26,6 +26,23 @@ export class Entry {
     const wanted = Buffer.from(name);
     return this.fields.find((field) => field.name.equals(wanted))?.value;
   }
+
+  /** The value of a field that was stored as JSON. Throws if it is missing. */
+  json<T = unknown>(name: string): T {
+    const text = this.get(name);
+    if (text === undefined) throw new RangeError(`entry ${this.id} has no field "${name}"`);
+    try {
+      return JSON.parse(text);
+    } catch (cause) {
+      throw new SyntaxError(`the field "${name}" is no JSON`, { cause });
+    }
+  }
+
+  /** For `JSON.stringify`: the fields as an object of texts. */
+  toJSON(): { id: string; fields: Record<string, string | undefined> } {
+    const names = this.fields.map((field) => field.name.toString());
+    return { id: this.id, fields: Object.fromEntries(names.map((name) => [name, this.get(name)])) };
+  }
 }
 
 export function idOf(message?: EntryId__Output | null): string {
@@ -38,15 +55,31 @@ export function idMessage(text: string): EntryId__Output {
   return { ms, seq };
 }
 
-export function fieldMessages(fields: Fields): Field[] {
+export function fieldMessages(fields: object): { name: Uint8Array; value: Uint8Array }[] {
   if (typeof fields !== "object" || Array.isArray(fields)) throw new TypeError("fields must be an object of names and values");
-  return Object.entries(fields).map(([name, value]) => {
-    if (value instanceof Uint8Array) return { name: Buffer.from(name), value };
-    if (!["string", "number", "bigint", "boolean"].includes(typeof value)) {
-      throw new TypeError(`the field "${name}" is no text, number or Buffer; convert it, as JSON.stringify does`);
-    }
-    return { name: Buffer.from(name), value: Buffer.from(String(value)) };
-  });
+  return Object.entries(fields).map(([name, value]) => ({ name: Buffer.from(name), value: bytesOf(name, value) }));
+}
+
+/** A copy, since it is sent later, when the caller may have changed the value. */
+function bytesOf(name: string, value: unknown): Uint8Array {
+  if (ArrayBuffer.isView(value)) return Buffer.from(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
+  if (value instanceof ArrayBuffer) return Buffer.from(value.slice(0));
+  if (["string", "number", "bigint", "boolean"].includes(typeof value)) return Buffer.from(String(value));
+  try {
+    if (value === undefined) throw new TypeError("it is undefined");
+    return Buffer.from(JSON.stringify(value, refuseLoss));
+  } catch (cause) {
+    throw new TypeError(`the field "${name}" cannot be stored as JSON: ${(cause as Error).message}`, { cause });
+  }
+}
+
+/** Throws for the values that `JSON.stringify` would silently make empty. */
+function refuseLoss(_name: string, value: unknown): unknown {
+  if (value instanceof Map || value instanceof Set || value instanceof Promise || typeof value === "function") {
+    throw new TypeError(`it has a ${value.constructor.name}`);
+  }
+  if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`it has the number ${value}`);
+  return value;
 }
 
 /** Rounds a count or a time up. The encoder would make 0 of NaN, and a huge number of a negative one. */

@@ -1,13 +1,18 @@
-// `Group`: creating a consumer group, and working for it.
+// `Group`: declaring and inspecting a consumer group, and working for it.
 
 import { refuseUnknown, whole } from "./entry";
 import { WeirError } from "./errors";
+import type { DeclareGroupResponse__Output } from "./generated/weir/v1/DeclareGroupResponse";
+import type { Group__Output } from "./generated/weir/v1/Group";
 import type { Policy } from "./generated/weir/v1/Policy";
+import type { RedriveResponse__Output } from "./generated/weir/v1/RedriveResponse";
+import type { Handler } from "./job";
 import type { Nodes } from "./nodes";
-import { type Handler, Worker, type WorkOptions } from "./worker";
+import type { Warn } from "./runs";
+import { type Names, Worker, type WorkOptions, warnOnConsole } from "./worker";
 
-/** The options of `XGROUP SETPOLICY`, and two for creating. 0 is no limit. */
-export interface GroupOptions {
+/** The options of `XGROUP SETPOLICY`. 0 is no limit. */
+export interface PolicyOptions {
   /** 30,000 by default. */
   ackWaitMs?: number;
   backoffMs?: readonly number[];
@@ -22,24 +27,93 @@ export interface GroupOptions {
   perKey?: number;
   rate?: { deliveries: number; windowMs: number };
   maxBacklog?: number;
+}
+
+/** The fields that each option has in the messages. */
+const FIELDS: Record<keyof PolicyOptions, string[]> = {
+  ackWaitMs: ["ack_wait_ms"],
+  backoffMs: ["backoff_ms"],
+  maxDeliver: ["deliveries_max"],
+  deadLetter: ["dead_letter_stream"],
+  protect: ["protect"],
+  orderBy: ["order_by"],
+  maxPending: ["pending_max"],
+  jitterPercent: ["jitter_percent"],
+  fairBy: ["fair_by"],
+  perKey: ["per_key"],
+  rate: ["rate_deliveries", "rate_window_ms"],
+  maxBacklog: ["backlog_max"],
+};
+
+export interface DeclareOptions extends PolicyOptions {
+  /** A new group skips the entries that the stream has already. */
+  fromEnd?: boolean;
+  /** Removes finished entries this long after their append. Refused while another group of the stream lacks `protect`. */
+  keepFinishedMs?: number;
+  /** Gets the warnings; by default `console.warn`. */
+  warn?: Warn;
+}
+
+export interface GroupOptions extends PolicyOptions {
   /** A new group skips the entries that the stream has already. */
   fromEnd?: boolean;
   /** A group with another policy stays as it is, instead of being an error. */
   existOk?: boolean;
 }
 
+/** The numbers of a group's entries that are not finished. */
+export interface Depth {
+  /** Not delivered yet. */
+  waiting: number;
+  /** With a worker, or waiting for a retry. */
+  pending: number;
+  /** The length of the dead-letter stream, which other groups may share. */
+  dead: number;
+}
+
+/** For the helpers of tests. */
+export const NODES = Symbol("nodes");
+
 /** A consumer group, from `Client.group`. */
 export class Group {
   readonly #nodes: Nodes;
+  readonly #names: Names;
 
   constructor(nodes: Nodes, readonly stream: string, readonly name: string) {
     this.#nodes = nodes;
+    this.#names = { stream, group: name };
   }
 
-  /** Creates the group and its stream, unless it exists with this policy. Every worker may call it at its start. */
+  get [NODES](): Nodes {
+    return this.#nodes;
+  }
+
+  /**
+   * Creates the group and its stream, or sets these options and keeps all others. It writes nothing if they match, so every
+   * worker may call it at its start. A new group gets the dead-letter stream `{STREAM}:dead`.
+   */
+  async declare({ fromEnd, keepFinishedMs, warn = warnOnConsole, ...options }: DeclareOptions = {}): Promise<this> {
+    const named = Object.entries(FIELDS).filter(([name]) => options[name as keyof PolicyOptions] !== undefined);
+    const request = {
+      ...this.#names,
+      patch: { options: named.flatMap(([, fields]) => fields), policy: policyOf(this.stream, options) },
+      position: fromEnd ? { end: true } : null,
+      keepFinishedMs: keepFinishedMs === undefined ? undefined : whole("keepFinishedMs", keepFinishedMs),
+    };
+    const declared = this.#nodes.call<DeclareGroupResponse__Output>((node, ...rest) => node.groups.declareGroup(request, ...rest), true);
+    const { warnings } = await declared.catch(async (error) => {
+      if (!(error instanceof WeirError && error.reason === "NO_SUCH_METHOD")) throw error;
+      await this.create({ ...options, fromEnd, existOk: true });
+      return { warnings: ["the node is too old for `declare`, which only creates a missing group"] };
+    });
+    for (const warning of warnings) warn(`group ${this.name} of ${this.stream}: ${warning}`);
+    return this;
+  }
+
+  /** Creates the group and its stream, unless it exists with this policy. */
   async create({ fromEnd, existOk, ...options }: GroupOptions = {}): Promise<this> {
     const position = fromEnd ? { end: true } : null;
-    const request = { stream: this.stream, group: this.name, policy: policyOf(this.stream, options), position };
+    const request = { ...this.#names, policy: policyOf(this.stream, options), position };
     try {
       await this.#nodes.call((node, ...rest) => node.groups.createGroup(request, ...rest), true);
     } catch (error) {
@@ -48,19 +122,41 @@ export class Group {
     return this;
   }
 
+  async depth(): Promise<Depth> {
+    const group = await this.#nodes.call<Group__Output>((node, ...rest) => node.groups.getGroup(this.#names, ...rest), true);
+    return { waiting: Number(group.lag), pending: Number(group.pendingCount), dead: Number(group.deadLettersCount) };
+  }
+
+  /**
+   * Gives all its dead letters back to the group. Those whose entries no longer exist are `kept`, unless `addMissing` appends
+   * them anew. All groups of the stream then get them.
+   */
+  async redrive({ addMissing = false, ...rest } = {}): Promise<{ redriven: number; kept: number }> {
+    refuseUnknown(rest);
+    const request = { ...this.#names, all: true, addMissing, pageToken: Buffer.alloc(0) as Buffer };
+    const total = { redriven: 0, kept: 0 };
+    do {
+      const step = await this.#nodes.call<RedriveResponse__Output>((node, ...rest) => node.groups.redrive(request, ...rest), false);
+      total.redriven += Number(step.redriven);
+      total.kept += Number(step.kept);
+      request.pageToken = step.nextPageToken;
+    } while (request.pageToken.length > 0);
+    return total;
+  }
+
   /**
    * Runs `handler` for each entry, until SIGTERM, Ctrl-C or `signal`. Then it takes no more entries, gives back those that no
    * handler has begun, and lets the others finish.
    *
-   * A delivery is extended for as long as its handler runs, so that needs its own timeout, and must not block the event loop.
+   * A delivery is extended for as long as its handler runs, so that must not block the event loop.
    * A return acknowledges the entry. An exception is the reason for a retry. The worker waits out any outage of the cluster.
    */
   async work(handler: Handler, options: WorkOptions = {}): Promise<void> {
-    await new Worker(this.#nodes, { stream: this.stream, group: this.name }, handler, options).run();
+    await new Worker(this.#nodes, this.#names, handler, options).run();
   }
 }
 
-function policyOf(stream: string, options: GroupOptions): Policy {
+function policyOf(stream: string, options: PolicyOptions): Policy {
   const { ackWaitMs = 30_000, backoffMs = [], maxDeliver, deadLetter, protect, ...others } = options;
   const { orderBy, maxPending, jitterPercent, fairBy, perKey, rate, maxBacklog, ...rest } = others;
   refuseUnknown(rest);

@@ -3,23 +3,42 @@
 import { inspect } from "node:util";
 import { Entry, refuseUnknown, whole } from "./entry";
 import type { Delivery__Output } from "./generated/weir/v1/Delivery";
+import type { RetryRules__Output } from "./generated/weir/v1/RetryRules";
 import type { Settlement } from "./generated/weir/v1/Settlement";
 
 // The limits of a node, which would refuse a whole batch of settlements for one above them.
 const DELAY_MS_MAX = 30 * 86_400_000;
 const REASON_MAX = 1024;
 
+// In a group without a backoff, the delay after the first failure doubles with each further one.
+const RETRY_MS_FIRST = 1000;
+const RETRY_MS_MAX = 300_000;
+
+export type Handler = (job: Job) => unknown;
+
+/** Missing from an older node, and for a group without a policy. */
+export type RetryRules = RetryRules__Output | null;
+
 /** An entry that was delivered to this worker. */
 export class Job extends Entry {
   /** The delivery count: 1 the first time. */
   readonly deliveries: number;
-  /** Aborted when the entry is no longer this worker's. Stop then: the handler's outcome has no effect. */
-  readonly signal: AbortSignal;
+  readonly #lost: Pick<AbortController, "signal">;
 
-  constructor(message: Delivery__Output, signal: AbortSignal) {
+  constructor(message: Delivery__Output, lost: AbortSignal | Pick<AbortController, "signal">) {
     super(message.entry);
     this.deliveries = Number(message.deliveries);
-    this.signal = signal;
+    this.#lost = "signal" in lost ? lost : { signal: lost };
+  }
+
+  /** Aborted when the entry is no longer this worker's. Stop then: the handler's outcome has no effect. */
+  get signal(): AbortSignal {
+    // An `AbortController` makes its signal only when that is first read, which takes longer than all else for a job.
+    return this.#lost.signal;
+  }
+
+  override toJSON(): ReturnType<Entry["toJSON"]> & { deliveries: number } {
+    return { ...super.toJSON(), deliveries: this.deliveries };
   }
 }
 
@@ -37,10 +56,32 @@ export class Retry extends Error {
 /** Throw it to make the entry a dead letter at once. */
 export class Reject extends Error {}
 
+/** Throw it to get the entry again after `delayMs`, without using up a delivery. */
+export class Snooze extends Error {
+  readonly delayMs: number;
+
+  constructor({ delayMs }: { delayMs: number }) {
+    super("snoozed");
+    this.delayMs = Math.min(whole("delayMs", Number(delayMs)), DELAY_MS_MAX);
+  }
+}
+
+/** Whether a handler has thrown something else than a request for a settlement. */
+export function isFailure(error: unknown): boolean {
+  return !(error instanceof Retry || error instanceof Reject || error instanceof Snooze);
+}
+
 export function settlementOf(error: unknown): Settlement {
+  if (error instanceof Snooze) return { action: "RELEASE", delayMs: error.delayMs || undefined };
   if (error instanceof Reject) return { action: "DEAD_LETTER", reason: cut(error.message) };
   if (error instanceof Retry) return { action: "RETRY", reason: cut(error.message), delayMs: error.delayMs };
   return { action: "RETRY", reason: cut(error instanceof Error ? String(error) : inspect(error)) };
+}
+
+/** Gives a retry a delay if neither its handler nor its group has. */
+export function delayed(settlement: Settlement, deliveries: number, rules: RetryRules): Settlement {
+  if (settlement.action !== "RETRY" || rules?.hasBackoff !== false) return settlement;
+  return { ...settlement, delayMs: settlement.delayMs ?? Math.min(RETRY_MS_FIRST * 2 ** (deliveries - 1), RETRY_MS_MAX) };
 }
 
 /** The way through bytes replaces half a surrogate pair, which is no UTF-8. */

@@ -1,41 +1,15 @@
 // The connections to the nodes, and the attempts of a call at one after the other.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { type CallOptions, credentials, Metadata, type requestCallback } from "@grpc/grpc-js";
+import { type CallOptions, Metadata, type requestCallback } from "@grpc/grpc-js";
 import { errorOf, Unavailable, UnknownOutcome, type WeirError } from "./errors";
-import type { ClusterClient } from "./generated/weir/v1/Cluster";
-import type { GroupsClient } from "./generated/weir/v1/Groups";
-import type { StreamsClient } from "./generated/weir/v1/Streams";
-import { v1 } from "./protos";
-
-/** Above the largest entry that a node can be configured for. */
-export const MESSAGE_BYTES_MAX = 72 << 20;
+import { connect, type Node, PING_TIMEOUT_MS, proxyHint, type Tls } from "./node";
 
 /** The time doubles after each attempt that has used it up, for a slow line or a busy cluster. */
 const FIRST_ATTEMPT_MS = 2000;
 
-const CHANNEL_OPTIONS = {
-  "grpc.max_receive_message_length": MESSAGE_BYTES_MAX,
-  // Only a ping shows that the node of a call without a deadline is frozen.
-  "grpc.keepalive_time_ms": 2000,
-  "grpc.keepalive_timeout_ms": 5000,
-  "grpc.max_reconnect_backoff_ms": 1000,
-};
-
-/** Certificates in PEM. Without `ca`, the usual public authorities are trusted. */
-export interface Tls {
-  ca?: Buffer;
-  cert?: Buffer;
-  key?: Buffer;
-}
-
-/** The generated stubs for one node. */
-export interface Node {
-  address: string;
-  streams: StreamsClient;
-  groups: GroupsClient;
-  cluster: ClusterClient;
-}
+/** How long a client with one address keeps a new connection whose calls fail. */
+const RECONNECT_AFTER_MS = 1000;
 
 /** Starts one attempt. It passes all arguments but the first on to a stub. */
 export type Attempt<T> = (node: Node, login: Metadata, options: CallOptions, done: requestCallback<T>) => unknown;
@@ -46,6 +20,15 @@ export interface Settings {
   tls?: Tls;
   /** For all attempts of a call; 15,000 by default. */
   timeoutMs?: number;
+  /** Whether nodes other than on loopback are reached through the proxy that `https_proxy` names; true by default. */
+  proxy?: boolean;
+}
+
+/** What the attempts of one call share. */
+export interface Attempts {
+  deadline: number;
+  mayHaveHappened: boolean;
+  mayRetry: boolean;
 }
 
 /** All calls go to one node, until it fails. */
@@ -54,11 +37,17 @@ export class Nodes {
   readonly login = new Metadata();
   readonly timeoutMs: number;
   readonly #all: Node[];
+  readonly #tls?: Tls;
+  readonly #proxy: boolean;
+  #connectedAt = performance.now();
   #hasAnswer = false;
+  #isClosed = false;
 
-  constructor(addresses: readonly string[], { user, password, tls, timeoutMs = 15_000 }: Settings) {
+  constructor(addresses: readonly string[], { user, password, tls, timeoutMs = 15_000, proxy = true }: Settings) {
+    this.#tls = tls;
+    this.#proxy = proxy;
     const areValid = addresses.every((address) => address.includes(":") && !address.includes("://"));
-    this.#all = areValid ? addresses.map((address) => connect(address, tls)) : [];
+    this.#all = areValid ? addresses.map((address) => connect(address, tls, proxy)) : [];
     if (!this.#all[0]) throw new TypeError('name the gRPC ports of the nodes, such as "127.0.0.1:6381,127.0.0.1:6391"');
     this.current = this.#all[0];
     this.timeoutMs = timeoutMs;
@@ -67,23 +56,38 @@ export class Nodes {
   }
 
   close(): void {
+    this.#isClosed = true;
     for (const node of this.#all) node.streams.close();
   }
 
   /** Leaves a node that doesn't serve. Calls that fail there together move on by one node only. */
   noteFailure(node: Node, failure: unknown): WeirError {
     const error = errorOf(failure);
+    if (error.isTemporary && error.reason === "" && this.#proxy) error.message += proxyHint(node.address);
     if (error.isTemporary && error.reason !== "OVERLOADED" && node === this.current) {
       this.current = this.#all[(this.#all.indexOf(node) + 1) % this.#all.length] ?? node;
+      if (node === this.current) this.#reconnect(node);
     }
     return error;
   }
 
+  /** The only address may be that of a load balancer, which gives a new connection to another node. Open calls go on. */
+  #reconnect(node: Node): void {
+    if (this.#isClosed || performance.now() - this.#connectedAt < RECONNECT_AFTER_MS) return;
+    node.streams.close();
+    Object.assign(node, connect(node.address, this.#tls, this.#proxy));
+    this.#connectedAt = performance.now();
+  }
+
+  /** For a call that begins now. */
+  attempts(): Attempts {
+    return { deadline: performance.now() + this.timeoutMs, mayHaveHappened: false, mayRetry: true };
+  }
+
   /** Sends a request until a node answers it, or it must not be sent again. */
-  async call<T>(attempt: Attempt<T>, repeatable: boolean): Promise<T> {
-    const deadline = performance.now() + this.timeoutMs;
+  async call<T>(attempt: Attempt<T>, repeatable: boolean, attempts = this.attempts()): Promise<T> {
+    const { deadline } = attempts;
     let limitMs = FIRST_ATTEMPT_MS;
-    let mayHaveHappened = false;
     for (let failures = 0; ; failures++) {
       const node = this.current;
       const began = performance.now();
@@ -99,11 +103,11 @@ export class Nodes {
         error = this.noteFailure(node, failure);
       }
       const outcome = error.metadata.outcome ?? (error.isTemporary ? "UNKNOWN" : "NONE");
-      mayHaveHappened ||= isSent && outcome !== "NONE";
-      const mayRepeat = error.isTemporary && (repeatable || !mayHaveHappened);
+      attempts.mayHaveHappened ||= isSent && outcome !== "NONE";
+      const mayRepeat = attempts.mayRetry && error.isTemporary && (repeatable || !attempts.mayHaveHappened);
       const pause = pauseMs(failures);
       if (!mayRepeat || performance.now() + pause >= deadline) {
-        if (this.#hasAnswer || !error.isTemporary) throw lastError(error, mayHaveHappened);
+        if (this.#hasAnswer || !error.isTemporary) throw lastError(error, attempts.mayHaveHappened);
         throw new Unavailable(`no node has answered; check TLS, and that these are gRPC ports (6381, not 6379): ${error.message}`, error);
       }
       if (performance.now() - began > limitMs / 2) limitMs *= 2;
@@ -112,7 +116,7 @@ export class Nodes {
   }
 
   /** Fails unless the node answers. A call without a deadline needs this: grpc-js waits for ever to connect to a frozen node. */
-  async probe(node: Node, timeoutMs = CHANNEL_OPTIONS["grpc.keepalive_timeout_ms"]): Promise<void> {
+  async probe(node: Node, timeoutMs = PING_TIMEOUT_MS): Promise<void> {
     const same = (bytes: Buffer) => bytes;
     const check: Attempt<Buffer> = ({ streams }, ...rest) =>
       streams.makeUnaryRequest("/grpc.health.v1.Health/Check", same, same, Buffer.alloc(0), ...rest);
@@ -126,13 +130,6 @@ export class Nodes {
       attempt(node, this.login, options, (error, response) => (error ? reject(error) : resolve(response as T)));
     });
   }
-}
-
-function connect(address: string, tls?: Tls): Node {
-  const security = tls ? credentials.createSsl(tls.ca, tls.key, tls.cert) : credentials.createInsecure();
-  const streams = new v1.Streams(address, security, CHANNEL_OPTIONS);
-  const shared = { channelOverride: streams.getChannel() };
-  return { address, streams, groups: new v1.Groups(address, security, shared), cluster: new v1.Cluster(address, security, shared) };
 }
 
 /** The error of a whole call, from that of its last attempt. */

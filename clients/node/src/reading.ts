@@ -2,7 +2,8 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClientReadableStream } from "@grpc/grpc-js";
-import { lastError, type Node, type Nodes, pauseMs } from "./nodes";
+import type { Node } from "./node";
+import { lastError, type Nodes, pauseMs } from "./nodes";
 
 /** The responses of a call. After a failure, `start` must go on behind the last one. An abort ends them. */
 export async function* responses<T>(

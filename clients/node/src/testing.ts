@@ -1,9 +1,13 @@
-// A throwaway Weir for tests. It needs the program `weir` on the path, or in `WEIR_PROGRAM`.
+// Helpers for tests. A throwaway Weir needs the program `weir` on the path, or in `WEIR_PROGRAM`.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { Client } from "./client";
+import type { FetchResponse__Output } from "./generated/weir/v1/FetchResponse";
+import type { Settlement } from "./generated/weir/v1/Settlement";
+import { type Group, NODES } from "./group";
+import { delayed, type Handler, isFailure, Job, settlementOf } from "./job";
 
 /** A node with its client. Each address is `HOST:PORT`. */
 export interface Server {
@@ -38,4 +42,27 @@ export async function temporaryServer(test?: { after(hook: () => Promise<void>):
   };
   test?.after(stop);
   return { client, grpc, resp, http, stop };
+}
+
+/**
+ * Handles one entry after the other until none is due, and returns their number. It throws the handler's error, unless that is
+ * a `Retry`, `Reject` or `Snooze`.
+ */
+export async function workUntilEmpty(group: Group, handler: Handler): Promise<number> {
+  const names = { stream: group.stream, group: group.name };
+  for (let count = 0; ; count++) {
+    const fetched = await group[NODES].call<FetchResponse__Output>((node, ...rest) => node.groups.fetch(names, ...rest), true);
+    const [delivery] = fetched.deliveries;
+    if (!delivery) return count;
+    const job = new Job(delivery, new AbortController());
+    let outcome: Settlement = { action: "ACK" };
+    try {
+      await handler(job);
+    } catch (error) {
+      if (isFailure(error)) throw error;
+      outcome = delayed(settlementOf(error), job.deliveries, fetched.retryRules);
+    }
+    const settlements = [{ token: delivery.token, ...outcome }];
+    await group[NODES].call((node, ...rest) => node.groups.settle({ ...names, settlements }, ...rest), true);
+  }
 }

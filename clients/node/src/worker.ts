@@ -1,20 +1,31 @@
-// Runs a handler for each delivery. Deliveries come over `Consume`, with credit only for handlers that are free.
+// Runs a handler for each delivery.
+//
+// Deliveries come over `Consume`, with credit only for handlers that are free. Settlements go by `Settle`, which any node takes,
+// and which may be repeated. One batch of them is under way at a time, and its credit is granted as it is sent, so that the node
+// can commit both at once.
 
-import { once, setMaxListeners } from "node:events";
 import { hostname } from "node:os";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import type { ClientDuplexStream } from "@grpc/grpc-js";
 import { refuseUnknown, whole } from "./entry";
+import { WeirError } from "./errors";
 import type { ConsumeRequest } from "./generated/weir/v1/ConsumeRequest";
 import type { ConsumeResponse__Output } from "./generated/weir/v1/ConsumeResponse";
-import type { Delivery__Output } from "./generated/weir/v1/Delivery";
-import type { Settlement } from "./generated/weir/v1/Settlement";
-import { Job, Reject, Retry, settlementOf } from "./job";
-import { MESSAGE_BYTES_MAX, type Node, type Nodes, pauseMs } from "./nodes";
+import type { SettleResponse__Output } from "./generated/weir/v1/SettleResponse";
+import { type Handler, isFailure, Job, settlementOf } from "./job";
+import { MESSAGE_BYTES_MAX, type Node } from "./node";
+import { type Nodes, pauseMs } from "./nodes";
 import { cancelledAtEnd } from "./reading";
-import { type Names, Settler, type Warn } from "./settler";
+import { type Batch, type Run, Runs, type Warn } from "./runs";
+import { stopAtSignals } from "./signals";
 
-export type Handler = (job: Job) => unknown;
+/** `setTimeout` takes a longer time for 1 ms. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
+export interface Names {
+  stream: string;
+  group: string;
+}
 
 export interface WorkOptions {
   /** The most handlers at a time; 1 by default. */
@@ -23,61 +34,105 @@ export interface WorkOptions {
   name?: string;
   /** Stops the worker, which then leaves SIGTERM and Ctrl-C to you. */
   signal?: AbortSignal;
+  /** A handler that takes longer has failed, and its job's `signal` is aborted. By default there is no limit. */
+  timeoutMs?: number;
   /** How long a stopping worker waits for its handlers; 25,000 by default. */
   drainTimeoutMs?: number;
   /** Gets failed handlers, lost entries and outages; by default `console.warn`. */
   warn?: Warn;
 }
 
-const warnOnConsole: Warn = (message, ...cause) => console.warn("weir:", message, ...cause);
+export const warnOnConsole: Warn = (message, ...cause) => console.warn("weir:", message, ...cause);
+
+/** One timer for the earliest of many times. */
+class Alarm {
+  #at = Infinity;
+  #timer?: NodeJS.Timeout;
+
+  constructor(private readonly ring: () => void) {}
+
+  /** It may also ring earlier. */
+  ringBy(at: number): void {
+    if (at >= this.#at) return;
+    this.clear();
+    this.#at = at;
+    const ring = () => {
+      this.clear();
+      this.ring();
+    };
+    this.#timer = setTimeout(ring, Math.min(Math.max(Math.ceil(at - performance.now()), 1), TIMER_MS_MAX));
+  }
+
+  clear(): void {
+    clearTimeout(this.#timer);
+    this.#at = Infinity;
+  }
+}
 
 export class Worker {
   readonly #options: Required<Omit<WorkOptions, "signal">> & WorkOptions;
-  readonly #settler: Settler;
-  /** Each delivery takes a place until its settlement is confirmed. */
-  readonly #held = new Set<Promise<void>>();
+  readonly #runs: Runs;
   readonly #stopping = new AbortController();
   /** Aborted when a stopping worker waits no longer. */
   readonly #overdue = new AbortController();
+  readonly #alarm = new Alarm(() => this.#checkTimes());
+  #overdueAt = Infinity;
+  #isReceiving = true;
+  /** Ends the wait of the loop that settles. */
+  #wake = () => {};
   #call?: ClientDuplexStream<ConsumeRequest, ConsumeResponse__Output>;
   #failure: unknown;
 
   constructor(private readonly nodes: Nodes, private readonly names: Names, private readonly handler: Handler, options: WorkOptions) {
-    const { concurrency = 1, name = hostname(), signal, drainTimeoutMs = 25_000, warn = warnOnConsole, ...rest } = options;
+    const { concurrency = 1, name = hostname(), signal, timeoutMs, drainTimeoutMs = 25_000, warn = warnOnConsole, ...rest } = options;
     refuseUnknown(rest);
     if (typeof handler !== "function") throw new TypeError("the handler must be a function");
     if (!Number.isInteger(concurrency) || concurrency < 1) throw new RangeError("concurrency must be a whole number of at least 1");
-    this.#options = { concurrency, name, signal, drainTimeoutMs: whole("drainTimeoutMs", drainTimeoutMs), warn };
-    this.#settler = new Settler(nodes, names, warn);
-    setMaxListeners(concurrency + 1, this.#overdue.signal);
+    const times = { timeoutMs: whole("timeoutMs", timeoutMs) || Infinity, drainTimeoutMs: whole("drainTimeoutMs", drainTimeoutMs) };
+    this.#options = { concurrency, name, signal, warn, ...times };
+    this.#runs = new Runs(warn);
   }
 
   async run(): Promise<void> {
-    const { signal, drainTimeoutMs } = this.#options;
+    const { signal } = this.#options;
     if (signal?.aborted) return;
-    const stop = () => this.#stopping.abort();
-    if (signal) signal.addEventListener("abort", stop);
-    else process.on("SIGTERM", stop).on("SIGINT", stop);
-    const receiving = this.#receive().catch(this.#fail);
-    await once(this.#stopping.signal, "abort");
-
-    // A second signal has its usual effect.
-    process.off("SIGTERM", stop).off("SIGINT", stop);
-    signal?.removeEventListener("abort", stop);
-    this.#settler.waitsOutOutages = false;
-    this.#call?.write({ stop: true });
-    const timer = setTimeout(() => this.#overdue.abort(), drainTimeoutMs);
-    await receiving;
-    await Promise.all(this.#held);
-    clearTimeout(timer);
+    signal?.addEventListener("abort", this.#stop);
+    const stopListening = signal ? () => signal.removeEventListener("abort", this.#stop) : stopAtSignals(this.#stop);
+    const received = () => {
+      this.#isReceiving = false;
+      this.#wake();
+    };
+    await Promise.all([this.#receive().catch(this.#fail).then(received), this.#settleAll()]);
+    stopListening();
+    this.#alarm.clear();
     if (this.#failure) throw this.#failure;
   }
+
+  readonly #stop = (): void => {
+    if (this.#stopping.signal.aborted) return;
+    this.#stopping.abort();
+    this.#call?.write({ stop: true });
+    this.#overdueAt = performance.now() + this.#options.drainTimeoutMs;
+    this.#alarm.ringBy(this.#overdueAt);
+  };
 
   /** Stops for an error that waiting can't mend. */
   readonly #fail = (error: unknown): void => {
     this.#failure ??= error;
-    this.#stopping.abort();
+    this.#stop();
   };
+
+  #checkTimes(): void {
+    const now = performance.now();
+    this.#runs.giveUpLate(now, this.#options.timeoutMs);
+    if (now >= this.#overdueAt) {
+      this.#overdueAt = Infinity;
+      this.#runs.giveUpAll();
+      this.#overdue.abort();
+    }
+    this.#alarm.ringBy(Math.min(this.#runs.timeoutAt, this.#overdueAt));
+    this.#wake();
+  }
 
   async #receive(): Promise<void> {
     const stopping = this.#stopping.signal;
@@ -92,17 +147,17 @@ export class Worker {
         if (!error.isTemporary) throw error;
         this.#options.warn(`cannot receive from ${node.address}, trying again: ${error.message}`);
       }
-      await sleepUnless(stopping, pauseMs(failures));
+      await sleep(pauseMs(failures), undefined, { signal: stopping }).catch(() => {});
     }
   }
 
   async #consumeAt(node: Node): Promise<void> {
-    const creditEntries = this.#options.concurrency - this.#held.size;
+    const creditEntries = this.#options.concurrency - this.#runs.placesCount;
     this.#call = node.groups.consume(this.nodes.login);
     this.#call.write({ ...this.names, consumer: this.#options.name, creditEntries, messageBytesMax: MESSAGE_BYTES_MAX });
     try {
       for await (const response of cancelledAtEnd(this.#call, this.#overdue.signal)) {
-        for (const delivery of response.deliveries) this.#hold(this.#serve(delivery, Number(response.ackWaitMs)));
+        this.#accept(response);
         if (response.stopped) return;
       }
     } finally {
@@ -110,56 +165,73 @@ export class Worker {
     }
   }
 
-  #hold(serving: Promise<void>): void {
-    const held = serving.catch(this.#fail).then(() => {
-      this.#held.delete(held);
-      this.#call?.write({ creditEntries: 1 });
-    });
-    this.#held.add(held);
-  }
-
-  async #serve(delivery: Delivery__Output, ackWaitMs: number): Promise<void> {
-    const { token } = delivery;
-    if (this.#stopping.signal.aborted) {
-      await this.#settler.settle({ token, action: "RELEASE" });
-      return;
+  #accept({ deliveries, ackWaitMs, retryRules: rules }: ConsumeResponse__Output): void {
+    const now = performance.now();
+    // A third of the time leaves two thirds for a failover.
+    const extendEveryMs = Number(ackWaitMs) / 3 || Infinity;
+    const placesBefore = this.#runs.placesCount;
+    for (const message of deliveries) {
+      const lost = new AbortController();
+      const job = new Job(message, lost);
+      const delivery = { token: message.token, count: job.deliveries, rules, extendEveryMs, extendAt: now + extendEveryMs, wasRefused: false };
+      const run = { job, delivery, timeoutAt: now + this.#options.timeoutMs, lost, isLost: false };
+      if (this.#stopping.signal.aborted) this.#runs.settle(run, { action: "RELEASE" });
+      else if (this.#runs.take(run)) this.#handle(run).catch(this.#fail);
     }
-    const lost = new AbortController();
-    const ended = new AbortController();
-    const job = new Job(delivery, lost.signal);
-    this.#keepExtending(token, ackWaitMs, ended.signal, lost).catch(this.#fail);
-    const overdue = once(this.#overdue.signal, "abort", { signal: ended.signal }).then(() => undefined);
-    const outcome = await Promise.race([this.#handle(job), overdue]);
-    ended.abort();
-    if (!outcome) lost.abort(new Retry("the worker has stopped before its handler ended"));
-
-    const result = await this.#settler.settle({ token, ...(outcome ?? settlementOf(lost.signal.reason)) });
-    const { warn } = this.#options;
-    if (result === "PARKED") warn(`entry ${job.id} will not come again: its group has no policy, or no dead-letter stream`);
-    if (result === "NOT_YOURS") warn(`entry ${job.id} was settled or delivered again meanwhile`);
+    // A delivery for a handler that runs already takes no further place.
+    this.#grant(placesBefore + deliveries.length - this.#runs.placesCount);
+    this.#alarm.ringBy(this.#runs.timeoutAt);
+    this.#wake();
   }
 
-  async #handle(job: Job): Promise<Settlement> {
+  #grant(creditEntries: number): void {
+    if (creditEntries > 0 && !this.#stopping.signal.aborted) this.#call?.write({ creditEntries });
+  }
+
+  async #handle(run: Run): Promise<void> {
     try {
-      await this.handler(job);
-      return { action: "ACK" };
+      await this.handler(run.job);
+      this.#runs.end(run, { action: "ACK" });
     } catch (error) {
-      const isExpected = error instanceof Retry || error instanceof Reject || job.signal.aborted;
-      if (!isExpected) this.#options.warn(`the handler has failed at entry ${job.id}`, error);
-      return settlementOf(error);
+      this.#runs.end(run, settlementOf(error));
+      if (isFailure(error) && !run.isLost) this.#options.warn(`the handler has failed at entry ${run.job.id}`, error);
+    } finally {
+      this.#wake();
     }
   }
 
-  /** Extends after each third of the time allowed, which leaves two thirds for a failover. */
-  async #keepExtending(token: string, ackWaitMs: number, ended: AbortSignal, lost: AbortController): Promise<void> {
-    while (ackWaitMs > 0 && !lost.signal.aborted && (await sleepUnless(ended, ackWaitMs / 3))) {
-      const result = await this.#settler.settle({ token, action: "EXTEND" });
-      if (result === "NOT_YOURS" && !ended.aborted) lost.abort(new Error("the entry was settled or delivered again"));
+  /** Ends when no delivery is left, and none can come. */
+  async #settleAll(): Promise<void> {
+    const runs = this.#runs;
+    while (this.#isReceiving || runs.placesCount > 0) {
+      const placesBefore = runs.placesCount;
+      const batch = runs.nextBatch(performance.now());
+      this.#grant(placesBefore - runs.placesCount);
+      if (batch.length > 0) {
+        await this.#send(batch).catch(this.#fail);
+        continue;
+      }
+      this.#alarm.ringBy(runs.extendAt);
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+      // The handlers that end in this turn of the event loop share a batch.
+      await nextTurn();
     }
   }
-}
 
-/** Returns false as soon as the signal is aborted. */
-function sleepUnless(signal: AbortSignal, ms: number): Promise<boolean> {
-  return sleep(ms, true, { signal }).catch(() => false);
+  async #send(batch: Batch): Promise<void> {
+    const request = { ...this.names, settlements: batch.map((it) => it.settlement) };
+    for (;;) {
+      try {
+        const { results } = await this.nodes.call<SettleResponse__Output>((node, ...rest) => node.groups.settle(request, ...rest), true);
+        const now = performance.now();
+        for (const [at, item] of batch.entries()) this.#runs.noteResult(item, results[at], now);
+        return;
+      } catch (error) {
+        if (this.#stopping.signal.aborted || !(error instanceof WeirError && error.isTemporary)) throw error;
+        this.#options.warn(`cannot settle, trying again: ${error.message}`);
+      }
+    }
+  }
 }

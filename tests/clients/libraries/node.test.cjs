@@ -2,13 +2,29 @@
 
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
+const { createServer } = require("node:net");
 const { test } = require("node:test");
-const { Client } = require("weir-client");
-const { temporaryServer } = require("weir-client/testing");
+const { setTimeout: sleep } = require("node:timers/promises");
+const grpc = require("@grpc/grpc-js");
+const { Client, Reject, Snooze, v1 } = require("weir-client");
+const { temporaryServer, workUntilEmpty } = require("weir-client/testing");
+
+const NAMES = { stream: "jobs", group: "g" };
 
 /** @type {(client: Client, stream: string, after?: string) => Promise<import("weir-client").Entry>} */
 async function nextEntry(client, stream, after = "0") {
   for await (const entry of client.follow(stream, { after })) return entry;
+}
+
+/**
+ * Gives an entry of `jobs` to another consumer, which settles it.
+ * @type {(client: Client, id: string, action: string) => Promise<void>}
+ */
+async function takeAway(client, id, action) {
+  const [ms, seq] = id.split("-");
+  await client.call((node, ...rest) => node.groups.requeue({ ...NAMES, ids: [{ ms, seq }] }, ...rest));
+  const { deliveries } = await client.call((node, ...rest) => node.groups.fetch({ ...NAMES, consumer: "other" }, ...rest));
+  await client.call((node, ...rest) => node.groups.settle({ ...NAMES, settlements: [{ token: deliveries[0].token, action }] }, ...rest));
 }
 
 test("entries are appended once, scheduled and read", async (t) => {
@@ -32,7 +48,7 @@ test("slips are refused with their cause", async (t) => {
   await group.create({ ackWaitMs: 5000, existOk: true });
   await assert.rejects(group.create({ ackWaitMs: 5000 }), /only the request has ack_wait_ms=5000/);
   await assert.rejects(group.create({ ackWait: 5 }), /ackWait/);
-  await assert.rejects(client.append("s", { data: {} }), /data/);
+  await assert.rejects(client.append("s", { data: new Set([1]) }), /"data" cannot be stored as JSON/);
   const misled = new Client({ nodes: resp, timeoutMs: 200 });
   await assert.rejects(misled.append("s", { n: 1 }), /gRPC ports/);
   misled.close();
@@ -59,15 +75,12 @@ test("an exception is the reason for a retry", async (t) => {
 test("a handler is told that it has lost its entry", async (t) => {
   const { client } = await temporaryServer(t);
   const stop = new AbortController();
-  const names = { stream: "jobs", group: "g" };
   const group = await client.group("jobs", "g").create({ ackWaitMs: 300 });
   await client.append("jobs", { n: 1 });
   /** @param {import("weir-client").Job} job */
   async function handle(job) {
     const lost = once(job.signal, "abort");
-    const [ms, seq] = job.id.split("-");
-    await client.call((node, ...rest) => node.groups.requeue({ ...names, ids: [{ ms, seq }] }, ...rest));
-    await client.call((node, ...rest) => node.groups.fetch({ ...names, consumer: "other" }, ...rest));
+    await takeAway(client, job.id, "EXTEND");
     await lost;
     stop.abort("told");
   }
@@ -75,11 +88,104 @@ test("a handler is told that it has lost its entry", async (t) => {
   assert.equal(stop.signal.reason, "told");
 });
 
-test("a stopping worker gives up a handler that hangs", async (t) => {
+test("other values are JSON, and so is a job", async (t) => {
+  const { client } = await temporaryServer(t);
+  const jobs = [];
+  const [id] = await client.appendAll("jobs", [{ cart: { items: ["Köln", null] }, paid: true }, { n: 2 }]);
+  assert.equal(await workUntilEmpty(await client.group("jobs", "g").declare(), (job) => jobs.push(job)), 2);
+  assert.deepEqual(jobs[0].json("cart"), { items: ["Köln", null] });
+  assert.deepEqual(JSON.parse(JSON.stringify(jobs[0])), { id, fields: { cart: '{"items":["Köln",null]}', paid: "true" }, deliveries: 1 });
+});
+
+test("dead letters are counted and redriven", async (t) => {
+  const { client } = await temporaryServer(t);
+  const group = await client.group("jobs", "g").declare();
+  await client.append("jobs", { n: 1 });
+  assert.deepEqual(await group.depth(), { waiting: 1, pending: 0, dead: 0 });
+  await workUntilEmpty(group, () => Promise.reject(new Reject("not yet")));
+  assert.deepEqual(await group.depth(), { waiting: 0, pending: 0, dead: 1 });
+  assert.deepEqual(await group.redrive(), { redriven: 1, kept: 0 });
+  await assert.rejects(workUntilEmpty(group, (job) => job.typo()), /typo/);
+});
+
+test("each of many concurrent appends has its own outcome", async (t) => {
+  const { client } = await temporaryServer(t);
+  await client.group("full", "g").declare({ maxBacklog: 5 });
+  const streams = Array.from({ length: 200 }, (_, n) => (n % 2 ? "full" : "free"));
+  const outcomes = await Promise.all(streams.map((it, n) => client.append(it, { n }).catch((error) => `${error.name} ${error.reason}`)));
+  const expected = streams.map(() => "WeirError BACKLOG_FULL");
+  for (const stream of ["full", "free"]) for await (const entry of client.read(stream)) expected[entry.json("n")] = entry.id;
+  assert.deepEqual(outcomes, expected);
+  assert.equal(outcomes.filter((it) => it.includes("FULL")).length, 95);
+});
+
+test("a snooze uses up no delivery, a timeout does, and a long drain timeout is long", async (t) => {
   const { client } = await temporaryServer(t);
   const stop = new AbortController();
-  const group = await client.group("jobs", "g").create({ maxDeliver: 1 });
+  const group = await client.group("jobs", "g").declare({ backoffMs: [10] });
   await client.append("jobs", { n: 1 });
-  await group.work(() => new Promise(() => stop.abort()), { signal: stop.signal, drainTimeoutMs: 50 });
-  assert.match((await nextEntry(client, "{jobs}:dead")).get("weir-reason"), /the worker has stopped/);
+  const counts = [];
+  /** @param {import("weir-client").Job} job */
+  async function handle(job) {
+    if (counts.push(job.deliveries) === 1) throw new Snooze({ delayMs: 10 });
+    if (job.deliveries === 1) await new Promise(() => {});
+    stop.abort();
+    await sleep(10);
+  }
+  await group.work(handle, { signal: stop.signal, timeoutMs: 1000, drainTimeoutMs: 2 ** 31 });
+  assert.deepEqual([counts, (await group.depth()).pending], [[1, 1, 2], 0]);
+});
+
+test("a success that came too late is not repeated, but a seek is", async (t) => {
+  const { client } = await temporaryServer(t);
+  const stop = new AbortController();
+  const group = await client.group("jobs", "g").declare({ ackWaitMs: 3_600_000 });
+  await client.append("jobs", { n: 1 });
+  const counts = [];
+  async function countsWhenEmpty() {
+    while (Object.values(await group.depth()).some(Boolean)) await sleep(10);
+    return counts;
+  }
+  const working = group.work((job) => counts.push(job.deliveries) > 1 || takeAway(client, job.id, "RETRY"), { signal: stop.signal });
+  try {
+    assert.deepEqual(await countsWhenEmpty(), [1]);
+    await client.call((node, ...rest) => node.groups.seekGroup({ ...NAMES, position: { start: true } }, ...rest));
+    assert.deepEqual(await countsWhenEmpty(), [1, 1]);
+  } finally {
+    stop.abort();
+    await working;
+  }
+});
+
+test("loopback bypasses a proxy, and an error names it", async (t) => {
+  const server = await temporaryServer(t);
+  const closing = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1").unref();
+  await once(closing, "listening");
+  const proxy = `127.0.0.1:${closing.address().port}`;
+  const environment = process.env;
+  process.env = { https_proxy: `http://ann:secret@${proxy}` };
+  const [near, far] = [new Client(server.grpc), new Client({ nodes: "weir.invalid:6381", timeoutMs: 200 })];
+  t.after(() => {
+    process.env = environment;
+    for (const it of [near, far]) it.close();
+  });
+  await near.append("s", { n: 1 });
+  await assert.rejects(far.append("s", { n: 1 }), new RegExp(`names the proxy ${proxy};`));
+});
+
+test("a client with one address connects anew", async (t) => {
+  const peers = [];
+  const balancer = new grpc.Server();
+  /** @type {grpc.handleUnaryCall<object, object>} */
+  const append = (call, done) => {
+    peers.push(call.getPeer());
+    done(call.getPeer() === peers[0] ? { code: grpc.status.UNAVAILABLE } : null, { id: { ms: 7 } });
+  };
+  const check = { ...v1.Streams.service.Append, path: "/grpc.health.v1.Health/Check" };
+  balancer.addService({ append: v1.Streams.service.Append, check }, { append, check: append });
+  const port = await new Promise((resolve) => balancer.bindAsync("127.0.0.1:0", grpc.ServerCredentials.createInsecure(), (_, it) => resolve(it)));
+  const client = new Client({ nodes: `127.0.0.1:${port}`, timeoutMs: 120_000 });
+  t.after(() => balancer.forceShutdown());
+  assert.equal(await client.append("s", { n: 1 }), "7-0");
+  client.close();
 });
