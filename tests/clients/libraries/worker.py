@@ -20,15 +20,21 @@ def result(job: weir.Job) -> dict[str, str]:
     return {"n": job["n"], "padding": "x" * int(job["padding"])}
 
 
-def handle(job: weir.Job) -> None:
+def begin(job: weir.Job) -> None:
     say("began", job)
+    if "does" in job:
+        raise weir.Reject("it is malformed") if job["does"] == "reject" else ValueError("it always fails")
+
+
+def handle(job: weir.Job) -> None:
+    begin(job)
     while not os.path.exists(gate):
         time.sleep(0.02)
     client.append(f"done:{group}", result(job))
 
 
 async def handle_async(job: weir.Job) -> None:
-    say("began", job)
+    begin(job)
     while not os.path.exists(gate):
         await asyncio.sleep(0.02)
     await weir.AsyncClient(client).append(f"done:{group}", result(job))
@@ -40,4 +46,11 @@ def follow() -> None:
 
 
 threading.Thread(target=follow, daemon=True).start()
-client.group("jobs", group).worker(handle_async if group == "asyncio" else handle, concurrency=3).run()
+if "MAX_DELIVER" in os.environ:
+    keep_finished = int(os.environ["KEEP_FINISHED_MS"]) / 1000
+    client.group("jobs", group).declare(max_deliver=int(os.environ["MAX_DELIVER"]), keep_finished=keep_finished)
+    os.write(1, b"declared\n")
+handler = handle_async if group == "asyncio" else handle
+drain_timeout = int(os.environ.get("DRAIN_TIMEOUT_MS", "25000")) / 1000
+groups = [client.group(stream, group) for stream in os.environ.get("STREAMS", "jobs").split()]
+weir.run(*(it.worker(handler, concurrency=3, drain_timeout=drain_timeout) for it in groups))

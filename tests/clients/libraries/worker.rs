@@ -5,17 +5,31 @@
 use std::path::Path;
 use std::time::Duration;
 
-use futures::StreamExt;
+use futures::future::try_join_all;
+use futures::{FutureExt, StreamExt};
 use tokio::signal::unix::{SignalKind, signal};
-use weir_client::{Append, Client, Entry, EntryId, Error, Verdict};
+use weir_client::{Append, Client, Declaration, Entry, EntryId, Error, Verdict};
 
 fn number(entry: &Entry, name: &str) -> usize {
     str::from_utf8(entry.value(name).unwrap()).unwrap().parse().unwrap()
 }
 
+fn variable(name: &str) -> Option<u32> {
+    std::env::var(name).ok().map(|text| text.parse().unwrap())
+}
+
+fn duration(name: &str) -> Option<Duration> {
+    variable(name).map(|ms| Duration::from_millis(ms.into()))
+}
+
 async fn handle(client: Client, gate: String, job: Entry) -> Verdict {
     let n = number(&job, "n");
     println!("began {n}");
+    match job.value("does").map(AsRef::<[u8]>::as_ref) {
+        Some(b"fail") => return Verdict::Retry,
+        Some(b"reject") => return Verdict::DeadLetter("it is malformed".into()),
+        _ => {}
+    }
     while !Path::new(&gate).exists() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -37,6 +51,19 @@ async fn main() -> Result<(), Error> {
     let client = Client::builder(std::env::var("WEIR_NODE").unwrap().split(',')).build()?;
     let mut terminate = signal(SignalKind::terminate()).unwrap();
     tokio::spawn(follow(client.clone()));
-    let worker = client.group("jobs", group).worker().concurrency(3);
-    worker.run(move |job, _| handle(client.clone(), gate.clone(), job), terminate.recv()).await
+    if let Some(count) = variable("MAX_DELIVER") {
+        let age = duration("KEEP_FINISHED_MS").unwrap();
+        let declaration = Declaration::default().deliveries_max(count).keep_finished(age);
+        let declared = client.group("jobs", group.clone()).declare(declaration).await?;
+        println!("declared, with the warnings {:?}", declared.warnings);
+    }
+    let shutdown = terminate.recv().shared();
+    let drain_timeout = duration("DRAIN_TIMEOUT_MS").unwrap_or(weir_client::limits::DRAIN_TIMEOUT);
+    let work = |stream: &str| {
+        let worker = client.group(stream.to_owned(), group.clone()).worker();
+        let handler = |job, _| handle(client.clone(), gate.clone(), job);
+        worker.concurrency(3).drain_timeout(drain_timeout).run(handler, shutdown.clone())
+    };
+    let streams = std::env::var("STREAMS").unwrap_or("jobs".into());
+    try_join_all(streams.split(' ').map(work)).await.map(drop)
 }

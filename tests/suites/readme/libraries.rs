@@ -1,6 +1,8 @@
 //! One list of scenarios for the libraries in Python, Node.js and Rust, whose workers run side by side, each in its own
 //! group. Also runs the tests and the READMEs of the first two. See `tests/clients/libraries`.
 
+mod defaults;
+
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -18,6 +20,9 @@ use crate::{Printed, top, value};
 
 /// That of each worker.
 const CONCURRENCY: usize = 3;
+
+/// One for each way to write a worker.
+const GROUPS: [&str; 4] = ["threads", "asyncio", "node", "rust"];
 
 fn source(name: &str) -> PathBuf {
     top().join("tests/clients/libraries").join(name)
@@ -49,23 +54,44 @@ struct Scene {
 }
 
 impl Scene {
-    /// Returns when all handlers of every worker wait at the gate. `None` without the libraries.
-    fn start(options: &Options, ack_wait_ms: u128, padding: usize) -> Option<Self> {
+    /// A cluster without jobs and workers. `None` without the libraries.
+    fn empty(options: &Options) -> Option<Self> {
         let cluster = has_libraries().then(|| Cluster::start(options).unwrap())?;
         let leader = cluster.leader_of_most().unwrap();
         let dir = tempfile::tempdir().unwrap();
-        let mut scene = Self { workers: Vec::new(), cluster, leader, jobs_count: 0, dir };
+        Some(Self { workers: Vec::new(), cluster, leader, jobs_count: 0, dir })
+    }
+
+    /// Returns when all handlers of every worker wait at the gate.
+    fn start(options: &Options, ack_wait_ms: u128, padding: usize) -> Option<Self> {
+        let mut scene = Self::empty(options)?;
         scene.add_jobs(CONCURRENCY, padding);
-        for group in ["threads", "asyncio", "node", "rust"] {
-            scene.client().ask(&format!("XGROUP CREATE jobs {group} 0"));
-            scene.client().ask(&format!("XGROUP SETPOLICY jobs {group} ACKWAIT {ack_wait_ms}"));
-            scene.start_worker(group);
-        }
+        scene.create_groups("jobs", &format!("ACKWAIT {ack_wait_ms}"));
+        scene.start_workers(&[]);
         scene.until_each("begin", |_, worker| Ok(said(worker, "began").len() >= CONCURRENCY));
         Some(scene)
     }
 
-    fn start_worker(&mut self, group: &'static str) {
+    fn create_groups(&self, stream: &str, policy: &str) {
+        for group in GROUPS {
+            self.client().ask(&format!("XGROUP CREATE {stream} {group} 0 MKSTREAM"));
+            self.client().ask(&format!("XGROUP SETPOLICY {stream} {group} {policy}"));
+        }
+    }
+
+    fn start_workers(&mut self, variables: &[(&str, &str)]) {
+        for group in GROUPS {
+            self.start_worker(group, variables);
+        }
+    }
+
+    fn signal_workers(&self, signal: Signal) {
+        for (_, worker) in &self.workers {
+            kill_process(Pid::from_child(&worker.child), signal).unwrap();
+        }
+    }
+
+    fn start_worker(&mut self, group: &'static str, variables: &[(&str, &str)]) {
         let (mut command, file) = match group {
             "rust" => (Command::new(env!("CARGO_BIN_EXE_scenario-worker")), None),
             "node" => (installed::node(), Some("worker.cjs")),
@@ -75,6 +101,7 @@ impl Scene {
         nodes.rotate_left(self.leader);
         command.args(file.map(source)).args([group, "gate"]);
         command.current_dir(&self.dir).env("WEIR_NODE", nodes.join(","));
+        command.envs(variables.iter().copied());
         self.workers.push((group, Program::start(command, self.dir.path().join(group))));
     }
 
@@ -210,14 +237,12 @@ fn workers_wait_out_an_overload() {
 fn at_sigterm_a_worker_finishes_what_it_has_begun_and_strands_nothing() {
     let Some(mut scene) = Scene::start(&Options::one_node(), 3_600_000, 0) else { return };
     scene.add_jobs(10 * CONCURRENCY, 0);
-    for (_, worker) in &scene.workers {
-        kill_process(Pid::from_child(&worker.child), Signal::TERM).unwrap();
-    }
+    scene.signal_workers(Signal::TERM);
     scene.open_gate();
     for (group, mut worker) in std::mem::take(&mut scene.workers) {
         assert_success(&mut worker);
         assert_eq!(scene.results(group).iter().sum::<usize>(), said(&worker, "began").len());
-        scene.start_worker(group);
+        scene.start_worker(group, &[]);
     }
     scene.finish();
     for (group, _) in &scene.workers {
