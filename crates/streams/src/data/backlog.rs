@@ -4,35 +4,16 @@
 //! An append must not cost more with more groups. So a group that nothing else changes is *dormant*: the
 //! stream counts the appends for it, and wakes it at the one that fills it, or when it is changed.
 
-use std::collections::BTreeSet;
-
 use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::Fault;
 
 use super::block::Blocks;
+use super::dormant::{Bounds, Dormant};
 use super::group::Group;
 use super::section::Section;
 use super::stream::Stream;
-
-/// The groups of a stream that have MAXBACKLOG. In no checkpoint and no hash.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Bounds {
-    appends: u64,
-    /// The groups that each append has to look at. May name some that no longer have a bound.
-    awake: BTreeSet<Bytes>,
-    /// The other groups, by [`Dormant::full_at`].
-    dormant: BTreeSet<(u64, Bytes)>,
-}
-
-/// Both numbers are values of [`Bounds::appends`].
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Dormant {
-    /// Up to which append the group's own count goes.
-    counted: u64,
-    full_at: u64,
-}
 
 impl Bounds {
     /// Brings the count of a dormant group up to date, and leaves it dormant.

@@ -1,36 +1,16 @@
-//! What a group offers each reader, so that no entry becomes a dead letter for what another one did.
-//!
-//! A worker that dies takes all its deliveries with it. So the last delivery of a *suspect*, an entry
-//! that has timed out before, must be the only one that its worker holds. A reply shows that by itself.
-//! For a `Consume` call, the group keeps track of the deliveries that are open.
-//!
-//! | state of the call | what it gets |
-//! |---|---|
-//! | nothing open | anything, and the last delivery of a suspect first |
-//! | holds the last delivery of a suspect | nothing |
-//! | holds others | anything else; nothing while it is chosen to drain for a suspect |
-//! | *stalled*: has let a delivery time out, and settled none since | one at a time, and a last one only if nobody else works |
+//! `Calls`: what a group knows of its `Consume` calls. [`super::offer`] decides by it.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use base::EntryId;
-use base::planted::{Bug, is_planted};
 
-use crate::api::policy::Fate;
-use crate::api::read::{CallId, Receiver};
-use crate::api::rules::Rules;
+use crate::api::read::CallId;
 
-use super::claim_order::ClaimPosition;
-use super::deadlines::Deadlines;
-use super::group::Group;
-use super::pending::{CallDelivery, Mark};
+use super::pending::CallDelivery;
 
 /// The most stalled calls that a group remembers. Most have ended, which nothing tells the group.
 pub(crate) const STALLED_MAX: usize = 256;
-
-/// Takes the place of ACKWAIT in a group without one.
-const PATIENCE_MS: u64 = 30_000;
 
 /// The `Consume` calls of a group.
 #[derive(Clone, Debug, Default)]
@@ -44,44 +24,6 @@ pub(crate) struct Calls {
     pub(crate) worked_ms: u64,
 }
 
-/// What a reader may get at one moment, whatever the group's bounds allow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Offer {
-    pub entries_max: u64,
-    /// Whether it gets last deliveries of entries that were only ever given back.
-    pub takes_last: bool,
-    /// Whether those may be beside other deliveries.
-    pub shares_last: bool,
-    /// Whether it gets the last delivery of a suspect, which is always alone.
-    pub takes_suspect: bool,
-}
-
-impl Offer {
-    const ALL: Self =
-        Self { entries_max: u64::MAX, takes_last: true, shares_last: false, takes_suspect: true };
-    const NO_LAST: Self = Self { takes_last: false, takes_suspect: false, ..Self::ALL };
-    const NOTHING: Self = Self { entries_max: 0, ..Self::NO_LAST };
-
-    /// The offer of a group that knows of no call.
-    pub(crate) fn without_calls(receiver: Receiver) -> Self {
-        if receiver == Receiver::SharedReply { Self::NO_LAST } else { Self::ALL }
-    }
-
-    /// Whether the reader may deal with a due entry.
-    pub(crate) fn takes(self, fate: Fate, is_suspect: bool) -> bool {
-        match fate {
-            Fate::DeliverLast if is_suspect => self.takes_suspect,
-            Fate::DeliverLast => self.takes_last,
-            Fate::DeliverAgain | Fate::GiveUp => self.entries_max > 0,
-        }
-    }
-
-    /// Whether a due entry must be alone in the reply.
-    pub(crate) fn isolates(self, fate: Fate, is_suspect: bool) -> bool {
-        fate == Fate::DeliverLast && (is_suspect || !self.shares_last)
-    }
-}
-
 impl Calls {
     /// Whether a checkpoint has anything to store.
     pub(crate) fn is_stored(&self) -> bool {
@@ -89,13 +31,13 @@ impl Calls {
     }
 
     /// The entries of a call, the one that was delivered or extended longest ago first.
-    fn entries_of(&self, call: CallId) -> impl DoubleEndedIterator<Item = EntryId> {
+    pub(super) fn entries_of(&self, call: CallId) -> impl DoubleEndedIterator<Item = EntryId> {
         let first = CallDelivery { call, delivered_ms: 0, id: EntryId::MIN };
         self.deliveries.range(first..=end_of(call)).map(|delivery| delivery.id)
     }
 
     /// The calls that have deliveries, the oldest first.
-    fn busy(&self) -> impl Iterator<Item = CallId> {
+    pub(super) fn busy(&self) -> impl Iterator<Item = CallId> {
         let next = |from| Some(self.deliveries.range((from, Bound::Unbounded)).next()?.call);
         std::iter::successors(next(Bound::Unbounded), move |it| next(Bound::Excluded(end_of(*it))))
     }
@@ -103,152 +45,4 @@ impl Calls {
 
 fn end_of(call: CallId) -> CallDelivery {
     CallDelivery { call, delivered_ms: u64::MAX, id: EntryId::MAX }
-}
-
-/// What the open deliveries of a call are.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Holding {
-    Nothing,
-    /// The last delivery of a suspect.
-    Suspect,
-    Others,
-}
-
-/// The calls of a group at one moment.
-#[derive(Clone, Copy)]
-struct Moment<'a> {
-    group: &'a Group,
-    calls: &'a Calls,
-    deadlines: Deadlines<'a>,
-    now_ms: u64,
-}
-
-impl Moment<'_> {
-    fn offer(self, call: CallId) -> Offer {
-        let shared = Offer { shares_last: true, ..Offer::ALL };
-        match (self.is_stalled(call), self.holding(call)) {
-            (false, Holding::Nothing) => shared,
-            (false, _) if is_planted(Bug::SuspectBesideOthers) => shared,
-            (false, Holding::Others) if self.draining() != Some(call) => {
-                Offer { takes_suspect: false, ..shared }
-            }
-            (true, Holding::Nothing) if self.is_deserted() => Offer { entries_max: 1, ..shared },
-            (true, Holding::Nothing) => Offer { entries_max: 1, ..Offer::NO_LAST },
-            (_, Holding::Suspect | Holding::Others) => Offer::NOTHING,
-        }
-    }
-
-    fn is_open(self, id: EntryId) -> bool {
-        let pending = self.group.pending.get(&id);
-        pending.is_some_and(|pending| self.deadlines.is_held(pending.position(id), self.now_ms))
-    }
-
-    fn timed_out(self, call: CallId) -> impl Iterator<Item = EntryId> {
-        self.calls.entries_of(call).take_while(move |id| !self.is_open(*id))
-    }
-
-    fn is_stalled(self, call: CallId) -> bool {
-        let is_stalled =
-            self.calls.stalled.contains(&call) || self.timed_out(call).next().is_some();
-        is_stalled && !is_planted(Bug::StalledCallServed)
-    }
-
-    fn holding(self, call: CallId) -> Holding {
-        // The last delivery of a suspect is alone, so it is the newest.
-        let Some(newest) = self.calls.entries_of(call).rfind(|id| self.is_open(*id)) else {
-            return Holding::Nothing;
-        };
-        let is_last_of_suspect = self.group.pending.get(&newest).is_some_and(|pending| {
-            pending.has(Mark::TimedOut)
-                && self.deadlines.fate(pending.position(newest).count) == Some(Fate::GiveUp)
-        });
-        if is_last_of_suspect { Holding::Suspect } else { Holding::Others }
-    }
-
-    fn patience_ms(self) -> u64 {
-        self.group.ack_wait_ms().unwrap_or(PATIENCE_MS).max(1)
-    }
-
-    /// Whether a last delivery has been waiting for one ACKWAIT in which no worker settled anything.
-    fn is_deserted(self) -> bool {
-        let due_ms = self.deadlines.next_ms(|fate, _| fate == Fate::DeliverLast);
-        let since_ms = due_ms.map(|due_ms| due_ms.max(self.calls.worked_ms));
-        since_ms.is_some_and(|since_ms| since_ms.saturating_add(self.patience_ms()) <= self.now_ms)
-    }
-
-    /// The call that gets nothing until it holds nothing, because the last delivery of a suspect is due
-    /// and busy calls would never take it. The choice goes round, and pauses in between, so that a call
-    /// with one very long job neither stands still nor keeps the suspect waiting. Each round is twice as
-    /// long as the one before.
-    fn draining(self) -> Option<CallId> {
-        let is_suspect = |fate, position: ClaimPosition| {
-            fate == Fate::DeliverLast && position.is_suspect && !self.group.awaits_turn(position)
-        };
-        let waited_ms = self.now_ms.checked_sub(self.deadlines.next_ms(is_suspect)?)?;
-        let round = (waited_ms / self.patience_ms()).saturating_add(1).ilog2() as usize;
-        if !round.is_multiple_of(2) {
-            return None;
-        }
-        let can_drain = |it: &CallId| !self.is_stalled(*it) && self.holding(*it) == Holding::Others;
-        let calls = Vec::from_iter(self.calls.busy().filter(can_drain).take(round / 2 + 1));
-        calls.get((round / 2).checked_rem(calls.len())?).copied()
-    }
-}
-
-impl Group {
-    fn moment(&self, rules: Rules, now_ms: u64) -> Option<Moment<'_>> {
-        let deadlines = self.marked_deadlines(rules)?;
-        Some(Moment { group: self, calls: self.calls.as_deref()?, deadlines, now_ms })
-    }
-
-    pub(crate) fn offer(&self, rules: Rules, receiver: Receiver, now_ms: u64) -> Offer {
-        match receiver {
-            Receiver::Call(call) if self.keeps_marks(rules) => {
-                match call.zip(self.moment(rules, now_ms)) {
-                    Some((call, moment)) => moment.offer(call),
-                    None => Offer { shares_last: true, ..Offer::ALL },
-                }
-            }
-            Receiver::Call(_) | Receiver::OwnReply | Receiver::SharedReply => {
-                Offer::without_calls(receiver)
-            }
-        }
-    }
-
-    /// Notes that a delivery is about to be taken from its silent owner.
-    pub(crate) fn note_time_out(&mut self, id: EntryId) {
-        let delivery = self.pending.get(&id).and_then(|pending| pending.in_call(id));
-        if let Some((CallDelivery { call, .. }, calls)) = delivery.zip(self.calls.as_mut())
-            && !calls.stalled.contains(&call)
-        {
-            if calls.stalled.len() >= STALLED_MAX {
-                calls.stalled.remove(0);
-            }
-            calls.stalled.push(call);
-            self.changed = true;
-        }
-    }
-
-    /// Notes that the owner of an entry is about to settle or extend it. Returns whether its call may
-    /// then get more than before.
-    pub(crate) fn note_settlement(&mut self, rules: Rules, id: EntryId, now_ms: u64) -> bool {
-        let Some(moment) = self.moment(rules, now_ms) else { return false };
-        let Some(pending) = self.pending.get(&id) else { return false };
-        if moment.calls.deliveries.is_empty() && moment.calls.stalled.is_empty() {
-            return false;
-        }
-        let call = pending.call;
-        let timed_out = Vec::from_iter(call.into_iter().flat_map(|call| moment.timed_out(call)));
-        let is_freed = call.is_some_and(|call| {
-            moment.is_stalled(call) || moment.calls.entries_of(call).all(|other| other == id)
-        });
-        for id in timed_out {
-            self.change_pending(id, |pending| pending.with(Mark::Excused));
-        }
-        let calls = self.calls.get_or_insert_default();
-        calls.stalled.retain(|stalled| Some(*stalled) != call);
-        calls.worked_ms = now_ms;
-        self.changed = true;
-        is_freed
-    }
 }

@@ -1,13 +1,4 @@
-//! The time that owners keep although their group's ACKWAIT says otherwise: after an outage, and after
-//! ACKWAIT was shortened.
-
-use base::planted::{Bug, is_planted};
-
-use crate::api::clock::Outage;
-
-use super::claim_order::Promise;
-use super::group::Group;
-use super::pending::Pending;
+//! `Grace`: until when outages postpone the timeouts of a group's deliveries.
 
 /// The most outages in a row by which one timeout is postponed. Without this bound, repeated
 /// elections would keep an entry with a dead worker for good.
@@ -26,54 +17,5 @@ impl Grace {
     pub(super) fn postpone(&self, timeout_ms: u64) -> u64 {
         let is_covered = self.outages_from_ms.first().is_some_and(|from_ms| timeout_ms >= *from_ms);
         if is_covered { timeout_ms.max(self.until_ms) } else { timeout_ms }
-    }
-}
-
-impl Group {
-    /// Whether an outage can make a delivery time out.
-    pub(crate) fn needs_grace(&self) -> bool {
-        self.ack_wait_ms().is_some() && self.pending.len() > 0 && !is_planted(Bug::NoGrace)
-    }
-
-    /// Gives the owners as long as the outage has lasted, and at most one ACKWAIT.
-    pub(crate) fn grant_grace(&mut self, outage: Outage) {
-        let length_ms = outage.length_ms().min(self.ack_wait_ms().unwrap_or(0));
-        let grace = self.grace.get_or_insert_default();
-        if grace.until_ms < outage.from_ms {
-            grace.outages_from_ms.clear();
-        } else if grace.outages_from_ms.len() == OUTAGES_MAX {
-            grace.outages_from_ms.remove(0);
-        }
-        grace.outages_from_ms.push(outage.from_ms);
-        grace.until_ms = grace.until_ms.max(outage.until_ms.saturating_add(length_ms));
-        self.changed = true;
-    }
-
-    /// Lets the present owners keep their time, before ACKWAIT changes to this value. Returns how many
-    /// entries it has looked at.
-    pub(crate) fn keep_promises(&mut self, new_wait_ms: Option<u64>) -> usize {
-        let wait_ms = self.ack_wait_ms();
-        let is_extended = wait_ms.is_some() && new_wait_ms > wait_ms;
-        if new_wait_ms == wait_ms || is_extended || is_planted(Bug::PromiseBroken) {
-            return 0;
-        }
-        let promise_of = |pending: &Pending| match wait_ms {
-            Some(wait_ms) => pending.promise.max(Promise::of(wait_ms)),
-            // Only the reply to a fetch says how long the owner may be silent.
-            None if pending.token.is_some() && pending.promise == Promise::NONE => {
-                Promise::UNLIMITED
-            }
-            None => pending.promise,
-        };
-        let owned = self.pending.iter().filter(|(_, it)| it.is_owned());
-        let changed = owned.filter(|(_, it)| promise_of(it) != it.promise);
-        for id in Vec::from_iter(changed.map(|(id, _)| *id)) {
-            self.change_pending(id, |it| Pending { promise: promise_of(&it), ..it });
-        }
-        self.pending.len()
-    }
-
-    pub(crate) fn ack_wait_ms(&self) -> Option<u64> {
-        self.policy.as_ref()?.ack_wait_ms
     }
 }

@@ -14,11 +14,11 @@ use crate::api::policy::{Fate, Policy};
 use crate::api::read::CallId;
 use crate::api::rules::Rules;
 
-use super::backlog::Dormant;
 use super::calls::Calls;
 use super::chunks::ChunkMap;
 use super::claim_order::{ClaimOrder, DeliveryCount};
 use super::deadlines::Deadlines;
+use super::dormant::Dormant;
 use super::grace::Grace;
 use super::number_queue::NumberQueue;
 use super::order::Order;

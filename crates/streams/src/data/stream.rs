@@ -24,9 +24,9 @@ use crate::api::reply::EntryRef;
 use crate::api::settings::ShardSettings;
 use crate::api::texts::Texts;
 
-use super::backlog::Bounds;
 use super::block::{Block, Blocks, RawEntry};
 use super::deletions::Deletions;
+use super::dormant::Bounds;
 use super::group::{Group, GroupNumber};
 use super::idempotence::Idempotence;
 use super::index::Index;

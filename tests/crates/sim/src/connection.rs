@@ -150,6 +150,11 @@ pub(crate) fn seen(entry: &v1::Entry) -> Option<ReadEntry> {
     Some(((id.ms, id.seq), value_of(text(0), text(1))))
 }
 
+/// A message as a service takes it.
+pub(crate) fn grpc_request<T>(message: T) -> Request<T> {
+    Request::new(message)
+}
+
 /// Runs a call inside the node's process; `None` without a reply, at once if the process ends.
 pub(crate) async fn call_node<T: Send + 'static>(
     process: &Process,

@@ -49,6 +49,15 @@ fn ids_in(reply: Option<Value>) -> Vec<String> {
     items.iter().filter_map(id).collect()
 }
 
+/// The id and the padding of each entry of a range.
+fn paddings_in(range: Option<&Value>) -> Vec<(String, String)> {
+    let id_and_padding = |entry: &Value| {
+        let [id, fields] = entry.as_items()? else { return None };
+        Some((id.as_text()?.to_owned(), fields.as_items()?.last()?.as_text()?.to_owned()))
+    };
+    range.and_then(Value::as_items).unwrap_or_default().iter().filter_map(id_and_padding).collect()
+}
+
 impl Client {
     /// Takes steps until writing is stopped. Only one client may.
     pub(crate) async fn take_steps(mut self) {
@@ -57,7 +66,7 @@ impl Client {
             let queue = self.entropy.below(QUEUES);
             let sent_at = self.shared.trace.now();
             if self.connect()
-                && let Some(number) = self.step(queue).await
+                && let Some(number) = self.step(queue, sent_at).await
             {
                 let acknowledged_at = self.shared.trace.now();
                 self.shared.steps.lock().push(Step { queue, number, sent_at, acknowledged_at });
@@ -65,8 +74,8 @@ impl Client {
         }
     }
 
-    async fn step(&mut self, queue: u64) -> Option<i64> {
-        let padding = padding(self.shared.trace.now());
+    async fn step(&mut self, queue: u64, sent_at: Duration) -> Option<i64> {
+        let padding = padding(sent_at);
         self.send(request!["EVAL", STEP, "2", stream(queue), counter(queue), padding])
             .await?
             .as_integer()
@@ -81,9 +90,9 @@ impl Client {
             let number =
                 self.send(request!["GET", counter(queue)]).await.expect("the node replies");
             let number = number.as_text().and_then(|text| text.parse().ok()).unwrap_or(0);
-            self.check_queue(queue, number).await;
-            paddings.extend(self.paddings(queue).await);
-            assert_eq!(self.step(queue).await, Some(number + 1), "queue {queue} does not go on");
+            paddings.extend(self.check_queue(queue, number).await);
+            let next = self.step(queue, self.shared.trace.now()).await;
+            assert_eq!(next, Some(number + 1), "queue {queue} does not go on");
             self.check_queue(queue, number + 1).await;
         }
         let mut ended = BTreeSet::new();
@@ -104,24 +113,15 @@ impl Client {
         }
     }
 
-    /// The id and the padding of each entry of a queue.
-    async fn paddings(&mut self, queue: u64) -> Vec<(String, String)> {
-        let entries = self.send(request!["XRANGE", stream(queue), "-", "+"]).await;
-        let Some(Value::Array(entries)) = entries else { panic!("{entries:?} is no list") };
-        let id_and_padding = |entry: &Value| {
-            let [id, fields] = entry.as_items()? else { return None };
-            Some((id.as_text()?.to_owned(), fields.as_items()?.last()?.as_text()?.to_owned()))
-        };
-        entries.iter().filter_map(id_and_padding).collect()
-    }
-
-    async fn check_queue(&mut self, queue: u64, number: i64) {
+    /// Returns the id and the padding of each entry.
+    async fn check_queue(&mut self, queue: u64, number: i64) -> Vec<(String, String)> {
         let ids_from =
             |first: i64| Vec::from_iter((first.max(1)..=number).map(|it| format!("{it}-0")));
         let entries = self.send(request!["XRANGE", stream(queue), "-", "+"]).await;
+        let paddings = paddings_in(entries.as_ref());
         assert_eq!(ids_in(entries), ids_from(1), "the entries of queue {queue}");
         if number == 0 {
-            return;
+            return paddings;
         }
         let pending = self.send(request!["XPENDING", stream(queue), "g", "-", "+", "10"]).await;
         assert_eq!(ids_in(pending), ids_from(number - 1), "the pending entries of queue {queue}");
@@ -131,5 +131,6 @@ impl Client {
             scheduled.to_string().contains(&format!("<{number}>")),
             "queue {queue} has {scheduled} at step {number}"
         );
+        paddings
     }
 }

@@ -10,12 +10,11 @@ use futures::StreamExt;
 use resp::Value;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
-use tonic::Request;
 use weir_proto::v1::groups_server::Groups;
 use weir_proto::v1::{self, Action};
 
-use super::{ACK_WAITS_MS, GROUP, STREAM, World};
-use crate::connection::call_node;
+use super::world::{ACK_WAITS_MS, GROUP, STREAM, World};
+use crate::connection::{call_node, grpc_request};
 
 /// How long a worker waits for the reply to a settlement before it tries another node.
 const ATTEMPT: Duration = Duration::from_millis(250);
@@ -184,7 +183,7 @@ impl Link {
         let process = self.world.any_process();
         let service = process.groups();
         let calling = async move {
-            let response = service.fetch(Request::new(request)).await.ok()?.into_inner();
+            let response = service.fetch(grpc_request(request)).await.ok()?.into_inner();
             Some(recorder.record_tokens(response.deliveries, response.ack_wait_ms))
         };
         call_node(&process, &self.world.delay, calling).await.flatten().unwrap_or(0)
@@ -259,7 +258,7 @@ async fn attempt(world: &World, receipt: &Receipt, action: Action) -> Option<boo
             };
             let process = world.any_process();
             let service = process.groups();
-            let calling = async move { service.settle(Request::new(request)).await.ok() };
+            let calling = async move { service.settle(grpc_request(request)).await.ok() };
             let response = call_node(&process, &world.delay, calling).await??.into_inner();
             Some(response.results().all(|result| result != v1::SettleResult::NotYours))
         }

@@ -10,7 +10,7 @@ use checker::replies::count_of;
 use resp::Value;
 use tokio::time::{Instant, sleep};
 
-use super::{ACK_WAITS_MS, GROUP, STREAM, World};
+use super::world::{ACK_WAITS_MS, GROUP, STREAM, World};
 use crate::cluster::Cluster;
 
 const DEAD_LETTERS: &str = "{jobs}:dead";

@@ -12,36 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use weir_proto::v1::Action;
 
 use super::links::{self, Link, Received, Transport};
-use super::{ACK_WAITS_MS, World};
-
-/// What the handler of a job does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Behaviour {
-    Quick,
-    /// It may take longer than ACKWAIT, and extends its time.
-    Slow,
-    FailsOnce,
-    Fails,
-    Rejects,
-    /// It neither ends nor extends its time, until its worker gives up on it.
-    Hangs,
-    KillsWorker,
-}
-
-impl Behaviour {
-    /// As often as they occur.
-    pub(super) const GOOD: [Self; 5] =
-        [Self::Quick, Self::Quick, Self::Quick, Self::Quick, Self::Slow];
-    pub(super) const BAD: [Self; 7] = [
-        Self::FailsOnce,
-        Self::Fails,
-        Self::Fails,
-        Self::Rejects,
-        Self::Hangs,
-        Self::KillsWorker,
-        Self::KillsWorker,
-    ];
-}
+use super::world::{ACK_WAITS_MS, Behaviour, World};
 
 /// What a handler leaves of its worker.
 #[derive(PartialEq, Eq)]

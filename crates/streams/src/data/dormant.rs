@@ -1,0 +1,23 @@
+//! What a stream and its groups keep so that an append passes dormant groups by: see [`super::backlog`].
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+/// The groups of a stream that have MAXBACKLOG. In no checkpoint and no hash.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Bounds {
+    pub(super) appends: u64,
+    /// The groups that each append has to look at. May name some that no longer have a bound.
+    pub(super) awake: BTreeSet<Bytes>,
+    /// The other groups, by [`Dormant::full_at`].
+    pub(super) dormant: BTreeSet<(u64, Bytes)>,
+}
+
+/// Both numbers are values of [`Bounds::appends`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Dormant {
+    /// Up to which append the group's own count goes.
+    pub(super) counted: u64,
+    pub(super) full_at: u64,
+}
