@@ -17,8 +17,10 @@ use crate::table::Row;
 impl<S: Socket> Connection<S> {
     /// The shard of the request in `args`, if that is a plain append which later requests may join.
     pub(super) fn shard_to_join_for(&self, row: &Row) -> Option<ShardId> {
-        let may_join = !self.input.is_empty() && self.session.reply_mode == ReplyMode::On;
-        let shard = may_join.then(|| self.shard_of_plain_append(row))??;
+        if self.input.is_empty() || self.session.reply_mode != ReplyMode::On {
+            return None;
+        }
+        let shard = self.shard_of_plain_append(row)?;
         self.port.shards.format().has(Feature::JoinedAppends).then_some(shard)
     }
 
