@@ -24,6 +24,8 @@ fn no_group_loses_entries_because_another_removes_its_finished_ones() {
         // A worker still starts if it has nothing to change.
         unprotected.set_policy(Some(patient())).await.unwrap();
         assert_eq!(tidy.declare(keep).await.unwrap().warnings.len(), 1);
+        let warnings = unprotected.declare(Declaration::default()).await.unwrap().warnings;
+        assert!(warnings.iter().any(|it| it.contains("lacks `protect`")), "{warnings:?}");
     });
 }
 
@@ -43,7 +45,8 @@ fn a_declaration_needs_permissions_only_for_what_it_changes() {
 
         let warnings = group_of("owner").declare(limited(5)).await.unwrap().warnings;
         assert!(warnings[0].contains("no dead-letter stream"), "{warnings:?}");
-        assert_eq!(group_of("consumer").declare(limited(5)).await.unwrap().warnings, [""; 0]);
+        let warnings = group_of("consumer").declare(limited(5)).await.unwrap().warnings;
+        assert!(warnings[0].contains("no dead-letter stream"), "{warnings:?}");
         let refused = group_of("consumer").declare(limited(6)).await.unwrap_err();
         assert!(refused.to_string().contains("pending_max=6"), "{refused}");
 

@@ -1,6 +1,7 @@
 //! Declaring a group: creating it, or setting some of its options. It writes only what differs.
 //!
-//! *Invariant:* a stream gets its retention last, when every group protects the entries that it needs.
+//! *Invariant:* if one worker gives a stream a retention while another one creates a group, that group gets
+//! PROTECT or the retention is taken back. Each looks for the other's change after it has made its own.
 
 use base::Feature;
 use bytes::Bytes;
@@ -24,7 +25,6 @@ pub struct Declaration {
     pub keep_finished_ms: Option<u64>,
 }
 
-#[derive(Default)]
 pub struct Declared {
     pub is_new: bool,
     pub warnings: Vec<String>,
@@ -34,40 +34,57 @@ pub struct Declared {
 const NO_DEAD_LETTER_STREAM: [&str; 3] =
     ["FORMAT_TOO_OLD", "NO_PERMISSION", "DEAD_LETTER_ELSEWHERE"];
 
+const REJECTED_STAY: &str = "it has no dead-letter stream, so rejected entries stay pending";
+
 impl GroupCall {
     pub async fn declare(&self, declaration: Declaration) -> Result<Declared, CallFailure> {
         let Declaration { mut patch, start, keep_finished_ms } = declaration;
-        let stream = if_found(self.backend.stream(&self.key).await)?;
-        let retention = stream.map(|it| it.retention).unwrap_or_default();
-        let new_age_ms = keep_finished_ms.filter(|ms| *ms != retention.age_ms.unwrap_or(0));
-        let mut declared = Declared::default();
+        let retention = self.retention().await?;
+        let age_ms = retention.age_ms.unwrap_or(0);
+        let new_age_ms = keep_finished_ms.filter(|ms| *ms != age_ms);
+        let mut warnings = Vec::new();
 
         if keep_finished_ms.is_some_and(|ms| ms > 0) {
             patch = protecting(&patch)?;
             match self.check_other_groups().await? {
                 Some(refusal) if new_age_ms.is_some() => return Err(refusal),
-                Some(refusal) => declared.warnings.push(refusal.message().to_owned()),
+                Some(refusal) => warnings.push(refusal.message().to_owned()),
                 None => {}
             }
         }
 
-        if if_found(self.status().await)?.is_none() {
-            let has_retention = retention != Retention::default();
-            let base = Policy { protect: has_retention, ..first_policy() };
-            declared.is_new = self.create_from(&base, &patch, start, &mut declared).await?;
+        let is_missing = if_found(self.status().await)?.is_none();
+        let is_new = is_missing && self.create_new(&patch, start, retention, &mut warnings).await?;
+        if !is_new {
+            let policy = self.adapt(&patch).await?;
+            warnings.extend(risks(&policy, &patch, retention));
         }
-        if !declared.is_new {
-            self.adapt(&patch).await?;
+        if let Some(new_age_ms) = new_age_ms {
+            self.change_age(age_ms, new_age_ms).await.map_err(CallFailure::after_changes)?;
         }
+        Ok(Declared { is_new, warnings })
+    }
 
-        if new_age_ms.is_some() {
-            let changes = Retention { age_ms: new_age_ms, ..Retention::default() };
+    async fn retention(&self) -> Result<Retention, CallFailure> {
+        let stream = if_found(self.backend.stream(&self.key).await)?;
+        Ok(stream.map(|it| it.retention).unwrap_or_default())
+    }
+
+    async fn change_age(&self, old_ms: u64, new_ms: u64) -> Result<(), CallFailure> {
+        let set = |age_ms| {
+            let changes = Retention { age_ms: Some(age_ms), ..Retention::default() };
             let key = self.key.clone();
             let command = Command::SetRetention { key, changes, duration_ms: None, ids_max: None };
-            let written = self.write_as(Operation::SetRetention, command).await;
-            written.map_err(CallFailure::after_changes)?;
+            self.write_as(Operation::SetRetention, command)
+        };
+        set(new_ms).await?;
+        if new_ms > 0
+            && let Some(refusal) = self.check_other_groups().await?
+        {
+            set(old_ms).await?;
+            return Err(refusal);
         }
-        Ok(declared)
+        Ok(())
     }
 
     /// The refusal that names another group of the stream without PROTECT, if there is one.
@@ -93,24 +110,36 @@ impl GroupCall {
     }
 
     /// Returns false if another worker has created the group meanwhile.
-    async fn create_from(
+    async fn create_new(
         &self,
-        base: &Policy,
         patch: &PolicyPatch,
         start: GroupStart,
-        declared: &mut Declared,
+        retention: Retention,
+        warnings: &mut Vec<String>,
     ) -> Result<bool, CallFailure> {
-        let needed = patched(&self.key, base, patch);
+        let base = Policy { protect: retention != Retention::default(), ..first_policy() };
+        let needed = patched(&self.key, &base, patch);
+        let is_new = self.ensure_with_dead_letters(needed, patch, start, warnings).await?;
+        if is_new && !patch.names(PolicyOption::Protect) && self.retention().await? != retention {
+            self.adapt(&protecting(patch)?).await?;
+        }
+        Ok(is_new)
+    }
+
+    async fn ensure_with_dead_letters(
+        &self,
+        needed: Policy,
+        patch: &PolicyPatch,
+        start: GroupStart,
+        warnings: &mut Vec<String>,
+    ) -> Result<bool, CallFailure> {
         if needed.dead_letter_stream.is_some() || patch.names(PolicyOption::DeadLetter) {
             return self.ensure(needed, start).await;
         }
         let dead_letter_stream = Some(usual_dead_letter_stream(&self.key));
         match self.ensure(Policy { dead_letter_stream, ..needed.clone() }, start).await {
             Err(failure) if NO_DEAD_LETTER_STREAM.contains(&failure.reason()) => {
-                declared.warnings.push(format!(
-                    "the group gets no dead-letter stream, so rejected entries stay pending: {}",
-                    failure.message()
-                ));
+                warnings.push(format!("{REJECTED_STAY}: {}", failure.message()));
                 self.ensure(needed, start).await
             }
             outcome => outcome,
@@ -127,12 +156,12 @@ impl GroupCall {
         }
     }
 
-    /// Sets the options in which a group that exists differs from the patch.
-    async fn adapt(&self, patch: &PolicyPatch) -> Result<(), CallFailure> {
+    /// Sets the options in which a group that exists differs from the patch. Returns its policy.
+    async fn adapt(&self, patch: &PolicyPatch) -> Result<Policy, CallFailure> {
         let present = self.status().await?.policy;
         let wanted = patched(&self.key, &present.clone().unwrap_or_else(first_policy), patch);
         if present.as_ref() == Some(&wanted) {
-            return Ok(());
+            return Ok(wanted);
         }
         let present = present.unwrap_or_default();
         let key = self.key.clone();
@@ -147,7 +176,7 @@ impl GroupCall {
             Err(failure) if failure.code() == Code::PermissionDenied => {
                 Err(failure.explained(&difference(&present, &wanted)))
             }
-            outcome => outcome.map(drop),
+            outcome => outcome.map(|_| wanted),
         }
     }
 
@@ -165,6 +194,21 @@ fn if_found<T>(outcome: Result<T, CallFailure>) -> Result<Option<T>, CallFailure
         Err(failure) if failure.code() == Code::NotFound => Ok(None),
         outcome => outcome.map(Some),
     }
+}
+
+/// The warnings about what an older group lacks and a new one would have, unless the patch wants it so.
+fn risks(policy: &Policy, patch: &PolicyPatch, retention: Retention) -> Vec<String> {
+    let lacks = |option| policy.get(option).is_none() && !patch.names(option);
+    let mut warnings = Vec::new();
+    if lacks(PolicyOption::DeadLetter) {
+        warnings.push(REJECTED_STAY.to_owned());
+    }
+    if lacks(PolicyOption::Protect) && retention != Retention::default() {
+        warnings.push(
+            "it lacks `protect`, so the stream's retention may remove unfinished entries".into(),
+        );
+    }
+    warnings
 }
 
 /// The options of a group that has no policy yet, before the patch.
