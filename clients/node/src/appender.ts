@@ -4,6 +4,7 @@
 // each gets its own retries and its own error.
 
 import { idOf } from "./entry";
+import type { WeirError } from "./errors";
 import type { AppendManyResponse__Output } from "./generated/weir/v1/AppendManyResponse";
 import type { AppendResponse__Output } from "./generated/weir/v1/AppendResponse";
 import type { Attempt, Attempts, Nodes } from "./nodes";
@@ -34,17 +35,17 @@ export class Appender {
     const bytes = request.fields.reduce((sum, { name, value }) => sum + name.length + value.length, 0);
     if (bytes > APPEND_BYTES) {
       // Appends are sent in the order of their calls.
-      this.#sendWaiting();
+      this.sendWaiting();
       return this.#sendAlone(request);
     }
     return new Promise((resolve) => {
       const count = this.#waiting.push({ request, resolve });
-      if (count === 1) setImmediate(this.#sendWaiting);
-      if (count === BATCH_APPENDS) this.#sendWaiting();
+      if (count === 1) setImmediate(this.sendWaiting);
+      if (count === BATCH_APPENDS) this.sendWaiting();
     });
   }
 
-  readonly #sendWaiting = (): void => {
+  readonly sendWaiting = (): void => {
     const batch = this.#waiting;
     this.#waiting = [];
     if (batch.length > 1) void this.#sendBatch(batch);
@@ -52,16 +53,20 @@ export class Appender {
   };
 
   async #sendBatch(batch: Waiting[]): Promise<void> {
-    const attempts = { ...this.nodes.attempts(), mayRetry: false };
+    const attempts = { mayHaveHappened: false, mayRetry: false };
     const appends = batch.map((it) => it.request);
-    const response = await this.nodes.call(appendMany(appends), true, attempts).catch(() => undefined);
+    const response = await this.nodes.call(appendMany(appends), true, attempts).catch((error: Partial<WeirError>) => {
+      // A node that stops may send results before its refusal, which says nothing about them.
+      attempts.mayHaveHappened ||= error.reason === "STOPPING";
+      return undefined;
+    });
     for (const [at, { request, resolve }] of batch.entries()) {
       const result = response?.results[at];
       if (result?.appended) {
         resolve(idOf(result.appended.id));
       } else {
         const mayHaveHappened = result ? result.failure?.metadata.outcome !== "NONE" : attempts.mayHaveHappened;
-        resolve(this.#sendAlone(request, { deadline: attempts.deadline, mayHaveHappened, mayRetry: true }));
+        resolve(this.#sendAlone(request, { mayHaveHappened, mayRetry: true }));
       }
     }
   }

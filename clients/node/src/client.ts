@@ -71,6 +71,7 @@ export class Client {
   }
 
   close(): void {
+    this.#appender.sendWaiting();
     this.#nodes.close();
   }
 

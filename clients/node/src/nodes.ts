@@ -26,7 +26,6 @@ export interface Settings {
 
 /** What the attempts of one call share. */
 export interface Attempts {
-  deadline: number;
   mayHaveHappened: boolean;
   mayRetry: boolean;
 }
@@ -79,14 +78,9 @@ export class Nodes {
     this.#connectedAt = performance.now();
   }
 
-  /** For a call that begins now. */
-  attempts(): Attempts {
-    return { deadline: performance.now() + this.timeoutMs, mayHaveHappened: false, mayRetry: true };
-  }
-
   /** Sends a request until a node answers it, or it must not be sent again. */
-  async call<T>(attempt: Attempt<T>, repeatable: boolean, attempts = this.attempts()): Promise<T> {
-    const { deadline } = attempts;
+  async call<T>(attempt: Attempt<T>, repeatable: boolean, attempts: Attempts = { mayHaveHappened: false, mayRetry: true }): Promise<T> {
+    const deadline = performance.now() + this.timeoutMs;
     let limitMs = FIRST_ATTEMPT_MS;
     for (let failures = 0; ; failures++) {
       const node = this.current;

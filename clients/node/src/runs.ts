@@ -1,7 +1,7 @@
 // The handlers that a worker has begun, and the settlements that they need. It does no I/O, and has no timer.
 //
-// An entry that comes again only because this worker was too late is not handled again. Its delivery count is higher then,
-// whereas a redrive or a seek begins at 1.
+// An entry that comes again only because this worker was too late is not handled again. Its delivery count is above 1 then,
+// and not lower than before, whereas a redrive or a seek begins at 1.
 
 import type { Settlement } from "./generated/weir/v1/Settlement";
 import type { SettleResult__Output } from "./generated/weir/v1/SettleResult";
@@ -9,6 +9,9 @@ import { delayed, type Job, Retry, type RetryRules, settlementOf } from "./job";
 
 const SETTLEMENTS_MAX = 1000;
 const UNCONFIRMED_MAX = 10_000;
+
+/** For how long a success is remembered. A later delivery may follow a seek, and a failure at another worker. */
+const UNCONFIRMED_FOR_MS = 600_000;
 
 /** For how long a newer delivery may still be on its way here after an extension was refused. */
 const NEWER_DELIVERY_WITHIN_MS = 250;
@@ -43,8 +46,8 @@ export class Runs {
   extendAt = Infinity;
   /** No handler times out before this. */
   timeoutAt = Infinity;
-  /** The delivery counts of the entries that are handled, by id, until their acknowledgement is confirmed. */
-  readonly #unconfirmed = new Map<string, number>();
+  /** The delivery count and the time of each success, by id, until its acknowledgement is confirmed. */
+  readonly #unconfirmed = new Map<string, { count: number; at: number }>();
 
   constructor(private readonly warn: Warn) {}
 
@@ -55,13 +58,14 @@ export class Runs {
   /** Returns whether the handler must be called: not if one runs for this entry, or has succeeded. */
   take(run: Run): boolean {
     const { job, delivery } = run;
-    const handled = this.#unconfirmed.get(job.id) ?? Infinity;
+    const repeats = (earlier: { count: number }) => delivery.count > 1 && delivery.count >= earlier.count;
+    const success = this.#unconfirmed.get(job.id);
     this.#unconfirmed.delete(job.id);
-    if (handled < delivery.count) {
+    if (success && repeats(success) && performance.now() - success.at < UNCONFIRMED_FOR_MS) {
       this.settle(run, { action: "ACK" });
       return false;
     }
-    const isEarlier = (it: Run) => it.job.id === job.id && it.delivery.count < delivery.count;
+    const isEarlier = (it: Run) => it.job.id === job.id && repeats(it.delivery);
     const earlier = delivery.count > 1 ? [...this.running].find(isEarlier) : undefined;
     if (earlier) {
       // The delivery may have waited for most of its time.
@@ -86,7 +90,7 @@ export class Runs {
     this.ended.push({ run, settlement: { token, ...delayed(outcome, count, rules) } });
     if (outcome.action !== "ACK") return;
     if (this.#unconfirmed.size === UNCONFIRMED_MAX) this.#unconfirmed.delete(this.#unconfirmed.keys().next().value ?? "");
-    this.#unconfirmed.set(run.job.id, count);
+    this.#unconfirmed.set(run.job.id, { count, at: performance.now() });
   }
 
   giveUpLate(now: number, timeoutMs: number): void {

@@ -108,6 +108,7 @@ impl Declaration {
 
     /// Removes finished entries this long after their append, by the stream's retention and
     /// [`Declaration::protect`]. It is refused while another group of the stream lacks that option.
+    /// A later group gets it from [`ConsumerGroup::declare`], but not from [`ConsumerGroup::create`].
     pub fn keep_finished(self, age: Duration) -> Self {
         Self { keep_finished: Some(age), ..self }
     }

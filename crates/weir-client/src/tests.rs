@@ -87,6 +87,16 @@ async fn a_write_that_had_no_effect_is_retried_at_another_node() {
 }
 
 #[tokio::test]
+async fn a_client_with_one_address_connects_anew() {
+    let node = FakeNode::start();
+    // The pauses between these add up to more than `RECONNECT_AFTER`.
+    (0..6).for_each(|_| node.script(Reply::nothing_happened("NO_LEADER")));
+    let client = Client::builder([&node.address]).timeout(STEP_MAX).build().unwrap();
+    client.append(entry(1)).await.unwrap();
+    assert_ne!(node.peers().first(), node.peers().last());
+}
+
+#[tokio::test]
 async fn a_write_that_may_have_happened_is_never_repeated() {
     let one = FakeNode::start();
     let two = FakeNode::start();

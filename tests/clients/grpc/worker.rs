@@ -1,9 +1,9 @@
 //! The Rust program of docs/grpc.md. A test checks that both are the same.
-#![expect(clippy::print_stdout, reason = "the program prints its results")]
+#![expect(clippy::print_stdout, clippy::print_stderr, reason = "the program prints its results")]
 
 use std::time::Duration;
 
-use weir_client::{Append, Client, Entry, Error, Policy, Position, Verdict};
+use weir_client::{Append, Client, Declaration, Entry, Error, Verdict};
 
 async fn bill(order: Entry, deliveries: u64) -> Verdict {
     let item = order.value("item").and_then(|item| str::from_utf8(item).ok()?.parse::<u64>().ok());
@@ -30,9 +30,9 @@ async fn main() -> Result<(), Error> {
     }
     let client = builder.build()?;
     let group = client.group("orders", "billing");
-    let policy = Policy::default().ack_wait(Duration::from_secs(5)).dead_letter(5, "{orders}:dead");
-    if let Err(Error::NotFound(_)) = group.status().await {
-        group.create(policy, Position::Start).await?;
+    let options = Declaration::default().ack_wait(Duration::from_secs(5)).deliveries_max(5);
+    for warning in group.declare(options).await?.warnings {
+        eprintln!("{warning}");
     }
 
     for item in ["7", "10", "poison"] {

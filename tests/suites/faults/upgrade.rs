@@ -5,11 +5,12 @@ mod long;
 use std::path::Path;
 
 use anyhow::{anyhow, ensure};
+use futures::StreamExt;
 use tests::cluster::{Cluster, Options, edit, run};
 use tests::grpc::{self, block_on};
 use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
-use weir_client::Declaration;
+use weir_client::{ConsumerOptions, Declaration, Verdict};
 use weir_proto::v1::FetchRequest;
 use weir_proto::v1::groups_client::GroupsClient;
 
@@ -157,13 +158,14 @@ fn data_backup_and_repository_of_the_fifth_release_are_read_completely() {
     stored.check(&cluster);
     assert_refused_until_finished(&cluster, 0, &OF_FORMAT_14);
     assert_groups_are_declared_in_an_older_format(&cluster);
+    assert_a_call_has_one_last_delivery_at_a_time(&cluster);
     let (done, said) = finish(&cluster);
     assert!(done, "{said}");
     let mut client = cluster.client(0);
     let is_accepted = || client.text(OF_FORMAT_14[0]) == "+OK";
     tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
     client.ask_all(OF_FORMAT_14.map(String::from)).unwrap();
-    client.ask("DEL newest");
+    client.ask("DEL newest {newest}:dead");
     cluster.restart(0).unwrap();
     stored.check(&cluster);
     cluster.wait_equal(HANG_LIMIT).unwrap();
@@ -177,6 +179,30 @@ fn assert_groups_are_declared_in_an_older_format(cluster: &Cluster) {
         drop(group.declare(Declaration::default().deliveries_max(2)).await.unwrap());
         let policy = group.status().await.unwrap().policy.unwrap();
         assert_eq!((policy.protect, policy.dead_letter), (true, Some((2, "{newest}:dead".into()))));
+    });
+}
+
+/// Before format 14, the call itself sees to this.
+fn assert_a_call_has_one_last_delivery_at_a_time(cluster: &Cluster) {
+    let mut redis = cluster.client(1);
+    redis.ask_all((1..=3).map(|ms| format!("XADD newest {ms} f v"))).unwrap();
+    block_on(async {
+        let group = grpc::client(cluster, 0).group("newest", "g");
+        let mut consumer = group.consume(ConsumerOptions::default());
+        let mut next = async || consumer.next().await.unwrap().unwrap();
+        for delivery in [next().await, next().await, next().await] {
+            delivery.settle(Verdict::Retry).await.unwrap();
+        }
+        let first = next().await;
+        // New entries pass those that wait for their last delivery.
+        redis.ask("XADD newest 4 f v");
+        let new = next().await;
+        assert_eq!([first.entry.id.ms, new.entry.id.ms], [1, 4]);
+        first.ack().await.unwrap();
+        let second = next().await;
+        // The call also notices a settlement that went past it.
+        redis.ask("XACK newest g 2-0");
+        assert_eq!([second.entry.id.ms, next().await.entry.id.ms], [2, 3]);
     });
 }
 

@@ -139,30 +139,17 @@ fn a_former_owner_can_not_settle() {
 }
 
 #[test]
-fn a_call_has_one_last_delivery_at_a_time() {
-    let cluster = three_nodes();
-    with_group_in(
-        &cluster,
-        "last",
-        3,
-        patient().dead_letter(2, "{last}:dead"),
-        async |client, group| {
-            let mut consumer = group.consume(credit(10));
+fn entries_that_were_only_given_back_share_their_last_deliveries() {
+    with_group("last", 3, patient().dead_letter(2, "{last}:dead"), async |_, group| {
+        let mut consumer = group.consume(credit(10));
+        for count in [1, 2] {
             let all: Vec<Delivery> = consumer.by_ref().take(3).try_collect().await.unwrap();
             for delivery in all {
+                assert_eq!(delivery.deliveries, count);
                 delivery.settle(Verdict::Retry).await.unwrap();
             }
-            let first = next(&mut consumer, 1, 2).await;
-            // New entries pass those that wait for their last delivery.
-            let added = client.append(numbered("last", 4)).await.unwrap();
-            next(&mut consumer, added.ms, 1).await.ack().await.unwrap();
-            first.ack().await.unwrap();
-            let _second = next(&mut consumer, 2, 2).await;
-            // The call also notices a settlement that went past it.
-            cluster.client(0).ask("XACK last g 2-0");
-            next(&mut consumer, 3, 2).await;
-        },
-    );
+        }
+    });
 }
 
 async fn first_pending(group: &ConsumerGroup) -> PendingEntry {
@@ -205,8 +192,8 @@ fn a_worker_extends_running_handlers_and_waits_for_them_at_shutdown() {
 }
 
 #[test]
-fn handlers_that_panic_or_outlast_the_shutdown_are_retried() {
-    with_group("failing", 1, patient(), async |_, group| {
+fn a_panic_and_a_timeout_use_up_a_delivery_and_a_shutdown_does_not() {
+    with_group("failing", 1, patient().backoff([Duration::ZERO]), async |_, group| {
         let (hangs, mut hanging) = mpsc::unbounded_channel();
         let handler = |_, deliveries| {
             let hangs = hangs.clone();
@@ -217,7 +204,11 @@ fn handlers_that_panic_or_outlast_the_shutdown_are_retried() {
             }
         };
         group.worker().drain_timeout(Duration::ZERO).run(handler, hanging.recv()).await.unwrap();
-        next(&mut group.consume(credit(1)), 1, 3).await;
+        assert_eq!(first_pending(&group).await.deliveries, 1);
+        let worker = group.worker().timeout(Duration::from_millis(1));
+        worker.run(handler, hanging.recv()).await.unwrap();
+        let pending = first_pending(&group).await;
+        assert_eq!(pending.reason.unwrap(), "the handler has taken longer than 1ms");
     });
 }
 

@@ -28,8 +28,8 @@ _APPEND_BYTES = 2048
 @dataclass(slots=True)
 class _Append:
     request: streams_pb2.AppendRequest
-    attempts: Attempts
     id: str | None = None
+    may_have_happened: bool = False
 
 
 class Appender:
@@ -44,7 +44,7 @@ class Appender:
         self._waiting: deque[tuple[list[_Append], Callable[[], object]]] = deque()
 
     def append(self, request: streams_pb2.AppendRequest) -> str:
-        append = _Append(request, self._nodes.attempts())
+        append = _Append(request)
         with self._lock:
             self._callers_count += 1
             is_lone = self._callers_count == 1
@@ -59,7 +59,7 @@ class Appender:
                 self._callers_count -= 1
 
     async def append_async(self, request: streams_pb2.AppendRequest) -> str:
-        append = _Append(request, self._nodes.attempts())
+        append = _Append(request)
         if request.ByteSize() <= _APPEND_BYTES:
             loop = asyncio.get_running_loop()
             turn = self._turns.setdefault(loop, [])
@@ -113,24 +113,28 @@ class Appender:
 
     def _send_batch(self, batch: list[_Append]) -> None:
         request = streams_pb2.AppendManyRequest(appends=[append.request for append in batch])
-        attempts = Attempts(batch[0].attempts.deadline, may_retry=False)
+        attempts = Attempts(may_retry=False)
         try:
             response = self._nodes.call(_append_many, request, repeatable=True, attempts=attempts)
-        except (Error, ValueError):
-            # grpcio raises `ValueError` for a client that is closed.
+        except ValueError:
+            # The client is closed, which each append learns by itself.
+            return
+        except Error as error:
+            # A node that stops may send results before its refusal, which says nothing about them.
             for append in batch:
-                append.attempts.may_have_happened = attempts.may_have_happened
+                append.may_have_happened = attempts.may_have_happened or error.reason == "STOPPING"
             return
         for append, result in zip(batch, response.results, strict=True):
             if result.HasField("appended"):
                 append.id = id_of(result.appended.id)
             else:
-                append.attempts.may_have_happened = result.failure.metadata.get("outcome") != "NONE"
+                append.may_have_happened = result.failure.metadata.get("outcome") != "NONE"
 
     def _send_alone(self, append: _Append) -> str:
         request = append.request
+        attempts = Attempts(may_have_happened=append.may_have_happened)
         try:
-            return id_of(self._nodes.call(lambda node: node.streams.Append, request, repeatable=True, attempts=append.attempts).id)
+            return id_of(self._nodes.call(lambda node: node.streams.Append, request, repeatable=True, attempts=attempts).id)
         except UnknownOutcome as error:
             error.metadata.update(producer=request.producer, request_id=request.request_id)
             raise

@@ -8,6 +8,7 @@ so that the node can commit both at once.
 import math
 import threading
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from queue import Empty, SimpleQueue
 from typing import Any, Protocol
@@ -62,10 +63,17 @@ class Consumer:
             raise RuntimeError("a worker runs only once")
         threading.Thread(target=self._receive, args=[handlers], name="weir-receive", daemon=True).start()
         threading.Thread(target=self._settle, name="weir-settle", daemon=True).start()
+
+        def give_up_late() -> None:
+            with self._changed:
+                if timeout and (count := self._runs.give_up_longer_than(timeout, time.monotonic())):
+                    handlers.replace(count)
+                    self._changed.notify_all()
+
         try:
-            error = self._wait_for_stop(handlers, timeout)
+            error = self._wait_for_stop(give_up_late)
         finally:
-            self._drain(drain_timeout)
+            self._drain(drain_timeout, give_up_late)
         if error:
             raise error
         if count := self._unconfirmed_count():
@@ -80,21 +88,21 @@ class Consumer:
     def _unconfirmed_count(self) -> int:
         return len(self._batch) + len(self._runs.ended)
 
-    def _wait_for_stop(self, handlers: Handlers, timeout: float | None) -> Exception | None:
+    def _wait_for_stop(self, now_and_then: Callable[[], None]) -> Exception | None:
         while True:
             with suppress(Empty):
                 return self._stops.get(timeout=SIGNAL_CHECK_EVERY)
-            with self._changed:
-                if timeout and (count := self._runs.give_up_longer_than(timeout, time.monotonic())):
-                    handlers.replace(count)
-                    self._changed.notify_all()
+            now_and_then()
 
-    def _drain(self, timeout: float) -> None:
+    def _drain(self, timeout: float, now_and_then: Callable[[], None]) -> None:
+        ends_at = time.monotonic() + timeout
         with self._changed:
             self._is_stopping = True
             self._requests.put(groups_pb2.ConsumeRequest(stop=True))
             self._changed.notify_all()
-            self._changed.wait_for(lambda: not self._is_receiving and not self._runs.running, timeout)
+            while (self._is_receiving or self._runs.running) and (left := ends_at - time.monotonic()) > 0:
+                self._changed.wait(min(left, SIGNAL_CHECK_EVERY))
+                now_and_then()
             self._runs.give_up_all()
             self._changed.notify_all()
             self._changed.wait_for(lambda: not (self._unconfirmed_count() and self._is_settling), self._nodes.timeout)

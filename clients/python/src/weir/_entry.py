@@ -57,7 +57,11 @@ class Entry:
 
 
 def entry_of(message: types_pb2.Entry) -> Entry:
-    return Entry(id_of(message.id), tuple((field.name, field.value) for field in message.fields))
+    return Entry(id_of(message.id), fields_of(message))
+
+
+def fields_of(message: types_pb2.Entry) -> tuple[tuple[bytes, bytes], ...]:
+    return tuple([(field.name, field.value) for field in message.fields])
 
 
 def id_of(message: types_pb2.EntryId) -> str:

@@ -94,7 +94,7 @@ class Tasks:
         self._runs[task] = run
         task.add_done_callback(self._end)
         run.cancel = cancel
-        if run.job.lost.is_set():
+        if run.is_lost:
             task.cancel()
 
     async def _handle(self, job: Job) -> None:

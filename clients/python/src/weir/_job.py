@@ -2,8 +2,9 @@
 
 import threading
 from dataclasses import dataclass, field
+from typing import cast
 
-from ._entry import Entry, Seconds, entry_of, ms
+from ._entry import Entry, Seconds, fields_of, id_of, ms
 from .v1 import groups_pb2
 
 # The limits of a node, which would refuse a whole batch of settlements for one above them.
@@ -15,14 +16,29 @@ _RETRY_MS_FIRST = 1000
 _RETRY_MS_MAX = 300_000
 
 
+class _LazyEvent:
+    """The default of `Job.lost`. An event takes as long to make as the rest of a job, so that waits until it is first read."""
+
+    def __get__(self, job: object, _owner: type) -> object:
+        return self if job is None else vars(job).setdefault("lost", threading.Event())
+
+
+_LAZY = cast(threading.Event, _LazyEvent())
+
+
 @dataclass(frozen=True)
 class Job(Entry):
     """An entry that was delivered to this worker."""
 
     deliveries: int = 1
     """The delivery count: 1 the first time."""
-    lost: threading.Event = field(default_factory=threading.Event, repr=False, compare=False)
+    lost: threading.Event = field(default=_LAZY, repr=False, compare=False)
     """Set when the entry is no longer this worker's. Stop then: the handler's outcome has no effect."""
+
+    def __post_init__(self) -> None:
+        # Without a value of its own, the attribute is read through the class, and so through `_LazyEvent`.
+        if self.lost is _LAZY:
+            del vars(self)["lost"]
 
 
 class Retry(Exception):
@@ -51,8 +67,8 @@ def is_failure(error: BaseException | None) -> bool:
 
 
 def job_of(message: groups_pb2.Delivery) -> Job:
-    entry = entry_of(message.entry)
-    return Job(entry.id, entry.fields, message.deliveries)
+    entry = message.entry
+    return Job(id_of(entry.id), fields_of(entry), message.deliveries)
 
 
 def retry_rules_of(response: groups_pb2.ConsumeResponse | groups_pb2.FetchResponse) -> groups_pb2.RetryRules | None:

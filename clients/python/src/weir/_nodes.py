@@ -82,7 +82,6 @@ Method = Callable[[Node], Any]
 class Attempts:
     """What the attempts of one call share."""
 
-    deadline: float
     may_have_happened: bool = False
     may_retry: bool = True
 
@@ -105,10 +104,12 @@ class Nodes:
         self.current = self._all[0]
         self.timeout = timeout
         self._has_answer = False
+        self._is_closed = False
         login = base64.b64encode(f"{user or 'default'}:{password or ''}".encode()).decode()
         self.metadata = (("authorization", f"Basic {login}"),) if user or password else ()
 
     def close(self) -> None:
+        self._is_closed = True
         for node in self._all:
             node.channel.close()
 
@@ -121,18 +122,14 @@ class Nodes:
             log.info("leaving the node %s: %s", node.address, error)
             self.current = self._all[(self._all.index(node) + 1) % len(self._all)]
             # The only address may be that of a load balancer, which gives a new connection to another node.
-            if node is self.current and time.monotonic() - node.connected_at >= _RECONNECT_AFTER:
+            if node is self.current and not self._is_closed and time.monotonic() - node.connected_at >= _RECONNECT_AFTER:
                 node.connect()
         return error
 
-    def attempts(self) -> Attempts:
-        """For a call that begins now."""
-        return Attempts(time.monotonic() + self.timeout)
-
     def call(self, method: Method, request: Message, *, repeatable: bool, attempts: Attempts | None = None) -> Any:  # noqa: ANN401
         """Sends a request until a node answers it, or it must not be sent again."""
-        attempts = attempts or self.attempts()
-        deadline = attempts.deadline
+        attempts = attempts or Attempts()
+        deadline = time.monotonic() + self.timeout
         limit = _FIRST_ATTEMPT
         for pause in pauses():
             node = self.current

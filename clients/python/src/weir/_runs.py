@@ -1,10 +1,11 @@
 """The handlers that a worker has begun, and the settlements that they need. It does no I/O, and has no lock.
 
-An entry that comes again only because this worker was too late is not handled again. Its delivery count is higher then,
-whereas a redrive or a seek begins at 1.
+An entry that comes again only because this worker was too late is not handled again. Its delivery count is above 1 then,
+and not lower than before, whereas a redrive or a seek begins at 1.
 """
 
 import math
+import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -14,6 +15,9 @@ from .v1 import groups_pb2
 
 _SETTLEMENTS_MAX = 1000
 _UNCONFIRMED_MAX = 10_000
+
+# The seconds for which a success is remembered. A later delivery may follow a seek, and a failure at another worker.
+_UNCONFIRMED_FOR = 600
 
 # The seconds for which a newer delivery may still be on its way here after an extension was refused.
 _NEWER_DELIVERY_WITHIN = 0.25
@@ -28,6 +32,9 @@ class Delivery:
     extend_at: float
     was_refused: bool = False
 
+    def repeats(self, earlier_count: int) -> bool:
+        return self.count > 1 and self.count >= earlier_count
+
 
 @dataclass(slots=True, eq=False)
 class Run:
@@ -37,9 +44,11 @@ class Run:
     delivery: Delivery
     """The newest one of its entry."""
     began_at: float
+    is_lost: bool = False
     cancel: Callable[[], object] | None = None
 
     def lose(self) -> None:
+        self.is_lost = True
         self.job.lost.set()
         if self.cancel:
             self.cancel()
@@ -54,8 +63,8 @@ class Runs:
         self.ended: Batch = []
         self.extend_at = math.inf
         """No extension is due before this."""
-        # The delivery counts of the entries that are handled, by id, until their acknowledgement is confirmed.
-        self._unconfirmed: dict[str, int] = {}
+        # The delivery count and the time of each success, by id, until its acknowledgement is confirmed.
+        self._unconfirmed: dict[str, tuple[int, float]] = {}
 
     @property
     def places_count(self) -> int:
@@ -64,7 +73,8 @@ class Runs:
     def take(self, run: Run) -> bool:
         """Returns whether the handler must be called: not if one runs for this entry, or has succeeded."""
         delivery = run.delivery
-        if self._unconfirmed.pop(run.job.id, math.inf) < delivery.count:
+        success = self._unconfirmed.pop(run.job.id, None)
+        if success and delivery.repeats(success[0]) and run.began_at - success[1] < _UNCONFIRMED_FOR:
             self._settle(run, None)
             return False
         if earlier := self._earlier_run(run):
@@ -79,7 +89,7 @@ class Runs:
     def _earlier_run(self, run: Run) -> Run | None:
         if run.delivery.count == 1:
             return None
-        return next((it for it in self.running if it.job.id == run.job.id and it.delivery.count < run.delivery.count), None)
+        return next((it for it in self.running if it.job.id == run.job.id and run.delivery.repeats(it.delivery.count)), None)
 
     def release(self, run: Run) -> None:
         """For a delivery that no handler has begun."""
@@ -91,7 +101,7 @@ class Runs:
             return False
         self.running.remove(run)
         # A handler that was told to stop may have returned early.
-        self._settle(run, Snooze(0) if run.job.lost.is_set() else error)
+        self._settle(run, Snooze(0) if run.is_lost else error)
         return True
 
     def give_up_longer_than(self, limit: float, now: float) -> int:
@@ -118,7 +128,7 @@ class Runs:
         if error is None:
             if len(self._unconfirmed) == _UNCONFIRMED_MAX:
                 del self._unconfirmed[next(iter(self._unconfirmed))]
-            self._unconfirmed[run.job.id] = delivery.count
+            self._unconfirmed[run.job.id] = (delivery.count, time.monotonic())
 
     def next_batch(self, now: float) -> Batch:
         """The extensions that are due, and the settlements that fit beside them."""
@@ -140,7 +150,7 @@ class Runs:
         elif result == groups_pb2.PARKED:
             log.warning("entry %s will not come again: its group has no policy, or no dead-letter stream", run.job.id)
         elif settlement.action != groups_pb2.EXTEND:
-            if not run.job.lost.is_set():
+            if not run.is_lost:
                 log.warning("entry %s was settled or delivered again meanwhile", run.job.id)
         elif run in self.running and settlement.token == run.delivery.token:
             self._note_refused_extension(run, now)

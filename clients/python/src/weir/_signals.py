@@ -1,12 +1,13 @@
 """Stops workers when their process is told to end, and keeps that from the processes that it forks."""
 
 import atexit
+import concurrent.futures.thread  # noqa: F401 - See `_register_at_exit`.
 import os
 import signal
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
 _SIGNALS = (signal.SIGINT, signal.SIGTERM)
@@ -14,29 +15,36 @@ _SIGNALS = (signal.SIGINT, signal.SIGTERM)
 # Signals within these seconds count as one. `timeout` and `npm run` pass on a signal that the whole group has got.
 _SAME_SIGNAL_WITHIN = 1.0
 
+# How to stop each worker on a daemon thread, by the event that is set when it has ended.
+_on_daemon_threads: dict[threading.Event, Callable[[], None]] = {}
+
 
 def stopping_at_end(stop: Callable[[], None]) -> AbstractContextManager[None]:
-    """On the main thread, calls `stop` at SIGTERM or Ctrl-C. Another thread gets no signals, so there it does that at exit."""
-    return _handling.calling(stop) if threading.current_thread() is threading.main_thread() else _calling_at_exit(stop)
+    """On the main thread, calls `stop` at SIGTERM or Ctrl-C. On a daemon thread, it does that at the exit."""
+    thread = threading.current_thread()
+    if thread is threading.main_thread():
+        return _handling.calling(stop)
+    return _calling_at_exit(stop) if thread.daemon else nullcontext()
 
 
 @contextmanager
 def _calling_at_exit(stop: Callable[[], None]) -> Iterator[None]:
     """A server such as gunicorn handles the signals itself, and its exit would kill a daemon thread in the middle of a job."""
-    pid = os.getpid()
     ended = threading.Event()
-
-    def drain() -> None:
-        if os.getpid() == pid:
-            stop()
-            ended.wait()
-
-    atexit.register(drain)
+    _on_daemon_threads[ended] = stop
     try:
         yield
     finally:
-        atexit.unregister(drain)
+        _on_daemon_threads.pop(ended, None)
         ended.set()
+
+
+def _drain_daemon_threads() -> None:
+    workers = dict(_on_daemon_threads)
+    for stop in workers.values():
+        stop()
+    for ended in workers:
+        ended.wait()
 
 
 class _Handling:
@@ -58,7 +66,8 @@ class _Handling:
         try:
             yield
         finally:
-            self._stops.remove(stop)
+            # A forked child has forgotten it.
+            self._stops = [it for it in self._stops if it is not stop]
             if not self._stops:
                 self._restore()
 
@@ -82,9 +91,15 @@ class _Handling:
         signal.pthread_sigmask(signal.SIG_SETMASK, self._forking.mask)
 
     def after_fork_in_child(self) -> None:
+        _on_daemon_threads.clear()
+        self._stops = []
         self._restore()
         self.after_fork()
 
+
+# Handlers may need executors, which shut down before the hooks of `atexit` run. Their own hooks run in reverse order.
+_register_at_exit = getattr(threading, "_register_atexit", atexit.register)
+_register_at_exit(_drain_daemon_threads)
 
 _handling = _Handling()
 if hasattr(os, "register_at_fork"):

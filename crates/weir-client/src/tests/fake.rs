@@ -2,6 +2,7 @@
 //! so that killing it also closes its connections.
 
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -75,6 +76,8 @@ struct Inner {
     names: Vec<Bytes>,
     /// The `authorization` header of each call.
     passwords: Vec<Option<String>>,
+    /// The client's end of the connection of each call.
+    peers: Vec<Option<SocketAddr>>,
     /// The number of `range` calls.
     ranges: usize,
     /// The number of appends in each message of `append_many`.
@@ -177,6 +180,10 @@ impl FakeNode {
         self.with(|inner| inner.passwords.clone())
     }
 
+    pub(super) fn peers(&self) -> Vec<Option<SocketAddr>> {
+        self.with(|inner| inner.peers.clone())
+    }
+
     pub(super) fn batches(&self) -> Vec<usize> {
         self.with(|inner| inner.batches.clone())
     }
@@ -197,15 +204,16 @@ impl Service {
         access(&mut self.inner.lock().unwrap())
     }
 
-    fn record_password<T>(&self, request: &Request<T>) {
+    fn record_caller<T>(&self, request: &Request<T>) {
         let value = request.metadata().get("authorization");
         let password = value.map(|value| value.to_str().unwrap().to_owned());
         self.with(|inner| inner.passwords.push(password));
+        self.with(|inner| inner.peers.push(request.remote_addr()));
     }
 
     /// Gives the scripted reply to a unary call, if there is one.
     async fn scripted<T>(&self, request: &Request<T>) -> Result<(), Status> {
-        self.record_password(request);
+        self.record_caller(request);
         let reply = self.with(|inner| inner.script.pop_front());
         self.received.send_modify(|received| *received += 1);
         match reply {
@@ -295,7 +303,7 @@ impl Streams for Service {
         &self,
         request: Request<Streaming<v1::AppendManyRequest>>,
     ) -> Result<Response<Self::AppendManyStream>, Status> {
-        self.record_password(&request);
+        self.record_caller(&request);
         let service = self.clone();
         let reader = self.clone();
         let mut refused = false;
@@ -325,7 +333,7 @@ impl Streams for Service {
         &self,
         request: Request<v1::RangeRequest>,
     ) -> Result<Response<Self::RangeStream>, Status> {
-        self.record_password(&request);
+        self.record_caller(&request);
         let request = request.into_inner();
         let start = request.start.map_or(1, |id| id.seq);
         let end = request.end.map_or(20, |id| id.seq.min(20));
@@ -368,7 +376,7 @@ impl Streams for Service {
         &self,
         request: Request<v1::TailRequest>,
     ) -> Result<Response<Self::TailStream>, Status> {
-        self.record_password(&request);
+        self.record_caller(&request);
         let first = request.into_inner().after.map_or(10, |after| after.seq);
         let response = move |seq| {
             let id = Some(v1::EntryId { ms: 1, seq });

@@ -1,7 +1,7 @@
 //! `Runs`: the handlers that a worker has begun. It extends their deliveries, and settles them.
 //!
 //! *Invariant:* an entry that comes again only because this worker was too late is not handled again. Its
-//! delivery count is higher then, whereas a redrive or a seek begins at 1.
+//! delivery count is above 1 then, and not lower than before, whereas a redrive or a seek begins at 1.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::replace;
@@ -23,8 +23,8 @@ pub(super) struct Runs {
     running: HashMap<Id, Run>,
     /// No extension is due before this.
     extend_at: Option<Instant>,
-    /// The delivery counts of the entries that are handled, until their acknowledgement is confirmed.
-    unconfirmed: BTreeMap<EntryId, u64>,
+    /// The delivery count and the time of each success, until its acknowledgement is confirmed.
+    unconfirmed: BTreeMap<EntryId, (u64, Instant)>,
     /// Each gives its entry if the acknowledgement has taken effect.
     acknowledgements: FuturesUnordered<BoxFuture<'static, Option<EntryId>>>,
 }
@@ -62,7 +62,9 @@ impl Runs {
         let run = Run { id, deliveries, extend_at: next_extension(&receipt), receipt };
         self.extend_at = self.extend_at.into_iter().chain(run.extend_at).min();
 
-        if self.unconfirmed.remove(&id).is_some_and(|handled| handled < deliveries) {
+        let success = self.unconfirmed.remove(&id);
+        let success = success.filter(|(_, at)| at.elapsed() < limits::UNCONFIRMED_SUCCESS_TIME);
+        if success.is_some_and(|(count, _)| run.repeats(count)) {
             self.settle(run, Verdict::Ack);
         } else if let Some(earlier) = self.earlier_run(&run) {
             // Its token is no longer valid, so this only frees its credit.
@@ -77,7 +79,7 @@ impl Runs {
         if run.deliveries == 1 {
             return None;
         }
-        self.running.values_mut().find(|it| it.id == run.id && it.deliveries < run.deliveries)
+        self.running.values_mut().find(|it| it.id == run.id && run.repeats(it.deliveries))
     }
 
     /// Waits for one event and handles it. Cancelling this loses nothing.
@@ -145,7 +147,7 @@ impl Runs {
                 self.unconfirmed.pop_first();
             }
             let id = run.id;
-            self.unconfirmed.insert(id, run.deliveries);
+            self.unconfirmed.insert(id, (run.deliveries, Instant::now()));
             let confirmed = settling.map(move |result| (result == Ok(Settled::Done)).then_some(id));
             self.acknowledgements.push(confirmed.boxed());
         }
@@ -153,6 +155,10 @@ impl Runs {
 }
 
 impl Run {
+    fn repeats(&self, earlier_deliveries: u64) -> bool {
+        self.deliveries > 1 && self.deliveries >= earlier_deliveries
+    }
+
     /// The delay of a retry in a group without a backoff.
     fn own_delay(&self) -> Option<Duration> {
         self.receipt.retry_rules.filter(|rules| !rules.has_backoff)?;
