@@ -35,17 +35,17 @@ export class Appender {
     const bytes = request.fields.reduce((sum, { name, value }) => sum + name.length + value.length, 0);
     if (bytes > APPEND_BYTES) {
       // Appends are sent in the order of their calls.
-      this.sendWaiting();
+      this.#sendWaiting();
       return this.#sendAlone(request);
     }
     return new Promise((resolve) => {
       const count = this.#waiting.push({ request, resolve });
-      if (count === 1) setImmediate(this.sendWaiting);
-      if (count === BATCH_APPENDS) this.sendWaiting();
+      if (count === 1) setImmediate(this.#sendWaiting);
+      if (count === BATCH_APPENDS) this.#sendWaiting();
     });
   }
 
-  readonly sendWaiting = (): void => {
+  readonly #sendWaiting = (): void => {
     const batch = this.#waiting;
     this.#waiting = [];
     if (batch.length > 1) void this.#sendBatch(batch);

@@ -71,7 +71,6 @@ export class Client {
   }
 
   close(): void {
-    this.#appender.sendWaiting();
     this.#nodes.close();
   }
 

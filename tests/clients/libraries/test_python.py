@@ -4,6 +4,8 @@ import asyncio
 import multiprocessing
 import signal
 import socket
+import subprocess
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -214,6 +216,25 @@ def test_a_child_process_has_the_usual_signals(weir_client: weir.Client) -> None
     weir_client.append("jobs", {"n": 1})
     weir_client.group("jobs", "g").declare().worker(handle).run()
     assert codes == [-signal.SIGTERM]
+
+
+def test_a_worker_on_a_daemon_thread_drains_at_exit_and_can_still_use_executors(
+    weir_client: weir.Client, weir_server: weir.testing.Server
+) -> None:
+    program = f"""
+import asyncio, threading, weir
+began = threading.Event()
+async def handle(job):
+    began.set()
+    await asyncio.sleep(0.3)
+    await asyncio.to_thread(print, "done")
+threading.Thread(target=weir.Client({weir_server.grpc!r}).group("jobs", "g").worker(handle).run, daemon=True).start()
+began.wait()
+"""
+    group = weir_client.group("jobs", "g").declare()
+    weir_client.append("jobs", {"n": 1})
+    assert subprocess.check_output([sys.executable, "-c", program]) == b"done\n"
+    assert group.depth() == (0, 0, 0)
 
 
 def test_loopback_bypasses_a_proxy_and_an_error_names_it(weir_server: weir.testing.Server, monkeypatch: pytest.MonkeyPatch) -> None:
