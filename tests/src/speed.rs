@@ -10,6 +10,7 @@ pub mod cycle;
 mod events;
 pub mod groups;
 pub mod history;
+pub mod libraries;
 pub mod long_stream;
 pub mod measured;
 pub mod production;

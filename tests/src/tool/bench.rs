@@ -13,8 +13,8 @@ use tests::compared::redis::Redis;
 use tests::speed::history::{self, History, Kind};
 use tests::speed::side::Wait;
 use tests::speed::{
-    Plan, Side, Table, chart, commands, comparison, conditions, cycle, groups, long_stream,
-    production, queue, range, tell, volume, wake,
+    Plan, Side, Table, chart, commands, comparison, conditions, cycle, groups, libraries,
+    long_stream, production, queue, range, tell, volume, wake,
 };
 
 /// Compare Weir with Redis: appends, queue cycles, wake-ups, ranges, many groups, and every stream command
@@ -24,7 +24,7 @@ use tests::speed::{
 /// JetStream and etcd, which take part in the comparison of appends, as does Redis with `WAITAOF`. Progress goes to stderr, tables to stdout.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// What to measure, separated by commas [default: all but history and volume]
+    /// What to measure, separated by commas [default: all but history, volume and libraries]
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<What>,
     /// Measure only commands with these prefixes, such as XINFO, separated by commas
@@ -99,6 +99,8 @@ enum What {
     Cycle,
     /// Four consumers that take and settle batches of 100, over RESP and gRPC, with and without a policy.
     Queue,
+    /// The libraries for Python and Node.js beside Redis clients and BullMQ, with 100 jobs for each of --turns.
+    Libraries,
     /// Time until a blocked reader has a new entry.
     Wake,
     /// Ranges of 100 entries.
@@ -122,8 +124,8 @@ enum What {
 impl Arguments {
     fn wants(&self, what: What) -> bool {
         match self.only.as_slice() {
-            // They take gigabytes of disk.
-            [] => !matches!(what, What::History | What::Volume),
+            // They take gigabytes of disk, or need Python and Node.js.
+            [] => !matches!(what, What::History | What::Volume | What::Libraries),
             only => only.contains(&what),
         }
     }
@@ -176,6 +178,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             What::Steady => conditions::steady(&plan)?,
             What::Cycle => cycle::run(&plan)?,
             What::Queue => queue::run(&plan, &cluster)?,
+            What::Libraries => libraries::run(&plan, &cluster, redis.as_ref())?,
             What::Tls => production::tls(&plan)?,
             What::Backup => production::backup(&plan)?,
             What::Wake => wake::run(&plan)?,

@@ -1,0 +1,111 @@
+//! Weir's libraries beside Redis clients on the same cluster, and beside BullMQ on Redis. Each is one process,
+//! with 64 appends in progress or 64 handlers that do nothing.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, ensure};
+
+use super::table::{rate, ratio};
+use super::{Plan, Table, tell};
+use crate::cluster::Cluster;
+use crate::compared::redis::Redis;
+use crate::shell::clients_dir;
+
+/// The jobs of one run, for each turn of the plan.
+const JOBS_PER_TURN: usize = 100;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Language {
+    Node,
+    Python,
+}
+
+struct Runner {
+    language: Language,
+    /// As the programs of the race name it.
+    client: &'static str,
+    address: String,
+}
+
+/// Installs the libraries, and measures each in every round.
+///
+/// # Errors
+/// A library can't be installed, or its program has failed.
+pub fn run(plan: &Plan<'_>, cluster: &Cluster, redis: Option<&Redis>) -> anyhow::Result<Table> {
+    output_of(Command::new(source("install-race")).arg(clients_dir()))?;
+    let node = &cluster.nodes[cluster.leader_of_most().context("the cluster has no leader")?];
+    let runner = |language, client, address| Runner { language, client, address };
+    let mut runners = vec![
+        runner(Language::Node, "weir", node.grpc()),
+        runner(Language::Node, "ioredis", node.resp()),
+    ];
+    runners.extend(redis.map(|redis| runner(Language::Node, "bullmq", redis.primary())));
+    runners.push(runner(Language::Python, "weir", node.grpc()));
+    runners.push(runner(Language::Python, "redis-py", node.resp()));
+
+    let mut rounds = vec![Vec::new(); runners.len()];
+    for round in 1..=plan.rounds {
+        for (at, runner) in runners.iter().enumerate() {
+            tell(&format!("libraries, round {round} of {}: {}", plan.rounds, runner.name()));
+            plan.settle();
+            rounds[at]
+                .push(runner.race(&format!("race-{round}-{at}"), plan.turns * JOBS_PER_TURN)?);
+        }
+    }
+
+    let columns =
+        ["client", "appends/s", "jobs/s", "Weir's appends to these", "Weir's jobs to these"];
+    let mut table = Table::new("Libraries, with 64 appends or handlers at a time", &columns);
+    // In each language, Weir's library comes first.
+    let mut of_weir = [None; 2];
+    for (runner, rounds) in runners.iter().zip(&rounds) {
+        let medians = [0, 1].map(|at| median(rounds.iter().map(|rates| rates[at]).collect()));
+        if runner.client == "weir" {
+            of_weir = medians;
+        }
+        let ratios = [0, 1].map(|at| ratio(of_weir[at], medians[at]));
+        table
+            .rows
+            .push([runner.name()].into_iter().chain(medians.map(rate)).chain(ratios).collect());
+    }
+    Ok(table)
+}
+
+impl Runner {
+    fn name(&self) -> String {
+        match self.language {
+            Language::Node => format!("Node.js, {}", self.client),
+            Language::Python => format!("Python, {}", self.client),
+        }
+    }
+
+    /// The rates of appending and of working.
+    fn race(&self, queue: &str, jobs: usize) -> anyhow::Result<[f64; 2]> {
+        let installed = clients_dir().join("race");
+        let (program, file) = match self.language {
+            Language::Node => (PathBuf::from("node"), "race.cjs"),
+            Language::Python => (installed.join("bin/python"), "race.py"),
+        };
+        let mut command = Command::new(program);
+        command.arg(source(file)).args([self.client, &self.address, queue, &jobs.to_string()]);
+        let printed = output_of(command.env("NODE_PATH", installed.join("node_modules")))?;
+        let (appending, working) = printed.trim().split_once(' ').context("it printed no rates")?;
+        Ok([appending.parse()?, working.parse()?])
+    }
+}
+
+fn source(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/libraries").join(name)
+}
+
+fn output_of(command: &mut Command) -> anyhow::Result<String> {
+    let output = command.output().with_context(|| format!("cannot run {command:?}"))?;
+    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+fn median(mut rates: Vec<f64>) -> Option<f64> {
+    rates.sort_by(f64::total_cmp);
+    rates.get(rates.len() / 2).copied()
+}
