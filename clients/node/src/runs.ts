@@ -10,7 +10,7 @@ import { delayed, type Job, Retry, type RetryRules, settlementOf } from "./job";
 const SETTLEMENTS_MAX = 1000;
 const UNCONFIRMED_MAX = 10_000;
 
-/** For how long a success is remembered. A later delivery may follow a seek, and a failure at another worker. */
+/** For how long a handled entry is remembered. Later it is handled anew, since an operator may have moved the group back. */
 const UNCONFIRMED_FOR_MS = 600_000;
 
 /** For how long a newer delivery may still be on its way here after an extension was refused. */

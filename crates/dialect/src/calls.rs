@@ -10,7 +10,7 @@ use streams::reply::{Entry, Reply};
 use streams::scripting::Script;
 use streams::{Call, Dialect};
 
-use crate::commands::{publish, xgroup_policy, xnack, xschedule};
+use crate::commands::{publish, xgroup_pause, xgroup_policy, xnack, xschedule};
 use crate::protocol::arguments::{Args, integer};
 use crate::protocol::callable;
 use crate::protocol::entry_size::check_entry_size;
@@ -84,6 +84,9 @@ fn step_of(
     bytes_max: usize,
 ) -> Result<Step, SyntaxError> {
     Ok(match parser {
+        Parser::Read(_) if spec.name == "HOLDS" => {
+            Step::Query(xgroup_pause::holds_in(script.edition, words)?)
+        }
         Parser::Read(parse) => Step::Query(parse(words)?),
         Parser::ReadStreams(parse) => Step::Query(parse(words)?.0),
         Parser::ReadGroup(parse) => Step::Command(Command::ReadGroup(parse(words)?.0)),

@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
@@ -19,6 +19,8 @@ use tokio::time::Sleep;
 use tonic::transport::server::Connected;
 use tracing::warn;
 
+use super::cut_off::CutOff;
+use super::go_away::GoAway;
 use super::limits::{FIRST_BYTE_TIMEOUT, RECEIVING_BYTES_MAX, WAITING_CALLS_MAX};
 
 /// The pause after a failed `accept`. Usually no file descriptor is left, and an immediate retry
@@ -30,13 +32,14 @@ pub(super) fn incoming(
     listener: TcpListener,
     connections_max: usize,
     tls: Policy,
+    cut_off: CutOff,
 ) -> impl Stream<Item = io::Result<Connection>> {
     let places = Arc::new(Semaphore::new(connections_max));
     let sockets = futures::stream::unfold((listener, places), |(listener, places)| async move {
         Some((next(&listener, &places).await, (listener, places)))
     });
-    let handshakes =
-        sockets.map(move |(socket, place)| Connection::open(socket, place, tls.clone()));
+    let handshakes = sockets
+        .map(move |(socket, place)| Connection::open(socket, place, tls.clone(), cut_off.clone()));
     // The places limit the handshakes.
     handshakes.buffer_unordered(usize::MAX).filter_map(|opened| async {
         match opened {
@@ -74,20 +77,27 @@ async fn next(
 pub(super) struct Connection {
     stream: tls::Stream,
     linger: Linger,
+    go_away: GoAway,
     /// When the client must have sent its first byte; `None` once it has.
     first_byte_deadline: Option<Pin<Box<Sleep>>>,
     _place: OwnedSemaphorePermit,
 }
 
 impl Connection {
-    async fn open(stream: TcpStream, place: OwnedSemaphorePermit, tls: Policy) -> io::Result<Self> {
+    async fn open(
+        stream: TcpStream,
+        place: OwnedSemaphorePermit,
+        tls: Policy,
+        cut_off: CutOff,
+    ) -> io::Result<Self> {
         if let Err(error) = stream.set_nodelay(true) {
             warn!(%error, "cannot set TCP_NODELAY");
         }
         let first_byte_deadline = Some(Box::pin(tokio::time::sleep(FIRST_BYTE_TIMEOUT)));
         let stream =
             tokio::time::timeout(FIRST_BYTE_TIMEOUT, tls.accept(stream, Protocol::Grpc)).await??;
-        Ok(Self { stream, linger: Linger::default(), first_byte_deadline, _place: place })
+        let go_away = GoAway::new(cut_off);
+        Ok(Self { stream, linger: Linger::default(), go_away, first_byte_deadline, _place: place })
     }
 }
 
@@ -124,7 +134,7 @@ impl AsyncRead for Connection {
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         match &mut self.first_byte_deadline {
             Some(deadline) if read.is_pending() => {
-                std::task::ready!(deadline.as_mut().poll(context));
+                ready!(deadline.as_mut().poll(context));
                 Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
             }
             _ => {
@@ -137,11 +147,11 @@ impl AsyncRead for Connection {
 
 impl AsyncWrite for Connection {
     fn poll_write(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
+        self.poll_write_vectored(context, &[io::IoSlice::new(bytes)])
     }
 
     fn poll_write_vectored(
@@ -149,7 +159,9 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
+        let Self { stream, go_away, .. } = &mut *self;
+        ready!(go_away.poll_write(stream, context))?;
+        Pin::new(stream).poll_write_vectored(context, slices)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -157,7 +169,10 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
+        let Self { stream, go_away, .. } = &mut *self;
+        go_away.check();
+        ready!(go_away.poll_write(stream, context))?;
+        Pin::new(stream).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

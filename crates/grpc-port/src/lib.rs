@@ -56,7 +56,6 @@ use weir_proto::v1;
 
 use cluster::ClusterService;
 use cut_off::CutOff;
-use go_away::GoAway;
 pub use groups::GroupsService;
 pub use lobby::NOT_ENROLLED;
 pub use lobby::serve_lobby;
@@ -89,9 +88,9 @@ pub async fn serve(
     stopping: CancellationToken,
 ) -> Result<(), Error> {
     let cut_off = CutOff::default();
-    let wrap = |connection| authority::AnyAuthority::new(GoAway::new(connection, cut_off.clone()));
-    let incoming = accept::incoming(listener, options.connections_max, options.tls.clone())
-        .map(|connection| connection.map(wrap));
+    let tls = options.tls.clone();
+    let incoming = accept::incoming(listener, options.connections_max, tls, cut_off.clone())
+        .map(|connection| connection.map(authority::AnyAuthority::new));
     let routes = routes(Arc::clone(&shards), members, &options, stopping.clone(), cut_off.clone())?;
     // The deadline counts from here. Layers inside the router run only when the call gets its turn.
     let router = limits::apply(Server::builder())

@@ -11,6 +11,7 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use transport::enrolment::Obstacle;
 
+use super::cut_off::CutOff;
 use super::{Error, accept, authority, limits};
 
 /// The reason of the refusal. Its metadata has `cause` and `next_step`.
@@ -26,7 +27,7 @@ pub async fn serve_lobby(
     obstacle: watch::Receiver<Option<Obstacle>>,
     stopping: CancellationToken,
 ) -> Result<(), Error> {
-    let incoming = accept::incoming(listener, CONNECTIONS_MAX, tls)
+    let incoming = accept::incoming(listener, CONNECTIONS_MAX, tls, CutOff::default())
         .map(|connection| connection.map(authority::AnyAuthority::new));
     let refuse = move || {
         let status = Status::from(refusal(obstacle.borrow().clone()));

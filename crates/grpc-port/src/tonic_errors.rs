@@ -96,7 +96,7 @@ pub(super) fn translated(status: &Status) -> Option<CallFailure> {
 fn entries_too_big(entry_bytes_max: usize) -> CallFailure {
     let message = format!(
         "the request is too large: an entry may have at most {entry_bytes_max} bytes \
-         (`entry_bytes_max`), and all entries of a request together little more"
+         (`entry_bytes_max`), and all entries of a request together may exceed that only slightly"
     );
     CallFailure::invalid(TOO_BIG, message)
 }

@@ -233,6 +233,14 @@ impl From<Rejection> for CallFailure {
     }
 }
 
+/// Turns the failure for a missing stream or group into `None`.
+pub(crate) fn if_found<T>(outcome: Result<T, CallFailure>) -> Result<Option<T>, CallFailure> {
+    match outcome {
+        Err(failure) if failure.code() == NotFound => Ok(None),
+        outcome => outcome.map(Some),
+    }
+}
+
 /// The part of a name that a message has. gRPC sends it in a header, whose size clients limit.
 pub(crate) fn name_shown(name: &[u8]) -> Cow<'_, str> {
     const BYTES_MAX: usize = 128;

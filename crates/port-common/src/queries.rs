@@ -135,7 +135,10 @@ impl Backend {
         if !self.shards.format().has(Feature::Controls) {
             return Ok(Holds::default());
         }
-        match self.read(Query::Holds { key: key.clone(), group: group.clone(), keys_max }).await? {
+        let lists_largest = self.shards.format().has(Feature::RulesV14);
+        let query =
+            Query::Holds { key: key.clone(), group: group.clone(), keys_max, lists_largest };
+        match self.read(query).await? {
             Reply::Holds(holds) => Ok(holds),
             _ => Err(CallFailure::unexpected_reply("the holds of a group")),
         }

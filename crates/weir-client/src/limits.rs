@@ -91,7 +91,8 @@ pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
 /// The most entries that a worker remembers as handled although their acknowledgement is unconfirmed.
 pub const UNCONFIRMED_SUCCESSES: usize = 10_000;
 
-/// For how long it remembers them. A later delivery may follow a seek, and a failure at another worker.
+/// For how long a worker remembers a handled entry. Later it is handled anew, since an operator may have
+/// moved the group back.
 pub const UNCONFIRMED_SUCCESS_TIME: Duration = Duration::from_secs(600);
 
 /// How long a client with one address keeps a new connection whose calls fail. A load balancer may give

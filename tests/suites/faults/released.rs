@@ -79,11 +79,7 @@ fn reply_to(client: &mut Client, name: &str) -> Json {
             Json::from([elements, call(client, &[b"PEXPIRETIME", &key])])
         }
         b"policy" => call(client, &[b"XGROUP", b"GETPOLICY", &key, &words[2]]),
-        b"holds" => {
-            let all = call(client, &[b"XGROUP", b"HOLDS", &key, &words[2]]);
-            let is_released = |pair: &&[Json]| pair[0] != "largest";
-            all.as_array().unwrap().chunks(2).filter(is_released).flatten().cloned().collect()
-        }
+        b"holds" => call(client, &[b"XGROUP", b"HOLDS", &key, &words[2]]),
         b"reasons" => call(client, &[b"XGROUP", b"REASONS", &key, &words[2]]),
         b"scheduled" => call(client, &[b"XSCHEDULED", &key, b"COUNT", b"1000"]),
         b"defaults" => call(client, &[b"XDEFAULTS", b"LIST"]),

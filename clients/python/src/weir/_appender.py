@@ -15,7 +15,7 @@ from typing import Any
 
 from ._entry import id_of
 from ._errors import Error, UnknownOutcome
-from ._nodes import Attempts, Node, Nodes
+from ._nodes import Attempts, Node, Nodes, log
 from .v1 import streams_pb2
 
 # One batch is prepared while the other one is at the node. More would only make them smaller.
@@ -107,7 +107,14 @@ class Appender:
                     return
             appends = [append for some, _ in taken for append in some]
             for first in range(0, len(appends), _BATCH_APPENDS):
-                self._send_batch(appends[first : first + _BATCH_APPENDS])
+                batch = appends[first : first + _BATCH_APPENDS]
+                try:
+                    self._send_batch(batch)
+                except Exception:
+                    # The callers wait for this thread. Each sends its append again, and gets its own error.
+                    log.exception("a batch of appends has failed unexpectedly")
+                    for append in batch:
+                        append.may_have_happened = True
             for _, on_tried in taken:
                 on_tried()
 

@@ -88,13 +88,13 @@ class Consumer:
     def _unconfirmed_count(self) -> int:
         return len(self._batch) + len(self._runs.ended)
 
-    def _wait_for_stop(self, now_and_then: Callable[[], None]) -> Exception | None:
+    def _wait_for_stop(self, on_tick: Callable[[], None]) -> Exception | None:
         while True:
             with suppress(Empty):
                 return self._stops.get(timeout=SIGNAL_CHECK_EVERY)
-            now_and_then()
+            on_tick()
 
-    def _drain(self, timeout: float, now_and_then: Callable[[], None]) -> None:
+    def _drain(self, timeout: float, on_tick: Callable[[], None]) -> None:
         ends_at = time.monotonic() + timeout
         with self._changed:
             self._is_stopping = True
@@ -102,7 +102,7 @@ class Consumer:
             self._changed.notify_all()
             while (self._is_receiving or self._runs.running) and (left := ends_at - time.monotonic()) > 0:
                 self._changed.wait(min(left, SIGNAL_CHECK_EVERY))
-                now_and_then()
+                on_tick()
             self._runs.give_up_all()
             self._changed.notify_all()
             self._changed.wait_for(lambda: not (self._unconfirmed_count() and self._is_settling), self._nodes.timeout)

@@ -16,7 +16,7 @@ from .v1 import groups_pb2
 _SETTLEMENTS_MAX = 1000
 _UNCONFIRMED_MAX = 10_000
 
-# The seconds for which a success is remembered. A later delivery may follow a seek, and a failure at another worker.
+# The seconds for which a handled entry is remembered. Later it is handled anew, since an operator may have moved the group back.
 _UNCONFIRMED_FOR = 600
 
 # The seconds for which a newer delivery may still be on its way here after an extension was refused.

@@ -5,6 +5,7 @@ use streams::command::Command;
 use streams::controls::Pause;
 use streams::limits::HOLDS_KEYS_MAX;
 use streams::query::Query;
+use streams::scripting::Edition;
 
 use super::xgroup_policy::{between, milliseconds};
 use crate::protocol::arguments::{Args, is_word};
@@ -28,7 +29,8 @@ pub(crate) static RESUME: Doc = Doc {
 
 pub(crate) static HOLDS: Doc = Doc {
     summary: "Returns what holds a group back: its pause, the number of entries that are blocked by \
-              ORDERBY, and the keys that block most, each with its pending entry and its count.",
+              ORDERBY, and the keys that block most, each with its pending entry and its count. \
+              LARGEST adds the keys of FAIRBY with the most blocked entries.",
     group: DocGroup::Stream,
     since: ONLY_WEIR,
     complexity: "O(N) in the number of keys that block entries",
@@ -50,10 +52,21 @@ pub(crate) fn resume(args: Args<'_>) -> Result<Command, SyntaxError> {
 }
 
 pub(crate) fn holds(args: Args<'_>) -> Result<Query, SyntaxError> {
-    let keys_max = match &args[4..] {
+    holds_in(Edition::NEWEST, args)
+}
+
+/// XGROUP HOLDS as scripts of an edition know it.
+pub(crate) fn holds_in(edition: Edition, args: Args<'_>) -> Result<Query, SyntaxError> {
+    let (options, lists_largest) = match &args[4..] {
+        [options @ .., last] if edition >= Edition::Fourth && is_word(last, "LARGEST") => {
+            (options, true)
+        }
+        options => (options, false),
+    };
+    let keys_max = match options {
         [] => KEYS_DEFAULT,
         [option, count] if is_word(option, "COUNT") => between("COUNT", 0, HOLDS_KEYS_MAX, count)?,
         _ => return Err(SyntaxError::Syntax),
     };
-    Ok(Query::Holds { key: args[2].clone(), group: args[3].clone(), keys_max })
+    Ok(Query::Holds { key: args[2].clone(), group: args[3].clone(), keys_max, lists_largest })
 }

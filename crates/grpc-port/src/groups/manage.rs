@@ -5,7 +5,7 @@ use port_common::failure::CallFailure;
 use port_common::group::GroupCall;
 use port_common::group::declare::{Declaration, Declared};
 use streams::command::{Command, GroupStart};
-use streams::policy::{Policy, PolicyPatch};
+use streams::policy::PolicyPatch;
 use weir_proto::v1;
 use weir_proto::v1::update_group_request::Change;
 
@@ -46,29 +46,21 @@ pub(super) async fn update(
         Some(Change::Patch(listed)) if listed.options.is_empty() => {
             return Err(CallFailure::invalid("NO_CHANGE", "`options` names no option"));
         }
-        Some(Change::Patch(listed)) => patching(&call, policy::listed(listed)?),
-        Some(Change::RemovePolicy(true)) => set_policy(&call, None),
+        Some(Change::Patch(listed)) => call.patch_command(policy::listed(listed)?),
+        Some(Change::RemovePolicy(true)) => call.policy_command(None),
         _ => return Err(CallFailure::invalid("NO_CHANGE", "set `policy` or `remove_policy`")),
     };
     call.backend.write(command, call.deadline).await?;
     Ok(v1::UpdateGroupResponse {})
 }
 
-fn set_policy(call: &GroupCall, policy: Option<Box<Policy>>) -> Command {
-    Command::SetPolicy { key: call.key.clone(), group: call.group.clone(), policy }
-}
-
-fn patching(call: &GroupCall, patch: PolicyPatch) -> Command {
-    Command::UpdatePolicy { key: call.key.clone(), group: call.group.clone(), patch: patch.into() }
-}
-
 /// The command for a stated policy. A cluster whose format is too old for the patch gets the older
 /// command, if the group has nothing to keep.
 async fn updating(call: &GroupCall, patch: PolicyPatch) -> Result<Command, CallFailure> {
     if patch.keeps_nothing() || !may_keep_options(call, &patch).await? {
-        return Ok(set_policy(call, Some(patch.values().clone().into())));
+        return Ok(call.policy_command(Some(patch.values().clone())));
     }
-    Ok(patching(call, patch))
+    Ok(call.patch_command(patch))
 }
 
 /// A node may learn of a new format after another has set its options. Its command is then refused,

@@ -1,6 +1,8 @@
 //! What every call about a group has.
 
 use bytes::Bytes;
+use streams::command::{Command, GroupStart};
+use streams::policy::{Policy, PolicyPatch};
 use streams::reply::GroupStatus;
 
 use crate::backend::Backend;
@@ -20,5 +22,28 @@ impl GroupCall {
     /// The group's policy and state. Fails if it doesn't exist.
     pub async fn status(&self) -> Result<GroupStatus, CallFailure> {
         self.backend.group(&self.key, &self.group).await
+    }
+}
+
+/// The commands that create the group, or change its policy.
+impl GroupCall {
+    pub(super) fn ensure_command(&self, policy: Policy, start: GroupStart) -> Command {
+        let key = self.key.clone();
+        let group = self.group.clone();
+        Command::GroupEnsure { key, group, start, policy: policy.into() }
+    }
+
+    /// The command that replaces the whole policy, or removes it.
+    pub fn policy_command(&self, policy: Option<Policy>) -> Command {
+        let key = self.key.clone();
+        let group = self.group.clone();
+        Command::SetPolicy { key, group, policy: policy.map(Box::new) }
+    }
+
+    /// The command that changes some options of the policy, and keeps the others.
+    pub fn patch_command(&self, patch: PolicyPatch) -> Command {
+        let key = self.key.clone();
+        let group = self.group.clone();
+        Command::UpdatePolicy { key, group, patch: patch.into() }
     }
 }

@@ -1,10 +1,10 @@
 //! Creating a group, which every worker may ask for at each start.
 
-use streams::command::{Command, GroupStart};
+use streams::command::GroupStart;
 use streams::policy::{Policy, PolicyPatch};
 
 use super::call::GroupCall;
-use crate::failure::{CallFailure, Code};
+use crate::failure::{CallFailure, Code, if_found};
 use crate::policy;
 
 /// Without a limit, the entries of a lost response would stay pending for ever.
@@ -25,14 +25,12 @@ impl GroupCall {
         requested: &PolicyPatch,
         start: GroupStart,
     ) -> Result<bool, CallFailure> {
-        let policy = Box::new(requested.values().clone());
+        let policy = requested.values().clone();
         // Workers state their policy at each start, also those whose user may only consume.
         if !self.backend.permit.may_set_policy(&self.key, &policy) && self.has(requested).await? {
             return Ok(false);
         }
-        let key = self.key.clone();
-        let group = self.group.clone();
-        let ensure = Command::GroupEnsure { key, group, start, policy };
+        let ensure = self.ensure_command(policy, start);
         let exists = match self.backend.count(ensure, self.deadline).await {
             Ok(count) => return Ok(count > 0),
             Err(failure) if failure.code() == Code::AlreadyExists => failure,
@@ -48,10 +46,7 @@ impl GroupCall {
 
     /// Whether the group exists with this policy.
     async fn has(&self, requested: &PolicyPatch) -> Result<bool, CallFailure> {
-        match self.status().await {
-            Ok(status) => Ok(difference(requested, status.policy).is_none()),
-            Err(failure) if failure.code() == Code::NotFound => Ok(false),
-            Err(failure) => Err(failure),
-        }
+        let status = if_found(self.status().await)?;
+        Ok(status.is_some_and(|status| difference(requested, status.policy).is_none()))
     }
 }

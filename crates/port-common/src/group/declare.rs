@@ -11,7 +11,7 @@ use streams::policy::{Policy, PolicyOption, PolicyPatch, Retention, Value};
 use super::call::GroupCall;
 use super::create::ACK_WAIT_MS_DEFAULT;
 use crate::backend::{Answer, Backend};
-use crate::failure::{CallFailure, Code, name_shown};
+use crate::failure::{CallFailure, Code, if_found, name_shown};
 use crate::limits::ITEMS_MAX;
 use crate::policy::difference;
 use crate::rights::Operation;
@@ -30,11 +30,12 @@ pub struct Declared {
     pub warnings: Vec<String>,
 }
 
-/// The reasons for which a new group does without a dead-letter stream that nobody has asked for.
+/// A new group gets a dead-letter stream by default. If that is refused for one of these reasons, the
+/// group is created without one.
 const NO_DEAD_LETTER_STREAM: [&str; 3] =
     ["FORMAT_TOO_OLD", "NO_PERMISSION", "DEAD_LETTER_ELSEWHERE"];
 
-const REJECTED_STAY: &str = "it has no dead-letter stream, so rejected entries stay pending";
+const REJECTED_STAY: &str = "the group has no dead-letter stream, so rejected entries stay pending";
 
 impl GroupCall {
     pub async fn declare(&self, declaration: Declaration) -> Result<Declared, CallFailure> {
@@ -117,7 +118,7 @@ impl GroupCall {
         retention: Retention,
         warnings: &mut Vec<String>,
     ) -> Result<bool, CallFailure> {
-        let base = Policy { protect: retention != Retention::default(), ..first_policy() };
+        let base = Policy { protect: retention.is_set(), ..first_policy() };
         let needed = patched(&self.key, &base, patch);
         let is_new = self.ensure_with_dead_letters(needed, patch, start, warnings).await?;
         if is_new && !patch.names(PolicyOption::Protect) && self.retention().await? != retention {
@@ -147,9 +148,7 @@ impl GroupCall {
     }
 
     async fn ensure(&self, policy: Policy, start: GroupStart) -> Result<bool, CallFailure> {
-        let key = self.key.clone();
-        let group = self.group.clone();
-        let command = Command::GroupEnsure { key, group, start, policy: policy.into() };
+        let command = self.ensure_command(policy, start);
         match self.backend_for(Operation::CreateGroup).count(command, self.deadline).await {
             Err(failure) if failure.code() == Code::AlreadyExists => Ok(false),
             outcome => outcome.map(|count| count > 0),
@@ -164,13 +163,10 @@ impl GroupCall {
             return Ok(wanted);
         }
         let present = present.unwrap_or_default();
-        let key = self.key.clone();
-        let group = self.group.clone();
         let command = if self.backend.shards.format().has(Feature::PolicyPatches) {
-            let patch = PolicyPatch::of(&wanted, |it| wanted.get(it) != present.get(it));
-            Command::UpdatePolicy { key, group, patch: patch.into() }
+            self.patch_command(PolicyPatch::of(&wanted, |it| wanted.get(it) != present.get(it)))
         } else {
-            Command::SetPolicy { key, group, policy: Some(wanted.clone().into()) }
+            self.policy_command(Some(wanted.clone()))
         };
         match self.write_as(Operation::SetPolicy, command).await {
             Err(failure) if failure.code() == Code::PermissionDenied => {
@@ -189,13 +185,6 @@ impl GroupCall {
     }
 }
 
-fn if_found<T>(outcome: Result<T, CallFailure>) -> Result<Option<T>, CallFailure> {
-    match outcome {
-        Err(failure) if failure.code() == Code::NotFound => Ok(None),
-        outcome => outcome.map(Some),
-    }
-}
-
 /// The warnings about what an older group lacks and a new one would have, unless the patch wants it so.
 fn risks(policy: &Policy, patch: &PolicyPatch, retention: Retention) -> Vec<String> {
     let lacks = |option| policy.get(option).is_none() && !patch.names(option);
@@ -203,9 +192,10 @@ fn risks(policy: &Policy, patch: &PolicyPatch, retention: Retention) -> Vec<Stri
     if lacks(PolicyOption::DeadLetter) {
         warnings.push(REJECTED_STAY.to_owned());
     }
-    if lacks(PolicyOption::Protect) && retention != Retention::default() {
+    if lacks(PolicyOption::Protect) && retention.is_set() {
         warnings.push(
-            "it lacks `protect`, so the stream's retention may remove unfinished entries".into(),
+            "the group lacks `protect`, so the stream's retention may remove unfinished entries"
+                .into(),
         );
     }
     warnings

@@ -203,6 +203,9 @@ impl GroupCall {
     /// Gives back what the call has not taken. If this fails, the entries fall due after ACKWAIT.
     async fn release(&self, unsent: &Unsent) {
         let entries = take(&mut unsent.lock().entries);
+        if entries.is_empty() {
+            return;
+        }
         let release =
             |it: &Fetched<Entry>| (Token { id: it.entry.id, number: it.number }, Action::RELEASE);
         let call = Self { deadline: None, ..self.clone() };

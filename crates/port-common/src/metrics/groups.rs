@@ -222,7 +222,8 @@ async fn holds(shards: &dyn Shards, (key, group): &Name) -> Holds {
     if !shards.format().has(Feature::Controls) {
         return Holds::default();
     }
-    let query = Query::Holds { key: key.clone(), group: group.clone(), keys_max: 0 };
+    let query =
+        Query::Holds { key: key.clone(), group: group.clone(), keys_max: 0, lists_largest: false };
     match shards.read_here(shards.shard_of(key), query).await {
         Ok(Reply::Holds(holds)) => holds,
         _ => Holds::default(),

@@ -92,7 +92,8 @@ impl Proposer {
         }
     }
 
-    /// The watch whose outages it logs. Somebody else must keep it.
+    /// The watch whose outages the proposer writes to the log. The proposer runs only when there are
+    /// commands, so the upkeep task must call [`OutageWatch::look`] regularly.
     pub fn outages(&self) -> OutageWatch {
         self.outages.clone()
     }

@@ -174,7 +174,7 @@ static NOTES: &[(&str, &str, &str)] = &[
     ("XGROUP DELCONSUMER", "<key> <group> <consumer>", ""),
     ("XGROUP DESTROY", "<key> <group>", ""),
     ("XGROUP GETPOLICY", "<key> <group>", ""),
-    ("XGROUP HOLDS", "<key> <group> [COUNT <count>]", ""),
+    ("XGROUP HOLDS", "<key> <group> [COUNT <count>] [LARGEST]", ""),
     ("XGROUP PAUSE", "<key> <group> [FOR <ms>]", ""),
     ("XGROUP REASONS", "<key> <group> [<start> <end>]", ""),
     ("XGROUP REDRIVE", "<dead-letter-key> [ADDMISSING] IDS <numids> <id> [<id> ...] | RANGE <start> <end>", ""),

@@ -29,7 +29,7 @@ pub struct Holds {
     pub quotas: Option<QuotaUsage>,
     /// The pending entries that have a reason.
     pub reasons_count: u64,
-    /// With FAIRBY, the keys with the most blocked entries, the largest first. `None` before rules V14.
+    /// With FAIRBY, the keys with the most blocked entries, the largest first. `None` unless the query asks for them.
     pub largest: Option<Vec<KeyBacklog>>,
     /// Whether MAXPENDING allows no further entry. `None` without it, and before rules V14.
     pub is_pending_full: Option<bool>,

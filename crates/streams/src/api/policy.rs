@@ -104,7 +104,7 @@ pub struct Retention {
 
 impl Retention {
     /// Whether anything is ever removed.
-    pub(crate) fn is_set(&self) -> bool {
+    pub fn is_set(&self) -> bool {
         *self != Self::default()
     }
 

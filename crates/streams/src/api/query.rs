@@ -65,8 +65,9 @@ pub enum Query {
     Collection { key: Bytes, of_type: CollectionType, reading: Reading },
     /// EXISTS: how many of these keys exist. A key that is named twice counts twice.
     Exists { keys: Vec<Bytes> },
-    /// What holds a group back, with `keys_max` of its blocking keys at most.
-    Holds { key: Bytes, group: Bytes, keys_max: u64 },
+    /// What holds a group back, with `keys_max` of its blocking keys at most. If it `lists_largest`,
+    /// the reply also has that many of a FAIRBY group's largest keys.
+    Holds { key: Bytes, group: Bytes, keys_max: u64, lists_largest: bool },
     /// The id of the first entry that is pending, blocked or undelivered in a group, as a list of one id
     /// or none.
     OldestUnacknowledged { key: Bytes, group: Bytes },

@@ -45,7 +45,7 @@ pub enum Edition {
     Second,
     /// From format 13 on: quotas, EVERY and REASON. An error in a policy shows the right form.
     Third,
-    /// From format 14 on: DEADLETTER without MAXDELIVER.
+    /// From format 14 on: NOOVERLAP, LARGEST, and DEADLETTER without MAXDELIVER.
     Fourth,
 }
 

@@ -54,6 +54,7 @@ impl State {
             hasher.buffer.put_raw(b"lowered");
             put_lowering(&mut hasher.buffer, lowering);
         }
+        // Each set of rules adds an arbitrary word, so that states under different rules differ.
         if self.rules >= Rules::V10 {
             hasher.buffer.put_raw(b"strict");
         }

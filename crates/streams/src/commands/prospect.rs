@@ -51,7 +51,7 @@ pub(crate) fn redeliveries(
 }
 
 /// The due entries that a read with `>` puts into the queues of their keys.
-pub(super) fn unlined(
+pub(super) fn unqueued_retries(
     group: &Group,
     rules: Rules,
     read: &ReadGroup,
@@ -60,14 +60,14 @@ pub(super) fn unlined(
     if !group.lines_up_retries(rules) {
         return Vec::new();
     }
-    let is_unlined = |fate, it: ClaimPosition| is_retry(fate, it) && it.turn == Turn::None;
+    let is_unqueued = |fate, it: ClaimPosition| is_retry(fate, it) && it.turn == Turn::None;
     chosen(
         group,
         rules,
         read,
         now_ms,
         (ORDER_SCAN_MAX as usize / read.streams.len()).max(1),
-        is_unlined,
+        is_unqueued,
     )
 }
 

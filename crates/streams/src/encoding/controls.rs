@@ -38,14 +38,15 @@ fn needs_later_tag(holds: &Holds) -> bool {
     holds.quotas.is_some() || holds.reasons_count > 0
 }
 
-fn has_places(holds: &Holds) -> bool {
+/// Whether the reply has a field that format 14 added, and so needs the tag of that format.
+fn has_fields_of_14(holds: &Holds) -> bool {
     holds.largest.is_some() || holds.is_pending_full.is_some()
 }
 
 pub(super) fn put_holds(to: &mut impl Put, holds: &Holds) {
-    let has_more = needs_later_tag(holds) || has_places(holds);
-    to.put_tag(match (has_places(holds), has_more) {
-        (true, _) => ReplyTag::HoldsWithPlaces,
+    let has_more = needs_later_tag(holds) || has_fields_of_14(holds);
+    to.put_tag(match (has_fields_of_14(holds), has_more) {
+        (true, _) => ReplyTag::HoldsOf14,
         (false, true) => ReplyTag::HoldsWithQuotas,
         (false, false) => ReplyTag::Holds,
     });
@@ -60,7 +61,7 @@ pub(super) fn put_holds(to: &mut impl Put, holds: &Holds) {
         to.put_option(holds.quotas, put_usage);
         to.put_number(holds.reasons_count);
     }
-    if has_places(holds) {
+    if has_fields_of_14(holds) {
         to.put_option(holds.largest.as_ref(), |to, largest| {
             to.put_list(largest, |to, key| {
                 to.put_bytes(&key.value);
@@ -89,7 +90,7 @@ fn read_up_to_reasons(from: &mut Reader) -> Result<Holds, Fault> {
     Ok(Holds { quotas: from.option(read_usage)?, reasons_count: from.number()?, ..holds })
 }
 
-pub(super) fn read_holds_with_places(from: &mut Reader) -> Result<Holds, Fault> {
+pub(super) fn read_holds_of_14(from: &mut Reader) -> Result<Holds, Fault> {
     let key = |from: &mut Reader| {
         Ok(KeyBacklog {
             value: from.bytes()?,
@@ -100,7 +101,11 @@ pub(super) fn read_holds_with_places(from: &mut Reader) -> Result<Holds, Fault> 
     let holds = read_up_to_reasons(from)?;
     let largest = from.option(|from| from.list(key))?;
     let holds = Holds { largest, is_pending_full: from.option(Reader::bool)?, ..holds };
-    if has_places(&holds) { Ok(holds) } else { Err(from.damaged("holds without keys or places")) }
+    if has_fields_of_14(&holds) {
+        Ok(holds)
+    } else {
+        Err(from.damaged("holds with neither `largest` nor `is_pending_full`"))
+    }
 }
 
 pub(super) fn read_holds_with_quotas(from: &mut Reader) -> Result<Holds, Fault> {

@@ -133,8 +133,9 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
         Query::OldestUnacknowledged { key, group } => {
             to.put_tagged(Tag::OldestUnacknowledged, &[key, group]);
         }
-        Query::Holds { key, group, keys_max } => {
-            to.put_tagged(Tag::Holds, &[key, group]);
+        Query::Holds { key, group, keys_max, lists_largest } => {
+            let tag = if *lists_largest { Tag::HoldsWithLargest } else { Tag::Holds };
+            to.put_tagged(tag, &[key, group]);
             to.put_number(*keys_max);
         }
         Query::Scheduled { key, after, count } => {
@@ -249,9 +250,8 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
         Tag::OldestUnacknowledged => {
             Query::OldestUnacknowledged { key: from.bytes()?, group: from.bytes()? }
         }
-        Tag::Holds => {
-            Query::Holds { key: from.bytes()?, group: from.bytes()?, keys_max: from.number()? }
-        }
+        Tag::Holds => read_holds(from, false)?,
+        Tag::HoldsWithLargest => read_holds(from, true)?,
         Tag::Scheduled => Query::Scheduled {
             key: from.bytes()?,
             after: from.option(Reader::id)?,
@@ -315,6 +315,12 @@ fn read_pending_page(from: &mut Reader) -> Result<Query, Fault> {
         from: from.id()?,
         count: from.number()?,
     })
+}
+
+fn read_holds(from: &mut Reader, lists_largest: bool) -> Result<Query, Fault> {
+    let key = from.bytes()?;
+    let group = from.bytes()?;
+    Ok(Query::Holds { key, group, keys_max: from.number()?, lists_largest })
 }
 
 fn read_scan(from: &mut Reader, only: Option<KeyType>) -> Result<Query, Fault> {

@@ -18,8 +18,7 @@ use crate::api::reply::{
 use super::clock::{put_ahead_page, read_ahead_page};
 use super::collections::{put_listing, read_listing};
 use super::controls::{
-    put_holds, put_reasons, read_holds, read_holds_with_places, read_holds_with_quotas,
-    read_reasons,
+    put_holds, put_reasons, read_holds, read_holds_of_14, read_holds_with_quotas, read_reasons,
 };
 use super::descriptions::{
     put_group, put_group_full, put_group_page, put_page, put_pending_status, put_stream_status,
@@ -443,7 +442,7 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
         Tag::HoldsWithQuotas => Reply::Holds(read_holds_with_quotas(from)?),
         Tag::ScheduledWithRepeats => Reply::Scheduled(read_page_with_repeats(from)?),
         Tag::ScheduledWithSkips => Reply::Scheduled(read_page_with_skips(from)?),
-        Tag::HoldsWithPlaces => Reply::Holds(read_holds_with_places(from)?),
+        Tag::HoldsOf14 => Reply::Holds(read_holds_of_14(from)?),
         Tag::Crons => Reply::Crons(from.list(read_cron)?),
         Tag::Reasons => Reply::Reasons(read_reasons(from)?),
         Tag::Publishing => {

@@ -154,6 +154,7 @@ tags! {
         Reasons = 203,
         Blocker = 204,
         WouldDeliverInCall = 210,
+        HoldsWithLargest = 211,
     }
 }
 
@@ -241,7 +242,7 @@ tags! {
         Crons = 204,
         Reasons = 205,
         ScheduledWithSkips = 210,
-        HoldsWithPlaces = 211,
+        HoldsOf14 = 211,
     }
 }
 

@@ -72,8 +72,8 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
             pending::reasons(view, key, group, *start, *end)?
         }
         Query::Blocker { key, group, id } => pending::blocker(view, key, group, *id)?,
-        Query::Holds { key, group, keys_max } => {
-            holds::of_group(view, blocks, key, group, *keys_max)?
+        Query::Holds { key, group, keys_max, lists_largest } => {
+            holds::of_group(view, blocks, key, group, *keys_max, *lists_largest)?
         }
         Query::Scheduled { key, after, count } => {
             scheduled::page(view, blocks, key, *after, *count)?

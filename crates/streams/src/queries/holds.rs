@@ -22,6 +22,7 @@ pub(super) fn of_group<E>(
     key: &Bytes,
     name: &Bytes,
     keys_max: u64,
+    lists_largest: bool,
 ) -> Result<Reply<E>, Stop> {
     let stream = view.stream(key).ok_or(Refusal::GroupNeedsKey)?;
     let group = stream.groups.get(name).ok_or_else(|| Refusal::no_group_for_key(key, name))?;
@@ -38,15 +39,14 @@ pub(super) fn of_group<E>(
         let Some(value) = value_of(first_blocked)? else { break };
         blocking.push(BlockingKey { value, pending, blocked_count });
     }
-    let has_rules = view.rules() >= Rules::V14;
     let mut largest = Vec::new();
     for KeySize { first_blocked, blocked_count, pending_count } in
-        largest_keys(group, keys_max).filter(|_| has_rules)
+        largest_keys(group, keys_max).filter(|_| lists_largest)
     {
         let Some(value) = value_of(first_blocked)? else { break };
         largest.push(KeyBacklog { value, blocked_count, pending_count });
     }
-    let has_places = has_rules && group.pending_max().is_some();
+    let has_pending_limit = view.rules() >= Rules::V14 && group.pending_max().is_some();
     let pause = group.pause(view.now_ms());
     let quotas = group.has_quotas().then(|| QuotaUsage {
         keys_in_line: group.order.as_ref().map_or(0, |order| order.turns.line.len() as u64),
@@ -60,8 +60,8 @@ pub(super) fn of_group<E>(
         blocking,
         quotas,
         reasons_count: group.reasons_count(),
-        largest: (has_rules && group.is_fair()).then_some(largest),
-        is_pending_full: has_places.then(|| group.room(view.rules(), view.now_ms(), 1) == 0),
+        largest: (lists_largest && group.is_fair()).then_some(largest),
+        is_pending_full: has_pending_limit.then(|| group.room(view.rules(), view.now_ms(), 1) == 0),
     }))
 }
 

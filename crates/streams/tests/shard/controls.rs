@@ -52,7 +52,7 @@ pub(crate) fn has_work(shard: &Stored) -> bool {
 }
 
 fn holds_query(keys_max: u64) -> Query {
-    Query::Holds { key: "s".into(), group: "g".into(), keys_max }
+    Query::Holds { key: "s".into(), group: "g".into(), keys_max, lists_largest: false }
 }
 
 pub(crate) fn holds(shard: &Stored) -> Holds {

@@ -25,12 +25,11 @@ use streams::reply::Reply;
 use streams::{Rules, Texts, UpkeepPosition};
 
 /// Scripts that pin what later rules do otherwise, with the first such rules.
-const CHANGED_BY: [(&str, Rules); 5] = [
+const CHANGED_BY: [(&str, Rules); 4] = [
     ("before_rules_12.txt", Rules::V12),
     ("order_removals.txt", Rules::V12),
     ("defaults_idle.txt", Rules::V13),
     ("max_pending.txt", Rules::V14),
-    ("turns.txt", Rules::V14),
 ];
 
 #[derive(Default)]

@@ -34,7 +34,10 @@ impl Query {
             Self::GroupPage { key, from, .. } => reads(Tokens, One(key)).with(from),
             Self::Consumers { key, group } => reads(Streams, One(key)).with(group),
             Self::Policy { key, group } => reads(Policies, One(key)).with(group),
-            Self::Holds { key, group, .. } => reads(Controls, One(key)).with(group),
+            Self::Holds { key, group, lists_largest, .. } => {
+                let feature = if *lists_largest { Feature::RulesV14 } else { Controls };
+                reads(feature, One(key)).with(group)
+            }
             Self::Blocker { key, group, .. } => reads(Feature::Quotas, One(key)).with(group),
             Self::Reasons { key, group, .. } => reads(Feature::Reasons, One(key)).with(group),
             Self::OldestUnacknowledged { key, group } => reads(OldestEntries, One(key)).with(group),

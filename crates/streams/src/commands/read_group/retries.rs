@@ -14,7 +14,9 @@ use crate::data::range::entries_max;
 use crate::data::resp_size;
 
 use super::super::claim::admits_entry;
-use super::super::prospect::{has_new, history, is_ahead, redeliveries, scans_max, unlined};
+use super::super::prospect::{
+    has_new, history, is_ahead, redeliveries, scans_max, unqueued_retries,
+};
 use super::{Delivered, Reader};
 
 /// What a read has done with a pending entry that it came to.
@@ -34,7 +36,7 @@ impl Reader<'_> {
         mut entries_max: u64,
     ) -> Result<Vec<Delivered>, Fault> {
         let Self { rules, now_ms, .. } = *self;
-        for (id, _) in unlined(self.group, rules, read, now_ms) {
+        for (id, _) in unqueued_retries(self.group, rules, read, now_ms) {
             self.group.line_up(id);
             self.keys_read += 1;
         }

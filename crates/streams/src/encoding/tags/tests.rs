@@ -26,7 +26,7 @@ const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.tx
 const NEW_IN_REPLIES: [(&str, u8, Feature); 3] = [
     ("refusal", RefusalTag::PolicyIncomplete as u8, Feature::PolicyPatches),
     ("reply", ReplyTag::ScheduledWithSkips as u8, Feature::ScheduleGuards),
-    ("reply", ReplyTag::HoldsWithPlaces as u8, Feature::RulesV14),
+    ("reply", ReplyTag::HoldsOf14 as u8, Feature::RulesV14),
 ];
 
 /// The position of the tag in a sample: behind the version.

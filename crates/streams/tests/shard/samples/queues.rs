@@ -63,7 +63,7 @@ pub(crate) fn commands() -> Vec<Command> {
 
 pub(crate) fn queries() -> Vec<Query> {
     vec![
-        Query::Holds { key: b("s"), group: b("g"), keys_max: 10 },
+        Query::Holds { key: b("s"), group: b("g"), keys_max: 10, lists_largest: false },
         Query::Scheduled { key: b("s"), after: Some(ID), count: 50 },
     ]
 }

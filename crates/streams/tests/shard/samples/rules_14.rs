@@ -52,7 +52,10 @@ fn read_in_call() -> ReadGroup {
 }
 
 pub(super) fn queries() -> Vec<Query> {
-    vec![Query::WouldDeliver(read_in_call())]
+    vec![
+        Query::WouldDeliver(read_in_call()),
+        Query::Holds { key: "s".into(), group: "g".into(), keys_max: 10, lists_largest: true },
+    ]
 }
 
 /// A group with a stalled call, a grace period, a promise, a removed entry and a retry in line; and

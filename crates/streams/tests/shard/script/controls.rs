@@ -36,12 +36,13 @@ impl Words {
         }
     }
 
-    /// `key group count 10`.
+    /// `key group count 10 largest`.
     pub(super) fn holds(&mut self) -> Query {
         Query::Holds {
             key: self.bytes(),
             group: self.bytes(),
             keys_max: self.after("count", Self::number).unwrap_or(10),
+            lists_largest: self.take("largest"),
         }
     }
 }
