@@ -29,7 +29,7 @@ const CHANGED_BY: [(&str, Rules); 4] = [
     ("before_rules_12.txt", Rules::V12),
     ("order_removals.txt", Rules::V12),
     ("defaults_idle.txt", Rules::V13),
-    ("max_pending.txt", Rules::V14),
+    ("max_pending_retries.txt", Rules::V14),
 ];
 
 #[derive(Default)]
