@@ -15,6 +15,8 @@ FROM scratch
 COPY --from=program --chown=65532:65532 /image/data /data
 # A volume takes its owner from the image. Nodes by name keep their record in this one.
 COPY --from=program --chown=65532:65532 /image/data /record
+# `weir promote` and `weir backup --data-dir` keep a copy of the store here.
+COPY --from=program --chown=65532:65532 /image/data /tmp
 COPY --from=program /image/weir /weir
 COPY --from=program /image/certs /etc/ssl/certs
 COPY cluster-config/*.toml /etc/weir/

@@ -2,6 +2,7 @@
 # Installs what `scripts/package` builds (the tarball, the Debian package) on machines made for that: this one's files, a
 # layer above them that takes what is written, and a network of their own. On each kind of three machines it then forms a
 # cluster, appends, reads, kills a node, and has it back. Root; where namespaces or overlays can't be had it says SKIPPED.
+# It also runs the commands of the compose file in a root like the image's.
 # WEIR_PROGRAM names a program to package instead of the static release build.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -129,4 +130,6 @@ package_alone() { # one machine, as it is after `dpkg -i`; then again, and gone
 package_alone
 main_job deb
 main_job tar
+source tests/runner/image_root.sh
+image_commands "$work/tar-1/opt/weir/weir"
 echo "packages: installed on one machine and on three, appended, one killed, removed: every entry was there"

@@ -3,7 +3,9 @@
 {{- if .pod }}
 {{- if lookup "v1" "ConfigMap" $.Release.Namespace "kube-root-ca.crt" }}
 {{- fail "offline.pod is only for `helm template`: a release would keep the Job, and start the pods beside it" }}
-{{- end -}}
+{{- end }}
+{{- /* The claim for backups may be tied to another machine than the node's, and would keep the Job from starting. */}}
+{{- $backups := and (regexMatch "(^| |=|file://)/backups( |/|$)" .command) $.Values.backup.existingClaim -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -39,7 +41,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: scratch, mountPath: /scratch}
-            {{- if $.Values.backup.existingClaim }}
+            {{- if $backups }}
             - {name: backups, mountPath: /backups}
             {{- end }}
       volumes:
@@ -47,7 +49,7 @@ spec:
           persistentVolumeClaim: {claimName: data-{{ .pod }}}
         - name: scratch
           emptyDir: {}
-        {{- with $.Values.backup.existingClaim }}
+        {{- with $backups }}
         - name: backups
           persistentVolumeClaim: {claimName: {{ quote . }}}
         {{- end }}

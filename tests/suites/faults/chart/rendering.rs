@@ -151,6 +151,24 @@ fn without_values_the_only_key_is_that_of_the_nodes() {
 
 #[test]
 #[ignore = "needs helm"]
+fn the_offline_job_mounts_the_claim_for_backups_only_if_its_command_uses_it() {
+    let Some(helm) = Helm::find() else { return };
+    for (command, mounts_it) in [
+        ("verify /data", false),
+        ("backup s3://backups/weir --data-dir /data", false),
+        ("backup file:///backups/weir --data-dir /data", true),
+        ("backup /backups/rescued --data-dir /data", true),
+    ] {
+        let command = format!("offline.pod=weir-0,offline.command={command}");
+        let args =
+            ["template", "weir", &chart(), "-s", "templates/offline.yaml", "--set", &command];
+        let job = helm.run(&args, "backup.existingClaim=saved").unwrap();
+        assert_eq!(job.contains("saved"), mounts_it, "{job}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn a_slip_in_the_values_is_refused_by_name() {
     let Some(helm) = Helm::find() else { return };
     let slips = [
