@@ -22,7 +22,7 @@ use bytes::Bytes;
 
 pub(crate) use compare::Summary;
 pub(crate) use error::{Cause, ImportError, Side};
-pub(crate) use progress::{Numbered, Observer, REPORTED_ENTRIES, Step, ValueKind};
+pub(crate) use progress::{Numbered, Observer, Omission, REPORTED_ENTRIES, Step, ValueKind};
 pub(crate) use server::{Endpoint, Server};
 pub(crate) use survey::{check_servers, left_behind, only_at_target};
 pub(crate) use values::{copy_values, delete_keys, values_only_at_target};

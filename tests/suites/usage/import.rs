@@ -319,6 +319,23 @@ fn strings_that_match_are_imported_and_the_rest_is_named() {
     assert_eq!(weir.text("GET session:2"), "'bob'");
 }
 
+/// Debian's Redis has no request ids, so the source is a Weir, which describes them in the same way.
+#[test]
+fn an_import_copies_the_window_for_request_ids_and_names_the_ids_that_it_leaves_out() {
+    let source = one_node();
+    let target = one_node();
+    let lines = [
+        "XADD once 1-1 f v",
+        "XCFGSET once IDMP-DURATION 900",
+        "XADD once IDMP p 1 * f v",
+        "XADD plain * f v",
+    ];
+    ask(&mut source.client(0), &lines);
+    let ended = import_between(&source.nodes[0].resp(), &target.nodes[0].resp(), &[]);
+    ended.assert_says(0, "is added again: once\n");
+    assert!(target.client(0).text("XINFO STREAM once").contains("'idmp-duration', :900"));
+}
+
 #[test]
 #[ignore = "needs Redis"]
 fn collections_that_match_are_imported_and_replaced_only_on_request() {

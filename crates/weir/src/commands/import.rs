@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::cluster;
 use crate::cli::{Import, Login, SourceLogin, Tls};
 use crate::command_error::CommandError;
-use crate::import::{self, Cause, Endpoint, ImportError, Server, Side, Step, ValueKind};
+use crate::import::{self, Cause, Endpoint, ImportError, Omission, Server, Side, Step, ValueKind};
 use crate::local::ports::{self, Port};
 use crate::out;
 use crate::runtime::block_on;
@@ -68,12 +68,28 @@ async fn copy(args: &Import, source: &Endpoint, target: &Endpoint) -> Result<(),
 
     let known_keys = summary.streams + (values.len() + source.denied_keys.len()) as u64;
     name_keys("not copied: keys that the user may not read", source.denied_keys.iter(), args);
-    let mut rest = import::left_behind(source, known_keys).await?;
-    rest.extend(display.times_to_live());
-    for line in rest {
+    for line in import::left_behind(source, known_keys).await? {
         out::note(format!("not copied: {line}"));
     }
+    display.omitted.iter().for_each(|(omission, keys)| name_omitted(*omission, keys, args));
     Ok(())
+}
+
+fn name_omitted(omission: Omission, keys: &BTreeSet<Bytes>, args: &Import) {
+    let what = match omission {
+        Omission::StreamExpiry => {
+            let first = keys.first().map(|key| out::word(key)).unwrap_or_default();
+            let count = keys.len();
+            return out::note(format!(
+                "not copied: times to live of streams, such as {first}: {count}"
+            ));
+        }
+        Omission::RequestIds => {
+            "request ids of producers, so an append that is retried in Weir is added again"
+        }
+        Omission::FieldExpiry => "times to live of hash fields, which will not expire",
+    };
+    name_keys(&format!("not copied: {what}"), keys.iter(), args);
 }
 
 /// One pattern of --strings or --collections, with the options for its kind.

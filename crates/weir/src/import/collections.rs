@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::cursor::PAGE_ITEMS_MAX;
 use super::error::ImportError;
+use super::progress::{Observer, Omission, Step};
 use super::reply;
 use super::server::{Request, Server, request, word};
 use super::values::NO_EXPIRY;
@@ -49,6 +50,7 @@ impl CollectionType {
         target: &mut Server,
         key: &[u8],
         replaces: bool,
+        observer: Observer<'_>,
     ) -> Result<bool, ImportError> {
         let original = self.read(source, key).await?;
         let left_ms = source.query(&[b"PTTL", key], reply::integer).await?;
@@ -58,6 +60,9 @@ impl CollectionType {
             1.. => request(&[b"PEXPIRE", key, &word(left_ms)]),
             _ => return Ok(false),
         };
+        if self.content == Content::Value && has_expiring_field(source, key, &original).await? {
+            observer(Step::Omitted(Omission::FieldExpiry, key));
+        }
         let of_type = target.query(&[b"TYPE", key], reply::bytes).await?;
         if of_type != "none" && of_type != self.name {
             return Err(ImportError::CollectionOfOtherType { key: key.to_vec() });
@@ -116,6 +121,24 @@ impl CollectionType {
             cursor = next;
         }
     }
+}
+
+/// Whether one of these fields of a hash has a time to live. A server without `HPTTL` has none.
+async fn has_expiring_field(
+    server: &mut Server,
+    key: &[u8],
+    fields: &Elements,
+) -> Result<bool, ImportError> {
+    let names = Vec::from_iter(fields.keys().map(|name| &name[..]));
+    for page in names.chunks(PAGE_ITEMS_MAX) {
+        let count = word(page.len());
+        let words = [&[b"HPTTL", key, b"FIELDS", &count], page].concat();
+        let Some(times) = server.try_call(&words).await? else { return Ok(false) };
+        if reply::items(&times).unwrap_or_default().iter().any(|it| it.as_integer() >= Some(0)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Versions of Redis write the same score with different digits, and Weir has no negative zero.

@@ -114,6 +114,8 @@ impl Comparison<'_> {
         self.value("length of the stream", Some(original.length), Some(copy.length))?;
         self.value("last-generated-id of the stream", Some(original.last_id), Some(copy.last_id))?;
         self.value("entries-added of the stream", original.entries_added, copy.entries_added)?;
+        let what = "window for request ids of the stream";
+        self.value(what, original.chosen_window(), copy.request_window)?;
         let what = "max-deleted-entry-id of the stream";
         self.value(what, original.max_deleted_id, copy.max_deleted_id)
     }

@@ -43,6 +43,7 @@ pub(super) async fn copy_stream(
         copier.create_empty().await?;
     }
     copier.set_last_id(&original).await?;
+    copier.set_request_window(&original).await?;
 
     let earlier_groups = copier.target.groups(key).await?;
     for (name, group) in &groups {
@@ -145,6 +146,18 @@ impl Copier<'_> {
         if let Some(deleted) = original.max_deleted_id {
             set.extend([word("MAXDELETEDID"), word(deleted)]);
         }
+        self.target.call_all(&[set]).await
+    }
+
+    async fn set_request_window(&mut self, original: &Stream) -> Result<(), ImportError> {
+        let Some(window) = original.chosen_window() else { return Ok(()) };
+        let copy = self.target.stream(self.key).await?;
+        if copy.is_some_and(|copy| copy.request_window == Some(window)) {
+            return Ok(());
+        }
+        let mut set = request(&[b"XCFGSET", self.key]);
+        set.extend([word("IDMP-DURATION"), word(window.seconds)]);
+        set.extend([word("IDMP-MAXSIZE"), word(window.ids_max)]);
         self.target.call_all(&[set]).await
     }
 

@@ -39,11 +39,22 @@ impl ValueKind {
     }
 }
 
+/// What an import leaves out of a key that it copies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Omission {
+    /// The time to live of a stream.
+    StreamExpiry,
+    /// The ids that producers have given to their appends. No command of Redis lists them.
+    RequestIds,
+    /// The times to live of a hash's fields. In Weir only whole keys expire.
+    FieldExpiry,
+}
+
 /// A step of an import. Each count includes the earlier ones of its kind.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Step<'a> {
-    /// This stream has a time to live, which is not copied.
-    Expires(&'a [u8]),
+    /// This key has something that is not copied.
+    Omitted(Omission, &'a [u8]),
     /// The target's defaults of a prefix may remove entries from this stream, and from so many in all.
     Limited { prefix: &'a [u8], key: &'a [u8], count: usize },
     /// No stream is in conflict with the target. About this many entries are missing there.

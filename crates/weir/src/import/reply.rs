@@ -150,16 +150,49 @@ pub(super) struct Stream {
     pub(super) entries_added: Option<i64>,
     /// `None` before Redis 7.0.
     pub(super) max_deleted_id: Option<EntryId>,
+    /// `None` before Redis 8.6.
+    pub(super) request_window: Option<RequestWindow>,
+    /// The request ids of producers that the stream remembers.
+    pub(super) request_ids_count: i64,
+}
+
+/// For how long a stream remembers the request ids of a producer, and how many: see `XCFGSET`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct RequestWindow {
+    pub(super) seconds: i64,
+    pub(super) ids_max: i64,
+}
+
+impl RequestWindow {
+    /// That of a Redis that nobody has configured.
+    const DEFAULT: Self = Self { seconds: 100, ids_max: 100 };
+}
+
+impl fmt::Display for RequestWindow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} s, {} ids", self.seconds, self.ids_max)
+    }
+}
+
+impl Stream {
+    /// The window, if somebody has chosen it. Otherwise the copy gets that of the target.
+    pub(super) fn chosen_window(&self) -> Option<RequestWindow> {
+        self.request_window.filter(|window| *window != RequestWindow::DEFAULT)
+    }
 }
 
 pub(super) fn stream(value: &Value) -> Result<Stream, Malformed> {
+    let number = |name| field(value, name).map(integer).transpose();
+    let window = number("idmp-duration")?.zip(number("idmp-maxsize")?);
     Ok(Stream {
         length: integer(required(value, "length")?)?,
         last_id: id(required(value, "last-generated-id")?)?,
         first_entry: field(value, "first-entry").map(Entry::parse).transpose()?,
         last_entry: field(value, "last-entry").map(Entry::parse).transpose()?,
-        entries_added: field(value, "entries-added").map(integer).transpose()?,
+        entries_added: number("entries-added")?,
         max_deleted_id: field(value, "max-deleted-entry-id").map(id).transpose()?,
+        request_window: window.map(|(seconds, ids_max)| RequestWindow { seconds, ids_max }),
+        request_ids_count: number("iids-tracked")?.unwrap_or(0),
     })
 }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use resp::Value;
 
 use super::error::ImportError;
-use super::progress::{Observer, Step};
+use super::progress::{Observer, Omission, Step};
 use super::reply::{self, Stream};
 use super::rules::{self, Conflict, Probes, Version};
 use super::server::{Key, Server};
@@ -116,7 +116,10 @@ pub(super) async fn check_streams(
         let Some(original) = source.stream(key).await? else { continue };
         let time_to_live = source.try_call(&[b"PTTL", key]).await?;
         if matches!(time_to_live, Some(Value::Integer(0..))) {
-            observer(Step::Expires(key));
+            observer(Step::Omitted(Omission::StreamExpiry, key));
+        }
+        if original.request_ids_count > 0 {
+            observer(Step::Omitted(Omission::RequestIds, key));
         }
         let mut missing = original.length;
         let conflict = match target.key(key).await? {

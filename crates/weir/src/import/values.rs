@@ -40,7 +40,7 @@ pub(crate) async fn copy_values(
     for page in keys.chunks(PAGE_ITEMS_MAX) {
         for (key, of_type) in page {
             let exists = match of_type {
-                Some(of_type) => of_type.copy(source, target, key, replaces).await?,
+                Some(of_type) => of_type.copy(source, target, key, replaces, observer).await?,
                 None => strings::copy(source, target, key, replaces).await?,
             };
             copied.extend(exists.then(|| key.clone()));

@@ -1,7 +1,11 @@
 //! Shows the steps of an import on stderr: as progress bars, or as a line each.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
 use crate::commands::progress::Progress;
-use crate::import::{Numbered, REPORTED_ENTRIES, Step, ValueKind};
+use crate::import::{Numbered, Omission, REPORTED_ENTRIES, Step, ValueKind};
 use crate::out;
 
 /// The part of an import that a bar stands for.
@@ -20,9 +24,8 @@ pub(super) struct Display {
     entries_of_finished: u64,
     /// The entries that were copied of the current stream; 0 once a line has that count.
     entries_of_current: u64,
-    /// The number of streams with a time to live.
-    expiring_count: u64,
-    first_expiring: Option<String>,
+    /// The keys of which something is not copied.
+    pub(super) omitted: BTreeMap<Omission, BTreeSet<Bytes>>,
 }
 
 impl Display {
@@ -31,9 +34,8 @@ impl Display {
     }
 
     pub(super) fn show(&mut self, step: Step<'_>) {
-        if let Step::Expires(key) = step {
-            self.expiring_count += 1;
-            self.first_expiring.get_or_insert_with(|| out::word(key));
+        if let Step::Omitted(omission, key) = step {
+            self.omitted.entry(omission).or_default().insert(Bytes::copy_from_slice(key));
         }
         if let Step::Limited { prefix, key, count } = step {
             out::note(format!(
@@ -57,12 +59,6 @@ impl Display {
         }
     }
 
-    /// Describes the times to live of streams, if there were any.
-    pub(super) fn times_to_live(&self) -> Option<String> {
-        let first = self.first_expiring.as_ref()?;
-        Some(format!("times to live of streams, such as {first}: {}", self.expiring_count))
-    }
-
     fn print(&mut self, step: Step<'_>) {
         match step {
             Step::Entries(stream, copied) if copied.is_multiple_of(REPORTED_ENTRIES) => {
@@ -83,13 +79,13 @@ impl Display {
             Step::Values { kind, copied, total } => {
                 out::note(format!("{copied} of {total} {}", kind.plural()))
             }
-            Step::Expires(_) | Step::Limited { .. } | Step::Planned { .. } | Step::Compared => {}
+            Step::Omitted(..) | Step::Limited { .. } | Step::Planned { .. } | Step::Compared => {}
         }
     }
 
     fn draw(&mut self, step: Step<'_>) {
         match step {
-            Step::Expires(_) | Step::Limited { .. } => {}
+            Step::Omitted(..) | Step::Limited { .. } => {}
             Step::Planned { entries } => self.progress(Phase::Entries, Some(entries)).set(0),
             Step::Entries(_, copied) => {
                 self.entries_of_current = copied;
