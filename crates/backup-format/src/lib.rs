@@ -29,5 +29,8 @@ pub use read::{Damage, Error, Reader, Section};
 pub use record::Manifest;
 pub use streams::limits::COLLECTIONS_BYTES_MAX;
 pub use streams::restore::Piece;
-pub use streams::{Outline, Salvage, names_dead_letter, remove_own_dead_letter};
+pub use streams::{
+    Contents, GroupContents, MissingEntries, Outline, Salvage, names_dead_letter,
+    remove_own_dead_letter,
+};
 pub use write::{ShardWriter, write_manifest};

@@ -3,6 +3,7 @@
 //! folding of their indexes.
 
 mod collection;
+pub(crate) mod contents;
 mod defaults_values;
 mod evict;
 pub(crate) mod export;

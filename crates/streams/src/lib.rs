@@ -48,6 +48,7 @@ pub use api::{
     clock, collection, command, controls, defaults, delivery, error, event, glob, id, limits,
     long_range, lost, policy, query, quotas, reply, restore, schedule, scripting, split, string,
 };
+pub use checkpoint::contents::{Contents, GroupContents, MissingEntries};
 pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
 pub use checkpoint::fold::PageCheck;
 pub use checkpoint::increment::{IncrementExporter, StoredParts};

@@ -238,6 +238,20 @@ fn a_resumed_restore_names_what_differs_and_fails_if_entries_are_missing() {
 }
 
 #[test]
+fn a_resumed_restore_fails_if_it_leaves_scheduled_entries_out_also_after_a_split() {
+    let deployment = Deployment::start(1, "").unwrap();
+    let mut client = client(&deployment);
+    client.ask_all((0..100).map(|at| format!("XSCHEDULE s IN 3600000 n {at}"))).unwrap();
+    deployment.run("backup all").unwrap();
+    deployment.run("shards split 0").unwrap();
+    assert_eq!(deployment.run("restore all --resume").unwrap().lines().count(), 2);
+    client.ask_all(["FLUSHALL", "XSCHEDULE s IN 3600000 n new"].map(String::from)).unwrap();
+    let output = deployment.command("restore all --resume").unwrap().output().unwrap();
+    let said = String::from_utf8(output.stdout).unwrap();
+    assert!(!output.status.success() && said.contains("s lacks 100 scheduled entries"), "{said}");
+}
+
+#[test]
 fn a_restore_does_not_undo_changes_of_users() {
     let deployment = filled(1);
     let other = Deployment::start(1, "").unwrap();

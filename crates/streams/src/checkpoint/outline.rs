@@ -1,14 +1,11 @@
 //! What the pieces of a backup say about their key, without its entries.
 
-use std::collections::BTreeMap;
-
 use base::EntryId;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::collection::read_elements;
 use super::export::part_named;
-use super::group_values;
 use super::{index_values, values};
 use crate::api::error::Fault;
 use crate::api::key::KeyType;
@@ -32,8 +29,6 @@ pub struct Outline {
     pub retention: Option<Retention>,
     /// The last millisecond at which the key exists.
     pub expires_ms: Option<u64>,
-    /// The last delivered id of each group.
-    pub groups: BTreeMap<Bytes, EntryId>,
     described: Described,
 }
 
@@ -93,10 +88,6 @@ impl Outline {
                     let hashes = elements.iter().map(|(name, it)| it.content.hash_with(name));
                     outline.hash = hashes.fold(outline.hash, u64::wrapping_add);
                 }
-            }
-            PartKey::Group(_, number) => {
-                let (name, group) = group_values::read_group(number, value)?;
-                self.groups.insert(name, group.last_id);
             }
             PartKey::Expiry(_) => {
                 let mut stream = Stream::default();

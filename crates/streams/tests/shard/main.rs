@@ -5,6 +5,7 @@
 
 mod clock;
 mod collections;
+mod contents;
 mod controls;
 mod costs;
 mod defaults;

@@ -2,6 +2,7 @@
 
 mod additions;
 mod choice;
+mod difference;
 mod existing;
 mod input;
 mod limits;
@@ -74,11 +75,15 @@ async fn prepare<'a>(
     if input.is_read_once() && !args.dry_run {
         return Ok(Some((input, plan)));
     }
-    // A whole backup in a repository is not downloaded twice: all of it that is intact is restored.
-    let is_skimmed = args.stream.is_empty() && !args.partial && input.skim();
-    let mut comparison = target.filter(|_| args.dry_run).map(Comparison::new);
+    // All that is intact of a whole backup in a repository is restored. So it is not downloaded for
+    // the checks, unless they compare its entries.
+    let mut comparison = target.filter(|_| args.dry_run && args.resume).map(Comparison::new);
+    let is_whole_in_repository = args.stream.is_empty() && input.is_in_repository();
+    if is_whole_in_repository && !args.partial && comparison.is_none() {
+        input.skim();
+    }
     let tally = plan.check_all(&mut input, comparison.as_mut()).await?;
-    let goes_on = is_skimmed || args.partial;
+    let goes_on = is_whole_in_repository || args.partial;
     let complete = if goes_on && !args.dry_run { Ok(()) } else { input.check_losses(&tally) };
     if !goes_on {
         complete.clone()?;
@@ -89,7 +94,11 @@ async fn prepare<'a>(
     }
     out::print(format!("would restore {totals} from {}", began(input.manifest())));
     plan.print();
-    complete.and(comparison.map_or(Ok(()), Comparison::finish)).map(|()| None)
+    let compared = match comparison {
+        Some(comparison) => comparison.finish().await,
+        None => Ok(()),
+    };
+    complete.and(compared).map(|()| None)
 }
 
 async fn restore(
@@ -115,7 +124,7 @@ async fn restore(
     let complete = input.check_losses(&tally);
     out::print(format!("restored {} from {}", input.totals(tally).await?, began(&manifest)));
     plan.print();
-    complete.and(sender.comparison.finish())
+    complete.and(sender.comparison.finish().await)
 }
 
 async fn into_new_cluster(

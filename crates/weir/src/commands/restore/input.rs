@@ -123,11 +123,15 @@ impl Input {
         matches!(self.reader, Pieces::Files { is_read_once: true, .. })
     }
 
-    /// Leaves out the history of streams, if that saves its download. Returns whether it does.
-    pub(super) fn skim(&mut self) -> bool {
-        let Pieces::Repository(_, reader) = &mut self.reader else { return false };
-        reader.spans = Spans::None;
-        true
+    pub(super) fn is_in_repository(&self) -> bool {
+        matches!(self.reader, Pieces::Repository(..))
+    }
+
+    /// Leaves out the history of streams, if that saves its download.
+    pub(super) fn skim(&mut self) {
+        if let Pieces::Repository(_, reader) = &mut self.reader {
+            reader.spans = Spans::None;
+        }
     }
 
     /// The same backup from its beginning.

@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use backup_format::{Manifest, Outline, Salvage};
+use backup_format::{Manifest, Salvage};
 use base::{Clock, SystemClock};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use weir_client::backup::{ClusterData, RestoreRecord};
 
 use super::additions::Additions;
-use super::existing::{CALLS_MAX, Comparison};
+use super::difference::KeySummary;
+use super::existing::Comparison;
 use super::input::Input;
 use super::limits::{self, Limits, Loss};
 use super::target::{Past, Target, number_of};
@@ -17,6 +18,9 @@ use crate::cli::backup::Restore;
 use crate::command_error::CommandError;
 use crate::commands::backup_files::Tally;
 use crate::out::{self, word};
+
+/// Keys that are looked up in the cluster at once.
+const CALLS_MAX: usize = 32;
 
 /// Keys that are named for expiry and for age, unless the restore is a dry run. The rest is counted.
 const NAMED_MAX: usize = 20;
@@ -105,17 +109,20 @@ impl<'a> Plan<'a> {
         mut comparison: Option<&mut Comparison<'_>>,
     ) -> Result<Tally, CommandError> {
         let mut tally = input.tally("checked");
-        let mut outline = Outline::default();
+        let mut summary = KeySummary::default();
         let mut salvage = Salvage::default();
         let mut keys = Vec::new();
         while let Some((_, piece)) = input.next_piece().await? {
             // The key before may have been lost, and then had no last piece.
             if piece.number == 0 {
-                outline = Outline::default();
+                summary = KeySummary::default();
                 salvage = Salvage::default();
             }
             tally.add(&piece);
-            outline.add(&piece);
+            summary.outline.add(&piece);
+            if comparison.is_some() {
+                summary.contents.add(&piece);
+            }
             if self.args.partial {
                 salvage.survey(&piece);
             }
@@ -124,7 +131,7 @@ impl<'a> Plan<'a> {
                     report_gaps(&piece.key, &salvage, &tally);
                     self.salvages.insert(piece.key.clone(), std::mem::take(&mut salvage));
                 }
-                keys.push((self.args.name_for(&piece.key), std::mem::take(&mut outline)));
+                keys.push((self.args.name_for(&piece.key), std::mem::take(&mut summary)));
             }
             if keys.len() == CALLS_MAX {
                 self.check_keys(std::mem::take(&mut keys), &tally, comparison.as_deref_mut())
@@ -138,30 +145,30 @@ impl<'a> Plan<'a> {
     /// Fails if one of these keys is in the way, or would lose entries unasked. Names what they lose.
     pub(super) async fn check_keys(
         &mut self,
-        keys: Vec<(Bytes, Outline)>,
+        keys: Vec<(Bytes, KeySummary)>,
         tally: &Tally,
-        comparison: Option<&mut Comparison<'_>>,
+        mut comparison: Option<&mut Comparison<'_>>,
     ) -> Result<(), CommandError> {
         let Restore { resume, rename, .. } = self.args;
         // A copy under another name has no limits.
-        let loss = |(key, outline): &(Bytes, Outline)| {
-            self.limits.loss(key, outline).filter(|_| rename.is_none())
+        let loss = |(key, summary): &(Bytes, KeySummary)| {
+            self.limits.loss(key, &summary.outline).filter(|_| rename.is_none())
         };
         let losses: Vec<Option<Loss>> = keys.iter().map(loss).collect();
         let in_the_way =
             keys.iter().zip(&losses).map(|((key, _), loss)| self.is_found(key, loss.is_some()));
         let found = try_join_all(in_the_way).await?;
-        let mut existing = Vec::new();
-        for (((key, outline), loss), is_found) in keys.into_iter().zip(losses).zip(found) {
+        for (((key, summary), loss), is_found) in keys.into_iter().zip(losses).zip(found) {
             match loss {
                 _ if is_found && !resume => return Err(exists(&key)),
-                _ if is_found => existing.push((key, outline)),
+                _ if is_found => {
+                    if let Some(comparison) = &mut comparison {
+                        comparison.compare(key, summary).await;
+                    }
+                }
                 Some(loss) => self.warning(&key, loss)?.into_iter().for_each(|it| tally.note(it)),
                 None => {}
             }
-        }
-        if let Some(comparison) = comparison {
-            comparison.compare(existing).await;
         }
         Ok(())
     }

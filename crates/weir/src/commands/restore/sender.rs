@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use backup_format::{Outline, Piece};
+use backup_format::Piece;
 use base::{Entropy, OsEntropy};
 use bytes::Bytes;
 use weir_client::backup::{self as message, RestoreRequest};
 
+use super::difference::KeySummary;
 use super::existing::Comparison;
 use super::input::Input;
 use super::plan::{Plan, exists};
@@ -56,7 +57,7 @@ pub(super) struct Sender<'a> {
     pieces: Vec<message::Piece>,
     bytes: usize,
     /// With --resume: the keys whose last piece has yet to be sent.
-    outlines: BTreeMap<Bytes, Outline>,
+    summaries: BTreeMap<Bytes, KeySummary>,
     pub(super) comparison: Comparison<'a>,
 }
 
@@ -68,7 +69,7 @@ impl<'a> Sender<'a> {
             attempt: OsEntropy.next_u64(),
             pieces: Vec::new(),
             bytes: 0,
-            outlines: BTreeMap::new(),
+            summaries: BTreeMap::new(),
             comparison: Comparison::new(target),
         }
     }
@@ -80,7 +81,7 @@ impl<'a> Sender<'a> {
         plan: &mut Plan<'_>,
     ) -> Result<Tally, CommandError> {
         let mut tally = input.tally("restored");
-        let mut unchecked = Outline::default();
+        let mut unchecked = KeySummary::default();
         let mut last_pieces = LastPieces::default();
         let mut current_shard = None;
         loop {
@@ -96,7 +97,7 @@ impl<'a> Sender<'a> {
             tally.add(&piece);
             let Some(mut piece) = self.adapt(piece, plan, &tally) else { continue };
             if input.is_read_once() {
-                unchecked.add(&piece);
+                unchecked.outline.add(&piece);
                 let key =
                     piece.is_last.then(|| (piece.key.clone(), std::mem::take(&mut unchecked)));
                 plan.check_keys(Vec::from_iter(key), &tally, None).await?;
@@ -134,7 +135,7 @@ impl<'a> Sender<'a> {
         }
         self.bytes += piece.bytes();
         if self.args.resume {
-            self.outlines.entry(piece.key.clone()).or_default().add(&piece);
+            self.summaries.entry(piece.key.clone()).or_default().add(&piece);
         }
         self.pieces.push(message::Piece {
             key: piece.key,
@@ -159,9 +160,11 @@ impl<'a> Sender<'a> {
             return Err(exists(key));
         }
         let existing: BTreeSet<Bytes> = existing.into_iter().collect();
-        let outlines = finished.iter().filter_map(|key| self.outlines.remove_entry(key));
-        let left_out = outlines.filter(|(key, _)| existing.contains(key)).collect();
-        self.comparison.compare(left_out).await;
+        for key in finished {
+            if let Some(saved) = self.summaries.remove(&key).filter(|_| existing.contains(&key)) {
+                self.comparison.compare(key, saved).await;
+            }
+        }
         self.bytes = 0;
         Ok(())
     }

@@ -1,0 +1,192 @@
+//! How a key of the cluster differs from the one of the same name in a backup. Pure.
+
+use backup_format::{Contents, GroupContents, MissingEntries, Outline, Piece};
+use base::EntryId;
+
+use crate::out::word;
+
+/// All that is compared of a key.
+#[derive(Debug, Default)]
+pub(super) struct KeySummary {
+    pub(super) outline: Outline,
+    pub(super) contents: Contents,
+}
+
+impl KeySummary {
+    /// An empty summary for the cluster's key of the same name.
+    pub(super) fn counterpart(&self) -> Self {
+        let contents = Contents::for_comparison_up_to(self.outline.last_id);
+        Self { outline: Outline::default(), contents }
+    }
+
+    pub(super) fn add(&mut self, piece: &Piece) {
+        self.outline.add(piece);
+        self.contents.add(piece);
+    }
+}
+
+/// What the cluster does by itself to a restored stream.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Upkeep {
+    /// Whether a retention applies to the stream.
+    pub(super) trims: bool,
+    /// Scheduled entries that were due before this time may have been appended.
+    pub(super) now_ms: u64,
+}
+
+/// How a key differs. Without texts, it is equal.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Difference {
+    /// Each continues a sentence that begins with the key.
+    pub(super) texts: Vec<String>,
+    /// The key lacks entries of the backup, and nothing that the cluster does by itself explains that.
+    pub(super) is_loss: bool,
+}
+
+impl Difference {
+    pub(super) fn of(saved: &KeySummary, present: &KeySummary, upkeep: Upkeep) -> Self {
+        let mut difference = Self::default();
+        match (saved.outline.value, present.outline.value) {
+            (None, None) => difference.compare_streams(saved, present, upkeep),
+            (None, Some(_)) => {
+                difference.add_loss("is no stream, as it is in the backup".to_owned())
+            }
+            (Some(value), other) if other == Some(value) => {}
+            (Some(_), _) => difference.add("has another value than in the backup".to_owned()),
+        }
+        if saved.outline.expires_ms != present.outline.expires_ms {
+            difference.add("has another expiry".to_owned());
+        }
+        difference
+    }
+
+    /// The difference of a key whose contents are unknown. A stream may then lack entries.
+    pub(super) fn unknown(saved: &KeySummary, why: &str) -> Self {
+        let texts = vec![format!("cannot be compared: {why}")];
+        Self { texts, is_loss: saved.outline.value.is_none() }
+    }
+
+    fn add(&mut self, text: String) {
+        self.texts.push(text);
+    }
+
+    fn add_loss(&mut self, text: String) {
+        self.add(text);
+        self.is_loss = true;
+    }
+
+    fn compare_streams(&mut self, saved: &KeySummary, present: &KeySummary, upkeep: Upkeep) {
+        self.compare_entries(saved, present, upkeep.trims);
+        self.compare_scheduled(saved, present, upkeep.now_ms);
+        let present_groups = present.contents.groups();
+        for (name, group) in saved.contents.groups() {
+            match present_groups.get(name) {
+                None => self.add(format!("lacks the group {}", word(name))),
+                Some(other) => self.compare_groups(&word(name), group, other),
+            }
+        }
+        if let count @ 1.. = saved.contents.request_ids_missing_in(&present.contents) {
+            self.add(format!("lacks {count} request ids of producers"));
+        }
+        if saved.outline.retention != present.outline.retention {
+            self.add("has another retention".to_owned());
+        }
+    }
+
+    fn compare_entries(&mut self, saved: &KeySummary, present: &KeySummary, trims: bool) {
+        let missing = saved.contents.entries_missing_in(&present.contents);
+        let MissingEntries { absent_count, replaced_count, is_upper_bound } = missing;
+        let length = saved.outline.length;
+        let up_to = if is_upper_bound { "up to " } else { "" };
+        if replaced_count > 0 {
+            self.add_loss(format!(
+                "has other entries under the ids of {up_to}{replaced_count} of the backup's {length}"
+            ));
+        }
+        if absent_count > 0 {
+            let text = format!("lacks entries: {up_to}{absent_count} of the backup's {length}");
+            if trims && continues(&saved.outline, &present.outline, present.contents.first_id()) {
+                self.add(format!("{text}, and its retention removes old ones"));
+            } else {
+                self.add_loss(text);
+            }
+        }
+        let Outline { length: present_length, last_id, .. } = present.outline;
+        let has_more = present_length != length || last_id != saved.outline.last_id;
+        if has_more && absent_count + replaced_count == 0 {
+            self.add(format!("has {present_length} entries, and {length} in the backup"));
+        }
+    }
+
+    fn compare_scheduled(&mut self, saved: &KeySummary, present: &KeySummary, now_ms: u64) {
+        let due_times_ms = saved.contents.scheduled_missing_in(&present.contents);
+        let count = due_times_ms.len() as u64;
+        if count == 0 {
+            return;
+        }
+        let text = format!("lacks {count} scheduled entries");
+        let were_due = due_times_ms.iter().all(|due_ms| *due_ms <= now_ms);
+        if were_due && added_since(&saved.outline, &present.outline) >= Some(count) {
+            self.add(format!("{text}, which have fallen due"));
+        } else {
+            self.add_loss(text);
+        }
+    }
+
+    fn compare_groups(&mut self, name: &str, saved: &GroupContents, present: &GroupContents) {
+        let GroupContents { last_id, policy, pending_hash, consumers_hash } = saved;
+        let differences = [
+            (*last_id != present.last_id, "at another position"),
+            (*pending_hash != present.pending_hash, "with other pending entries"),
+            (*consumers_hash != present.consumers_hash, "with other consumers"),
+            (*policy != present.policy, "with another policy"),
+        ];
+        let differing = differences.into_iter().filter(|(differs, _)| *differs);
+        let how = Vec::from_iter(differing.map(|(_, how)| how));
+        if !how.is_empty() {
+            self.add(format!("has the group {name} {}", how.join(", ")));
+        }
+    }
+}
+
+/// The entries that were appended since the backup. `None` unless the stream has counted all that the
+/// saved one has, as it does after a restore.
+fn added_since(saved: &Outline, present: &Outline) -> Option<u64> {
+    let added = present.entries_added.checked_sub(saved.entries_added);
+    added.filter(|_| present.last_id >= saved.last_id)
+}
+
+/// Whether the present stream may be the saved one, after appends and trims. A stream that a producer
+/// has created anew begins behind the saved one, and has not removed as many entries as that ever had.
+fn continues(saved: &Outline, present: &Outline, first_id: Option<EntryId>) -> bool {
+    let reaches_back = first_id.is_some_and(|first| first <= saved.last_id);
+    let removed = present.entries_added.saturating_sub(present.length);
+    added_since(saved, present).is_some() && (reaches_back || removed >= saved.entries_added)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a stream with the ids `first..=last` continues one with 11 to 20, of 20 ever added.
+    fn is_continuation(first: u64, last: u64, entries_added: u64) -> bool {
+        let outline = |first: u64, last: u64, entries_added| {
+            let mut outline = Outline::default();
+            outline.length = last + 1 - first;
+            outline.last_id = EntryId::new(last, 0);
+            outline.entries_added = entries_added;
+            outline
+        };
+        let present = outline(first, last, entries_added);
+        continues(&outline(11, 20, 20), &present, Some(EntryId::new(first, 0)))
+    }
+
+    #[test]
+    fn retention_excuses_no_loss_in_a_stream_that_a_producer_has_created_however_long_it_is() {
+        assert!(!is_continuation(100, 100, 1));
+        assert!(!is_continuation(100, 199, 100));
+        assert!(!is_continuation(1, 15, 15));
+        assert!(is_continuation(15, 25, 25));
+        assert!(is_continuation(30, 35, 35));
+    }
+}
