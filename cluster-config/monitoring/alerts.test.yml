@@ -254,3 +254,15 @@ tests:
             exp_annotations:
               summary: 'The standby node 4 is behind, or silent.'
               runbook: docs/recovery.md#a-standby-is-behind
+  - input_series:
+      - {series: 'weir_problems_count{job="weir",instance="a",kind="other_cluster"}', values: '0 0 1x10'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirTwoClusters, eval_time: 1m}
+      - alertname: WeirTwoClusters
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "weir"}
+            exp_annotations:
+              summary: 'A promoted cluster and its former one both run.'
+              runbook: docs/recovery.md#two-clusters-run

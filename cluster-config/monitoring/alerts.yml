@@ -79,7 +79,7 @@ groups:
           summary: "The archive of {{ $labels.instance }} has a damaged file."
           runbook: docs/recovery.md#a-file-of-the-archive-is-damaged
       - alert: WeirProblem
-        expr: weir_problems_count{kind!~"unreachable|no_leader|disk_full|appends_refused|archive_damage|shard_clock|standby_behind"} > 0
+        expr: weir_problems_count{kind!~"unreachable|no_leader|disk_full|appends_refused|archive_damage|shard_clock|standby_behind|fenced|other_cluster"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -106,6 +106,13 @@ groups:
         annotations:
           summary: "The standby node {{ $labels.node }} is behind, or silent."
           runbook: docs/recovery.md#a-standby-is-behind
+      - alert: WeirTwoClusters
+        expr: max by (job) (weir_problems_count{kind=~"fenced|other_cluster"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A promoted cluster and its former one both run."
+          runbook: docs/recovery.md#two-clusters-run
       - alert: WeirShardClockAhead
         expr: max by (job, shard) (weir_shard_clock_ahead_milliseconds) > 0
         for: 2m

@@ -111,6 +111,8 @@ pub enum Feature {
     RulesV14,
     /// A repeat with NOOVERLAP, and a scheduled entry whose name is a request id.
     ScheduleGuards,
+    /// Nodes keep and exchange their cluster's lineage, and a promotion may fence the former cluster.
+    Fences,
 }
 
 impl Feature {
@@ -163,9 +165,11 @@ impl Feature {
             | Self::ThirdEdition
             | Self::Standbys
             | Self::JoinedAppends => const { Format::supported(13) },
-            Self::PolicyPatches | Self::FourthEdition | Self::RulesV14 | Self::ScheduleGuards => {
-                const { Format::supported(14) }
-            }
+            Self::PolicyPatches
+            | Self::FourthEdition
+            | Self::RulesV14
+            | Self::ScheduleGuards
+            | Self::Fences => const { Format::supported(14) },
         }
     }
 }

@@ -66,6 +66,7 @@ bugs! {
     LeasePassed "lease-passed" "followers elect at once although their leader reads under its lease"
     StandbyEndsSplit "standby-ends-split" "a standby deletes the departed keys of a split before it has the new shard"
     PromotedWithoutLog "promoted-without-log" "a promotion leaves out the log entries after the last checkpoint"
+    FenceIgnored "fence-ignored" "a node that starts accepts writes before it has asked for a fence"
     SuspectBesideOthers "suspect-beside-others" "the last delivery of an entry that has timed out shares its call with other entries"
     StalledCallServed "stalled-call-served" "a call that has let a delivery time out gets as much as any other"
     NoGrace "no-grace" "deliveries time out while their shard is out of service"

@@ -51,6 +51,8 @@ pub(super) const METHODS: &[(&str, Operation)] = &[
     ("Groups/GetHolds", Operation::ListHolds),
     ("Groups/DeleteGroup", Operation::DeleteGroup),
     ("Cluster/ReplaceNode", Operation::ChangeNodes),
+    ("Cluster/DiagnosePeers", Operation::Monitor),
+    ("Cluster/LiftFence", Operation::ChangeNodes),
     ("Cluster/CheckNode", Operation::ChangeNodes),
     ("Cluster/AddNode", Operation::ChangeNodes),
     ("Cluster/RemoveNode", Operation::ChangeNodes),

@@ -92,6 +92,8 @@ impl Cluster for ClusterService {
             ready: status.ready && !self.backend.stopping.is_cancelled(),
             node_states: status.peers.iter().map(state_message).collect(),
             standbys: status.peers.iter().filter_map(standby_message).collect(),
+            successor_cluster_id: status.lineage.successor().map(|it| it.cluster.to_string()),
+            fenced_cluster_ids: status.lineage.fenced().map(|(id, _)| id.to_string()).collect(),
             leader_zone: status.leader_zone.map(|zone| zone.to_string()),
             placements: status.placements.into_iter().map(placement_message).collect(),
             replicas: u32::try_from(status.replicas).unwrap_or(u32::MAX),
@@ -109,6 +111,26 @@ impl Cluster for ClusterService {
 
     async fn diagnose(&self, _: Request<v1::DiagnoseRequest>) -> Answer<v1::Diagnosis> {
         Ok(Response::new(diagnosis::message(self.backend.shards.diagnosis())))
+    }
+
+    async fn diagnose_peers(
+        &self,
+        _: Request<v1::DiagnosePeersRequest>,
+    ) -> Answer<v1::DiagnosePeersResponse> {
+        Ok(Response::new(diagnosis::of_peers(self.node.as_deref()).await))
+    }
+
+    async fn lift_fence(
+        &self,
+        request: Request<v1::LiftFenceRequest>,
+    ) -> Answer<v1::LiftFenceResponse> {
+        let lifted = async {
+            let Some(node) = &self.node else { return Ok(None) };
+            node.lift_fence().await.map_err(CallFailure::from)
+        };
+        let successor = Permit::of(&request).audited("unfence", lifted).await?;
+        let successor_cluster_id = successor.map(|it| it.cluster.to_string());
+        Ok(Response::new(v1::LiftFenceResponse { successor_cluster_id }))
     }
 
     async fn check_node(

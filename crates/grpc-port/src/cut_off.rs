@@ -1,5 +1,5 @@
-//! Ends the calls that wait for entries when this node loses the majority of the nodes. No entry
-//! would reach them here, so their clients must continue at another node.
+//! Ends the calls that wait for entries when this node loses the majority of the nodes, or its
+//! cluster is fenced. No entry would reach them here, so their clients must continue at another node.
 //!
 //! A call that begins without a majority is not affected: it waits for a leader like any other.
 
@@ -22,7 +22,8 @@ use tonic::Status;
 use super::limits::MAJORITY_INTERVAL;
 
 const REASON: &str = "CUT_OFF";
-const MESSAGE: &str = "this node has lost the majority of the nodes; continue at another one";
+const MESSAGE: &str =
+    "this node has lost the majority of the nodes, or is fenced; continue at another one";
 
 /// Whether this node has lost the majority. Only a loss wakes the waiting calls.
 #[derive(Clone, Debug, Default)]
@@ -31,16 +32,17 @@ pub(super) struct CutOff(watch::Sender<bool>);
 impl CutOff {
     /// Watches the node without end.
     pub(super) async fn watch(&self, shards: Arc<dyn Shards>) -> Infallible {
-        let mut had_majority = false;
+        let mut has_served = false;
         loop {
             tokio::time::sleep(MAJORITY_INTERVAL).await;
-            let has_majority = shard_api::reaches_majority(&shards.outline().peers);
-            let is_loss = had_majority && !has_majority;
+            let status = shards.outline();
+            let serves = shard_api::reaches_majority(&status.peers) && !status.is_fenced();
+            let is_loss = has_served && !serves;
             self.0.send_if_modified(|is_cut_off| {
-                *is_cut_off = is_loss || (*is_cut_off && !has_majority);
+                *is_cut_off = is_loss || (*is_cut_off && !serves);
                 is_loss
             });
-            had_majority = has_majority;
+            has_served = serves;
         }
     }
 

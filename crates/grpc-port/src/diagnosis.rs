@@ -1,8 +1,9 @@
-//! The messages of `Diagnose`.
+//! The messages of `Diagnose` and `DiagnosePeers`.
 
 use base::NodeId;
-use shard_api::Zone;
+use port_common::metrics::figures::{Figures, ProblemFigures};
 use shard_api::problem::{CopyStatus, Diagnosis, Problem};
+use shard_api::{Management, Zone};
 use weir_proto::v1;
 
 pub(super) fn message(diagnosis: Diagnosis) -> v1::Diagnosis {
@@ -17,6 +18,29 @@ pub(super) fn message(diagnosis: Diagnosis) -> v1::Diagnosis {
             to_move_bytes: diagnosis.archive.to_move_bytes,
         }),
         zones: diagnosis.zones.iter().map(zone_message).collect(),
+    }
+}
+
+pub(super) async fn of_peers(node: Option<&dyn Management>) -> v1::DiagnosePeersResponse {
+    let Some(node) = node else { return v1::DiagnosePeersResponse::default() };
+    let answers = node.figures_of_peers().await.into_iter();
+    let peers =
+        answers.filter_map(|(peer, bytes)| Some(peer_message(peer, Figures::decode(&bytes)?)));
+    v1::DiagnosePeersResponse { peers: peers.collect() }
+}
+
+fn peer_message(peer: NodeId, figures: Figures) -> v1::PeerDiagnosis {
+    let problem = |ProblemFigures { kind, node, cause, next_step }| v1::Problem {
+        kind,
+        node_id: node,
+        cause,
+        next_step,
+    };
+    v1::PeerDiagnosis {
+        node_id: peer.0,
+        ready: figures.is_ready,
+        version: figures.version,
+        problems: figures.problems.into_iter().map(problem).collect(),
     }
 }
 

@@ -17,6 +17,7 @@ mod cut_off;
 mod defaults;
 mod diagnosis;
 mod error;
+mod fences;
 mod go_away;
 mod groups;
 mod health;
@@ -140,6 +141,7 @@ fn routes(
         .layer(from_fn(waiting::admit))
         .layer(from_fn(receiving::charge))
         .layer(from_fn_with_state(Arc::clone(&options.access), auth::admit))
+        .layer(from_fn_with_state(options.node.clone(), fences::admit))
         .layer(from_fn_with_state(options.entry_bytes_max, tonic_errors::translate))
         .layer(from_fn(waiting::time));
     Ok(Routes::from(router))

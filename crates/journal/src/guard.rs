@@ -1,8 +1,8 @@
 //! Protects a node from serving data that is incomplete or belongs to another node. The files in
 //! the data directory are: `identity`, which node this is; `witness`, what it has promised; `lock`,
 //! which keeps other processes out; `ballast`, disk space that can be freed when the disk is full;
-//! `name`, for a node that is configured by name; `contradicted`, if a leader had another history.
-//! Repairs nothing.
+//! `name`, for a node that is configured by name; `contradicted`, if a leader had another history;
+//! `lineage`, after a promotion. Repairs nothing.
 //!
 //! Identity, witness and the list of damaged values are replaced atomically: a temporary file is
 //! written and synced, renamed over the old one, and the directory is synced. A crash leaves the
@@ -13,6 +13,7 @@ mod contradicted;
 mod damaged;
 mod error;
 pub(crate) mod identity;
+mod lineage;
 mod lock;
 mod name;
 pub(crate) mod sealed;
@@ -27,6 +28,7 @@ pub use contradicted::{check_uncontradicted, note_contradicted};
 pub use damaged::{DamagedPart, damaged_parts, forget_damaged, note_damaged};
 pub use error::GuardError;
 pub use identity::{Forming, Identity};
+pub use lineage::{forget_lineage, load_lineage, save_lineage};
 pub use lock::DataLock;
 pub use name::{Named, Stage};
 pub use witness::{Witness, load_witness, save_witness};

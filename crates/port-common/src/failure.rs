@@ -14,6 +14,7 @@ use Code::{
     ResourceExhausted, Unavailable,
 };
 use base::{NodeId, ShardId};
+use shard_api::lineage::Successor;
 use shard_api::{AdminError, NodeStatus, ProposeError, Shards};
 use streams::error::Refusal;
 use streams::schedule::DueTimeInSeconds;
@@ -21,6 +22,10 @@ use streams::schedule::DueTimeInSeconds;
 use super::deadline::Deadline;
 use super::limits::RETRY_AFTER;
 use crate::access::caller::Rejection;
+
+/// The reason of a call that a fenced cluster refuses. Its code is `UNAVAILABLE`, so that clients try
+/// their other addresses, among which the successor may be.
+pub const FENCED: &str = "FENCED";
 
 /// The kinds of failures, named as in gRPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -161,6 +166,12 @@ impl CallFailure {
     pub fn with(mut self, name: &'static str, value: impl Into<String>) -> Self {
         self.metadata.insert(name, value.into());
         self
+    }
+
+    /// Names the cluster that has replaced this one.
+    pub fn with_successor(self, successor: &Successor) -> Self {
+        self.with("successor", successor.cluster.to_string())
+            .with("successor_address", successor.grpc.as_str())
     }
 
     /// The approximate encoded size of message and metadata, in bytes.
@@ -394,6 +405,7 @@ pub fn propose_failure(
         ProposeError::Overloaded(_) => ("OVERLOADED", false),
         ProposeError::DiskFull(_) => ("DISK_FULL", false),
         ProposeError::NeedsFormat { .. } => ("FORMAT_TOO_OLD", false),
+        ProposeError::Fenced(_) => (FENCED, false),
         ProposeError::Unknown => ("UNKNOWN", true),
         ProposeError::Expired => ("NO_LEADER", false),
         // A stopping node also drops replies to writes that were already proposed.
@@ -406,6 +418,7 @@ pub fn propose_failure(
         // Not `UNAVAILABLE`: proxies retry that automatically.
         _ if outcome == Outcome::Unknown => DeadlineExceeded,
         ProposeError::NotLeader { .. }
+        | ProposeError::Fenced(_)
         | ProposeError::Unknown
         | ProposeError::Expired
         | ProposeError::Stopped => Unavailable,
@@ -420,6 +433,7 @@ pub fn propose_failure(
     match error {
         ProposeError::Overloaded(_) => failure.retry_after(RETRY_AFTER),
         ProposeError::NeedsFormat { .. } => failure,
+        ProposeError::Fenced(successor) => failure.with_successor(successor),
         ProposeError::DiskFull(node) => failure.with("node", node.to_string()),
         ProposeError::NotLeader { leader: Some(leader), .. } => {
             with_leader(failure, status.get(), *leader)

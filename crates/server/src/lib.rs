@@ -4,6 +4,7 @@
 //! It knows neither sled nor openraft. Arguments and the environment are passed in by the caller.
 
 pub mod failure;
+pub mod former;
 pub mod logging;
 pub mod node;
 #[cfg(test)]

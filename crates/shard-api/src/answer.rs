@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use streams::reply::{Entry, Reply};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+use topology::lineage::Successor;
 
 use crate::memory::MemoryShare;
 use crate::send_state::SendState;
@@ -136,6 +137,10 @@ pub enum ProposeError {
     /// The cluster's format doesn't allow the request yet: an older program couldn't apply it.
     #[error("the cluster's format is {used}, and this needs {needed}")]
     NeedsFormat { needed: Format, used: Format },
+    /// The operator has declared this cluster replaced. Nothing happened: the client must go to the
+    /// successor.
+    #[error("this cluster is fenced and accepts no writes: it was replaced by {0}")]
+    Fenced(Arc<Successor>),
     /// The deadline passed; the write may have happened, or may still happen.
     #[error("the write may have happened")]
     Unknown,

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use base::{Format, NodeId, ShardId, SlotId};
+use base::{ClusterId, Format, NodeId, ShardId, SlotId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use streams::Activity;
 use streams::lost::LostEntries;
+use topology::lineage::{Lineage, Successor};
 use topology::{MemberChange, Meta, UserChanges};
 
 use crate::answer::{AdminError, ProposeError};
@@ -98,6 +99,16 @@ pub trait Management: Shards {
     /// # Errors
     /// Another node should be asked.
     fn current_meta(&self) -> BoxFuture<'_, Result<Arc<Meta>, Unavailable>>;
+
+    /// This node's cluster, and that cluster's lineage. Cheap enough to call for each request.
+    fn lineage(&self) -> (ClusterId, Arc<Lineage>);
+
+    /// Lifts the fence on this cluster for good, and tells the connected nodes. Returns the cluster that
+    /// had replaced this one; `None` if this node was not fenced.
+    ///
+    /// # Errors
+    /// The node cannot write to its disk, and ends.
+    fn lift_fence(&self) -> BoxFuture<'_, Result<Option<Successor>, AdminError>>;
 
     /// The cluster's users, as far as this node knows them.
     fn users(&self) -> &KnownUsers;

@@ -69,6 +69,10 @@ pub struct Problem {
 /// The kinds of problems. Causes come before their effects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ProblemKind {
+    /// The operator has declared this cluster replaced, so it accepts no writes.
+    Fenced,
+    /// A present or former member answers as a node of another cluster.
+    OtherCluster,
     /// A node is down, or other nodes cannot connect to it.
     Unreachable,
     /// Two nodes cannot connect because one refuses the other's certificate.
@@ -104,6 +108,8 @@ pub enum ProblemKind {
     SplitStuck,
     /// A standby is far behind, silent, or has yet to catch up.
     StandbyBehind,
+    /// One node has the only copy of the data, as after a promotion.
+    OnlyCopy,
     FewReplicas,
     /// A shard would stop with one zone, a node lacks the zone that others have, or no node votes in
     /// the zone that leaders prefer.
@@ -113,7 +119,9 @@ pub enum ProblemKind {
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 28] = [
+        Self::Fenced,
+        Self::OtherCluster,
         Self::Unreachable,
         Self::PeerCertificate,
         Self::Enrolment,
@@ -136,6 +144,7 @@ impl ProblemKind {
         Self::MoveStuck,
         Self::SplitStuck,
         Self::StandbyBehind,
+        Self::OnlyCopy,
         Self::FewReplicas,
         Self::Zone,
         Self::RejectedEntry,
@@ -144,6 +153,8 @@ impl ProblemKind {
     /// The name in the gRPC API and in JSON.
     pub fn name(self) -> &'static str {
         match self {
+            Self::Fenced => "fenced",
+            Self::OtherCluster => "other_cluster",
             Self::Unreachable => "unreachable",
             Self::PeerCertificate => "peer_certificate",
             Self::Enrolment => "enrolment",
@@ -166,6 +177,7 @@ impl ProblemKind {
             Self::MoveStuck => "move_stuck",
             Self::SplitStuck => "split_stuck",
             Self::StandbyBehind => "standby_behind",
+            Self::OnlyCopy => "only_copy",
             Self::FewReplicas => "few_replicas",
             Self::Zone => "zone",
             Self::RejectedEntry => "rejected_entry",
@@ -376,6 +388,19 @@ pub fn of_link(node: NodeId, cause: String, has_majority: bool) -> Problem {
     };
     let next_step = format!("start it, or check the network and its log; {if_lost}");
     ProblemKind::Unreachable.at(node, cause, next_step)
+}
+
+/// A member that answers as a node of another cluster, as it does after its promotion.
+pub fn of_departed(node: NodeId, cluster: impl Display) -> Problem {
+    let cause = format!(
+        "it now belongs to another cluster, {cluster}, as after `weir promote`. Keep its data \
+         directory, which may be the only copy of that cluster"
+    );
+    let next_step = format!(
+        "if that cluster has replaced this one, stop all nodes of this one: see \"When the old region \
+         returns\" in regions.md. If it is a drill, run `weir node remove {node}` here"
+    );
+    ProblemKind::OtherCluster.at(node, cause, next_step)
 }
 
 /// The next step for a node that is registered with a wrong address.

@@ -1,9 +1,11 @@
 //! A node's view of itself, the other nodes and its shards.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use base::{ClusterId, Format, NodeId, ShardId, SlotId, majority_of};
 use streams::Activity;
+use topology::lineage::Lineage;
 use topology::{NodeState, ShardMap, SplitStage, Zone};
 
 /// A replica counts as caught up if it has fewer than this many committed log entries left to
@@ -15,8 +17,8 @@ const BEHIND_MAX: u64 = 64;
 pub struct NodeStatus {
     pub cluster: ClusterId,
     pub node: NodeId,
-    /// Every local shard has a leader, this replica is caught up, and a majority of the nodes is
-    /// connected. Without a majority, what the node knows about leaders is outdated.
+    /// Every local shard has a leader, this replica is caught up, a majority of the nodes is connected,
+    /// and the cluster is not fenced. Without a majority, what the node knows about leaders is outdated.
     pub ready: bool,
     /// The readiness of this node alone: as `ready`, but a shard that has no leader on any node
     /// doesn't count against it.
@@ -47,6 +49,8 @@ pub struct NodeStatus {
     pub last_backup_s: u64,
     /// The zone whose nodes lead while they can.
     pub leader_zone: Option<Zone>,
+    /// The clusters from which this one was promoted, and the fences on it.
+    pub lineage: Arc<Lineage>,
 }
 
 /// The archive of a node. Reads, compactions, scrubs and damaged files are counted since its start.
@@ -101,6 +105,11 @@ pub struct SplitStatus {
 }
 
 impl NodeStatus {
+    /// Whether this cluster was declared replaced, and accepts no writes.
+    pub fn is_fenced(&self) -> bool {
+        self.lineage.successor().is_some()
+    }
+
     /// Whether this node is a standby.
     pub fn is_standby(&self) -> bool {
         self.peers.iter().any(|peer| peer.node == self.node && peer.is_standby)

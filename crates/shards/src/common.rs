@@ -53,6 +53,7 @@ impl CommonParts {
         };
         let (data_dir, witness) = DataDir::open(&options, &environment)?;
         let router = new_router(&options, &environment, data_dir.identity());
+        router.fence.set_lineage(data_dir.lineage()?);
         let parts = Self {
             me: options.node,
             threads: ShardThreads::new(environment.threads.clone()),

@@ -49,6 +49,7 @@ impl DefaultsSync {
     /// had defaults before.
     pub(crate) async fn change(&self, change: DefaultsChange) -> Result<bool, DefaultsError> {
         change.check()?;
+        self.groups.check_fence()?;
         self.groups.check_format(Feature::Defaults)?;
         let deadline = Instant::now() + self.request_timeout;
         let had_defaults = self.record(&change, deadline).await?;

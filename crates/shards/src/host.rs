@@ -23,6 +23,7 @@ use shard_api::{Bus, Notice};
 use streams::Batch;
 use tokio::sync::oneshot;
 
+use crate::lineage::LineageKeeper;
 use crate::local::groups::Groups;
 use crate::membership::forming::Formation;
 use crate::repair::repairer;
@@ -48,6 +49,7 @@ pub(super) struct PeerRequests {
     pub(super) refills: Arc<Refills>,
     pub(super) figures: Arc<FiguresExchange>,
     pub(super) write_offs: Arc<WriteOffs>,
+    pub(super) lineage: Arc<LineageKeeper>,
 }
 
 impl Host for PeerRequests {
@@ -64,6 +66,7 @@ impl Host for PeerRequests {
             Method::Meta => self.propose(call),
             Method::UsersLease => self.grant_lease(call),
             Method::UsersChanged => self.receive_users(call),
+            Method::Lineage => self.receive_lineage(call),
             Method::Fork => answer_stage(&self.groups, call),
             Method::Refill => self.refill(call),
             Method::Parts => repairer::serve(&self.groups, call),
@@ -183,6 +186,11 @@ impl PeerRequests {
 
     fn receive_users(&self, call: IncomingCall) {
         let received = self.users.receive(&call.content.head, true);
+        call.responder.send_result(received.map(|()| Bytes::new()));
+    }
+
+    fn receive_lineage(&self, call: IncomingCall) {
+        let received = self.lineage.receive(&call.content.head);
         call.responder.send_result(received.map(|()| Bytes::new()));
     }
 

@@ -14,6 +14,7 @@
 //! common       the parts that exist before any group runs
 //! local        this node's replicas: their storage, their groups, and the way to them
 //! standby      what a node does only as a standby
+//! lineage      fences, and the clusters before and after this one
 //! leadership   transferring leaderships
 //! repair       copying, repairing and deleting replicas
 //! users        keeping the users the same on all nodes
@@ -37,6 +38,7 @@ mod environment;
 mod fatal;
 mod host;
 mod leadership;
+mod lineage;
 mod local;
 mod membership;
 mod offline;
@@ -56,7 +58,7 @@ pub use environment::{DiskTime, Driver, Environment};
 pub use membership::enrolment::{EnrolError, Enrolled};
 pub use offline::{
     ArchiveReport, Finding, OfflineEnvironment, Promotion, PromotionSurvey, StoppedNodes,
-    open_archive, verify_archive,
+    lift_fence, open_archive, verify_archive,
 };
 pub use options::{Options, Unset, timeout_scale};
 pub use replica::fork::is_unfinished_fork;

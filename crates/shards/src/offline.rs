@@ -3,6 +3,7 @@
 mod checkpoint;
 mod directory;
 mod finding;
+mod lineage;
 mod promotion;
 mod promotion_plan;
 mod repair;
@@ -15,6 +16,7 @@ mod verify;
 
 pub use directory::{OfflineEnvironment, open_archive};
 pub use finding::Finding;
+pub use lineage::lift_fence;
 pub use promotion::{Promotion, PromotionSurvey};
 pub use stopped_nodes::StoppedNodes;
 pub use verify::{ArchiveReport, verify_archive};

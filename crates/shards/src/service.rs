@@ -12,6 +12,7 @@ use crate::common::CommonParts;
 use crate::defaults::DefaultsSync;
 use crate::fatal::FatalCause;
 use crate::leadership::transfers::LeaderTransfers;
+use crate::lineage::LineageKeeper;
 use crate::local::groups::Groups;
 use crate::local::intake::Intake;
 use crate::local::storage::Storage;
@@ -57,6 +58,7 @@ struct NodeParts {
     diagnoser: Arc<Diagnoser>,
     figures: Arc<FiguresExchange>,
     write_offs: Arc<WriteOffs>,
+    lineage: Arc<LineageKeeper>,
     leader_transfers: LeaderTransfers,
     tasks: Tasks,
     stop_delays: StopDelays,

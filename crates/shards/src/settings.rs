@@ -57,6 +57,7 @@ impl SettingsSync {
     /// Changes settings of the whole cluster. Returns once every shard follows them and this node
     /// has applied them.
     pub(crate) async fn configure(&self, values: BTreeMap<String, u64>) -> Outcome {
+        self.groups.check_fence()?;
         let deadline = Instant::now() + self.request_timeout;
         let revision = self.record(values).await?;
         let settings = loop {

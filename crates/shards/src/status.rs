@@ -8,6 +8,7 @@
 //! diagnosis  lists the problems that an operator should act on
 //! ```
 
+mod clusters;
 mod delays;
 pub(super) mod diagnosis;
 pub(super) mod figures;

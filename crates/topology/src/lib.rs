@@ -5,6 +5,7 @@
 //! nodes.
 
 mod defaults;
+pub mod lineage;
 mod map;
 pub mod meta;
 mod plan;

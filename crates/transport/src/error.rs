@@ -90,6 +90,9 @@ pub enum DialError {
     BothWays { with_tls: Box<DialError>, without_tls: Box<DialError> },
     #[error("it is configured by id, so it enrols no node")]
     NoEnrolment,
+    /// A node runs there, and has not said which cluster it belongs to.
+    #[error("it is starting, or runs an earlier version")]
+    NoAffiliation,
     #[error("its answer is unknown to this version")]
     UnknownAnswer,
     /// The link has no handler.

@@ -14,8 +14,8 @@ use base::{NodeId, TimeoutScale};
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
-use peer_proto::peer::Frame as WireFrame;
 use peer_proto::peer::peers_server::{Peers, PeersServer};
+use peer_proto::peer::{Affiliation as WireAffiliation, AffiliationRequest, Frame as WireFrame};
 use tls::{PeerCertificate, Policy};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -25,8 +25,10 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::enrolment::{Answer, Answerer, Question};
 use crate::error::{DialError, ProbeError, Rejection, SendError};
 use crate::frames::{self, Hello};
-use crate::link::{Lane, Link, LinkHandler, Message};
+use crate::link::{Affiliation, Lane, Link, LinkHandler, Message};
 
+mod affiliation;
+mod calls;
 mod connection;
 mod dial;
 mod enrolment;
@@ -36,6 +38,8 @@ mod probe;
 mod queue;
 mod sockets;
 
+pub use affiliation::affiliation_at;
+use calls::Caller;
 use connection::{Connection, Outgoing};
 use limits::{
     BEAT_EVERY, BEATS_MISSED_MAX, BUSY_PING_TIMEOUT, CONNECTION_WINDOW_BYTES, DIAL_TIMEOUT,
@@ -144,8 +148,7 @@ impl GrpcLink {
     /// # Errors
     /// There is no valid answer in time.
     pub async fn ask(&self, address: &str, question: Question) -> Result<Answer, DialError> {
-        let Shared { names, tls, scale, .. } = &*self.shared;
-        enrolment::ask(names, tls, *scale, address, question).await
+        enrolment::ask(self.shared.caller(), address, question).await
     }
 
     /// Accepts connections, unless it does so already.
@@ -235,6 +238,14 @@ impl Link for GrpcLink {
         })
     }
 
+    fn affiliation_of<'a>(
+        &'a self,
+        peer: NodeId,
+        address: &'a str,
+    ) -> BoxFuture<'a, Result<Affiliation, DialError>> {
+        Box::pin(affiliation::ask(self.shared.caller(), peer, address))
+    }
+
     fn stop(&self) {
         for (_, dial) in std::mem::take(&mut *self.shared.dialling.lock()) {
             if let Some(task) = dial.task {
@@ -252,6 +263,10 @@ impl Link for GrpcLink {
 impl Shared {
     fn handler(&self) -> Option<&Arc<dyn LinkHandler>> {
         self.handler.get()
+    }
+
+    fn caller(&self) -> Caller<'_> {
+        Caller { names: &self.names, tls: &self.tls, scale: self.scale }
     }
 
     /// Dials every peer with a lower id that isn't dialled yet.
@@ -444,5 +459,13 @@ impl Peers for PeersService {
         let outgoing = self.0.accept(&hello, frames)?;
         let outgoing = outgoing.map(Ok);
         Ok(Response::new(Box::pin(outgoing)))
+    }
+
+    async fn get_affiliation(
+        &self,
+        _: Request<AffiliationRequest>,
+    ) -> Result<Response<WireAffiliation>, Status> {
+        let own = self.0.handler().map(|handler| handler.affiliation());
+        affiliation::answer(own).map(Response::new)
     }
 }

@@ -18,5 +18,5 @@ mod grpc;
 mod link;
 
 pub use error::{DialError, LookupError, ProbeError, Rejection, SendError};
-pub use grpc::GrpcLink;
-pub use link::{Envelope, Frame, Greeting, Lane, Link, LinkHandler, Message};
+pub use grpc::{GrpcLink, affiliation_at};
+pub use link::{Affiliation, Envelope, Frame, Greeting, Lane, Link, LinkHandler, Message};

@@ -113,6 +113,16 @@ pub struct Greeting {
     pub format: u32,
 }
 
+/// Which cluster a node belongs to. It tells that to the nodes of other clusters, too.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Affiliation {
+    /// Zero if the node belongs to no cluster yet.
+    pub cluster: ClusterId,
+    pub node: NodeId,
+    /// The encoded lineage of that cluster.
+    pub lineage: Bytes,
+}
+
 /// The transport of one node.
 pub trait Link: Send + Sync + 'static {
     /// Starts dialling and accepting connections. Called once, inside a tokio runtime.
@@ -153,6 +163,16 @@ pub trait Link: Send + Sync + 'static {
         Box::pin(std::future::ready(true))
     }
 
+    /// Asks the node `peer` at this address which cluster it belongs to, for a few seconds at most.
+    /// Where TLS is set up, only an answer under that node's certificate counts.
+    fn affiliation_of<'a>(
+        &'a self,
+        _peer: NodeId,
+        _address: &'a str,
+    ) -> BoxFuture<'a, Result<Affiliation, DialError>> {
+        Box::pin(std::future::ready(Err(DialError::TimedOut)))
+    }
+
     /// Closes all connections for good.
     fn stop(&self);
 }
@@ -164,6 +184,9 @@ pub trait LinkHandler: Send + Sync + 'static {
 
     /// Decides whether to accept the peer that sent this greeting. The error is sent to the peer.
     fn check_greeting(&self, greeting: &Greeting) -> Result<(), Rejection>;
+
+    /// The answer to [`Link::affiliation_of`].
+    fn affiliation(&self) -> Affiliation;
 
     /// The header of the next frame to `peer`.
     fn envelope(&self, peer: NodeId) -> Envelope;

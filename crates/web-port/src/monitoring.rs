@@ -57,6 +57,9 @@ fn serving_text(diagnosis: &Diagnosis) -> String {
 
 /// Why the node is not ready, in one line.
 pub(super) fn not_ready_reason(status: &NodeStatus) -> String {
+    if let Some(successor) = status.lineage.successor() {
+        return format!("fenced: this cluster was replaced by {successor}");
+    }
     let leaderless: Vec<_> = status
         .all_shards()
         .iter()

@@ -42,7 +42,7 @@ fn unavailable(reason: &str) -> Response {
 fn out_of_service_reason(status: &NodeStatus) -> String {
     let behind = status.shards.iter().filter(|it| it.leader.is_some() && !it.is_caught_up());
     let behind: Vec<ShardId> = behind.map(|it| it.shard).collect();
-    if behind.is_empty() {
+    if behind.is_empty() || status.is_fenced() {
         not_ready_reason(status)
     } else {
         format!("catching up: {}", named("shard", behind))
@@ -51,7 +51,7 @@ fn out_of_service_reason(status: &NodeStatus) -> String {
 
 /// Why a shard would lose its majority without this node; `None` if none would.
 fn stop_obstacle(status: &NodeStatus, figures: &BTreeMap<NodeId, Figures>) -> Option<String> {
-    if !status.formed {
+    if !status.formed || status.is_fenced() {
         return None;
     }
     if !status.format.has(Feature::Console) {

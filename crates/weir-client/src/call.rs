@@ -142,6 +142,8 @@ pub(crate) struct Retries {
     read_timeout: Duration,
     /// The last reason that a node gave for being unavailable. It explains a timeout that follows.
     last_refusal: Option<Detail>,
+    /// The attempts in a row that have reached the wrong cluster.
+    wrong_clusters_count: usize,
 }
 
 impl Retries {
@@ -154,17 +156,24 @@ impl Retries {
             attempts: 0,
             round_pause: limits::PAUSE_FIRST,
             last_refusal: None,
+            wrong_clusters_count: 0,
         }
     }
 
     /// Sleeps before the next attempt: for `requested`, and after each round over all nodes at
-    /// least for the round's pause. Returns `error` at once if the deadline would pass meanwhile.
+    /// least for the round's pause. Returns `error` at once if the deadline would pass meanwhile, or if
+    /// every address leads to the wrong cluster, which waiting doesn't change.
     pub(crate) async fn pause(
         &mut self,
         requested: Option<Duration>,
         error: Error,
     ) -> Result<(), Error> {
         self.attempts += 1;
+        self.wrong_clusters_count =
+            if error.is_wrong_cluster() { self.wrong_clusters_count + 1 } else { 0 };
+        if self.wrong_clusters_count == self.nodes_count {
+            return Err(error);
+        }
         let mut pause = requested.unwrap_or_default();
         if self.attempts.is_multiple_of(self.nodes_count) {
             pause = pause.max(self.round_pause);

@@ -1,6 +1,7 @@
 //! `Client` and its `Builder`: the known nodes, a connection to each, and the node that calls go
 //! to.
 
+mod clusters;
 mod provider;
 mod tls;
 
@@ -22,6 +23,7 @@ use weir_proto::v1::groups_client::GroupsClient;
 use weir_proto::v1::streams_client::StreamsClient;
 
 use crate::{Error, limits};
+use clusters::{KnownClusters, NodeChannel};
 
 /// A client of a Weir cluster. Clones are cheap and share one connection to each node. A node
 /// serves 2,000 tails, consumers and `append_many` calls on a connection, and refuses further ones with
@@ -41,6 +43,7 @@ pub struct Builder {
 
 pub(crate) struct Inner {
     nodes: Mutex<Nodes>,
+    clusters: Arc<Mutex<KnownClusters>>,
     authorization: Option<MetadataValue<Ascii>>,
     pub(crate) timeout: Duration,
     /// The newest format that the cluster has reported. It is never lowered.
@@ -68,7 +71,7 @@ struct Node {
 #[derive(Clone)]
 pub(crate) struct ChosenNode {
     index: usize,
-    channel: Channel,
+    channel: NodeChannel,
 }
 
 impl Builder {
@@ -149,6 +152,7 @@ impl Builder {
         let nodes = Mutex::new(Nodes { known, current: 0 });
         Ok(Client(Arc::new(Inner {
             nodes,
+            clusters: Arc::default(),
             authorization,
             timeout,
             format: AtomicU32::new(0),
@@ -222,19 +226,46 @@ impl Client {
         Builder { addresses: addresses.into_iter().map(A::into).collect(), ..Builder::default() }
     }
 
-    /// Creates a client of a single node, with this client's password and timeout.
+    /// Creates a client of a single node, with this client's password and timeout. It keeps away from
+    /// the same clusters as this client does.
     ///
     /// # Errors
     ///
     /// If the address is not `host:port`.
     pub fn only(&self, address: impl Into<String>) -> Result<Self, Error> {
-        Builder { addresses: vec![address.into()], ..self.0.builder.clone() }.build()
+        let only = Builder { addresses: vec![address.into()], ..self.0.builder.clone() }.build()?;
+        *only.0.clusters.lock() = self.0.clusters.lock().clone();
+        Ok(only)
+    }
+
+    /// The id of the cluster that has answered last; `None` before the first answer, and with nodes of
+    /// version 0.4.0 or older.
+    pub fn cluster_id(&self) -> Option<String> {
+        Some(self.0.clusters.lock().last.as_ref()?.to_str().ok()?.to_owned())
+    }
+
+    /// Lets only the cluster with this id serve the later calls of this client and its clones, even
+    /// if that cluster is fenced. Nodes of version 0.4.0 or older ignore this.
+    ///
+    /// By default a client uses any cluster at its addresses that is not fenced, and logs a warning
+    /// through `tracing` when it changes from one to another.
+    ///
+    /// # Errors
+    ///
+    /// If the id has characters that an HTTP header can't hold.
+    pub fn require_cluster(&self, id: &str) -> Result<(), Error> {
+        let invalid =
+            |_| Error::Invalid(crate::Detail::new("a cluster id has 32 hexadecimal digits"));
+        self.0.clusters.lock().required = Some(id.parse().map_err(invalid)?);
+        Ok(())
     }
 
     /// The node that new calls go to.
     pub(crate) fn chosen_node(&self) -> ChosenNode {
         let nodes = self.0.nodes.lock();
-        ChosenNode { index: nodes.current, channel: nodes.known[nodes.current].channel.clone() }
+        let channel = nodes.known[nodes.current].channel.clone();
+        let clusters = self.0.clusters.clone();
+        ChosenNode { index: nodes.current, channel: NodeChannel { channel, clusters } }
     }
 
     pub(crate) fn nodes_count(&self) -> usize {
@@ -281,16 +312,16 @@ impl Client {
 }
 
 impl ChosenNode {
-    pub(crate) fn streams(&self) -> StreamsClient<Channel> {
+    pub(crate) fn streams(&self) -> StreamsClient<NodeChannel> {
         StreamsClient::new(self.channel.clone())
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
     }
 
-    pub(crate) fn groups(&self) -> GroupsClient<Channel> {
+    pub(crate) fn groups(&self) -> GroupsClient<NodeChannel> {
         GroupsClient::new(self.channel.clone()).max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
     }
 
-    pub(crate) fn cluster(&self) -> ClusterClient<Channel> {
+    pub(crate) fn cluster(&self) -> ClusterClient<NodeChannel> {
         ClusterClient::new(self.channel.clone())
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
     }

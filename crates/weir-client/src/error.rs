@@ -49,6 +49,13 @@ pub enum Error {
     Unexpected(Detail),
 }
 
+impl Error {
+    /// Whether the node belongs to a fenced cluster, or to another than the required one.
+    pub(crate) fn is_wrong_cluster(&self) -> bool {
+        matches!(self, Self::Unavailable(it) if matches!(&*it.reason, "FENCED" | "OTHER_CLUSTER"))
+    }
+}
+
 /// The details of a failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Detail {

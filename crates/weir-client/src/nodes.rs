@@ -94,6 +94,16 @@ impl Client {
         self.idempotent(request, method!(cluster, switch_voters)).await.map(drop)
     }
 
+    /// Lifts the fence on this cluster for good. Returns the id of the cluster that had replaced it;
+    /// `None` if the answering node was not fenced.
+    ///
+    /// # Errors
+    /// [`Error::Unexpected`] from a node of a version without fences; or the call fails.
+    pub async fn lift_fence(&self) -> Result<Option<String>, Error> {
+        let lifted = self.idempotent(v1::LiftFenceRequest {}, method!(cluster, lift_fence));
+        Ok(lifted.await?.successor_cluster_id)
+    }
+
     /// Sets the zone whose nodes lead while they can, or prefers none.
     ///
     /// # Errors

@@ -20,6 +20,14 @@ pub mod v1 {
     /// The metadata key with which `Status` leaves out what is expensive.
     pub const BRIEF: &str = "weir-brief";
 
+    /// The metadata key with a cluster's id. Each response names the cluster of its node. A request
+    /// that names one is served only by the nodes of that cluster.
+    pub const CLUSTER: &str = "weir-cluster";
+
+    /// The metadata key with which a response names the clusters that its own has fenced. A client
+    /// sends the last such value back with each request, and the nodes of those clusters refuse it.
+    pub const FENCES: &str = "weir-fences";
+
     /// The encoded `FileDescriptorSet` of this package, for gRPC reflection.
     pub const DESCRIPTORS: &[u8] = include_bytes!("generated/weir.v1.descriptors");
 }

@@ -89,6 +89,7 @@ pub(crate) enum Command {
     Verify(Verify),
     Repair(Repair),
     Promote(Promote),
+    Unfence(Unfence),
     /// Exit with 0 if a node is ready, or safe to stop: for health checks and rolling restarts.
     Health(Health),
     /// Print a completion script for a shell, for example `weir completions bash`.
@@ -147,19 +148,37 @@ pub(crate) struct Dev {
 /// The node needs a replica of every shard. The command shows how recent each is and what may be
 /// lost, and asks. It copies no history, and can be repeated if it is interrupted.
 ///
-/// Stop all other nodes first, and keep them stopped: they can never join the new cluster, but a
-/// majority of them would go on serving clients. Run this as the user who runs the node.
+/// The other nodes can never join the new cluster. If a majority of them returns, it serves clients
+/// again, unless you pass --fence. Run this as the user who runs the node.
 #[derive(Args, Debug)]
 pub(crate) struct Promote {
     /// The node's configuration file.
     #[arg(long, value_name = "FILE")]
     pub(crate) config: PathBuf,
+    /// Declare the old cluster replaced: its nodes refuse writes as soon as they reach this one.
+    /// Refused while a majority of them answers. Leave it out for a drill.
+    #[arg(long)]
+    pub(crate) fence: bool,
     /// Where a copy of the store is kept meanwhile [default: the temporary directory].
     #[arg(long, value_name = "DIR")]
     pub(crate) scratch: Option<PathBuf>,
     /// Don't ask.
     #[arg(long)]
     pub(crate) yes: bool,
+}
+
+/// Let a cluster accept writes again, after `weir promote --fence` has declared it replaced.
+///
+/// The fence is lifted for good, on all nodes: one node tells the others. If the promoted cluster
+/// still runs, both then accept writes.
+#[derive(Args, Debug)]
+pub(crate) struct Unfence {
+    /// The configuration file of a stopped node. Run the command as the user who runs that node.
+    /// Without this option, it asks a running node.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
 }
 
 /// Run one node.

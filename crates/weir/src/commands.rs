@@ -33,6 +33,7 @@ mod shards;
 mod status;
 mod stopped;
 mod stream;
+mod unfence;
 mod upgrade;
 mod user;
 mod user_by_file;
@@ -70,6 +71,7 @@ pub(crate) fn run(command: Command) -> Result<(), CommandError> {
         Command::Verify(args) => verify::run(&args),
         Command::Repair(args) => repair::run(&args),
         Command::Promote(args) => promote::run(&args),
+        Command::Unfence(args) => unfence::run(&args),
         Command::Health(args) => health::run(&args),
         Command::Completions(args) => completions::run(&args),
         Command::Version => {

@@ -33,6 +33,7 @@ mod overload;
 mod power_cut;
 mod probes;
 mod production;
+mod regions;
 mod released;
 mod replace;
 mod scripts;

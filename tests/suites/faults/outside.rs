@@ -81,3 +81,25 @@ fn clients_from_outside_learn_outside_addresses() {
     wait::until("a node to learn the format", HANG_LIMIT, || has_newest(&inside)).unwrap();
     has_newest(&at).unwrap();
 }
+
+/// As through a port-forward: one node answers, and no address that the cluster names leads anywhere.
+#[test]
+fn a_status_from_beyond_the_nodes_network_blames_no_node_for_that() {
+    let mut cluster = Cluster::prepare(&Options::one_shard()).unwrap();
+    for node in 0..3 {
+        let listen =
+            format!("[listen]\noutside_grpc = \"{}\"", port(&cluster, node, 6, "127.0.0.1"));
+        edit(&cluster.nodes[node].file, |text| text.replace("[listen]", &listen)).unwrap();
+        let own = format!("id = {}\n", node + 1);
+        let both = format!("{own}outside_grpc = \"{}\"\n", port(&cluster, node, 7, "127.0.0.1"));
+        edit(&cluster.dir().join("cluster.toml"), |text| text.replace(&own, &both)).unwrap();
+    }
+    cluster.start_all().unwrap();
+    let forwarded = port(&cluster, 0, 6, "127.0.0.1");
+    wait::until("a ready cluster", HANG_LIMIT, || {
+        let seen = String::from_utf8(run(&["status", "--node", &forwarded])?.stdout)?;
+        ensure!(seen.contains(": ready;") && seen.contains("port-forward"), seen);
+        Ok(())
+    })
+    .unwrap();
+}

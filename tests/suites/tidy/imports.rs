@@ -27,6 +27,7 @@ const ORDERS: &[(&str, &[&str])] = &[
             "common",
             "local",
             "standby",
+            "lineage",
             "leadership",
             "repair",
             "users",
@@ -58,7 +59,7 @@ const ORDERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("dialect", &["spec", "protocol", "commands", "table", "calls"]),
-    ("server", &["failure", "logging", "ports", "watchdog", "node", "pages"]),
+    ("server", &["failure", "former", "logging", "ports", "watchdog", "node", "pages"]),
     (
         "streams",
         &["api", "encoding", "data", "shard", "checkpoint", "commands", "queries", "machine"],

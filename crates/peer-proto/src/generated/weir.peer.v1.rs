@@ -402,6 +402,19 @@ pub mod enrolment_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AffiliationRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Affiliation {
+    /// 16 bytes, big-endian. Zero while the node belongs to no cluster.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub cluster: ::prost::bytes::Bytes,
+    #[prost(fixed64, tag = "2")]
+    pub node: u64,
+    /// The clusters from which that one was promoted, and the fences on it.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub lineage: ::prost::bytes::Bytes,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Frame {
     /// The cluster's id: 16 bytes, big-endian. Zero while the sender belongs to no cluster.
@@ -591,6 +604,29 @@ pub mod peers_client {
             req.extensions_mut().insert(GrpcMethod::new("weir.peer.v1.Peers", "Talk"));
             self.inner.streaming(req, path, codec).await
         }
+        /// Says which cluster the answering node belongs to. Unlike Talk, it is open to the nodes of other
+        /// clusters. From format 14 on.
+        pub async fn get_affiliation(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AffiliationRequest>,
+        ) -> std::result::Result<tonic::Response<super::Affiliation>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.peer.v1.Peers/GetAffiliation",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.peer.v1.Peers", "GetAffiliation"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -618,6 +654,12 @@ pub mod peers_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::Frame>>,
         ) -> std::result::Result<tonic::Response<Self::TalkStream>, tonic::Status>;
+        /// Says which cluster the answering node belongs to. Unlike Talk, it is open to the nodes of other
+        /// clusters. From format 14 on.
+        async fn get_affiliation(
+            &self,
+            request: tonic::Request<super::AffiliationRequest>,
+        ) -> std::result::Result<tonic::Response<super::Affiliation>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct PeersServer<T> {
@@ -735,6 +777,49 @@ pub mod peers_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.peer.v1.Peers/GetAffiliation" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetAffiliationSvc<T: Peers>(pub Arc<T>);
+                    impl<T: Peers> tonic::server::UnaryService<super::AffiliationRequest>
+                    for GetAffiliationSvc<T> {
+                        type Response = super::Affiliation;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AffiliationRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peers>::get_affiliation(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetAffiliationSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

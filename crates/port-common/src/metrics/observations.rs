@@ -50,11 +50,18 @@ pub(super) enum Refusal {
     DiskFull,
     Format,
     Stopping,
+    Fenced,
 }
 
 impl Refusal {
-    pub(super) const ALL: [Self; 5] =
-        [Self::NoLeader, Self::Overloaded, Self::DiskFull, Self::Format, Self::Stopping];
+    pub(super) const ALL: [Self; 6] = [
+        Self::NoLeader,
+        Self::Overloaded,
+        Self::DiskFull,
+        Self::Format,
+        Self::Stopping,
+        Self::Fenced,
+    ];
 
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -63,6 +70,7 @@ impl Refusal {
             Self::DiskFull => "disk_full",
             Self::Format => "format",
             Self::Stopping => "stopping",
+            Self::Fenced => "fenced",
         }
     }
 }
@@ -188,6 +196,7 @@ pub(super) fn count_failure(outcome: &Outcome) {
         Err(ProposeError::Overloaded(_)) => count_refusal(Refusal::Overloaded),
         Err(ProposeError::DiskFull(_)) => count_refusal(Refusal::DiskFull),
         Err(ProposeError::NeedsFormat { .. }) => count_refusal(Refusal::Format),
+        Err(ProposeError::Fenced(_)) => count_refusal(Refusal::Fenced),
         Err(ProposeError::Stopped) => count_refusal(Refusal::Stopping),
     }
 }

@@ -258,7 +258,7 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_refusals_total",
-        help: "Refused writes by reason: no_leader, overloaded, disk_full, format, stopping.",
+        help: "Refused writes by reason: no_leader, overloaded, disk_full, format, stopping, fenced.",
         source: Source::Counters("reason", series::refusals),
     },
     Metric {

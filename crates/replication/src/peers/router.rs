@@ -3,6 +3,7 @@
 //! that it claims, and is for this node. What a call does is up to the host.
 
 pub mod call;
+pub mod fence;
 pub mod host;
 pub mod kind;
 mod liveness;
@@ -25,12 +26,13 @@ use shard_api::format::{InUse, UnsupportedFormat};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use topology::{Meta, Nodes};
 use transport::{
-    Envelope, Frame, Greeting, Lane, Link, LinkHandler, Message, Rejection, SendError,
+    Affiliation, Envelope, Frame, Greeting, Lane, Link, LinkHandler, Message, Rejection, SendError,
 };
 
 use crate::peers::router::call::{
     CallError, Content, IncomingCall, Method, Responder, send_with_retries,
 };
+use crate::peers::router::fence::FenceGate;
 use crate::peers::router::host::{AppendSession, Host, IncomingAppend};
 use crate::peers::router::peer::Peer;
 use crate::peers::router::report::Report;
@@ -73,6 +75,7 @@ pub struct Router {
     leaving: AtomicBool,
     /// The cluster's format version.
     pub format: InUse,
+    pub fence: Arc<FenceGate>,
     /// See `Options::related_checksums` in the crate `shards`.
     pub related_checksums: OnceLock<BTreeSet<u32>>,
     peers: Mutex<BTreeMap<NodeId, Peer>>,
@@ -113,6 +116,7 @@ impl Router {
             pressed: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
             format: InUse::default(),
+            fence: Arc::default(),
             related_checksums: OnceLock::new(),
             peers: Mutex::default(),
             reports: watch::Sender::default(),
@@ -527,6 +531,11 @@ impl LinkHandler for Router {
             return Err(Rejection::OldProgram { peer: from, used, known });
         }
         Ok(())
+    }
+
+    fn affiliation(&self) -> Affiliation {
+        let Me { cluster, node, .. } = self.me();
+        Affiliation { cluster, node, lineage: self.fence.lineage().encode().into() }
     }
 
     fn envelope(&self, peer: NodeId) -> Envelope {

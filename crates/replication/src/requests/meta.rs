@@ -9,7 +9,7 @@ use openraft::errors::{ClientWriteError, RaftError};
 use replica::meta::view;
 use replica::runtime::types::Proposal;
 use shard_api::problem::STANDBY_LAG_MAX;
-use shard_api::{AdminError, Unavailable, Unreached, format};
+use shard_api::{AdminError, ProposeError, Unavailable, Unreached, format};
 use topology::{MemberChange, MetaCommand, MetaReply, NoMajority, NodeState};
 
 use crate::group::typed::MetaGroup;
@@ -48,6 +48,8 @@ pub enum Harm {
     AbsentVoter(NodeId),
     #[error("node {0} has not caught up: wait until `weir status` shows a small lag")]
     StandbyBehind(NodeId),
+    #[error(transparent)]
+    Fenced(ProposeError),
     #[error(transparent)]
     NoMajority(#[from] NoMajority),
     #[error(transparent)]
@@ -204,6 +206,7 @@ async fn check_harmless(
     command: &MetaCommand,
     lost: Option<NodeId>,
 ) -> Result<(), Harm> {
+    router.fence.check().map_err(Harm::Fenced)?;
     if let Some(lost) = lost {
         check_lost(router, lost)?;
         view(&group.replica).check_loss(lost, &router.connected())?;

@@ -23,6 +23,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::group::typed::DataGroup;
 use crate::peers::clock::LeaderClock;
 use crate::peers::router::Router;
+use crate::peers::router::fence::FenceGate;
 use crate::requests::block_check::BlockCheck;
 use crate::requests::empty_reads::EmptyReads;
 use crate::requests::outages::OutageWatch;
@@ -38,7 +39,7 @@ const ENTRIES_IN_FLIGHT_MAX: usize = 3;
 /// may exceed it.
 const ENTRY_BYTES: usize = 1 << 20;
 
-/// Longest pause before the next attempt, without a lease or while checkpoints are behind.
+/// Longest pause before the next attempt, without a lease or while queued runs must wait.
 const RETRY: Duration = Duration::from_millis(20);
 
 /// How often refused log entries are proposed again before their gateways look for another leader.
@@ -57,6 +58,7 @@ pub struct Proposer {
     waits: WaitServer,
     block_check: BlockCheck,
     format: InUse,
+    fence: Arc<FenceGate>,
     outages: OutageWatch,
     /// The rules that the shard is known to have applied.
     rules: Rules,
@@ -86,6 +88,7 @@ impl Proposer {
             waits,
             block_check,
             format: router.format.clone(),
+            fence: router.fence.clone(),
             outages: OutageWatch::new(router),
             rules: Rules::default(),
             refusals: 0,
@@ -108,8 +111,11 @@ impl Proposer {
             if in_flight.is_empty() && !refused.is_empty() {
                 self.put_back(std::mem::take(&mut refused)).await;
             }
-            let pressed = self.is_pressed();
-            while !pressed
+            let must_wait = self.must_wait();
+            if self.fence.check().is_err() {
+                self.refuse_waiting();
+            }
+            while !must_wait
                 && refused.is_empty()
                 && in_flight.len() < ENTRIES_IN_FLIGHT_MAX
                 && self.pace.is_due(self.waiting_commands(), in_flight.len())
@@ -121,7 +127,7 @@ impl Proposer {
                 Some((runs, written)) = in_flight.next(), if !in_flight.is_empty() => {
                     refused.extend(self.finish(runs, written));
                 }
-                () = tokio::time::sleep(RETRY), if pressed => {}
+                () = tokio::time::sleep(RETRY), if must_wait => {}
                 reads = self.waits.next() => {
                     let Some(reads) = reads else { return };
                     reads.into_iter().for_each(|read| self.take(read));
@@ -180,10 +186,19 @@ impl Proposer {
         }
     }
 
-    /// Whether queued runs must wait until checkpoints have caught up. Meanwhile the gateways'
-    /// budgets fill up, and clients receive an error that this node is overloaded.
-    fn is_pressed(&self) -> bool {
-        !self.waiting.is_empty() && self.group.replica.is_pressed()
+    /// Whether queued runs must wait, until checkpoints have caught up or this node knows whether its
+    /// cluster is fenced. Meanwhile the gateways' budgets fill up, and clients receive an error that
+    /// this node is overloaded.
+    fn must_wait(&self) -> bool {
+        !self.waiting.is_empty() && (self.group.replica.is_pressed() || self.fence.is_asking())
+    }
+
+    /// Refuses the queued runs of a fenced cluster. Every way into a shard's log leads through this
+    /// queue: also upkeep, schedules, and the writes of nodes that have yet to learn of the fence.
+    fn refuse_waiting(&mut self) {
+        let runs = Vec::from(std::mem::take(&mut self.waiting));
+        self.count_answered(&runs);
+        fail(runs, RequestError::NotLeader(None));
     }
 
     /// The rules for the next log entry: those of the cluster's format, until the shard has them.

@@ -84,7 +84,7 @@ fn guess_for_lettuce<'a>(
     context: &HandlerContext<'_>,
     status: &'a NodeStatus,
 ) -> Option<&'a PeerStatus> {
-    if !sentinel::is_lettuce(&context.session.client) {
+    if status.is_fenced() || !sentinel::is_lettuce(&context.session.client) {
         return None;
     }
     let others: Vec<_> = status.peers.iter().filter(|peer| peer.node != status.node).collect();

@@ -106,6 +106,7 @@ pub(super) fn may_have_happened(error: &ProposeError) -> bool {
         ProposeError::NotLeader { .. }
         | ProposeError::Overloaded(_)
         | ProposeError::DiskFull(_)
+        | ProposeError::Fenced(_)
         | ProposeError::NeedsFormat { .. }
         | ProposeError::Expired => false,
     }

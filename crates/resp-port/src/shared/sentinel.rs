@@ -50,6 +50,9 @@ pub(crate) fn names(configured: &[String]) -> Vec<&str> {
 
 /// The node that clients should use; `None` if this node knows of none that can serve.
 pub(crate) fn master(status: &NodeStatus) -> Option<&PeerStatus> {
+    if status.is_fenced() {
+        return None;
+    }
     let this = status.peers.iter().find(|peer| peer.node == status.node)?;
     if is_usable(status, this) {
         return Some(this);
@@ -64,7 +67,11 @@ pub(crate) fn master(status: &NodeStatus) -> Option<&PeerStatus> {
 /// Whether clients may be sent to a node: it serves, as far as this node knows, and is meant to stay.
 pub(crate) fn is_usable(status: &NodeStatus, peer: &PeerStatus) -> bool {
     let serves = if peer.node == status.node { can_serve(status) } else { peer.connected };
-    serves && !peer.is_standby && !peer.leaving && peer.state == NodeState::Active
+    serves
+        && !status.is_fenced()
+        && !peer.is_standby
+        && !peer.leaving
+        && peer.state == NodeState::Active
 }
 
 /// Whether this node is ready, or waits for an election. Clients ask for the master just when a

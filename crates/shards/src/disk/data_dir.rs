@@ -11,6 +11,7 @@ use parking_lot::{Mutex, RwLock};
 use replica::machine::{Broken, OnBroken};
 use replica::repair;
 use replication::peers::router::Router;
+use topology::lineage::Lineage;
 
 use crate::disk::volume;
 use crate::environment::Environment;
@@ -40,7 +41,10 @@ impl DataDir {
         guard::check_uncontradicted(&**disk, &path)?;
         volume::ballast(options, disk).release_before_opening()?;
         let (identity, witness) = match found {
-            Found::Nothing => (None, Witness::default()),
+            Found::Nothing => {
+                guard::forget_lineage(&**disk, &path)?;
+                (None, Witness::default())
+            }
             Found::Data { identity, witness } => {
                 let next = identity.next_incarnation(&witness, &**entropy);
                 let identity = if is_planted(Bug::IncarnationReused) { identity } else { next };
@@ -76,6 +80,17 @@ impl DataDir {
         router.set_identity(identity.cluster, identity.incarnation);
         *self.identity.write() = Some(identity);
         Ok(())
+    }
+
+    /// The saved lineage of this node's cluster.
+    pub(crate) fn lineage(&self) -> Result<Lineage, FatalCause> {
+        let Some(identity) = self.identity() else { return Ok(Lineage::default()) };
+        let saved = guard::load_lineage(&*self.disk, &self.path, Lineage::decode)?;
+        Ok(saved.unwrap_or_default().of_cluster(identity.cluster))
+    }
+
+    pub(crate) fn save_lineage(&self, lineage: &Lineage) -> Result<(), FatalCause> {
+        Ok(guard::save_lineage(&*self.disk, &self.path, &lineage.encode())?)
     }
 
     pub(crate) fn save_empty_witness(&self) -> Result<(), FatalCause> {

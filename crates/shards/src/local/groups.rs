@@ -113,6 +113,11 @@ impl Groups {
         Ok(())
     }
 
+    /// Refuses a change while the cluster is fenced.
+    pub(crate) fn check_fence(&self) -> Result<(), ProposeError> {
+        self.router.fence.check()
+    }
+
     /// The format that this node has adopted.
     pub(crate) fn format(&self) -> Format {
         self.router.format.get()

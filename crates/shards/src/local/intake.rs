@@ -1,5 +1,5 @@
-//! Accepts the requests of this node's clients, and passes them to the gateways. It refuses what the
-//! format or the disks don't allow, and never decides who leads.
+//! Accepts the requests of this node's clients, and passes them to the gateways. It refuses what a
+//! fence, the format or the disks don't allow, and never decides who leads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,6 +61,10 @@ impl Intake {
     }
 
     pub(crate) fn write(&self, shard: ShardId, mut command: Command, turn: Turn) -> Pending {
+        if let Err(error) = self.groups.check_fence() {
+            turn.note_failed(&error);
+            return Pending::ready(Err(error));
+        }
         if let Err(error) = self.fit_format(&mut command, Command::feature, format::fit_command) {
             return Pending::ready(Err(error));
         }

@@ -1,7 +1,7 @@
 //! Turns the directory of a stopped node into a new cluster of one voter. See `docs/design/promotion.md`.
 //!
 //! ```text
-//! identity: promoting ─▶ each data shard's checkpoint ─▶ the meta group's ─▶ the logs ─▶ identity: formed
+//! lineage ─▶ identity: promoting ─▶ each data shard's checkpoint ─▶ the meta group's ─▶ the logs ─▶ identity: formed
 //! ```
 //!
 //! Every step leaves a directory that a survey reads like any other, so a repetition begins anew.
@@ -11,7 +11,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use base::{Clock, ClusterId, Disk, Entropy, NodeId, ShardId};
+use base::{Clock, ClusterId, Disk, Entropy, Feature, NodeId, ShardId};
 use journal::Witness;
 use journal::guard::{self, Forming, GuardError, Identity, JOURNAL_DIR, Named, Stage};
 use replica::log::to_journal;
@@ -25,10 +25,12 @@ use shard_api::NodeError;
 use store::Store;
 use streams::PromotedSlots;
 use topology::Meta;
+use topology::lineage::{FenceId, FormerCluster, Lineage};
 
 use super::checkpoint;
 use super::directory::{Directory, OfflineEnvironment, Purpose, identity_of};
 use super::finding::Finding;
+use super::lineage;
 use super::promotion_plan::{Obstacle, Plan, plan};
 use super::replay;
 use super::stopped_nodes::StoppedNodes;
@@ -49,6 +51,8 @@ pub struct Promotion {
     old_meta: Meta,
     plan: Plan,
     left_out: Vec<ShardId>,
+    /// That of the new cluster.
+    lineage: Lineage,
 }
 
 impl PromotionSurvey {
@@ -88,10 +92,12 @@ impl PromotionSurvey {
                 directory.path.display()
             ))
         })?;
+        let lineage = self.new_lineage(&directory)?;
         let Self { environment, read } = self;
         let left_out =
             read.standings.into_keys().filter(|it| !plan.slots.contains_key(it)).collect();
-        let promotion = Promotion { environment, directory, old_meta: read.meta, plan, left_out };
+        let promotion =
+            Promotion { environment, directory, old_meta: read.meta, plan, left_out, lineage };
         // A cut reads blocks. If one is damaged, that must show in the copy.
         for (shard, slots) in &promotion.plan.slots {
             if *slots == PromotedSlots::Cut {
@@ -99,6 +105,18 @@ impl PromotionSurvey {
             }
         }
         Ok(promotion)
+    }
+
+    /// The saved lineage, with the present cluster as a former one.
+    fn new_lineage(&self, directory: &Directory) -> Result<Lineage, GuardError> {
+        let saved = lineage::load(&*self.environment.disk, &directory.path)?;
+        // The interrupted promotion has recorded the former cluster, and has drawn the present id.
+        if self.findings().iter().any(|it| matches!(it, Finding::HalfPromoted { .. })) {
+            return Ok(saved);
+        }
+        let mut lineage = saved.of_cluster(directory.cluster);
+        lineage.add_former(self.read.meta.as_former(directory.cluster, directory.node));
+        Ok(lineage)
     }
 
     fn obstacle_in(&self, directory: &Directory) -> Result<Option<Obstacle>, NodeError> {
@@ -129,10 +147,30 @@ impl Promotion {
         &self.left_out
     }
 
-    /// The other nodes of the old cluster.
-    pub fn others(&self) -> Vec<NodeId> {
-        let living = self.old_meta.nodes_that(|state| !state.is_lost());
-        living.into_iter().filter(|node| *node != self.node()).collect()
+    /// The cluster that goes on without this node if its nodes run; `None` if there are no others.
+    pub fn left_behind(&self) -> Option<&FormerCluster> {
+        self.lineage.left_behind()
+    }
+
+    /// Declares that cluster replaced. Its nodes learn of the fence when they ask the promoted one.
+    ///
+    /// # Errors
+    /// The cluster's format is too old, so its nodes may not know fences.
+    pub fn fence(&mut self, entropy: &dyn Entropy) -> Result<(), NodeError> {
+        if !self.has_fences() {
+            return Err(NodeError::Config(format!(
+                "--fence needs format {}, and this cluster has format {}: promote without it, and make \
+                 sure that the old nodes stay stopped",
+                Feature::Fences.since(),
+                self.plan.meta.format()
+            )));
+        }
+        self.lineage.fence_former(FenceId(entropy.next_u64()));
+        Ok(())
+    }
+
+    fn has_fences(&self) -> bool {
+        self.plan.meta.format().has(Feature::Fences)
     }
 
     /// Changes the directory, and returns the new cluster's id.
@@ -148,6 +186,9 @@ impl Promotion {
         let disk = self.environment.disk.clone();
         let cluster = ClusterId::draw(entropy);
         let identity = Identity { cluster, forming: Forming::Formed, ..identity_of(&*disk, &dir)? };
+        if self.has_fences() {
+            lineage::save(&*disk, &dir, &self.lineage)?;
+        }
         identity.save_as_promoting(&*disk, &dir).map_err(GuardError::from)?;
 
         self.directory = self.directory.into_original(&self.environment).map_err(refused)?;

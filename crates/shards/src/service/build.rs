@@ -17,6 +17,7 @@ use crate::environment::Environment;
 use crate::fatal::FatalCause;
 use crate::host::PeerRequests;
 use crate::leadership::transfers::LeaderTransfers;
+use crate::lineage::LineageKeeper;
 use crate::local::groups::Groups;
 use crate::local::intake::Intake;
 use crate::membership::addresses::AddressBook;
@@ -94,6 +95,7 @@ impl NodeParts {
         let members =
             MemberRounds::new(parts, groups.clone(), addresses.clone(), admission.clone());
 
+        let lineage = Arc::new(LineageKeeper::new(parts, groups.clone()));
         let lag = Arc::new(LagMeter::new(parts, groups.clone()));
         let status = StatusReader::new(
             parts,
@@ -109,6 +111,7 @@ impl NodeParts {
             intake.clone(),
             keeper.clone(),
             admission.clone(),
+            lineage.clone(),
         );
 
         let node = Self {
@@ -133,6 +136,7 @@ impl NodeParts {
             admission,
             members: Arc::new(members),
             splitter,
+            lineage,
             status: Arc::new(status),
             diagnoser: Arc::new(diagnoser),
             tasks: Tasks::default(),
@@ -163,6 +167,7 @@ impl NodeParts {
             refills: refills.clone(),
             figures: self.figures.clone(),
             write_offs: self.write_offs.clone(),
+            lineage: self.lineage.clone(),
         }));
 
         let checked = CheckedParts {
@@ -187,6 +192,7 @@ impl NodeParts {
             lag.clone(),
         ));
         self.tasks.spawn(lag.run());
+        self.tasks.spawn(self.lineage.clone().run());
         self.spawn_vital(Supervisor::new(&self.common, self.groups.clone(), checked).run());
         self.tasks.spawn(self.users.clone().run());
         self.spawn_vital(self.splitter.clone().run());

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use base::{Format, NodeId, ShardId, SlotId};
+use base::{ClusterId, Format, NodeId, ShardId, SlotId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use shard_api::{
@@ -12,6 +12,7 @@ use shard_api::{
 };
 use streams::Activity;
 use streams::lost::LostEntries;
+use topology::lineage::{Lineage, Successor};
 use topology::{MemberChange, Meta, UserChanges};
 
 use super::ShardService;
@@ -75,6 +76,15 @@ impl Management for ShardService {
 
     fn current_meta(&self) -> BoxFuture<'_, Result<Arc<Meta>, Unavailable>> {
         Box::pin(self.parts().groups.current_meta())
+    }
+
+    fn lineage(&self) -> (ClusterId, Arc<Lineage>) {
+        let router = &self.parts().common.router;
+        (router.me().cluster, router.fence.lineage())
+    }
+
+    fn lift_fence(&self) -> BoxFuture<'_, Result<Option<Successor>, AdminError>> {
+        Box::pin(self.parts().lineage.lift())
     }
 
     fn users(&self) -> &KnownUsers {

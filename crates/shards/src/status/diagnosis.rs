@@ -15,6 +15,7 @@ use transport::Link;
 
 use crate::common::CommonParts;
 use crate::disk::gauge::DiskGauge;
+use crate::lineage::LineageKeeper;
 use crate::local::groups::Groups;
 use crate::local::intake::Intake;
 use crate::local::shards::{LocalShards, Presence};
@@ -22,7 +23,7 @@ use crate::membership::admission::Admission;
 use crate::repair::keeper::{ReplicaKeeper, all_shards};
 use crate::split::state::fork_of;
 use crate::status::delays::Delays;
-use crate::status::{storage, zones};
+use crate::status::{clusters, storage, zones};
 
 const FREE_SPACE: &str = "enlarge its volume, or delete data with XTRIM or DEL";
 
@@ -39,6 +40,7 @@ pub(crate) struct Diagnoser {
     intake: Arc<Intake>,
     keeper: Arc<ReplicaKeeper>,
     admission: Arc<Admission>,
+    lineage: Arc<LineageKeeper>,
     delays: Mutex<Delays>,
 }
 
@@ -49,6 +51,7 @@ impl Diagnoser {
         intake: Arc<Intake>,
         keeper: Arc<ReplicaKeeper>,
         admission: Arc<Admission>,
+        lineage: Arc<LineageKeeper>,
     ) -> Self {
         Self {
             me: parts.me,
@@ -61,6 +64,7 @@ impl Diagnoser {
             intake,
             keeper,
             admission,
+            lineage,
             delays: Mutex::default(),
         }
     }
@@ -77,7 +81,8 @@ impl Diagnoser {
 
     pub(crate) fn diagnose(&self, status: &NodeStatus) -> Diagnosis {
         let mut problems = self.board.of(self.me);
-        for peer in &status.peers {
+        let strangers = self.lineage.strangers();
+        for peer in status.peers.iter().filter(|it| !strangers.members.contains_key(&it.node)) {
             problems.extend(self.unreachable(status, peer));
             problems.extend(loopback(status, peer));
             problems.extend(self.disk(peer));
@@ -96,6 +101,7 @@ impl Diagnoser {
         problems.extend(problem::of_full_shards(&status.shards));
         let meta = self.groups.meta().unwrap_or_default();
         problems.extend(zones::problems(&meta));
+        problems.extend(clusters::problems(&meta, &status.lineage, &strangers));
         if let Some(shards) = self.groups.shards() {
             let placements = status.all_shards();
             problems.extend(few_replicas(status, &placements));

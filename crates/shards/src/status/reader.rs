@@ -132,6 +132,7 @@ impl StatusReader {
         let is_replacing = meta.replacements().any(|(lost, new)| new == me && meta.needs(lost));
         let is_joining = !meta.placements().is_empty() && (is_new || is_replacing);
         self.intake.is_open()
+            && !status.is_fenced()
             && !is_joining
             && status.format == self.router.format.get()
             && self.users.known().is_current()
@@ -171,6 +172,7 @@ impl StatusReader {
             format: meta.format(),
             formed: self.formation.has_formed(),
             map: meta.map(),
+            lineage: self.router.fence.lineage(),
             leader_zone: meta.leader_zone().cloned(),
             last_backup_s: meta.settings().values.get(LAST_BACKUP).copied().unwrap_or(0),
             ..NodeStatus::default()

@@ -161,6 +161,7 @@ impl UserSync {
         based_on: u64,
         changes: UserChanges,
     ) -> Result<bool, ProposeError> {
+        self.groups.check_fence()?;
         self.groups.check_format(Feature::Users)?;
         let group = self.groups.meta_group().map_err(|_| ProposeError::Expired)?;
         let command = MetaCommand::ChangeUsers { based_on, changes };

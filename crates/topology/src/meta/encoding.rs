@@ -51,6 +51,7 @@ use crate::users::{StoredUser, Users};
 
 mod defaults;
 mod fields;
+mod lineage;
 mod splits;
 mod write_offs;
 mod zones;

@@ -1,10 +1,11 @@
 //! The first state of a cluster that a promotion makes of one node's replicas.
 
-use base::{Format, NodeId};
+use base::{ClusterId, Format, NodeId};
 
 use super::splits::Split;
 use super::{FORMAT_SETTING, Meta, NodeState};
 use crate::defaults::ClusterDefaults;
+use crate::lineage::{FormerCluster, FormerNode};
 use crate::map::ShardMap;
 
 /// A node, and the newest that any of its replicas knows.
@@ -22,6 +23,26 @@ pub struct Survivor {
 }
 
 impl Meta {
+    /// This cluster, whose id is `id`, as the node `promoted` leaves it behind.
+    pub fn as_former(&self, id: ClusterId, promoted: NodeId) -> FormerCluster {
+        let voters = self.voters_that(|state| !state.is_lost() && !state.is_new());
+        let others = self.peer_addresses().into_iter().filter(|(node, _)| *node != promoted);
+        let nodes = others
+            .map(|(node, peer)| (node, FormerNode { peer, is_voter: voters.contains(&node) }));
+        FormerCluster { id, fence: None, nodes: nodes.collect(), voters_count: voters.len() }
+    }
+
+    /// The node with the only copy of some shard, in a cluster that has lost all other nodes and wants
+    /// more replicas. A promotion leaves a cluster in that state.
+    pub fn lone_survivor(&self) -> Option<NodeId> {
+        let has_lost_nodes = !self.nodes_that(NodeState::is_lost).is_empty();
+        if !has_lost_nodes || self.replicas() == 1 || !self.settled_standbys().is_empty() {
+            return None;
+        }
+        let lone = self.placements.values().find(|placed| placed.voters.len() == 1)?;
+        lone.voters.first().copied()
+    }
+
     /// The survivor is the only node, and the only voter of every group.
     #[must_use]
     pub fn promoted(mut self, survivor: Survivor) -> Self {

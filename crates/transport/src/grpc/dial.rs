@@ -29,7 +29,7 @@ const DIAL_AGAIN: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     Messages,
-    /// It ends after the first greeting.
+    /// A check that the peer answers at an address. The connection ends after the first greeting.
     Probe,
 }
 

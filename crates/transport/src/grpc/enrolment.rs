@@ -1,29 +1,21 @@
-//! The questions of [`enrolment`](crate::enrolment) as gRPC calls. Each has a connection of its own.
+//! The questions of [`enrolment`](crate::enrolment) as gRPC calls.
 
-use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use base::{NodeId, TimeoutScale};
-use futures::TryFutureExt;
-use hyper_util::rt::TokioIo;
+use base::NodeId;
 use peer_proto::peer::enrolment_client::EnrolmentClient;
 use peer_proto::peer::enrolment_server::{Enrolment, EnrolmentServer};
 use peer_proto::peer::{self as wire, answer, question};
-use tls::{Credentials, EVERY_NODE, PeerCertificate, Policy};
-use tokio::time::timeout;
-use tonic::transport::{Endpoint, Uri};
+use tls::{EVERY_NODE, PeerCertificate};
+use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
+use super::calls::{CALL_BYTES_MAX, Caller};
 use super::limits::DIAL_TIMEOUT;
-use super::names::Names;
-use super::sockets;
 use crate::enrolment::{Answer, Answerer, Applicant, Obstacle, Purpose, Question};
 use crate::error::DialError;
 use crate::frames::{cluster_bytes, cluster_of};
-
-/// Enough for the addresses of the largest cluster.
-const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
 /// A member that is asked for an id calls the applicant back, catches up with the meta group, and
 /// commits a change. The question is repeated after this time, which does no harm.
@@ -32,11 +24,9 @@ const ENROL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The node's answerer, once it has one.
 pub(super) type AnswererSlot = Arc<OnceLock<Arc<dyn Answerer>>>;
 
-/// Asks at the first IP address of `address` that answers.
+/// Asks the node at this address.
 pub(super) async fn ask(
-    names: &Names,
-    tls: &Policy,
-    scale: TimeoutScale,
+    caller: Caller<'_>,
     address: &str,
     question: Question,
 ) -> Result<Answer, DialError> {
@@ -44,32 +34,11 @@ pub(super) async fn ask(
         Purpose::Enrol(_) => ENROL_TIMEOUT,
         Purpose::Stage { .. } | Purpose::Removal { .. } => DIAL_TIMEOUT,
     };
-    let asking = async {
-        let mut last_error = DialError::TimedOut;
-        for at in names.find(address).await? {
-            match ask_at(tls, scale, at, question.clone()).await {
-                Ok(answer) => return Ok(answer),
-                Err(error) => last_error = error,
-            }
-        }
-        Err(last_error)
-    };
-    timeout(scale.apply(limit), asking).await.unwrap_or(Err(DialError::TimedOut))
+    caller.call(EVERY_NODE, address, limit, |channel| ask_over(channel, question.clone())).await
 }
 
-async fn ask_at(
-    tls: &Policy,
-    scale: TimeoutScale,
-    at: SocketAddr,
-    question: Question,
-) -> Result<Answer, DialError> {
-    let tls = tls.credentials().and_then(Credentials::connector);
-    let connector = tower::service_fn(move |_| {
-        sockets::dial(EVERY_NODE, at, tls.clone(), scale).map_ok(TokioIo::new)
-    });
-    let endpoint = Endpoint::from(format!("http://{at}").parse::<Uri>()?);
-    let channel = endpoint.connect_with_connector(connector).await?;
-    let mut client = EnrolmentClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+async fn ask_over(channel: Channel, question: Question) -> Result<Answer, DialError> {
+    let mut client = EnrolmentClient::new(channel).max_decoding_message_size(CALL_BYTES_MAX);
     let answer =
         client.ask(encode_question(question)).await.map_err(|status| match status.code() {
             tonic::Code::Unimplemented => DialError::NoEnrolment,
@@ -82,7 +51,7 @@ async fn ask_at(
 pub(super) struct EnrolmentService(AnswererSlot);
 
 pub(super) fn service(answerer: AnswererSlot) -> EnrolmentServer<EnrolmentService> {
-    EnrolmentServer::new(EnrolmentService(answerer)).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    EnrolmentServer::new(EnrolmentService(answerer)).max_decoding_message_size(CALL_BYTES_MAX)
 }
 
 #[tonic::async_trait]

@@ -91,6 +91,48 @@ pub struct StatusResponse {
     /// The zone whose nodes lead while they can. Unset if none is preferred.
     #[prost(string, optional, tag = "17")]
     pub leader_zone: ::core::option::Option<::prost::alloc::string::String>,
+    /// The id of the cluster that has replaced this one. While it is set, this cluster accepts no writes.
+    #[prost(string, optional, tag = "18")]
+    pub successor_cluster_id: ::core::option::Option<::prost::alloc::string::String>,
+    /// The former clusters that this one has replaced and fenced.
+    #[prost(string, repeated, tag = "19")]
+    pub fenced_cluster_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The request of `LiftFence`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LiftFenceRequest {}
+/// The response of `LiftFence`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LiftFenceResponse {
+    /// The cluster that had replaced this one. Unset if the node was not fenced.
+    #[prost(string, optional, tag = "1")]
+    pub successor_cluster_id: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The request of `DiagnosePeers`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiagnosePeersRequest {}
+/// The response of `DiagnosePeers`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiagnosePeersResponse {
+    /// The other nodes that have answered within a second.
+    #[prost(message, repeated, tag = "1")]
+    pub peers: ::prost::alloc::vec::Vec<PeerDiagnosis>,
+}
+/// What another node says of itself.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PeerDiagnosis {
+    /// The id of that node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// As `ready` of its Status.
+    #[prost(bool, tag = "2")]
+    pub ready: bool,
+    /// Its software version, `major.minor.patch`.
+    #[prost(string, tag = "3")]
+    pub version: ::prost::alloc::string::String,
+    /// As `problems` of its Diagnose.
+    #[prost(message, repeated, tag = "4")]
+    pub problems: ::prost::alloc::vec::Vec<Problem>,
 }
 /// A node that has every shard and no vote.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -961,6 +1003,56 @@ pub mod cluster_client {
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Diagnose"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns what the other nodes say of themselves, for a client that can reach only this one.
+        pub async fn diagnose_peers(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DiagnosePeersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiagnosePeersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/DiagnosePeers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "DiagnosePeers"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lifts the fence that `weir promote --fence` has put on this cluster, for good. The called node
+        /// tells the others. May be repeated safely.
+        pub async fn lift_fence(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LiftFenceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LiftFenceResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/LiftFence",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "LiftFence"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Checks that a new node and the members reach each other, and changes nothing. Fails with
         /// `UNREACHABLE_ADDRESS` if the node runs and an address does not work. AddNode and ReplaceNode
         /// fail in the same way. They admit a node that does not run yet, but it joins only once the
@@ -1590,6 +1682,23 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::DiagnoseRequest>,
         ) -> std::result::Result<tonic::Response<super::Diagnosis>, tonic::Status>;
+        /// Returns what the other nodes say of themselves, for a client that can reach only this one.
+        async fn diagnose_peers(
+            &self,
+            request: tonic::Request<super::DiagnosePeersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiagnosePeersResponse>,
+            tonic::Status,
+        >;
+        /// Lifts the fence that `weir promote --fence` has put on this cluster, for good. The called node
+        /// tells the others. May be repeated safely.
+        async fn lift_fence(
+            &self,
+            request: tonic::Request<super::LiftFenceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LiftFenceResponse>,
+            tonic::Status,
+        >;
         /// Checks that a new node and the members reach each other, and changes nothing. Fails with
         /// `UNREACHABLE_ADDRESS` if the node runs and an address does not work. AddNode and ReplaceNode
         /// fail in the same way. They admit a node that does not run yet, but it joins only once the
@@ -1945,6 +2054,94 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DiagnoseSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/DiagnosePeers" => {
+                    #[allow(non_camel_case_types)]
+                    struct DiagnosePeersSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::DiagnosePeersRequest>
+                    for DiagnosePeersSvc<T> {
+                        type Response = super::DiagnosePeersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DiagnosePeersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::diagnose_peers(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DiagnosePeersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/LiftFence" => {
+                    #[allow(non_camel_case_types)]
+                    struct LiftFenceSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::LiftFenceRequest>
+                    for LiftFenceSvc<T> {
+                        type Response = super::LiftFenceResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LiftFenceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::lift_fence(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LiftFenceSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -65,19 +65,24 @@ async fn manifest(args: &Backup, client: &Client) -> Result<Manifest, Error> {
             ..Default::default()
         }));
     }
-    // The groups are the shards and the meta group.
-    let groups = status.placements.len().max(status.shards.len());
+    let shards = shards_count(&status);
     Ok(Manifest {
         id: OsEntropy.next_u64(),
         began_ms,
         cluster: status.cluster_id.into(),
         format: status.format,
-        shards: u32::try_from(groups - 1).unwrap_or(u32::MAX),
+        shards,
         streams: args.stream.iter().cloned().map(Into::into).collect(),
         settings: data.settings.into_iter().map(|it| (it.name.into(), it.value)).collect(),
         users: data.users.into_iter().map(|it| (it.name, it.value)).collect(),
         defaults: data.defaults.into_iter().map(|it| (it.name, it.value)).collect(),
     })
+}
+
+/// The number of data shards: all Raft groups but the meta group.
+pub(super) fn shards_count(status: &NodeStatus) -> u32 {
+    let groups_count = status.placements.len().max(status.shards.len());
+    u32::try_from(groups_count.saturating_sub(1)).unwrap_or(u32::MAX)
 }
 
 /// Copies a shard from the first replica that delivers all of it.

@@ -1,6 +1,8 @@
 //! Connects to a cluster as the arguments say, and turns the client's errors into those of a
 //! command.
 
+mod choice;
+
 use std::pin::pin;
 use std::time::Duration;
 
@@ -12,6 +14,7 @@ use crate::cli::Cluster;
 use crate::command_error::CommandError;
 use crate::local::ports::{self, Port};
 use crate::out;
+pub(super) use choice::{Choice, FoundCluster, has_cluster};
 
 /// If no node has answered after this time, the addresses are checked for wrong ports.
 pub(super) const PORT_CHECK_DELAY: Duration = Duration::from_millis(250);
@@ -19,8 +22,53 @@ pub(super) const PORT_CHECK_DELAY: Duration = Duration::from_millis(250);
 /// If a call takes longer, the command reports what it is waiting for.
 pub(super) const DELAY_REPORTED: Duration = Duration::from_secs(2);
 
-/// Creates a client for the nodes in the arguments, and waits until one of them answers.
+/// Creates a client for the nodes in the arguments, and waits until one of them answers. The client
+/// stays with one cluster. Fails if the addresses lead to several that are not fenced.
 pub(super) async fn connect(args: &Cluster) -> Result<Client, CommandError> {
+    let (client, others) = connect_choosing(args, Choice::Only).await?;
+    for other in others {
+        out::note(format!("ignoring {}; remove those addresses", other.describe()));
+    }
+    Ok(client)
+}
+
+/// As [`connect`], and returns the clusters that were not chosen.
+pub(super) async fn connect_choosing(
+    args: &Cluster,
+    choice: Choice,
+) -> Result<(Client, Vec<FoundCluster>), CommandError> {
+    let (first_client, status) = connect_to_first(args).await?;
+    let mut clusters = match args.nodes.len() {
+        1 => Vec::new(),
+        _ => choice::find(&client(args, args.nodes.iter().cloned())?, &args.nodes).await,
+    };
+    if clusters.len() < 2 {
+        stay_with(args, &first_client, &status)?;
+        return Ok((first_client, Vec::new()));
+    }
+    let chosen = choice::choose(&clusters, choice)?.clone();
+    clusters.retain(|it| *it != chosen);
+    // Nodes of earlier versions would serve a client that requires another cluster.
+    let is_foreign = |address: &String| clusters.iter().any(|it| it.addresses.contains(address));
+    let client = client(args, args.nodes.iter().filter(|it| !is_foreign(it)).cloned())?;
+    client.require_cluster(&chosen.id).map_err(|error| failed(args, &error))?;
+    Ok((client, clusters))
+}
+
+/// Lets only the cluster with this status serve a client.
+pub(super) fn stay_with(
+    args: &Cluster,
+    client: &Client,
+    status: &NodeStatus,
+) -> Result<(), CommandError> {
+    if !has_cluster(status) {
+        return Ok(());
+    }
+    client.require_cluster(&status.cluster_id).map_err(|error| failed(args, &error))
+}
+
+/// Returns the status of the first node that answers.
+async fn connect_to_first(args: &Cluster) -> Result<(Client, NodeStatus), CommandError> {
     args.nodes.iter().try_for_each(|node| check(node))?;
 
     let client = client(args, args.nodes.iter().cloned())?;
@@ -40,7 +88,7 @@ pub(super) async fn connect(args: &Cluster) -> Result<Client, CommandError> {
         }
     };
     match answered {
-        Ok(_) => Ok(client.clone()),
+        Ok(status) => Ok((client.clone(), status)),
         Err(error @ Error::Unauthenticated(_)) => Err(failed(args, &error)),
         Err(error) => {
             // The port for peers refuses the call at once, before the ports were checked.

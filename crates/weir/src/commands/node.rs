@@ -28,6 +28,9 @@ pub(super) const WATCH_EVERY: Duration = Duration::from_millis(500);
 /// How often the progress of copies is printed if there is no terminal.
 const PRINT_EVERY: Duration = Duration::from_secs(10);
 
+/// How long a node that has no connection to the members may take to say which cluster it belongs to.
+const ABSENT_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// A standby with no more lag than this has caught up.
 const CAUGHT_UP_LAG_MS: u64 = 5000;
 
@@ -48,10 +51,7 @@ pub(super) fn run(command: &Command) -> Result<(), CommandError> {
             ))),
         },
         Command::Remove(args) => change(&args.cluster, async |client| {
-            let id = named::id_of(client, &args.id).await?;
-            client.remove_node(id).await?;
-            watch(client, |status| leaving(status, id)).await?;
-            Ok(format!("node {id} is removed; its data directory may be deleted"))
+            remove(client, &args.cluster, named::id_of(client, &args.id).await?).await
         }),
         Command::Replicas(args) => change(&args.cluster, async |client| {
             client.set_replicas(args.count).await?;
@@ -111,10 +111,12 @@ pub(super) async fn connect_to_all(args: &Cluster) -> Result<Client, CommandErro
         .map_err(|error| cluster::failed(args, &error))?;
     let others = known
         .nodes
-        .into_iter()
-        .map(|node| node.grpc)
+        .iter()
+        .map(|node| node.grpc.clone())
         .filter(|it| cluster::check(it).is_ok() && !args.nodes.contains(it));
-    cluster::client(args, args.nodes.iter().cloned().chain(others))
+    let client = cluster::client(args, args.nodes.iter().cloned().chain(others))?;
+    cluster::stay_with(args, &client, &known)?;
+    Ok(client)
 }
 
 fn add(args: &Add) -> Result<(), CommandError> {
@@ -148,6 +150,35 @@ fn add(args: &Add) -> Result<(), CommandError> {
         };
         Ok(nodes.iter().map(added).collect::<Vec<_>>().join("\n"))
     })
+}
+
+async fn remove(client: &Client, args: &Cluster, id: u64) -> Result<String, Error> {
+    let fate = fate_of_data(args, &client.status().await?, id).await;
+    client.remove_node(id).await?;
+    watch(client, |status| leaving(status, id)).await?;
+    Ok(format!("node {id} is removed; {fate}"))
+}
+
+/// What may be done with the data directory of a node after its removal. A node that is not connected
+/// may have been promoted, and then has the only copy of another cluster.
+async fn fate_of_data(args: &Cluster, status: &NodeStatus, id: u64) -> String {
+    let Some(node) = status.nodes.iter().find(|node| node.id == id && !node.connected) else {
+        return "its data directory may be deleted".to_owned();
+    };
+    let own_status = async {
+        let only = std::iter::once(node.grpc.clone());
+        cluster::client_within(ABSENT_TIMEOUT, args, only).ok()?.brief_status().await.ok()
+    };
+    match own_status
+        .await
+        .filter(|it| cluster::has_cluster(it) && it.cluster_id != status.cluster_id)
+    {
+        Some(other) => format!(
+            "keep its data directory: it now belongs to another cluster, {}",
+            other.cluster_id
+        ),
+        None => "its data directory may be deleted, unless `weir promote` was run on it".to_owned(),
+    }
 }
 
 fn leaders(args: &Leaders) -> Result<(), CommandError> {

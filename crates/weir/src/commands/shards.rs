@@ -6,6 +6,7 @@ mod split;
 use serde_json::{Value, json};
 use weir_client::{NodeStatus, ShardSlots};
 
+use super::cluster::Choice;
 use super::listing::{Row, or_dash, print_rows};
 use super::status;
 use super::status::survey::Survey;
@@ -18,7 +19,7 @@ pub(super) fn run(command: &Command) -> Result<(), CommandError> {
         Command::Split(args) => split::run(args),
         Command::LowerClock(args) => clock::run(args),
         Command::List(args) => crate::runtime::block_on(async {
-            let surveyor = Surveyor::connect(&args.cluster).await?;
+            let surveyor = Surveyor::connect(&args.cluster, Choice::Only).await?;
             let Survey { first, others, .. } = surveyor.survey().await?;
             print_rows(&rows(&first, &others), args.json);
             first.split.iter().map(status::split_note).for_each(crate::out::note);

@@ -16,6 +16,7 @@ use weir_client::{Node, Shard, ShardCopy, Split};
 use self::problems::ProblemView;
 use self::survey::{Silence, Survey, copy_note, shard_id, state_of};
 use self::surveyor::Surveyor;
+use super::cluster::Choice;
 use crate::command_error::CommandError;
 use crate::runtime::block_on;
 use crate::{cli, out};
@@ -25,8 +26,9 @@ const FORMAT_FIRST: u32 = 1;
 
 pub(crate) fn run(args: &cli::Status) -> Result<(), CommandError> {
     let view = block_on(async {
-        let surveyor = Surveyor::connect(&args.cluster).await?;
+        let surveyor = Surveyor::connect(&args.cluster, Choice::First).await?;
         let mut survey = surveyor.survey().await?;
+        surveyor.relay(&mut survey).await;
         surveyor.diagnose(&mut survey).await;
         Ok(View::new(&survey))
     })?;
@@ -103,6 +105,9 @@ struct NodeView {
     peer: String,
     zone: Option<String>,
     answered: bool,
+    /// Why this machine has no answer from the node itself.
+    #[serde(skip)]
+    silence: Option<Silence>,
     refuses_password: bool,
     /// The node says that it is ready, and its disk is not full.
     ready: bool,
@@ -214,6 +219,7 @@ impl View {
         let agreed_ms = agreed_clock_ms(&clocks);
         let view = |node: &Node| {
             let answer = answers.get(&node.id);
+            let relayed = survey.relayed.get(&node.id);
             let own = || problems.iter().filter(|it| it.node == Some(node.id));
             let is_disk_full = own().any(|it| it.is(ProblemKind::DiskFull));
             let clock = clocks.iter().find(|(id, _)| *id == NodeId(node.id));
@@ -224,15 +230,16 @@ impl View {
                 grpc: node.grpc.clone(),
                 peer: node.peer.clone(),
                 zone: survey.zone_of(node.id).map(str::to_owned),
-                answered: answer.is_some(),
+                answered: answer.is_some() || relayed.is_some(),
+                silence: survey.silent.get(&node.id).cloned(),
                 refuses_password: survey.silent.get(&node.id) == Some(&Silence::Password),
                 membership: state_of(first, node.id).unwrap_or("active").to_owned(),
                 standby_lag_seconds: survey.lag_of(node.id).map(|lag| lag.as_secs_f64()),
-                ready: answer.is_some_and(|answer| answer.ready) && !is_disk_full,
+                ready: survey.is_ready(node.id) && !is_disk_full,
                 is_disk_full,
                 problems: own().count(),
                 leads: shards.iter().filter(|shard| shard.leader == Some(node.id)).count(),
-                version: answer.map(|answer| answer.version.clone()),
+                version: answer.map(|it| &it.version).or(relayed.map(|it| &it.version)).cloned(),
                 clock_offset_ms: node.clock_offset_ms,
                 clock_error_ms: clock.zip(agreed_ms).map(|((_, ms), agreed)| ms - agreed),
                 waits_for: answer.and_then(|answer| answer.waits_for.clone()),
@@ -256,9 +263,11 @@ impl View {
     }
 
     fn print(&self) {
-        let not_ready = self.nodes.iter().filter(|node| !node.ready).count();
+        let is_unknown = |node: &NodeView| node.is_out_of_reach() && !node.answered;
+        let not_ready = self.nodes.iter().filter(|node| !node.ready && !is_unknown(node)).count();
         let problems = problems_text(self.problems.len());
         let state = match (self.ready, self.problems.is_empty()) {
+            (false, _) if not_ready == 0 => problems,
             (true, true) => "ready".to_owned(),
             (true, false) => problems,
             (false, _) => {
@@ -309,8 +318,14 @@ impl View {
             let duration = Duration::from_secs(shard.leaderless_ms? / 1000);
             Some(format!("shard {} has had no leader for {duration:?}", shard.shard))
         });
+        let is_outside = self.nodes.iter().any(NodeView::is_out_of_reach);
+        let outside = is_outside.then(|| {
+            "this machine cannot reach the nodes at their own addresses, as through a port-forward, so \
+             only the replicas of one node are shown"
+                .to_owned()
+        });
         // A cluster that is still forming has no format yet.
-        let is_unfinished = self.format < self.format_known && self.ready;
+        let is_unfinished = self.format < self.format_known && self.ready && !is_outside;
         let upgrade = is_unfinished.then(|| {
             "every node runs a new version: run `weir upgrade finish` to enable its features"
                 .to_owned()
@@ -320,7 +335,7 @@ impl View {
         });
         let ids = |nodes: &[u64]| nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
         let placed = self.shards.iter().filter_map(|it| {
-            if it.replicas.is_empty() {
+            if it.replicas.is_empty() && !is_outside {
                 Some(format!(
                     "shard {} is on nodes {}, which do not answer",
                     it.shard,
@@ -338,7 +353,13 @@ impl View {
         let archiving = self.nodes.iter().filter_map(|node| node.archive.as_ref()?.note(node.id));
         let of_shards = leaderless.chain(placed).chain(copies).chain(split);
         let zone = self.leader_zone.iter().map(|zone| format!("leaders prefer zone {zone}"));
-        of_shards.chain(zone).chain(archiving).chain(waiting).chain(upgrade).collect()
+        of_shards
+            .chain(zone)
+            .chain(archiving)
+            .chain(waiting)
+            .chain(outside)
+            .chain(upgrade)
+            .collect()
     }
 }
 
@@ -366,10 +387,18 @@ impl ArchiveView {
 }
 
 impl NodeView {
+    fn is_out_of_reach(&self) -> bool {
+        self.silence == Some(Silence::OutOfReach)
+    }
+
     fn row(&self) -> Vec<String> {
         let state = match (self.answered, self.ready) {
-            (false, _) if self.refuses_password => "wrong password".to_owned(),
-            (false, _) => "no answer".to_owned(),
+            (false, _) => match self.silence {
+                Some(Silence::Password) => "wrong password".to_owned(),
+                Some(Silence::OtherCluster(_)) => "other cluster".to_owned(),
+                Some(Silence::OutOfReach) => "connected".to_owned(),
+                _ => "no answer".to_owned(),
+            },
             (true, false) if self.is_disk_full => "disk full".to_owned(),
             (true, false) => "not ready".to_owned(),
             (true, true) if self.problems > 0 => problems_text(self.problems),

@@ -8,6 +8,7 @@ use std::path::Path;
 use base::{NodeId, RealDisk, ShardId};
 use journal::guard::{self, DataLock, Found, Identity};
 use journal::{LogState, OpenError, Witness};
+use shard_api::lineage::Lineage;
 
 use super::progress::Progress;
 use crate::cli::Verify;
@@ -35,6 +36,8 @@ pub(crate) fn run(args: &Verify) -> Result<(), CommandError> {
         // Report the damage found so far, too.
         Err(failed) => damage.push(failed.to_string()),
     }
+    let lineage = guard::load_lineage(&RealDisk, dir, Lineage::decode);
+    damage.extend(lineage.err().map(|error| error.to_string()));
     let mut noted = guard::damaged_parts(&RealDisk, dir)?;
     // The archive has been read: its files are named above, unless they were put back.
     noted.retain(|note| shards::archived_key_of(note).is_none());

@@ -12,6 +12,7 @@ mod faults;
 mod invariants;
 mod machine;
 mod many;
+mod old_region;
 mod options;
 mod pipe;
 mod planted;

@@ -33,6 +33,8 @@ pub(crate) struct Survivor {
     complete_until: Duration,
     /// Whether it is a standby that has once caught up. Any other node may lack shards.
     must_succeed: bool,
+    /// Whether the promotion fences the old cluster.
+    pub(crate) fences: bool,
 }
 
 impl Survivor {
@@ -40,7 +42,8 @@ impl Survivor {
         let copied_at = cluster.trace.now();
         let lag = lag_of(cluster, id).map_or(copied_at, |lag| lag.mul_f64(LAG_MARGIN));
         let machine = cluster.machines[&id].fork(cluster.entropy.next_u64());
-        Self { machine, copied_at, complete_until: copied_at.saturating_sub(lag), must_succeed }
+        let complete_until = copied_at.saturating_sub(lag);
+        Self { machine, copied_at, complete_until, must_succeed, fences: false }
     }
 
     /// Promotes it, and checks what it has of the clients' steps. Returns false after a refusal.
@@ -56,7 +59,7 @@ impl Survivor {
     /// Returns the new cluster once it is ready; `None` after a refusal. A first attempt meets a power
     /// cut, or a failing store.
     pub(crate) async fn promote(self, old: &Cluster) -> Option<Cluster> {
-        let Self { machine, copied_at, must_succeed, .. } = self;
+        let Self { machine, copied_at, must_succeed, fences, .. } = self;
         let id = machine.id;
         let what = format!("node {id} as of {copied_at:?}");
         old.trace.note(format!("{what} is promoted"));
@@ -69,9 +72,13 @@ impl Survivor {
             let survey =
                 PromotionSurvey::read(environment, Path::new(DATA_DIR), Path::new("/scratch"))?;
             let findings = format!("{:?}", survey.findings());
-            survey
+            let mut promotion = survey
                 .into_promotion()
-                .map_err(|why| NodeError::Untrusted(format!("{why}: {findings}")))
+                .map_err(|why| NodeError::Untrusted(format!("{why}: {findings}")))?;
+            if fences {
+                promotion.fence(&*old.entropy)?;
+            }
+            Ok::<_, NodeError>(promotion)
         };
         let first =
             plan().inspect_err(|why| assert!(!must_succeed, "{what} is refused: {why}")).ok()?;

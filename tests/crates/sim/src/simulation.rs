@@ -18,6 +18,7 @@ use crate::cluster::{Cluster, is_gone};
 use crate::faults::{Faults, archive};
 use crate::invariants::Invariants;
 use crate::machine::Process;
+use crate::old_region;
 use crate::options::{Options, Overrides};
 use crate::pipe;
 use crate::promotion::add_standby;
@@ -281,8 +282,14 @@ impl Simulation {
         }
     }
 
-    /// Ends the cluster, and promotes the copies of its nodes. Returns how many were not refused.
+    /// Ends the cluster, lets it return beside its promoted standby, and promotes the copies of its nodes.
+    /// Returns how many of those were not refused.
     async fn check_promotions(&mut self) -> u64 {
+        let standby = old_region::standby_of(&self.cluster);
+        if let Some(standby) = standby.filter(|id| self.faults.is_intact(*id)) {
+            let fences = self.cluster.entropy.below(3) > 0;
+            old_region::judge_return(&mut self.cluster, standby, fences).await;
+        }
         self.cluster.up().into_iter().for_each(|id| self.cluster.kill(id));
         let mut promoted = 0;
         for survivor in std::mem::take(&mut self.faults.survivors) {

@@ -12,7 +12,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("cluster_id", "node_id", "ready", "nodes", "shards", "node_id_next", "version", "format", "format_known", "waits_for", "placements", "node_states", "replicas", "slots", "split", "standbys", "leader_zone")
+    __slots__ = ("cluster_id", "node_id", "ready", "nodes", "shards", "node_id_next", "version", "format", "format_known", "waits_for", "placements", "node_states", "replicas", "slots", "split", "standbys", "leader_zone", "successor_cluster_id", "fenced_cluster_ids")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     READY_FIELD_NUMBER: _ClassVar[int]
@@ -30,6 +30,8 @@ class StatusResponse(_message.Message):
     SPLIT_FIELD_NUMBER: _ClassVar[int]
     STANDBYS_FIELD_NUMBER: _ClassVar[int]
     LEADER_ZONE_FIELD_NUMBER: _ClassVar[int]
+    SUCCESSOR_CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    FENCED_CLUSTER_IDS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     node_id: int
     ready: bool
@@ -47,7 +49,41 @@ class StatusResponse(_message.Message):
     split: Split
     standbys: _containers.RepeatedCompositeFieldContainer[Standby]
     leader_zone: str
-    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., ready: bool = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., shards: _Optional[_Iterable[_Union[Shard, _Mapping]]] = ..., node_id_next: _Optional[int] = ..., version: _Optional[str] = ..., format: _Optional[int] = ..., format_known: _Optional[int] = ..., waits_for: _Optional[str] = ..., placements: _Optional[_Iterable[_Union[Placement, _Mapping]]] = ..., node_states: _Optional[_Iterable[_Union[NodeState, _Mapping]]] = ..., replicas: _Optional[int] = ..., slots: _Optional[_Iterable[_Union[ShardSlots, _Mapping]]] = ..., split: _Optional[_Union[Split, _Mapping]] = ..., standbys: _Optional[_Iterable[_Union[Standby, _Mapping]]] = ..., leader_zone: _Optional[str] = ...) -> None: ...
+    successor_cluster_id: str
+    fenced_cluster_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., ready: bool = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., shards: _Optional[_Iterable[_Union[Shard, _Mapping]]] = ..., node_id_next: _Optional[int] = ..., version: _Optional[str] = ..., format: _Optional[int] = ..., format_known: _Optional[int] = ..., waits_for: _Optional[str] = ..., placements: _Optional[_Iterable[_Union[Placement, _Mapping]]] = ..., node_states: _Optional[_Iterable[_Union[NodeState, _Mapping]]] = ..., replicas: _Optional[int] = ..., slots: _Optional[_Iterable[_Union[ShardSlots, _Mapping]]] = ..., split: _Optional[_Union[Split, _Mapping]] = ..., standbys: _Optional[_Iterable[_Union[Standby, _Mapping]]] = ..., leader_zone: _Optional[str] = ..., successor_cluster_id: _Optional[str] = ..., fenced_cluster_ids: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class LiftFenceRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class LiftFenceResponse(_message.Message):
+    __slots__ = ("successor_cluster_id",)
+    SUCCESSOR_CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    successor_cluster_id: str
+    def __init__(self, successor_cluster_id: _Optional[str] = ...) -> None: ...
+
+class DiagnosePeersRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class DiagnosePeersResponse(_message.Message):
+    __slots__ = ("peers",)
+    PEERS_FIELD_NUMBER: _ClassVar[int]
+    peers: _containers.RepeatedCompositeFieldContainer[PeerDiagnosis]
+    def __init__(self, peers: _Optional[_Iterable[_Union[PeerDiagnosis, _Mapping]]] = ...) -> None: ...
+
+class PeerDiagnosis(_message.Message):
+    __slots__ = ("node_id", "ready", "version", "problems")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    READY_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    ready: bool
+    version: str
+    problems: _containers.RepeatedCompositeFieldContainer[Problem]
+    def __init__(self, node_id: _Optional[int] = ..., ready: bool = ..., version: _Optional[str] = ..., problems: _Optional[_Iterable[_Union[Problem, _Mapping]]] = ...) -> None: ...
 
 class Standby(_message.Message):
     __slots__ = ("node_id", "lag_ms")

@@ -45,6 +45,16 @@ class ClusterStub(object):
                 request_serializer=weir_dot_v1_dot_cluster__pb2.DiagnoseRequest.SerializeToString,
                 response_deserializer=weir_dot_v1_dot_cluster__pb2.Diagnosis.FromString,
                 _registered_method=True)
+        self.DiagnosePeers = channel.unary_unary(
+                '/weir.v1.Cluster/DiagnosePeers',
+                request_serializer=weir_dot_v1_dot_cluster__pb2.DiagnosePeersRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_cluster__pb2.DiagnosePeersResponse.FromString,
+                _registered_method=True)
+        self.LiftFence = channel.unary_unary(
+                '/weir.v1.Cluster/LiftFence',
+                request_serializer=weir_dot_v1_dot_cluster__pb2.LiftFenceRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_cluster__pb2.LiftFenceResponse.FromString,
+                _registered_method=True)
         self.CheckNode = channel.unary_unary(
                 '/weir.v1.Cluster/CheckNode',
                 request_serializer=weir_dot_v1_dot_cluster__pb2.CheckNodeRequest.SerializeToString,
@@ -189,6 +199,21 @@ class ClusterServicer(object):
         """Returns the problems that one node sees, each with its node, cause and next step, and the
         copies that it is receiving. A node that is cut off takes the others for unreachable: `weir
         status` calls every node, and compares their answers.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def DiagnosePeers(self, request, context):
+        """Returns what the other nodes say of themselves, for a client that can reach only this one.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def LiftFence(self, request, context):
+        """Lifts the fence that `weir promote --fence` has put on this cluster, for good. The called node
+        tells the others. May be repeated safely.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -406,6 +431,16 @@ def add_ClusterServicer_to_server(servicer, server):
                     request_deserializer=weir_dot_v1_dot_cluster__pb2.DiagnoseRequest.FromString,
                     response_serializer=weir_dot_v1_dot_cluster__pb2.Diagnosis.SerializeToString,
             ),
+            'DiagnosePeers': grpc.unary_unary_rpc_method_handler(
+                    servicer.DiagnosePeers,
+                    request_deserializer=weir_dot_v1_dot_cluster__pb2.DiagnosePeersRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_cluster__pb2.DiagnosePeersResponse.SerializeToString,
+            ),
+            'LiftFence': grpc.unary_unary_rpc_method_handler(
+                    servicer.LiftFence,
+                    request_deserializer=weir_dot_v1_dot_cluster__pb2.LiftFenceRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_cluster__pb2.LiftFenceResponse.SerializeToString,
+            ),
             'CheckNode': grpc.unary_unary_rpc_method_handler(
                     servicer.CheckNode,
                     request_deserializer=weir_dot_v1_dot_cluster__pb2.CheckNodeRequest.FromString,
@@ -587,6 +622,60 @@ class Cluster(object):
             '/weir.v1.Cluster/Diagnose',
             weir_dot_v1_dot_cluster__pb2.DiagnoseRequest.SerializeToString,
             weir_dot_v1_dot_cluster__pb2.Diagnosis.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DiagnosePeers(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Cluster/DiagnosePeers',
+            weir_dot_v1_dot_cluster__pb2.DiagnosePeersRequest.SerializeToString,
+            weir_dot_v1_dot_cluster__pb2.DiagnosePeersResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def LiftFence(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Cluster/LiftFence',
+            weir_dot_v1_dot_cluster__pb2.LiftFenceRequest.SerializeToString,
+            weir_dot_v1_dot_cluster__pb2.LiftFenceResponse.FromString,
             options,
             channel_credentials,
             insecure,

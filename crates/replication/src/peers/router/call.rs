@@ -67,9 +67,11 @@ pub enum Method {
     Position,
     /// Asks a leader for the last terms of its log.
     History,
+    /// The sender's lineage, for the receiver to merge into its own.
+    Lineage,
 }
 
-const METHODS: [Method; 25] = [
+const METHODS: [Method; 26] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -95,6 +97,7 @@ const METHODS: [Method; 25] = [
     Method::Loss,
     Method::Position,
     Method::History,
+    Method::Lineage,
 ];
 
 impl Method {
@@ -131,6 +134,7 @@ impl Method {
             | Method::Loss
             | Method::Position
             | Method::History
+            | Method::Lineage
             | Method::Probe => Lane::Urgent,
         }
     }

@@ -67,7 +67,7 @@ pub(super) fn read_all<T, C: FromIterator<T>>(
     (0..from.u32()?).map(|_| item(from)).collect()
 }
 
-fn read_flag(from: &mut Reader<'_>) -> Result<bool, Malformed> {
+pub(super) fn read_flag(from: &mut Reader<'_>) -> Result<bool, Malformed> {
     match from.u8()? {
         0 => Ok(false),
         1 => Ok(true),

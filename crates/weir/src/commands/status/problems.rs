@@ -20,6 +20,9 @@ const JUDGED: [ProblemKind; 5] = [
     ProblemKind::FewReplicas,
 ];
 
+/// The kinds that a node knows for certain even if it is cut off.
+const NEED_NO_MAJORITY: [ProblemKind; 2] = [ProblemKind::Fenced, ProblemKind::OtherCluster];
+
 /// A problem in the command's output. A newer node may report a kind that this program lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct ProblemView {
@@ -50,14 +53,31 @@ impl ProblemView {
 pub(super) fn of(survey: &Survey, shards: &[ShardView]) -> Vec<ProblemView> {
     let silent = survey.first.nodes.iter().filter_map(|node| silent(survey, node));
     let causes = silent.chain(links(survey)).chain(problem::of_clocks(&clocks(survey)));
+    let causes = other_clusters(survey).chain(causes);
     let mut all: Vec<ProblemView> = causes.map(Into::into).chain(reported(survey)).collect();
     all.extend(of_shards(&survey.first, shards).into_iter().map(Into::into));
-    let is_explained =
-        |node: u64| all.iter().any(|it| it.node == Some(node) || it.is(ProblemKind::NoLeader));
-    let answers = survey.answers().into_values();
-    let not_ready: Vec<_> = answers.filter(|it| !it.ready && !is_explained(it.node_id)).collect();
-    all.extend(not_ready.into_iter().map(|it| not_ready_problem(it).into()));
+    let explains_all =
+        |it: &ProblemView| it.is(ProblemKind::NoLeader) || it.is(ProblemKind::Fenced);
+    let is_explained = |node: u64| all.iter().any(|it| it.node == Some(node) || explains_all(it));
+    let answers = survey.answers();
+    let mut not_ready = Vec::from_iter(answers.keys().chain(survey.relayed.keys()).copied());
+    not_ready.retain(|node| !survey.is_ready(*node) && !is_explained(*node));
+    for node in not_ready {
+        let waits_for = answers.get(&node).and_then(|it| it.waits_for.as_deref());
+        all.push(not_ready_problem(node, waits_for).into());
+    }
     all
+}
+
+/// The other clusters at the command's addresses, unless a member is named for belonging to one.
+fn other_clusters(survey: &Survey) -> impl Iterator<Item = Problem> {
+    let is_named =
+        |id: &String| survey.silent.values().any(|it| *it == Silence::OtherCluster(id.clone()));
+    survey.other_clusters.iter().filter(move |it| !is_named(&it.id)).map(|other| {
+        let cause = format!("the addresses of this command also lead to {}", other.describe());
+        let next_step = "give clients, --node and WEIR_NODE the addresses of only one cluster";
+        ProblemKind::OtherCluster.at(None, cause, next_step)
+    })
 }
 
 /// The clocks of the nodes, from the node that is connected to the most.
@@ -89,6 +109,12 @@ fn dial_error(survey: &Survey, from: u64, to: u64) -> Option<&str> {
     found.map(|it| it.cause.as_str())
 }
 
+/// Whether a node says that this member now belongs to another cluster.
+fn is_reported_departed(survey: &Survey, node: u64) -> bool {
+    let mut problems = survey.diagnoses.values().flat_map(|it| &it.problems);
+    problems.any(|it| it.node_id == Some(node) && it.kind == ProblemKind::OtherCluster.name())
+}
+
 /// A node whose gRPC address gives no status.
 fn silent(survey: &Survey, node: &Node) -> Option<Problem> {
     let Node { id, grpc, .. } = node;
@@ -97,6 +123,17 @@ fn silent(survey: &Survey, node: &Node) -> Option<Problem> {
     let at = NodeId(*id);
     let is_joining = state_of(&survey.first, *id) == Some("joining");
     Some(match survey.silent.get(id)? {
+        Silence::OutOfReach => return None,
+        // The fence says all about the node that has put it.
+        Silence::OtherCluster(cluster) if survey.first.successor_cluster_id.as_ref() == Some(cluster) => {
+            return None;
+        }
+        Silence::OtherCluster(cluster) if !runs => problem::of_departed(at, cluster),
+        Silence::OtherCluster(cluster) => ProblemKind::Address.at(
+            at,
+            format!("clients are sent to {grpc}, where a node of cluster {cluster} answers"),
+            problem::new_address_step(at),
+        ),
         Silence::Password => ProblemKind::PasswordFile.at(
             at,
             "it refuses the password that other nodes accept",
@@ -132,6 +169,7 @@ fn silent(survey: &Survey, node: &Node) -> Option<Problem> {
             ),
         ),
         _ if state_of(&survey.first, *id) == Some("lost") => return None,
+        _ if is_reported_departed(survey, *id) => return None,
         // The members say more about a node that has not joined.
         _ if is_joining && !survey.diagnoses.is_empty() => return None,
         Silence::OtherNode(_) | Silence::Other(_) => {
@@ -186,8 +224,12 @@ fn reported(survey: &Survey) -> Vec<ProblemView> {
     for (reporter, diagnosis) in &survey.diagnoses {
         for problem in &diagnosis.problems {
             let is_own = problem.node_id == Some(*reporter);
-            let is_judged = JUDGED.iter().any(|kind| kind.name() == problem.kind);
-            if (is_own || has_majority(reporter)) && !is_judged {
+            let is_among = |kinds: &[ProblemKind]| kinds.iter().any(|it| it.name() == problem.kind);
+            let is_certain = is_own || has_majority(reporter) || is_among(&NEED_NO_MAJORITY);
+            let silence = problem.node_id.and_then(|node| survey.silent.get(&node));
+            // Nodes of earlier versions take a promoted node for one that is behind, or lost.
+            let has_departed = matches!(silence, Some(Silence::OtherCluster(_)));
+            if is_certain && !is_among(&JUDGED) && !has_departed {
                 reports.push((*reporter, problem));
             }
         }
@@ -231,13 +273,13 @@ fn of_shards(first: &NodeStatus, shards: &[ShardView]) -> Vec<Problem> {
     problems
 }
 
-fn not_ready_problem(status: &NodeStatus) -> Problem {
-    let cause = match &status.waits_for {
+fn not_ready_problem(node: u64, waits_for: Option<&str>) -> Problem {
+    let cause = match waits_for {
         Some(nodes) => format!("it is waiting for {nodes}"),
         None => "it is starting, catching up or stopping".to_owned(),
     };
     let next_step = "wait; if this lasts, `weir health` and its log say what is missing";
-    ProblemKind::NotReady.at(NodeId(status.node_id), cause, next_step)
+    ProblemKind::NotReady.at(NodeId(node), cause, next_step)
 }
 
 #[cfg(test)]

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use base::ShardId;
 use bytesize::ByteSize;
-use weir_client::{Diagnosis, NodeStatus, ShardCopy};
+use weir_client::{Diagnosis, NodeStatus, PeerDiagnosis, ShardCopy};
+
+use crate::commands::cluster::FoundCluster;
 
 /// What the nodes have said, by node id.
 #[derive(Debug, Default)]
@@ -16,6 +18,10 @@ pub(crate) struct Survey {
     /// Nodes of earlier versions have none.
     pub(super) diagnoses: BTreeMap<u64, Diagnosis>,
     pub(super) silent: BTreeMap<u64, Silence>,
+    /// The other clusters at the command's addresses.
+    pub(super) other_clusters: Vec<FoundCluster>,
+    /// What the nodes that are [`Silence::OutOfReach`] say of themselves, by way of the first node.
+    pub(super) relayed: BTreeMap<u64, PeerDiagnosis>,
 }
 
 /// Why a node's gRPC address gives no status of that node.
@@ -31,6 +37,11 @@ pub(super) enum Silence {
     },
     /// The address leads to this other node.
     OtherNode(u64),
+    /// The node there belongs to the cluster with this id.
+    OtherCluster(String),
+    /// The first node is connected to it, but this machine can reach no node at the address that the
+    /// cluster knows, as through a port-forward. That says nothing against the node.
+    OutOfReach,
     /// No connection, or no reply on it.
     Other(String),
 }
@@ -47,6 +58,12 @@ impl Survey {
         let standbys = self.answers().into_values().flat_map(|status| &status.standbys);
         let lags = standbys.filter(|it| it.node_id == node).filter_map(|it| it.lag_ms);
         lags.min().map(Duration::from_millis)
+    }
+
+    /// Whether a node says that it is ready, directly or by way of the first node.
+    pub(super) fn is_ready(&self, node: u64) -> bool {
+        let relayed = self.relayed.get(&node).map(|it| it.ready);
+        self.answers().get(&node).map(|it| it.ready).or(relayed).unwrap_or(false)
     }
 
     /// The status of each answering node.

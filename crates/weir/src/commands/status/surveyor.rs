@@ -5,12 +5,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
-use weir_client::{Client, Error, Node, NodeStatus};
+use weir_client::{Client, Diagnosis, Error, Node, NodeStatus};
 
-use super::survey::{Silence, Survey};
+use super::survey::{Silence, Survey, is_connected};
 use crate::cli;
 use crate::command_error::CommandError;
-use crate::commands::cluster::{self, DELAY_REPORTED, PORT_CHECK_DELAY};
+use crate::commands::cluster::{self, Choice, DELAY_REPORTED, FoundCluster, PORT_CHECK_DELAY};
 use crate::local::ports::{self, Port};
 
 /// A node that its peers have lost, too, gets the command's timeout divided by this, and at least
@@ -31,13 +31,17 @@ pub(crate) struct Surveyor<'a> {
     /// A client with the timeout [`BRIEF_TIMEOUT`].
     brief: Client,
     tls: Option<tls::Connector>,
+    other_clusters: Vec<FoundCluster>,
 }
 
 impl<'a> Surveyor<'a> {
-    pub(crate) async fn connect(args: &'a cli::Cluster) -> Result<Self, CommandError> {
-        let client = cluster::connect(args).await?;
+    pub(crate) async fn connect(
+        args: &'a cli::Cluster,
+        choice: Choice,
+    ) -> Result<Self, CommandError> {
+        let (client, other_clusters) = cluster::connect_choosing(args, choice).await?;
         let brief = cluster::client_within(BRIEF_TIMEOUT, args, args.nodes.iter().cloned())?;
-        Ok(Self { args, client, brief, tls: args.login.tls.connector()? })
+        Ok(Self { args, client, brief, tls: args.login.tls.connector()?, other_clusters })
     }
 
     /// Gets the status of every node.
@@ -45,7 +49,7 @@ impl<'a> Surveyor<'a> {
         let first = self.client.status().await;
         let first = first.map_err(|error| cluster::failed(self.args, &error))?;
         let asked = first.nodes.iter().filter(|node| node.id != first.node_id);
-        let asked = asked.map(async |node| (node.id, self.status_of(node).await));
+        let asked = asked.map(async |node| (node.id, self.status_of(node, &first).await));
         let mut survey = Survey::default();
         for (node, answer) in join_all(asked).await {
             match answer {
@@ -53,7 +57,23 @@ impl<'a> Surveyor<'a> {
                 Err(silence) => drop(survey.silent.insert(node, silence)),
             }
         }
-        Ok(Survey { first, ..survey })
+        Ok(Survey { first, other_clusters: self.other_clusters.clone(), ..survey })
+    }
+
+    /// Asks the first node about the others, if this machine is outside of the cluster's network.
+    pub(super) async fn relay(&self, survey: &mut Survey) {
+        let Survey { first, others, silent, relayed, .. } = survey;
+        let Some(own) = first.nodes.iter().find(|node| node.id == first.node_id) else { return };
+        let mut unreached = Vec::from_iter(silent.iter_mut().filter(|(id, silence)| {
+            is_connected(first, **id)
+                && matches!(silence, Silence::Other(_) | Silence::OtherNode(_))
+        }));
+        if unreached.is_empty() || !others.is_empty() || self.status_of(own, first).await.is_ok() {
+            return;
+        }
+        unreached.iter_mut().for_each(|(_, silence)| **silence = Silence::OutOfReach);
+        let peers = self.client.diagnose_peers().await.unwrap_or_default();
+        relayed.extend(peers.into_iter().map(|peer| (peer.node_id, peer)));
     }
 
     /// Adds the problems that the answering nodes see.
@@ -70,10 +90,21 @@ impl<'a> Surveyor<'a> {
         });
         let diagnoses = join_all(diagnoses).await;
         survey.diagnoses.extend(diagnoses.into_iter().flatten().map(|it| (it.node_id, it)));
+        for (&node_id, peer) in &survey.relayed {
+            let problems = peer.problems.clone();
+            survey
+                .diagnoses
+                .insert(node_id, Diagnosis { node_id, problems, ..Diagnosis::default() });
+        }
     }
 
-    async fn status_of(&self, node: &Node) -> Result<NodeStatus, Silence> {
+    async fn status_of(&self, node: &Node, first: &NodeStatus) -> Result<NodeStatus, Silence> {
+        let is_foreign = |status: &NodeStatus| {
+            [status, first].into_iter().all(cluster::has_cluster)
+                && status.cluster_id != first.cluster_id
+        };
         match self.ask(node, Client::status).await? {
+            status if is_foreign(&status) => Err(Silence::OtherCluster(status.cluster_id)),
             status if status.node_id == node.id => Ok(status),
             status => Err(Silence::OtherNode(status.node_id)),
         }
@@ -85,7 +116,9 @@ impl<'a> Surveyor<'a> {
         node: &Node,
         call: impl AsyncFnOnce(&Client) -> Result<T, Error>,
     ) -> Result<T, Silence> {
-        let client = self.client.only(&node.grpc).map_err(silence_of)?;
+        // A client of its own, which requires no cluster: the answer must show which one runs there.
+        let client = cluster::client(self.args, std::iter::once(node.grpc.clone()));
+        let client = client.map_err(|error| Silence::Other(error.to_string()))?;
         let limit = reply_timeout(self.args.limit(), node.connected);
         let reply = async {
             tokio::select! {

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use shard_api::tasks::Gate;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
-use transport::{Frame, Lane, Link, LinkHandler, Message, SendError};
+use transport::{Affiliation, DialError, Frame, Lane, Link, LinkHandler, Message, SendError};
 
 /// How long a connection survives a partition.
 const KEEPALIVE: Duration = Duration::from_secs(4);
@@ -384,6 +384,16 @@ async fn keep_connected(net: Weak<Net>, link: Arc<SimLink>, peer: NodeId) {
 }
 
 impl SimLink {
+    /// Waits as long as a new connection to a peer takes. Returns false if that has timed out.
+    async fn connect_once(&self, net: &Net, peer: NodeId) -> bool {
+        sleep(net.delay(self.node, peer) + net.delay(peer, self.node)).await;
+        let is_silent = net.is_blocked(self.node, peer) || net.is_stopped(self.node, peer);
+        if is_silent {
+            sleep(KEEPALIVE).await;
+        }
+        !is_silent
+    }
+
     /// Dials every peer with a lower id that isn't dialled yet.
     fn dial(&self, new: impl IntoIterator<Item = NodeId>) {
         let Some(net) = self.net.upgrade() else { return };
@@ -446,12 +456,23 @@ impl Link for SimLink {
     fn greet(&self, peer: NodeId) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let Some(net) = self.net.upgrade() else { return false };
-            sleep(net.delay(self.node, peer) + net.delay(peer, self.node)).await;
-            if net.is_blocked(self.node, peer) || net.is_stopped(self.node, peer) {
-                sleep(KEEPALIVE).await;
-                return false;
-            }
-            !*self.stopped.borrow() && net.greet(self.node, peer).is_some()
+            let is_reached = self.connect_once(&net, peer).await;
+            is_reached && !*self.stopped.borrow() && net.greet(self.node, peer).is_some()
+        })
+    }
+
+    fn affiliation_of<'a>(
+        &'a self,
+        peer: NodeId,
+        _address: &'a str,
+    ) -> BoxFuture<'a, Result<Affiliation, DialError>> {
+        Box::pin(async move {
+            let net = self.net.upgrade().ok_or(DialError::Stopping)?;
+            let is_reached = self.connect_once(&net, peer).await;
+            let link = net.node(peer).filter(|link| !*link.stopped.borrow());
+            let handler = link.and_then(|link| link.handler.get().cloned());
+            let handler = handler.filter(|_| is_reached && !net.is_refused(self.node, peer));
+            Ok(handler.ok_or(DialError::TimedOut)?.with(|handler| handler.affiliation()))
         })
     }
 

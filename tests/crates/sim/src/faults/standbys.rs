@@ -27,10 +27,7 @@ impl Faults {
                 self.complete_standbys.remove(&id);
                 continue;
             }
-            if lag_of(cluster, id).is_some()
-                && !self.damaged.contains(&id)
-                && !self.harmed.contains(&id)
-            {
+            if lag_of(cluster, id).is_some() && self.is_intact(id) {
                 self.complete_standbys.insert(id);
             }
             let is_busy = status.split.is_some()
@@ -42,10 +39,13 @@ impl Faults {
         }
     }
 
-    /// A promotion reads no history, so it would not notice all damage.
+    /// Whether a node's data was never damaged. A promotion reads no history, so it would not notice all damage.
+    pub(crate) fn is_intact(&self, id: NodeId) -> bool {
+        !self.damaged.contains(&id) && !self.harmed.contains(&id)
+    }
+
     pub(super) fn copy_survivor(&mut self, cluster: &Cluster, one: NodeId) {
-        let is_intact = !self.damaged.contains(&one) && !self.harmed.contains(&one);
-        if is_intact && self.survivors.len() < SURVIVORS_MAX {
+        if self.is_intact(one) && self.survivors.len() < SURVIVORS_MAX {
             cluster.trace.fault(format!("a copy of {one} will be promoted"));
             self.survivors.push(Survivor::of(cluster, one, self.complete_standbys.contains(&one)));
         }

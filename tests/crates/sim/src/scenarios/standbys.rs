@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{append, little_journal, scenario, scenario_with};
 use crate::cluster::{Cluster, member};
+use crate::old_region::judge_return;
 use crate::promotion::{Survivor, add_standby, lag_of};
 
 const WITHIN: Duration = Duration::from_secs(60);
@@ -124,6 +125,22 @@ fn a_standby_that_makes_up_for_missed_splits_can_be_promoted_at_any_moment() {
             new.kill(standby);
         }
         whole.promote(cluster).await.unwrap().settle(&writes).await;
+    });
+}
+
+#[test]
+fn a_fenced_cluster_accepts_no_write_after_its_return_until_the_fence_is_lifted() {
+    scenario(async |cluster| {
+        let standby = cluster.far_standby().await;
+        judge_return(cluster, standby, true).await;
+    });
+}
+
+#[test]
+fn a_drill_stops_nothing_and_each_cluster_names_the_other() {
+    scenario(async |cluster| {
+        let standby = cluster.far_standby().await;
+        judge_return(cluster, standby, false).await;
     });
 }
 

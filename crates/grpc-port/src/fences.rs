@@ -1,0 +1,130 @@
+//! Keeps the calls of a client with the right cluster. Each response names this node's cluster, and the
+//! clusters that it has fenced. A client sends those fences back with its requests, so that a fenced
+//! cluster refuses it even if that cluster has not learnt of its fence.
+//!
+//! ```text
+//! weir-cluster   cluster id
+//! weir-fences    cluster id ":" fence id, separated by ","
+//! ```
+
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use base::ClusterId;
+use hyper::HeaderMap;
+use hyper::header::HeaderValue;
+use port_common::failure::{CallFailure, Code, FENCED};
+use shard_api::lineage::Lineage;
+use shard_api::{Management, ProposeError};
+use tonic::Status;
+use weir_proto::v1;
+
+/// The layer in front of every service.
+pub(super) async fn admit(
+    State(node): State<Option<Arc<dyn Management>>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let known = node.map(|node| node.lineage()).filter(|(cluster, _)| *cluster != ClusterId(0));
+    let Some((cluster, lineage)) = known else { return next.run(request).await };
+    let cluster = cluster.to_string();
+    if let Err(failure) = check(&cluster, &lineage, request.uri().path(), request.headers()) {
+        return Status::from(failure).into_http();
+    }
+    let mut response = next.run(request).await;
+    let fences = lineage.fenced().map(|(former, fence)| format!("{former}:{fence}"));
+    let fences = Vec::from_iter(fences).join(",");
+    for (name, text) in [(v1::CLUSTER, cluster), (v1::FENCES, fences)] {
+        if !text.is_empty() {
+            let value = HeaderValue::try_from(text).expect("ids are hexadecimal digits");
+            response.headers_mut().insert(name, value);
+        }
+    }
+    response
+}
+
+/// Refuses a call that is not meant for this cluster.
+fn check(
+    cluster: &str,
+    lineage: &Lineage,
+    path: &str,
+    headers: &HeaderMap,
+) -> Result<(), CallFailure> {
+    let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
+    match text(v1::CLUSTER) {
+        // Whoever names a fenced cluster may read it, to save its last writes.
+        Some(meant) if meant == cluster => return Ok(()),
+        Some(_) => {
+            let message = format!("this node belongs to another cluster, {cluster}");
+            return Err(CallFailure::refused(Code::Unavailable, "OTHER_CLUSTER", message));
+        }
+        None => {}
+    }
+    let is_for_data =
+        ["/weir.v1.Streams/", "/weir.v1.Groups/"].iter().any(|it| path.starts_with(it));
+    if let Some(successor) = lineage.successor().filter(|_| is_for_data) {
+        let message = ProposeError::Fenced(Arc::new(successor.clone())).to_string();
+        let failure = CallFailure::refused(Code::Unavailable, FENCED, message);
+        return Err(failure.with_successor(successor));
+    }
+    let is_lifted = |fence: &str| lineage.lifted().any(|lifted| lifted.to_string() == fence);
+    let mut reported =
+        text(v1::FENCES).unwrap_or_default().split(',').filter_map(|it| it.split_once(':'));
+    if reported.any(|(fenced, fence)| fenced == cluster && !is_lifted(fence)) {
+        let message = format!(
+            "this node belongs to cluster {cluster}, which is fenced by a cluster that this client has \
+             used; remove the old addresses"
+        );
+        return Err(CallFailure::refused(Code::Unavailable, FENCED, message));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use base::NodeId;
+    use shard_api::lineage::{Fence, FenceId, Successor};
+
+    use super::*;
+
+    const READ: &str = "/weir.v1.Streams/Range";
+
+    fn reason(lineage: &Lineage, path: &str, sent: &[(&'static str, &str)]) -> &'static str {
+        let mut headers = HeaderMap::new();
+        for (name, value) in sent {
+            headers.insert(*name, value.parse().unwrap());
+        }
+        check("a", lineage, path, &headers).err().map_or("", |failure| failure.reason())
+    }
+
+    #[test]
+    fn a_fenced_cluster_serves_only_those_who_name_it_until_that_fence_is_lifted() {
+        let reported = [(v1::FENCES, "b:1,a:0000000000000007")];
+        let mut lineage = Lineage::default();
+        assert_eq!(reason(&lineage, READ, &[(v1::FENCES, "b:1")]), "");
+        assert_eq!(reason(&lineage, READ, &reported), FENCED);
+        assert_eq!(reason(&lineage, READ, &[(v1::CLUSTER, "b")]), "OTHER_CLUSTER");
+
+        let successor = Successor {
+            cluster: ClusterId(2),
+            node: NodeId(4),
+            resp: "r".into(),
+            grpc: "g".into(),
+        };
+        lineage.add_fence(Fence {
+            id: FenceId(7),
+            cluster: ClusterId(1),
+            successor,
+            is_lifted: false,
+        });
+        assert_eq!(reason(&lineage, READ, &[]), FENCED);
+        assert_eq!(reason(&lineage, READ, &[(v1::CLUSTER, "a")]), "");
+        assert_eq!(reason(&lineage, "/weir.v1.Cluster/Status", &[]), "");
+
+        lineage.lift();
+        assert_eq!(reason(&lineage, READ, &reported), "");
+        assert_eq!(reason(&lineage, READ, &[(v1::FENCES, "a:0000000000000008")]), FENCED);
+    }
+}

@@ -1,0 +1,60 @@
+//! The problems that follow from a promotion: a fence, another cluster beside this one, and an only copy.
+
+use std::collections::BTreeMap;
+
+use base::NodeId;
+use shard_api::problem::{self, Problem, ProblemKind, named};
+use topology::Meta;
+use topology::lineage::{Lineage, Successor};
+
+use crate::lineage::{Stranger, Strangers};
+
+pub(super) fn problems(meta: &Meta, lineage: &Lineage, strangers: &Strangers) -> Vec<Problem> {
+    let successor = lineage.successor();
+    let mut problems = Vec::from_iter(successor.map(fenced));
+    // The fence says all about the node that has put it.
+    let departed =
+        strangers.members.iter().filter(|(node, _)| successor.is_none_or(|it| it.node != **node));
+    problems.extend(departed.map(|(node, it)| problem::of_departed(*node, it.cluster)));
+
+    let mut former_nodes: BTreeMap<Stranger, Vec<NodeId>> = BTreeMap::new();
+    for (node, stranger) in &strangers.former {
+        former_nodes.entry(*stranger).or_default().push(*node);
+    }
+    problems.extend(former_nodes.iter().map(|(it, nodes)| at_former_nodes(lineage, *it, nodes)));
+    problems.extend(meta.lone_survivor().map(only_copy));
+    problems
+}
+
+fn fenced(successor: &Successor) -> Problem {
+    let cause =
+        format!("this cluster is fenced and accepts no writes: it was replaced by {successor}");
+    let next_step = "save its last writes with `weir backup`, then stop its nodes: see \"When the old \
+                     region returns\" in regions.md. If the fence is a mistake, run `weir unfence`";
+    ProblemKind::Fenced.at(None, cause, next_step)
+}
+
+/// Another cluster runs on nodes of the cluster from which this one was promoted.
+fn at_former_nodes(lineage: &Lineage, stranger: Stranger, nodes: &[NodeId]) -> Problem {
+    let Stranger { cluster, is_fenced } = stranger;
+    let nodes = named("node", nodes);
+    if lineage.former.iter().all(|it| it.id != cluster) {
+        let cause = format!(
+            "another cluster, {cluster}, has formed on the former {nodes}, and accepts the writes of \
+             clients that still have those addresses"
+        );
+        let next_step = "stop those nodes, and give them a configuration that joins this cluster";
+        return ProblemKind::OtherCluster.at(None, cause, next_step);
+    }
+    let state = if is_fenced { "is fenced" } else { "is not fenced, so it may accept writes" };
+    let cause = format!("the former cluster {cluster} runs on {nodes}, and {state}");
+    let next_step = "unless this cluster is a drill, save the last writes of that one, and stop its \
+                     nodes: see \"When the old region returns\" in regions.md";
+    ProblemKind::OtherCluster.at(None, cause, next_step)
+}
+
+fn only_copy(node: NodeId) -> Problem {
+    let cause =
+        "it has the only copy of the data, as after `weir promote`: all is lost with its disk";
+    ProblemKind::OnlyCopy.at(node, cause, "add two empty nodes with `weir node add`")
+}

@@ -1,0 +1,248 @@
+//! What a cluster knows of the clusters before and after it. A promotion makes a new cluster out of one
+//! node of a *former* cluster, and may *fence* that one: declare it replaced, so that it accepts no more
+//! writes. See `docs/design/promotion.md`.
+//!
+//! A lineage is no part of any log, because a fence must reach a node without the help of a majority.
+//! Nodes merge theirs instead, in any order.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use base::{ClusterId, NodeId};
+
+/// The most former clusters, and the most fences, that a lineage keeps. The oldest are forgotten.
+pub(crate) const KEPT_MAX: usize = 16;
+
+/// The random number of one `weir promote --fence`. A fence is lifted by this number, so that a later
+/// promotion can fence the same cluster again, while the same fence never returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FenceId(pub u64);
+
+impl fmt::Display for FenceId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
+/// The clusters from which a cluster descends, and the fences that others have put on it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lineage {
+    /// The oldest first.
+    pub former: Vec<FormerCluster>,
+    pub fences: Vec<Fence>,
+}
+
+/// A cluster that a node has left by a promotion.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FormerCluster {
+    pub id: ClusterId,
+    /// `None` after a promotion without a fence, such as a drill.
+    pub fence: Option<FenceId>,
+    /// Its other nodes at that time.
+    pub nodes: BTreeMap<NodeId, FormerNode>,
+    /// How many of its nodes had a vote, the promoted one included.
+    pub voters_count: usize,
+}
+
+/// A node that stayed with a former cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FormerNode {
+    /// Its address for peers.
+    pub peer: String,
+    pub is_voter: bool,
+}
+
+/// The declaration that a cluster is replaced, as that cluster keeps it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fence {
+    pub id: FenceId,
+    /// The cluster that is replaced.
+    pub cluster: ClusterId,
+    pub successor: Successor,
+    pub is_lifted: bool,
+}
+
+/// The cluster that has replaced a fenced one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Successor {
+    pub cluster: ClusterId,
+    /// The node that was promoted, and its addresses for clients.
+    pub node: NodeId,
+    pub resp: String,
+    pub grpc: String,
+}
+
+impl fmt::Display for Successor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { cluster, node, resp, grpc } = self;
+        write!(f, "cluster {cluster}, with node {node} at {resp} (Redis) and {grpc} (gRPC)")
+    }
+}
+
+impl Lineage {
+    pub fn is_empty(&self) -> bool {
+        self.former.is_empty() && self.fences.is_empty()
+    }
+
+    /// Keeps only what concerns a node of the cluster `own`. A promotion writes the lineage before it
+    /// changes the cluster id, so the file may be ahead of the identity, or have the former cluster's fences.
+    #[must_use]
+    pub fn of_cluster(mut self, own: ClusterId) -> Self {
+        self.former.retain(|it| it.id != own);
+        self.fences.retain(|it| it.cluster == own);
+        self
+    }
+
+    /// The cluster that has replaced this one, unless every fence is lifted.
+    pub fn successor(&self) -> Option<&Successor> {
+        self.fences.iter().rfind(|it| !it.is_lifted).map(|it| &it.successor)
+    }
+
+    /// The fence that this cluster has put on a former one.
+    pub fn fence_on(&self, former: ClusterId) -> Option<FenceId> {
+        self.former.iter().find(|it| it.id == former)?.fence
+    }
+
+    /// The former clusters that this one has fenced.
+    pub fn fenced(&self) -> impl Iterator<Item = (ClusterId, FenceId)> {
+        self.former.iter().filter_map(|it| Some((it.id, it.fence?)))
+    }
+
+    /// The fences on this cluster that were lifted.
+    pub fn lifted(&self) -> impl Iterator<Item = FenceId> {
+        self.fences.iter().filter(|it| it.is_lifted).map(|it| it.id)
+    }
+
+    /// The newest former cluster that has nodes of its own. One that consisted only of the promoted
+    /// node has ended with the promotion.
+    pub fn left_behind(&self) -> Option<&FormerCluster> {
+        self.former.iter().rfind(|it| !it.nodes.is_empty())
+    }
+
+    /// Records a promotion out of this cluster.
+    pub fn add_former(&mut self, former: FormerCluster) {
+        push_bounded(&mut self.former, former);
+    }
+
+    /// Fences the cluster of [`Lineage::left_behind`], and those that came after it. Older ones stay as
+    /// they are: one of them may be production, of which this cluster was a drill.
+    pub fn fence_former(&mut self, fence: FenceId) {
+        for former in self.former.iter_mut().rev() {
+            former.fence = Some(fence);
+            if !former.nodes.is_empty() {
+                break;
+            }
+        }
+    }
+
+    /// Records a fence on this cluster. A fence that is lifted stays lifted.
+    pub fn add_fence(&mut self, fence: Fence) {
+        match self.fences.iter_mut().find(|it| it.id == fence.id) {
+            Some(known) => known.is_lifted |= fence.is_lifted,
+            None => push_bounded(&mut self.fences, fence),
+        }
+    }
+
+    /// Lifts every fence on this cluster for good.
+    pub fn lift(&mut self) {
+        self.fences.iter_mut().for_each(|it| it.is_lifted = true);
+    }
+
+    /// Adds what another node of the same cluster knows.
+    pub fn merge(&mut self, other: Self) {
+        // The former clusters are fixed at the promotion. Only nodes that join later lack them.
+        if self.former.is_empty() {
+            self.former = other.former;
+        }
+        other.fences.into_iter().for_each(|fence| self.add_fence(fence));
+    }
+}
+
+fn push_bounded<T>(list: &mut Vec<T>, item: T) {
+    if list.len() == KEPT_MAX {
+        list.remove(0);
+    }
+    list.push(item);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn former(id: u128, nodes: &[u64]) -> FormerCluster {
+        let node = |id: &u64| (NodeId(*id), FormerNode { peer: "a:1".to_owned(), is_voter: true });
+        let nodes = nodes.iter().map(node).collect();
+        FormerCluster { id: ClusterId(id), fence: None, nodes, voters_count: 3 }
+    }
+
+    fn fenced_by(id: u64) -> Lineage {
+        let successor = Successor {
+            cluster: ClusterId(9),
+            node: NodeId(4),
+            resp: "r".into(),
+            grpc: "g".into(),
+        };
+        let fence = Fence { id: FenceId(id), cluster: ClusterId(1), successor, is_lifted: false };
+        Lineage { fences: vec![fence], ..Lineage::default() }
+    }
+
+    #[test]
+    fn a_lifted_fence_never_returns_and_a_new_one_holds() {
+        let mut lifted = fenced_by(7);
+        lifted.lift();
+        let mut late = fenced_by(7);
+        lifted.merge(late.clone());
+        late.merge(lifted.clone());
+        assert_eq!((lifted.successor(), late.successor()), (None, None));
+        lifted.merge(fenced_by(8));
+        assert!(lifted.successor().is_some());
+    }
+
+    #[test]
+    fn fencing_a_drill_does_not_fence_the_cluster_that_it_came_from() {
+        let mut lineage = Lineage::default();
+        lineage.add_former(former(1, &[1, 2, 3]));
+        lineage.add_former(former(2, &[5, 6]));
+        lineage.add_former(former(3, &[]));
+        lineage.fence_former(FenceId(7));
+        assert_eq!(Vec::from_iter(lineage.fenced().map(|(cluster, _)| cluster.0)), [2, 3]);
+        assert_eq!(lineage.left_behind().unwrap().id, ClusterId(2));
+    }
+
+    #[test]
+    fn a_node_ignores_its_own_unfinished_promotion_and_the_fences_of_its_former_cluster() {
+        let mut written = fenced_by(7);
+        written.add_former(former(1, &[2]));
+        assert_eq!(written.clone().of_cluster(ClusterId(1)), fenced_by(7));
+        let promoted = written.of_cluster(ClusterId(2));
+        assert_eq!((promoted.successor(), promoted.former.len()), (None, 1));
+    }
+
+    #[test]
+    fn a_lineage_has_these_bytes_and_other_bytes_are_refused_or_encode_alike() {
+        let mut lineage = fenced_by(7);
+        lineage.add_former(former(2, &[3]));
+        lineage.fence_former(FenceId(5));
+        let bytes = lineage.encode();
+        let golden = [
+            "01",
+            "01000000 02000000000000000000000000000000 01 0500000000000000 03000000",
+            "01000000 0300000000000000 03000000613a31 01",
+            "01000000 0700000000000000 01000000000000000000000000000000 00",
+            "09000000000000000000000000000000 0400000000000000 0100000072 0100000067",
+        ];
+        let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!(hex, golden.concat().replace(' ', ""));
+        assert_eq!(Lineage::decode(&bytes).unwrap(), lineage);
+        for at in 0..bytes.len() {
+            Lineage::decode(&bytes[..at]).unwrap_err();
+            for value in [0, 1, 2, 0xff] {
+                let mut changed = bytes.clone();
+                changed[at] = value;
+                if let Ok(decoded) = Lineage::decode(&changed) {
+                    assert_eq!(decoded.encode(), changed);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! What a client learns of the cluster that it talks to. After a promotion, its addresses may lead to
+//! two clusters. The nodes decide which calls to refuse; the client only repeats what they have told it.
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tonic::body::Body;
+use tonic::codegen::Service;
+use tonic::codegen::http::{HeaderMap, HeaderValue, Request, Response};
+use tonic::transport::{Channel, Error};
+use weir_proto::v1;
+
+/// What a client knows of clusters.
+#[derive(Clone, Debug, Default)]
+pub(super) struct KnownClusters {
+    /// The only cluster that may serve this client's calls.
+    pub(super) required: Option<HeaderValue>,
+    /// The cluster that has answered last.
+    pub(super) last: Option<HeaderValue>,
+    /// The clusters that one of those which have answered has fenced.
+    fences: Option<HeaderValue>,
+}
+
+impl KnownClusters {
+    fn add_to_request(&self, headers: &mut HeaderMap) {
+        for (name, value) in [(v1::CLUSTER, &self.required), (v1::FENCES, &self.fences)] {
+            if let Some(value) = value {
+                headers.insert(name, value.clone());
+            }
+        }
+    }
+
+    fn learn_from_response(&mut self, headers: &HeaderMap) {
+        if let Some(fences) = headers.get(v1::FENCES) {
+            self.fences = Some(fences.clone());
+        }
+        let Some(cluster) = headers.get(v1::CLUSTER) else { return };
+        if let Some(before) = self.last.replace(cluster.clone()).filter(|it| it != cluster) {
+            tracing::warn!(?before, now = ?cluster, "the client now talks to another Weir cluster");
+        }
+    }
+}
+
+/// The connection to a node. Each call on it sends and updates the client's [`KnownClusters`].
+#[derive(Clone)]
+pub(crate) struct NodeChannel {
+    pub(super) channel: Channel,
+    pub(super) clusters: Arc<Mutex<KnownClusters>>,
+}
+
+impl Service<Request<Body>> for NodeChannel {
+    type Response = Response<Body>;
+    type Error = Error;
+    type Future = BoxFuture<'static, Result<Response<Body>, Error>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        self.channel.poll_ready(context)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        self.clusters.lock().add_to_request(request.headers_mut());
+        let clusters = self.clusters.clone();
+        let learn = move |result: &Result<Response<Body>, Error>| {
+            if let Ok(response) = result {
+                clusters.lock().learn_from_response(response.headers());
+            }
+        };
+        self.channel.call(request).inspect(learn).boxed()
+    }
+}

@@ -1,0 +1,133 @@
+//! Finds out whether the addresses of a command lead to several clusters, as they may after a
+//! promotion, and decides which one is meant.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use weir_client::{Client, NodeStatus};
+
+use crate::command_error::CommandError;
+
+/// How long the other addresses may take after the first has answered. Only a node that neither
+/// answers nor refuses the connection uses it up.
+const OTHERS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Which of several clusters a command wants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Choice {
+    /// The only one that is not fenced.
+    Only,
+    /// The first one that is not fenced. The command names the others itself.
+    First,
+    /// The only one that is fenced.
+    Fenced,
+}
+
+/// A cluster that has answered at some of the addresses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FoundCluster {
+    pub(crate) id: String,
+    /// It says so itself, or another cluster says that it has fenced this one.
+    pub(crate) is_fenced: bool,
+    pub(crate) addresses: Vec<String>,
+}
+
+impl FoundCluster {
+    pub(crate) fn describe(&self) -> String {
+        let fenced = if self.is_fenced { "the fenced " } else { "" };
+        format!("{fenced}cluster {} at {}", self.id, self.addresses.join(", "))
+    }
+}
+
+/// Whether a status is that of a node which belongs to a cluster. Otherwise its id is all zeros.
+pub(crate) fn has_cluster(status: &NodeStatus) -> bool {
+    status.cluster_id.contains(|digit| digit != '0')
+}
+
+/// Asks every address for its cluster.
+pub(super) async fn find(client: &Client, addresses: &[String]) -> Vec<FoundCluster> {
+    let status_at = async |address: &String| {
+        // The client would retry a refused connection until the timeout.
+        TcpStream::connect(address).await.ok()?;
+        client.only(address).ok()?.brief_status().await.ok()
+    };
+    let answers = addresses.iter().map(async |address| {
+        let status = timeout(OTHERS_TIMEOUT, status_at(address)).await.ok()??;
+        Some((address.clone(), status))
+    });
+    group(&Vec::from_iter(join_all(answers).await.into_iter().flatten()))
+}
+
+/// The clusters that have given these answers, in the order of their first addresses.
+fn group(answers: &[(String, NodeStatus)]) -> Vec<FoundCluster> {
+    let mut clusters: Vec<FoundCluster> = Vec::new();
+    for (address, status) in answers.iter().filter(|(_, status)| has_cluster(status)) {
+        let id = &status.cluster_id;
+        if let Some(known) = clusters.iter_mut().find(|it| it.id == *id) {
+            known.addresses.push(address.clone());
+            continue;
+        }
+        let says_fenced = |(_, other): &(String, NodeStatus)| {
+            let is_own_word = other.cluster_id == *id && other.successor_cluster_id.is_some();
+            is_own_word || other.fenced_cluster_ids.contains(id)
+        };
+        let is_fenced = answers.iter().any(says_fenced);
+        clusters.push(FoundCluster { id: id.clone(), is_fenced, addresses: vec![address.clone()] });
+    }
+    clusters
+}
+
+/// Chooses one of two or more clusters. Fails if that would be a guess.
+pub(super) fn choose(
+    clusters: &[FoundCluster],
+    choice: Choice,
+) -> Result<&FoundCluster, CommandError> {
+    let wants_fenced = choice == Choice::Fenced;
+    let fitting = Vec::from_iter(clusters.iter().filter(|it| it.is_fenced == wants_fenced));
+    match (&fitting[..], choice) {
+        ([only], _) | ([only, ..], Choice::First) => Ok(only),
+        ([], Choice::First) => Ok(&clusters[0]),
+        _ => {
+            let all = Vec::from_iter(clusters.iter().map(FoundCluster::describe));
+            Err(CommandError::request(format!(
+                "the addresses lead to different clusters: {}. Name only the nodes of one, with --node \
+                 or WEIR_NODE",
+                all.join("; ")
+            )))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each answer is the id of a cluster, and those of the clusters that it has fenced.
+    fn chosen(answers: &[(&str, &[&str])], choice: Choice) -> Option<String> {
+        let answer = |(id, fenced): &(&str, &[&str])| {
+            let fenced_cluster_ids = fenced.iter().map(ToString::to_string).collect();
+            let status = NodeStatus {
+                cluster_id: (*id).to_owned(),
+                fenced_cluster_ids,
+                ..NodeStatus::default()
+            };
+            (String::new(), status)
+        };
+        let clusters = group(&Vec::from_iter(answers.iter().map(answer)));
+        choose(&clusters, choice).ok().map(|it| it.id.clone())
+    }
+
+    #[test]
+    fn only_a_fence_decides_between_two_clusters() {
+        let drill: &[(&str, &[&str])] = &[("00", &[]), ("a", &[]), ("b", &[]), ("a", &[])];
+        assert_eq!(chosen(drill, Choice::Only), None);
+        assert_eq!(chosen(drill, Choice::Fenced), None);
+        assert_eq!(chosen(drill, Choice::First).unwrap(), "a");
+        let fenced: &[(&str, &[&str])] = &[("a", &[]), ("b", &["a"])];
+        assert_eq!(chosen(fenced, Choice::Only).unwrap(), "b");
+        assert_eq!(chosen(fenced, Choice::First).unwrap(), "b");
+        assert_eq!(chosen(fenced, Choice::Fenced).unwrap(), "a");
+    }
+}
