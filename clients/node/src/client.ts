@@ -127,7 +127,7 @@ export class Client {
     refuseUnknown(rest);
     if (limit === 0) return;
     const request = { streamText: stream, after: idMessage(after), limit: whole("limit", limit), messageBytesMax: MESSAGE_BYTES_MAX };
-    const start = (node: Node) => node.streams.range(request, this.#nodes.login);
+    const start = (node: Node) => node.streams.range(request, this.#nodes.metadata);
     for await (const { entries } of responses(this.#nodes, start, signal)) {
       yield* entries.map((entry) => new Entry(entry));
       request.after = entries.at(-1)?.id ?? request.after;
@@ -141,7 +141,7 @@ export class Client {
   async *follow(stream: string, { after, signal, ...rest }: ReadOptions = {}): AsyncGenerator<Entry> {
     refuseUnknown(rest);
     const request = { stream, after: after === undefined ? null : idMessage(after), messageBytesMax: MESSAGE_BYTES_MAX };
-    const start = (node: Node) => node.streams.tail(request, this.#nodes.login);
+    const start = (node: Node) => node.streams.tail(request, this.#nodes.metadata);
     for await (const response of responses(this.#nodes, start, signal)) {
       yield* response.entries.map((entry) => new Entry(entry));
       request.after = response.after;

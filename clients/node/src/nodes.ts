@@ -1,5 +1,6 @@
 // The connections to the nodes, and the attempts of a call at one after the other.
 
+import { EventEmitter } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type CallOptions, Metadata, type requestCallback } from "@grpc/grpc-js";
 import { errorOf, Unavailable, UnknownOutcome, type WeirError } from "./errors";
@@ -12,7 +13,7 @@ const FIRST_ATTEMPT_MS = 2000;
 const RECONNECT_AFTER_MS = 1000;
 
 /** Starts one attempt. It passes all arguments but the first on to a stub. */
-export type Attempt<T> = (node: Node, login: Metadata, options: CallOptions, done: requestCallback<T>) => unknown;
+export type Attempt<T> = (node: Node, metadata: Metadata, options: CallOptions, done: requestCallback<T>) => unknown;
 
 export interface Settings {
   user?: string;
@@ -33,12 +34,14 @@ export interface Attempts {
 /** All calls go to one node, until it fails. */
 export class Nodes {
   current: Node;
-  readonly login = new Metadata();
+  /** What each call sends: the login, and the fences that this client has learnt of. */
+  readonly metadata = new Metadata();
   readonly timeoutMs: number;
   readonly #all: Node[];
   readonly #tls?: Tls;
   readonly #proxy: boolean;
   #connectedAt = performance.now();
+  #cluster?: string;
   #hasAnswer = false;
   #isClosed = false;
 
@@ -51,7 +54,7 @@ export class Nodes {
     this.current = this.#all[0];
     this.timeoutMs = timeoutMs;
     const login = Buffer.from(`${user || "default"}:${password ?? ""}`).toString("base64");
-    if (user || password) this.login.set("authorization", `Basic ${login}`);
+    if (user || password) this.metadata.set("authorization", `Basic ${login}`);
   }
 
   close(): void {
@@ -121,8 +124,20 @@ export class Nodes {
   #send<T>(node: Node, attempt: Attempt<T>, timeoutMs: number): Promise<T> {
     return new Promise((resolve, reject) => {
       const options = { deadline: Date.now() + Math.ceil(timeoutMs) };
-      attempt(node, this.login, options, (error, response) => (error ? reject(error) : resolve(response as T)));
+      const call = attempt(node, this.metadata, options, (error, response) => (error ? reject(error) : resolve(response as T)));
+      if (call instanceof EventEmitter) call.once("metadata", (said: Metadata) => this.#noteCluster(said));
     });
+  }
+
+  /** Learns which cluster has answered. The clusters that it has fenced will refuse this client's calls. */
+  #noteCluster(said: Metadata): void {
+    const [fences] = said.get("weir-fences");
+    if (fences) this.metadata.set("weir-fences", fences);
+    const cluster = said.get("weir-cluster")[0]?.toString() ?? this.#cluster;
+    if (this.#cluster && cluster !== this.#cluster) {
+      process.emitWarning(`the client now talks to cluster ${cluster}, and no longer to ${this.#cluster}`, "WeirWarning");
+    }
+    this.#cluster = cluster;
   }
 }
 

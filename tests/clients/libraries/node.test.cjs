@@ -189,3 +189,29 @@ test("a client with one address connects anew", async (t) => {
   assert.equal(await client.append("s", { n: 1 }), "7-0");
   client.close();
 });
+
+test("a client repeats the fences that it has learnt, and warns of another cluster", async (t) => {
+  let said = { "weir-cluster": "new", "weir-fences": "old:7" };
+  const received = [];
+  const server = new grpc.Server();
+  /** @type {grpc.handleUnaryCall<object, object>} */
+  const append = (call, done) => {
+    received.push(call.metadata.get("weir-fences")[0]);
+    call.sendMetadata(grpc.Metadata.fromHttp2Headers(said));
+    done(null, { id: { ms: 7 } });
+  };
+  const check = { ...v1.Streams.service.Append, path: "/grpc.health.v1.Health/Check" };
+  server.addService({ append: v1.Streams.service.Append, check }, { append, check: append });
+  const port = await new Promise((resolve) => server.bindAsync("127.0.0.1:0", grpc.ServerCredentials.createInsecure(), (_, it) => resolve(it)));
+  const client = new Client({ nodes: `127.0.0.1:${port}`, timeoutMs: 120_000 });
+  t.after(() => server.forceShutdown());
+  const warn = t.mock.method(process, "emitWarning", () => {});
+  await client.append("s", { n: 1 });
+  said = { "weir-cluster": "other" };
+  await client.append("s", { n: 2 });
+  await client.append("s", { n: 3 });
+  client.close();
+  assert.deepEqual([received[0], received.at(-1)], [undefined, "old:7"]);
+  const warnings = warn.mock.calls.filter((it) => it.arguments[1] === "WeirWarning").map((it) => it.arguments[0]);
+  assert.deepEqual(warnings, ["the client now talks to cluster other, and no longer to new"]);
+});

@@ -269,6 +269,32 @@ def test_a_client_with_one_address_connects_anew() -> None:
     server.stop(None)
 
 
+def test_a_client_repeats_the_fences_that_it_has_learnt_and_warns_of_another_cluster(caplog: pytest.LogCaptureFixture) -> None:
+    said = [("weir-cluster", "new"), ("weir-fences", "old:7")]
+    received = []
+
+    def answer(_request: bytes, context: grpc.ServicerContext) -> bytes:
+        received.append(dict(context.invocation_metadata()).get("weir-fences"))
+        context.send_initial_metadata(said)
+        return streams_pb2.AppendResponse(id={"ms": 7}).SerializeToString()
+
+    class Node(grpc.GenericRpcHandler):
+        def service(self, _details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler:
+            return grpc.unary_unary_rpc_method_handler(answer)
+
+    server = grpc.server(ThreadPoolExecutor(1), [Node()])
+    client = weir.Client(f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}", timeout=120)
+    server.start()
+    client.append("s", {"n": 1})
+    assert "talks to cluster" not in caplog.text
+    said = [("weir-cluster", "other")]
+    client.append("s", {"n": 2})
+    client.append("s", {"n": 3})
+    server.stop(None)
+    assert (received[0], received[-1]) == (None, "old:7")
+    assert caplog.text.count("talks to cluster other, and no longer to new") == 1
+
+
 @pytest.mark.parametrize("is_async", [False, True])
 def test_a_worker_stops_whichever_thread_gets_the_signal(weir_client: weir.Client, is_async: bool) -> None:
     def signal_this_thread() -> None:

@@ -149,6 +149,7 @@ class Consumer:
             self._requests.put(first)
             self._call = node.groups.Consume(iter(self._requests.get, None), metadata=self._nodes.metadata)
         try:
+            self._nodes.note_cluster(self._call.initial_metadata())
             for response in self._call:
                 self._accept(response, handlers)
                 if response.stopped:

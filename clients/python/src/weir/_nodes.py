@@ -76,6 +76,7 @@ class Node:
 
 
 Method = Callable[[Node], Any]
+Metadata = tuple[tuple[str, str], ...]
 
 
 @dataclass
@@ -106,7 +107,19 @@ class Nodes:
         self._has_answer = False
         self._is_closed = False
         login = base64.b64encode(f"{user or 'default'}:{password or ''}".encode()).decode()
-        self.metadata = (("authorization", f"Basic {login}"),) if user or password else ()
+        self._login: Metadata = (("authorization", f"Basic {login}"),) if user or password else ()
+        self.metadata = self._login
+        self._cluster: str | None = None
+
+    def note_cluster(self, response_metadata: Metadata | None) -> None:
+        """Learns which cluster has answered. The clusters that it has fenced will refuse this client's calls."""
+        said = dict(response_metadata or ())
+        if fences := said.get("weir-fences"):
+            self.metadata = (*self._login, ("weir-fences", fences))
+        cluster = said.get("weir-cluster", self._cluster)
+        if self._cluster not in (None, cluster):
+            log.warning("the client now talks to cluster %s, and no longer to %s", cluster, self._cluster)
+        self._cluster = cluster
 
     def close(self) -> None:
         self._is_closed = True
@@ -142,7 +155,7 @@ class Nodes:
                 if not repeatable:
                     timeout = deadline - time.monotonic()
                 is_sent = True
-                return method(node)(request, timeout=timeout, metadata=self.metadata)
+                return self._send(method(node), request, timeout)
             except grpc.RpcError as failure:
                 error = self.note_failure(node, failure)
             outcome = error.metadata.get("outcome", "UNKNOWN" if error.is_temporary else "NONE")
@@ -161,8 +174,16 @@ class Nodes:
     def _probe(self, node: Node, timeout: float) -> None:
         """grpcio doesn't say whether a failed call was sent, so a node must first show that it is there."""
         check = node.channel.unary_unary("/grpc.health.v1.Health/Check", bytes, bytes)
-        check(b"", timeout=timeout, metadata=self.metadata)
+        self._send(check, b"", timeout)
         self._has_answer = True
+
+    def _send(self, stub: Any, request: Message | bytes, timeout: float) -> Any:  # noqa: ANN401
+        # A method with a stream of responses returns its call at once.
+        if not hasattr(stub, "with_call"):
+            return stub(request, timeout=timeout, metadata=self.metadata)
+        response, call = stub.with_call(request, timeout=timeout, metadata=self.metadata)
+        self.note_cluster(call.initial_metadata())
+        return response
 
 
 def pauses() -> Iterator[float]:

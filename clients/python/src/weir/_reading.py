@@ -81,6 +81,7 @@ class Entries:
         self._call = self._start(node, self._after, self._count)
         if self._closed.is_set():
             self._call.cancel()
+        self._nodes.note_cluster(self._call.initial_metadata())
         for response in self._call:
             if isinstance(response, streams_pb2.TailResponse):
                 self._after = response.after
