@@ -44,7 +44,8 @@ impl Printed {
         let mut ports = BTreeMap::new();
         for at in 0..3 {
             let node = &cluster.nodes[(first + at) % 3];
-            for (printed, address) in [(6379, node.resp()), (6380, node.resp_cluster())] {
+            let addresses = [(6379, node.resp()), (6380, node.resp_cluster()), (6383, node.http())];
+            for (printed, address) in addresses {
                 let port = address.rsplit_once(':').unwrap().1.to_owned();
                 ports.insert((printed + 10 * at).to_string(), port);
             }
@@ -101,7 +102,7 @@ impl Printed {
             workers.push(("bob", self.start(node, "worker.cjs", self.blocks("js")[0])));
         }
         if is_there("rust") {
-            let worker = Command::new(self.built(installed));
+            let worker = Command::new(self.built_in_rust(installed));
             workers.push(("cat", Program::start(worker, self.dir.path().join("cat.out"))));
         }
         if is_there("ruby") {
@@ -110,11 +111,32 @@ impl Printed {
                 self.start(Command::new("ruby"), "worker.rb", self.blocks("ruby")[0]),
             ));
         }
+        if is_there("go") {
+            let worker = Command::new(self.built_in_go());
+            workers.push(("eve", Program::start(worker, self.dir.path().join("eve.out"))));
+        }
+        if is_there("java") {
+            let mut java = Command::new("java");
+            java.args(["-cp", "/usr/share/java/gson.jar"]);
+            workers.push(("fay", self.start(java, "Worker.java", self.blocks("java")[0])));
+        }
         workers
     }
 
+    /// Builds the Go worker with the library from Debian's package.
+    fn built_in_go(&self) -> PathBuf {
+        let dir = self.dir.path();
+        std::fs::write(dir.join("eve.go"), self.blocks("go")[0]).unwrap();
+        let mut go = Command::new("go");
+        go.current_dir(dir).args(["build", "eve.go"]);
+        let output =
+            go.envs([("GO111MODULE", "off"), ("GOPATH", "/usr/share/gocode")]).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        dir.join("eve")
+    }
+
     /// Builds the Rust worker; its libraries are built already.
-    fn built(&self, installed: &Path) -> PathBuf {
+    fn built_in_rust(&self, installed: &Path) -> PathBuf {
         let clients = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/rust");
         let dir = self.dir.path();
         for file in ["Cargo.toml", "Cargo.lock"] {
@@ -205,7 +227,8 @@ fn fail_and_redrive(printed: &Printed, cluster: &Cluster) -> Program {
 #[test]
 #[ignore = "needs client libraries"]
 fn the_printed_programs_lose_and_double_nothing_though_their_leader_is_killed() {
-    let mut cluster = Cluster::start(&Options { shards: 1, ..Options::default() }).unwrap();
+    let mut cluster =
+        Cluster::start(&Options::one_shard().with("\n[web]\nenabled = true\n")).unwrap();
     let leader = cluster.leader_of_most().unwrap();
     let mut client = cluster.nodes[(leader + 1) % 3].client().unwrap();
     let pages = ["docs/getting-started.md", "docs/other-languages.md"];
