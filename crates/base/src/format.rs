@@ -105,7 +105,7 @@ pub enum Feature {
     JoinedAppends,
     /// A command changes any options of a policy and keeps the others; DEADLETTER without MAXDELIVER.
     PolicyPatches,
-    /// Scripts that use what format 14 adds to policies and repeats.
+    /// Scripts that use what format 14 adds, or that name a command which Weir lacks.
     FourthEdition,
     /// A log entry switches a shard to the rules of format 14, and tells it of outages.
     RulesV14,
@@ -113,6 +113,10 @@ pub enum Feature {
     ScheduleGuards,
     /// Nodes keep and exchange their cluster's lineage, and a promotion may fence the former cluster.
     Fences,
+    /// Keys that are lists.
+    Lists,
+    /// HINCRBYFLOAT.
+    Decimals,
 }
 
 impl Feature {
@@ -169,7 +173,9 @@ impl Feature {
             | Self::FourthEdition
             | Self::RulesV14
             | Self::ScheduleGuards
-            | Self::Fences => const { Format::supported(14) },
+            | Self::Fences
+            | Self::Lists
+            | Self::Decimals => const { Format::supported(14) },
         }
     }
 }

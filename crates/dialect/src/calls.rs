@@ -41,6 +41,7 @@ impl Dialect for RedisDialect {
 }
 
 fn call_of(words: Args<'_>, script: &Script, now: Stamp) -> Result<Call, SyntaxError> {
+    callable::check_known(script.edition, words)?;
     let bytes_max = usize::try_from(script.entry_bytes_max).unwrap_or(usize::MAX);
     let admit = |path: &str, has_its_arity: bool| {
         if !has_its_arity {

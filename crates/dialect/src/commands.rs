@@ -6,6 +6,7 @@ pub mod collection;
 pub mod expire;
 pub mod hash;
 pub mod keys;
+pub(crate) mod list;
 pub mod members;
 pub mod publish;
 pub(crate) mod rename;

@@ -23,12 +23,13 @@ Each command names its cost beyond its own work:
 ";
 
 /// The groups in the order of the page, with their titles.
-const GROUPS: [(DocGroup, &str); 13] = [
+const GROUPS: [(DocGroup, &str); 14] = [
     (DocGroup::Stream, "Streams"),
     (DocGroup::String, "Strings"),
     (DocGroup::Hash, "Hashes"),
     (DocGroup::Set, "Sets"),
     (DocGroup::SortedSet, "Sorted sets"),
+    (DocGroup::List, "Lists"),
     (DocGroup::Scripting, "Scripts"),
     (DocGroup::Generic, "Keys"),
     (DocGroup::Transactions, "Transactions"),

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use base::ShardId;
+use dialect::protocol::arguments::{Args, is_word};
 use dialect::protocol::error::SyntaxError;
+use dialect::spec::Spec;
 use port_common::access::Login;
 use resp::{Protocol, Writer};
 
@@ -25,6 +27,19 @@ pub(crate) enum ReplyMode {
     Skip,
 }
 
+/// What a client believes about client-side caching. Weir never reports that a key has changed, so the
+/// client must get no reply that it would cache.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Tracking {
+    #[default]
+    Off,
+    /// After CLIENT TRACKING ON OPTIN: the client caches only a read that follows CLIENT CACHING YES.
+    OptIn,
+    /// The client has sent CLIENT CACHING YES. Some clients, such as rueidis, ignore its error, and would
+    /// cache the reply to their next command or transaction.
+    WouldCache,
+}
+
 /// One client's state.
 #[derive(Debug)]
 pub(crate) struct ClientState {
@@ -37,6 +52,7 @@ pub(crate) struct ClientState {
     /// closes once its replies are sent.
     pub(crate) is_quitting: bool,
     pub(crate) reply_mode: ReplyMode,
+    pub(crate) tracking: Tracking,
     /// READONLY: this node may answer reads from its own replica, which can lag behind the leader.
     pub(crate) reads_local_replica: bool,
     /// The shards that this client wrote to, for WAIT.
@@ -60,6 +76,7 @@ impl ClientState {
             is_provisional: !port.options.access.is_current(),
             is_quitting: false,
             reply_mode: ReplyMode::On,
+            tracking: Tracking::Off,
             reads_local_replica: false,
             written_shards: Vec::new(),
             is_subscriber: false,
@@ -109,6 +126,28 @@ impl ClientState {
             ReplyMode::Skip => {
                 self.reply_mode = ReplyMode::On;
                 false
+            }
+        }
+    }
+
+    /// Refuses the command whose reply the client would cache. After MULTI that is the transaction's first
+    /// command, whose refusal aborts the transaction. It must see every request, even a CLIENT CACHING
+    /// that the user may not send.
+    pub(crate) fn refuse_if_cached(
+        &mut self,
+        spec: &Spec,
+        args: Args<'_>,
+    ) -> Result<(), SyntaxError> {
+        match (self.tracking, spec.name) {
+            (Tracking::OptIn, "CACHING") if is_word(&args[2], "YES") => {
+                self.tracking = Tracking::WouldCache;
+                Ok(())
+            }
+            (Tracking::Off | Tracking::OptIn, _)
+            | (Tracking::WouldCache, "CACHING" | "MULTI" | "QUIT" | "RESET" | "TRACKING") => Ok(()),
+            (Tracking::WouldCache, _) => {
+                self.tracking = Tracking::OptIn;
+                Err(SyntaxError::NoCaching)
             }
         }
     }

@@ -14,6 +14,10 @@ use bytes::Bytes;
 
 pub use encoding::Damaged;
 
+/// The only commands whose names a script may compute. They have no keys, so a caller can still check
+/// before the run what a script may do to its keys.
+pub(crate) const COMPUTED_COMMANDS: [&str; 2] = ["publish", "spublish"];
+
 /// A script that is ready to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Program {
@@ -23,9 +27,16 @@ pub struct Program {
 }
 
 impl Program {
-    /// Every place that calls a command, reachable or not. A run calls no other command.
+    /// Every place that calls a command by a literal name, reachable or not. A run calls no other
+    /// command, except those of [`Program::computed_commands`].
     pub fn calls(&self) -> &[CallSite] {
         &self.calls
+    }
+
+    /// The commands, in lower case, that a run may call by a name which is no literal.
+    pub fn computed_commands(&self) -> &'static [&'static str] {
+        let is_computed = |it: &Instruction| matches!(it.op, Op::ComputedCommand(_));
+        if self.instructions.iter().any(is_computed) { &COMPUTED_COMMANDS } else { &[] }
     }
 
     /// What the script's first line allows. The caller enforces it: only it knows what writes.
@@ -46,6 +57,8 @@ pub enum Version {
     First = 1,
     /// Adds method calls, patterns and JSON.
     Second = 2,
+    /// Adds commands whose names are no literals.
+    Third = 3,
 }
 
 /// A place in a script that calls a command.
@@ -120,6 +133,9 @@ pub(crate) enum Op {
     /// Replaces the marked values by the reply to the command of this call site. The site itself
     /// supplies the name and a literal first argument, so they are what the ACL was checked for.
     Command(u16, OnError),
+    /// Replaces the marked values by the reply to the command that the first of them names. Ends the run
+    /// unless that is one of [`COMPUTED_COMMANDS`].
+    ComputedCommand(OnError),
     /// Protects the call that follows. An error replaces its marked values, and the `true` below
     /// them, by `false` and the error, and jumps.
     Try(Address),
@@ -135,6 +151,7 @@ impl Op {
             Self::Null
             | Self::Unary(Unary::Receiver)
             | Self::Builtin(Find | Gsub | Match | Decode | Encode) => Version::Second,
+            Self::ComputedCommand(_) => Version::Third,
             _ => Version::First,
         }
     }

@@ -253,7 +253,7 @@ pub struct ShardStatus {
     pub expired_keys: u64,
     /// What the strings count against their limit.
     pub strings_bytes: u64,
-    /// What the hashes, sets and sorted sets count against their limit.
+    /// What the collections count against their limit.
     pub collections_bytes: u64,
     /// The scheduled entries of all streams.
     pub scheduled_count: u64,

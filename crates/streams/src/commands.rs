@@ -20,6 +20,7 @@ mod expire;
 mod extend;
 mod groups;
 mod keys;
+mod list;
 mod nack;
 mod policy;
 pub(crate) mod prospect;

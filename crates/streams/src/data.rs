@@ -22,6 +22,7 @@ pub(crate) mod index_page;
 mod jitter;
 mod key_queue;
 pub(crate) mod key_value;
+pub(crate) mod list;
 pub(crate) mod listing;
 mod listpack;
 pub(crate) mod losses;

@@ -13,6 +13,7 @@ mod command;
 mod controls;
 mod defaults;
 mod descriptions;
+mod lists;
 mod long_range;
 mod lost;
 mod policy_values;

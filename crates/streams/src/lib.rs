@@ -45,8 +45,9 @@ pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST, Seat, Session
 pub use api::settings::ShardSettings;
 pub use api::texts::Texts;
 pub use api::{
-    clock, collection, command, controls, defaults, delivery, error, event, glob, id, limits,
-    long_range, lost, policy, query, quotas, reply, restore, schedule, scripting, split, string,
+    clock, collection, command, controls, decimal, defaults, delivery, error, event, glob, id,
+    limits, list, long_range, lost, policy, query, quotas, reply, restore, schedule, scripting,
+    split, string,
 };
 pub use checkpoint::contents::{Contents, GroupContents, MissingEntries};
 pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};

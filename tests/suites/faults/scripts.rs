@@ -138,6 +138,14 @@ fn a_script_publishes_only_to_the_channels_of_its_user() {
     admin.ask("ACL SETUSER u clearselectors +publish &other");
     assert_eq!(user.text("EXEC"), format!("*2[{DENIED}, :0]"));
 
+    // A variable may name either command, so the user needs both.
+    const COMPUTED: &str = "return redis.pcall(ARGV[1], ARGV[2], 'text')";
+    let refusal = eval(&mut user, COMPUTED, "0 publish other").to_string();
+    assert!(refusal.contains("the 'spublish' command"), "{refusal}");
+    admin.ask("ACL SETUSER u +spublish");
+    assert_eq!(eval(&mut user, COMPUTED, "0 publish other").to_string(), ":0");
+    assert_eq!(eval(&mut user, COMPUTED, "0 spublish news:sport").to_string(), DENIED);
+
     admin.ask("ACL SETUSER u -publish");
     assert!(eval(&mut user, PUBLISH, "0 other").to_string().contains("the 'publish' command"));
 }

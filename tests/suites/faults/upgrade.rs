@@ -165,7 +165,7 @@ fn data_backup_and_repository_of_the_fifth_release_are_read_completely() {
     let is_accepted = || client.text(OF_FORMAT_14[0]) == "+OK";
     tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
     client.ask_all(OF_FORMAT_14.map(String::from)).unwrap();
-    client.ask("DEL newest {newest}:dead");
+    client.ask("DEL newest {newest}:dead {newest}:other");
     cluster.restart(0).unwrap();
     stored.check(&cluster);
     cluster.wait_equal(HANG_LIMIT).unwrap();
@@ -270,9 +270,15 @@ const OF_FORMAT_13: [&str; 7] = [
 ];
 
 /// Requests that nodes of the fifth release couldn't apply.
-const OF_FORMAT_14: [&str; 2] = [
+const OF_FORMAT_14: [&str; 8] = [
     "XGROUP SETPOLICY newest g DEADLETTER {newest}:dead",
     "XSCHEDULE newest EVERY 60000 NAME often NOOVERLAP f v",
+    "RPUSH {newest}:other a",
+    "LLEN {newest}:other",
+    "EVAL redis.call('lpop',KEYS[1]) 1 {newest}:other",
+    "HINCRBYFLOAT {newest}:other f 0.5",
+    "EVAL redis.call(ARGV[1],'news','text') 0 PUBLISH",
+    "EVAL if(ARGV[1])then(ARGV).n=redis.call('hexpire')end 0",
 ];
 
 fn assert_refused_until_finished(cluster: &Cluster, index: usize, requests: &[&str]) {

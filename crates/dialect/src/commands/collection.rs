@@ -1,4 +1,4 @@
-//! What the commands on hashes, sets and sorted sets share. Each has its key as the first argument.
+//! What the commands on hashes, sets, sorted sets and lists share. Each has its key as the first argument.
 
 use streams::collection::{Change, CollectionType, ElementAttribute, Reading, Shown};
 use streams::command::Command;
@@ -51,7 +51,9 @@ pub(super) fn scan_of(args: Args<'_>, of_type: CollectionType) -> Result<Query, 
         _ if type_name.is_some() => return Err(SyntaxError::Syntax),
         (CollectionType::Hash | CollectionType::SortedSet, false) => Shown::Both,
         (CollectionType::Hash, true) | (CollectionType::Set, false) => Shown::Names,
-        (CollectionType::Set | CollectionType::SortedSet, true) => return Err(SyntaxError::Syntax),
+        (CollectionType::Set | CollectionType::SortedSet, true) | (CollectionType::List, _) => {
+            return Err(SyntaxError::Syntax);
+        }
     };
     Ok(query(args, of_type, Reading::Scan { position, count, pattern, shown }))
 }

@@ -3,10 +3,11 @@
 use streams::collection::CollectionType::Hash;
 use streams::collection::{Change, ElementAttribute, FieldMode, Reading, Shown};
 use streams::command::Command;
+use streams::decimal::{BadDecimal, Decimal};
 use streams::query::Query;
 
 use super::collection::{command, many, one, query, removal, sample_of, scan_of};
-use crate::protocol::arguments::{Args, integer};
+use crate::protocol::arguments::{Args, float, integer};
 use crate::protocol::error::SyntaxError;
 use crate::spec::{Doc, DocGroup};
 
@@ -42,6 +43,13 @@ pub static HINCRBY: Doc = Doc {
     summary: "Adds a number to the integer in a field. A missing field counts as 0.",
     group: DocGroup::Hash,
     since: "2.0.0",
+    complexity: "O(log N)",
+};
+
+pub(crate) static HINCRBYFLOAT: Doc = Doc {
+    summary: "Adds a number with decimal places to a field. A missing field counts as 0.",
+    group: DocGroup::Hash,
+    since: "2.6.0",
     complexity: "O(log N)",
 };
 
@@ -137,6 +145,17 @@ fn set_fields(args: Args<'_>, name: &str, mode: FieldMode) -> Result<Command, Sy
 
 pub fn increment(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(command(args, Change::IncrementField { field: args[2].clone(), by: integer(&args[3])? }))
+}
+
+pub(crate) fn increment_decimal(args: Args<'_>) -> Result<Command, SyntaxError> {
+    let by = Decimal::parse(&args[3]).map_err(|error| match error {
+        BadDecimal::TooLarge => SyntaxError::DecimalTooLarge,
+        BadDecimal::Malformed if float(&args[3]).is_some_and(f64::is_infinite) => {
+            SyntaxError::NotFinite
+        }
+        BadDecimal::Malformed => SyntaxError::NotFloat,
+    })?;
+    Ok(command(args, Change::IncrementDecimal { field: args[2].clone(), by }))
 }
 
 pub fn remove(args: Args<'_>) -> Result<Command, SyntaxError> {

@@ -125,7 +125,7 @@ mod tests {
             ("SCAN 17 match a* count 5", query(17, 5, Some("a*"))),
             ("SCAN 0 TYPE STREAM MATCH *", of_type(KeyType::Stream)),
             ("SCAN 0 TYPE string", of_type(KeyType::String)),
-            ("SCAN 3 COUNT 2 TYPE list", query(u64::MAX, 2, None)),
+            ("SCAN 3 COUNT 2 TYPE array", query(u64::MAX, 2, None)),
             ("SCAN x", Err(SyntaxError::Cursor)),
             ("SCAN -1", Err(SyntaxError::Cursor)),
             ("SCAN 18446744073709551616", Err(SyntaxError::Cursor)),

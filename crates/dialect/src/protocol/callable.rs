@@ -7,7 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use script::{CallSite, Program};
+use bytes::Bytes;
+use script::Program;
 use streams::scripting::{Edition, Effect};
 
 use super::error::{Echo, SyntaxError};
@@ -50,6 +51,9 @@ const TABLE: &[(Edition, Effect, &str)] = &[
     ),
     (Edition::Second, Effect::Grows, "hincrby hmset hset hsetnx sadd zadd zincrby"),
     (Edition::Third, Effect::Reads, "xgroup|reasons"),
+    (Edition::Fourth, Effect::Reads, "lindex llen lrange"),
+    (Edition::Fourth, Effect::Changes, "lpop lrem ltrim rpop"),
+    (Edition::Fourth, Effect::Grows, "hincrbyfloat lmove lpush lpushx lset rpoplpush rpush rpushx"),
 ];
 
 /// The commands whose first argument is a subcommand.
@@ -82,24 +86,66 @@ pub fn publishes(path: &str) -> bool {
     matches!(path, "publish" | "spublish")
 }
 
-/// The commands that a program names. Fails at the first one that scripts can't call.
-pub fn named_by(program: &Program) -> Result<Commands, SyntaxError> {
-    program.calls().iter().map(called_at).collect()
+/// What a program may call.
+pub struct Named {
+    pub commands: Commands,
+    /// The first edition that runs the program.
+    pub since: Edition,
 }
 
-fn called_at(site: &CallSite) -> Result<(&'static str, Callable), SyntaxError> {
-    let line = site.line;
-    let lower_case = |word: &[u8]| String::from_utf8_lossy(word).to_ascii_lowercase();
-    let shown = |path: &str| Echo::new(path.to_ascii_uppercase().as_bytes());
-    let mut words = vec![lower_case(&site.command)];
-    if CONTAINERS.contains(&words[0].as_str()) {
-        let Some(subcommand) = &site.first_argument else {
-            return Err(SyntaxError::SubcommandNotLiteral { line, container: shown(&words[0]) });
+/// Fails at the first command that Weir has, but that scripts can't call. A command that Weir lacks is no
+/// error until a run calls it: applications name newer commands in branches that are off by default.
+pub fn named_by(program: &Program) -> Result<Named, SyntaxError> {
+    let computed = program.computed_commands().iter().map(|path| (*path, CALLABLE[path]));
+    let mut named = Named { commands: computed.collect(), since: Edition::of_program(program) };
+    for site in program.calls() {
+        let line = site.line;
+        let Some(path) = path_of(&site.command, site.first_argument.as_deref()) else {
+            let container = Echo::new(&site.command.to_ascii_uppercase());
+            return Err(SyntaxError::SubcommandNotLiteral { line, container });
         };
-        words.push(lower_case(subcommand));
+        let since = match CALLABLE.get_key_value(path.as_str()) {
+            Some((path, callable)) => {
+                named.commands.insert(path, *callable);
+                callable.since
+            }
+            None if !is_command_of_weir(&path) => Edition::Fourth,
+            None => return Err(SyntaxError::NotCallable { line, command: shown(&path) }),
+        };
+        named.since = named.since.max(since);
     }
-    match CALLABLE.get_key_value(words.join("|").as_str()) {
-        Some((path, callable)) if !site.command.contains(&b'|') => Ok((path, *callable)),
-        _ => Err(SyntaxError::NotCallable { line, command: shown(&words.join(" ")) }),
+    Ok(named)
+}
+
+/// Rules for users know a command such as CONFIG only by its subcommands, among which is always HELP.
+fn is_command_of_weir(path: &str) -> bool {
+    acl::Command::named(path).or(acl::Command::named(&format!("{path}|help"))).is_some()
+}
+
+/// From the fourth edition on, refuses a call of a command that the edition lacks. This comes before any
+/// parsing, so that a later version of Weir, which may have the command, replays the script alike.
+pub(crate) fn check_known(edition: Edition, words: &[Bytes]) -> Result<(), SyntaxError> {
+    let name = words.first().map_or(&[][..], |name| name);
+    match path_of(name, words.get(1).map(|word| &word[..])) {
+        Some(path) if edition >= Edition::Fourth && !is_in(edition, &path) => {
+            Err(SyntaxError::CallUnknown(shown(&path)))
+        }
+        Some(_) | None => Ok(()),
     }
+}
+
+/// The path of the command that a call names; `None` if its subcommand is missing.
+fn path_of(name: &[u8], first_argument: Option<&[u8]>) -> Option<String> {
+    // A `|` in a word must not make it look like the path of a subcommand.
+    let part = |word: &[u8]| String::from_utf8_lossy(word).to_ascii_lowercase().replace('|', " ");
+    let name = part(name);
+    if CONTAINERS.contains(&name.as_str()) {
+        Some(format!("{name}|{}", part(first_argument?)))
+    } else {
+        Some(name)
+    }
+}
+
+fn shown(path: &str) -> Echo {
+    Echo::new(path.to_ascii_uppercase().replace('|', " ").as_bytes())
 }

@@ -13,6 +13,9 @@ const ECHO_BYTES_MAX: usize = 128;
 
 pub(super) const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";
 
+pub(super) const DECIMAL_TOO_LARGE: &str =
+    "ERR HINCRBYFLOAT works only with numbers between -1.7e21 and 1.7e21";
+
 /// Client input made safe for an error reply: cut to `ECHO_BYTES_MAX`, valid text, no line ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Echo(String);
@@ -192,6 +195,8 @@ pub enum SyntaxError {
          OPTOUT mode enabled"
     )]
     NotTracking,
+    #[error("ERR Weir does not support client-side caching; turn it off in the client")]
+    NoCaching,
     #[error("ERR Unknown option or number of arguments for CONFIG SET - '{0}'")]
     SettingUnknown(Echo),
     #[error("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}")]
@@ -218,6 +223,10 @@ pub enum SyntaxError {
     NoDebug,
     #[error("ERR value is not a valid float")]
     NotFloat,
+    #[error("ERR value is NaN or Infinity")]
+    NotFinite,
+    #[error("{DECIMAL_TOO_LARGE}")]
+    DecimalTooLarge,
     #[error("ERR count should be greater than or equal to -1")]
     SlowCount,
     #[error("ERR Unknown category '{0}'")]
@@ -437,6 +446,8 @@ pub enum SyntaxError {
     SubcommandNotLiteral { line: u32, container: Echo },
     #[error("ERR This Redis command is not allowed from script")]
     CallNotAllowed,
+    #[error("ERR Weir's scripts cannot call {0}")]
+    CallUnknown(Echo),
     #[error("ERR Wrong number of args calling Redis command from script")]
     CallArity,
     #[error("{READ_ONLY}")]
@@ -462,7 +473,8 @@ impl SyntaxError {
         }
     }
 
-    /// Whether a request is larger than Weir allows. Its whole transaction or script is refused then.
+    /// Whether a request is larger than Weir allows, or a script calls a command that Weir lacks. The whole
+    /// transaction or script is refused then.
     pub fn is_limit(&self) -> bool {
         matches!(
             self,
@@ -470,6 +482,7 @@ impl SyntaxError {
                 | Self::MessageTooBig
                 | Self::StringsTooBig { .. }
                 | Self::TooManyEntries(_)
+                | Self::CallUnknown(_)
         )
     }
 }

@@ -5,12 +5,13 @@ use streams::collection::CollectionType;
 
 use super::arguments::is_word;
 
-const ALL: [KeyType; 5] = [
+const ALL: [KeyType; 6] = [
     KeyType::Stream,
     KeyType::String,
     KeyType::Collection(CollectionType::Hash),
     KeyType::Collection(CollectionType::Set),
     KeyType::Collection(CollectionType::SortedSet),
+    KeyType::Collection(CollectionType::List),
 ];
 
 pub(crate) fn name(key_type: KeyType) -> &'static str {
@@ -20,6 +21,7 @@ pub(crate) fn name(key_type: KeyType) -> &'static str {
         KeyType::Collection(CollectionType::Hash) => "hash",
         KeyType::Collection(CollectionType::Set) => "set",
         KeyType::Collection(CollectionType::SortedSet) => "zset",
+        KeyType::Collection(CollectionType::List) => "list",
     }
 }
 

@@ -6,7 +6,7 @@ use streams::collection::CollectionRefusal;
 use streams::error::{Refusal, StringRefusal};
 use streams::scripting::ScriptRefusal;
 
-use super::error::{Echo, READ_ONLY};
+use super::error::{DECIMAL_TOO_LARGE, Echo, READ_ONLY};
 
 /// The error reply for a command that a shard refused.
 #[deny(clippy::wildcard_enum_match_arm)]
@@ -168,6 +168,9 @@ fn collection_refusal_text(refusal: CollectionRefusal) -> &'static str {
         CollectionRefusal::ReplyTooLarge => {
             "ERR the reply would exceed 32 MiB; ask for fewer elements, or use HSCAN, SSCAN or ZSCAN"
         }
+        CollectionRefusal::IndexOutOfRange => "ERR index out of range",
+        CollectionRefusal::NotDecimal => "ERR hash value is not a float",
+        CollectionRefusal::DecimalTooLarge => DECIMAL_TOO_LARGE,
     }
 }
 

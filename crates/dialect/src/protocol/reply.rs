@@ -6,6 +6,9 @@ use base::EntryId;
 use bytes::Bytes;
 use resp::Writer;
 use streams::Texts;
+use streams::collection::Change;
+use streams::command::Command;
+use streams::list::ListChange;
 use streams::policy::Redriven;
 use streams::reply::{
     Claimed, Deleted, Delivery, Entry, PendingEntry, PendingSummary, PreviousDelivery, Reply,
@@ -27,6 +30,19 @@ pub enum ReplyForm {
     NullArray,
     /// A count follows a 1, which stands for the leader's own disk: WAITAOF.
     WaitAof,
+}
+
+impl ReplyForm {
+    /// The form of the reply to a command.
+    pub fn of(command: &Command) -> Self {
+        match command {
+            Command::ReadGroup(_)
+            | Command::Collection { change: Change::List(ListChange::Pop { .. }), .. } => {
+                Self::NullArray
+            }
+            _ => Self::NullString,
+        }
+    }
 }
 
 /// Writes a reply. Returns its text if it is an error.

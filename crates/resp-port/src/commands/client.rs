@@ -10,7 +10,7 @@ use dialect::spec::{Doc, DocGroup};
 
 use crate::commands::help::write_help;
 use crate::dispatch::blocking_read::Unblock;
-use crate::session::{HandlerContext, ReplyMode};
+use crate::session::{HandlerContext, ReplyMode, Tracking};
 use crate::shared::inbox::CloseReason;
 use crate::shared::pause::PauseMode;
 use filter::Filter;
@@ -64,7 +64,7 @@ pub(crate) static REPLY: Doc = Doc {
 };
 
 pub(crate) static TRACKING: Doc = Doc {
-    summary: "Accepts only OFF: Weir does not support client-side caching.",
+    summary: "Accepts only OFF and ON OPTIN: Weir does not support client-side caching.",
     group: DocGroup::Connection,
     since: "6.0.0",
     complexity: "O(1)",
@@ -354,17 +354,24 @@ pub(crate) fn tracking(
     context: &mut HandlerContext<'_>,
     args: Args<'_>,
 ) -> Result<(), SyntaxError> {
-    match &args[2] {
-        mode if is_word(mode, "OFF") => context.out.simple("OK"),
-        mode if is_word(mode, "ON") => return Err(SyntaxError::NoTracking),
+    context.session.tracking = match &args[2..] {
+        [mode, ..] if is_word(mode, "OFF") => Tracking::Off,
+        [mode, option] if is_word(mode, "ON") && is_word(option, "OPTIN") => Tracking::OptIn,
+        [mode, ..] if is_word(mode, "ON") => return Err(SyntaxError::NoTracking),
         _ => return Err(SyntaxError::Syntax),
-    }
+    };
+    context.out.simple("OK");
     Ok(())
 }
 
-pub(crate) fn caching(_: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
-    let known = is_word(&args[2], "YES") || is_word(&args[2], "NO");
-    Err(if known { SyntaxError::NotTracking } else { SyntaxError::Syntax })
+pub(crate) fn caching(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
+    if !is_word(&args[2], "YES") && !is_word(&args[2], "NO") {
+        return Err(SyntaxError::Syntax);
+    }
+    Err(match context.session.tracking {
+        Tracking::Off => SyntaxError::NotTracking,
+        Tracking::OptIn | Tracking::WouldCache => SyntaxError::NoCaching,
+    })
 }
 
 pub(crate) fn get_redirection(

@@ -8,7 +8,7 @@ use resp::Protocol;
 
 use super::client::{check_text, set_name_to};
 use crate::commands::pubsub;
-use crate::session::{HandlerContext, ReplyMode};
+use crate::session::{HandlerContext, ReplyMode, Tracking};
 
 pub(crate) static PING: Doc = Doc {
     summary: "Returns PONG, or the given message.",
@@ -102,6 +102,7 @@ pub(crate) fn quit(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), 
 pub(crate) fn reset(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
     context.session.protocol = Protocol::Resp2;
     context.session.reply_mode = ReplyMode::On;
+    context.session.tracking = Tracking::Off;
     context.session.reads_local_replica = false;
     context.session.is_subscriber = false;
     context.port.clients.set_monitor(&context.session.client, false);

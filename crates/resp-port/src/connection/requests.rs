@@ -125,7 +125,8 @@ impl<S: Socket> Connection<S> {
             }
 
             self.session.client.update_info(|info| info.last_command = Some(&row.spec));
-            match self.authorize(&row.spec, is_current) {
+            let uncached = self.session.refuse_if_cached(&row.spec, &self.args);
+            match self.authorize(&row.spec, is_current).and(uncached) {
                 Ok(()) => {
                     started += 1;
                     self.start(row);
@@ -355,8 +356,9 @@ impl<S: Socket> Connection<S> {
 
     fn propose(&self, command: Command) -> Result<ShardRequest, SyntaxError> {
         let command = check_command(command, &self.port)?;
+        let form = ReplyForm::of(&command);
         let answer = PendingAnswer::write(&self.port.shards, &self.pipeline, command);
-        Ok(ShardRequest::write(answer, ReplyForm::NullString, true))
+        Ok(ShardRequest::write(answer, form, true))
     }
 
     fn propose_script(&self, row: &Row, mut command: Command) -> Result<ShardRequest, SyntaxError> {

@@ -20,7 +20,7 @@ use crate::dispatch::PendingAnswer;
 use crate::session::HandlerContext;
 use crate::session::placement::placement_of;
 use crate::session::transaction::{
-    ExecPlan, ExecReply, QueuedRequest, Remainder, ReplyPart, plan, reply_form_of, written_error,
+    ExecPlan, ExecReply, QueuedRequest, Remainder, ReplyPart, plan, written_error,
 };
 use crate::shared::inbox::CloseReason;
 use crate::shared::port::RequestResult;
@@ -117,7 +117,7 @@ impl<S: Socket> Connection<S> {
         let read = |query| QueuedRequest::Step(Box::new(Step::Query(query)), ReplyForm::NullArray);
         let local = || QueuedRequest::Local(&row.spec, args.clone());
         let write = |command| {
-            let form = reply_form_of(&command);
+            let form = ReplyForm::of(&command);
             QueuedRequest::Step(Box::new(Step::Command(command)), form)
         };
         if row.spec.container == Some("SCRIPT") && row.spec.name == "LOAD" {

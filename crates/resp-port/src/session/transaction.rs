@@ -339,11 +339,3 @@ pub(crate) fn written_error(error: &SyntaxError, protocol: Protocol) -> BytesMut
     Writer::new(&mut written, protocol).error(&error.to_string());
     written
 }
-
-/// The form of the reply to a command in a transaction.
-pub(crate) fn reply_form_of(command: &Command) -> ReplyForm {
-    match command {
-        Command::ReadGroup(_) => ReplyForm::NullArray,
-        _ => ReplyForm::NullString,
-    }
-}

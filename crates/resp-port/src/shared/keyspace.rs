@@ -120,6 +120,7 @@ fn of_collection(event: CollectionEvent) -> (u8, &'static str) {
     match event {
         CollectionEvent::Put(CollectionType::Hash) => (b'h', "hset"),
         CollectionEvent::FieldIncremented => (b'h', "hincrby"),
+        CollectionEvent::DecimalIncremented => (b'h', "hincrbyfloat"),
         CollectionEvent::Removed(CollectionType::Hash) => (b'h', "hdel"),
         CollectionEvent::Put(CollectionType::Set) => (b's', "sadd"),
         CollectionEvent::Removed(CollectionType::Set) => (b's', "srem"),
@@ -132,6 +133,13 @@ fn of_collection(event: CollectionEvent) -> (u8, &'static str) {
         CollectionEvent::RemovedByName => (b'z', "zremrangebylex"),
         CollectionEvent::Popped(End::Lowest) => (b'z', "zpopmin"),
         CollectionEvent::Popped(End::Highest) => (b'z', "zpopmax"),
+        CollectionEvent::ItemsPushed(End::Lowest) => (b'l', "lpush"),
+        CollectionEvent::ItemsPushed(End::Highest) => (b'l', "rpush"),
+        CollectionEvent::ItemsPopped(End::Lowest) => (b'l', "lpop"),
+        CollectionEvent::ItemsPopped(End::Highest) => (b'l', "rpop"),
+        CollectionEvent::Put(CollectionType::List) => (b'l', "lset"),
+        CollectionEvent::Removed(CollectionType::List) => (b'l', "lrem"),
+        CollectionEvent::ListTrimmed => (b'l', "ltrim"),
     }
 }
 

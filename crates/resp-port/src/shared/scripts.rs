@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dialect::protocol::callable;
+use dialect::protocol::callable::{self, Named};
 use dialect::protocol::error::SyntaxError;
 use dialect::protocol::lock_script::{LockScript, hash};
 use parking_lot::Mutex;
@@ -34,15 +34,13 @@ impl Runnable {
             return Ok(Self::Lock(lock_script));
         }
         let program = script::compile(text)?;
-        let named = callable::named_by(&program)?;
-        let effects = named.values().map(|command| command.effect);
+        let Named { commands, since } = callable::named_by(&program)?;
+        let effects = commands.values().map(|command| command.effect);
         let effect = match program.access() {
             Access::ReadOnly => Effect::Reads,
             Access::ReadWrite => effects.max().unwrap_or(Effect::Reads),
         };
-        let editions = named.values().map(|command| command.since);
-        let since = editions.fold(Edition::of_program(&program), Edition::max);
-        let publishes = named.into_keys().any(callable::publishes);
+        let publishes = commands.into_keys().any(callable::publishes);
         Ok(Self::Program { program: program.encode(), effect, since, publishes })
     }
 

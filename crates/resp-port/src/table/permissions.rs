@@ -83,7 +83,7 @@ fn commands_of(script: &Script) -> Vec<&'static acl::Command> {
     let program = Program::decode(&script.program).expect("this node has encoded it");
     let named = callable::named_by(&program).expect("this node has checked its calls");
     let command = |path| acl::Command::named(path).expect("rules can name every callable command");
-    named.into_keys().map(command).collect()
+    named.commands.into_keys().map(command).collect()
 }
 
 /// What a user must be allowed to use for these subscriptions.

@@ -26,13 +26,19 @@ impl Reason {
     fn text(self) -> &'static str {
         match self {
             Self::OtherTypes => {
-                "Weir has only streams and the basic commands for strings, hashes, sets and sorted sets"
+                "Weir has only streams and the basic commands for strings, hashes, sets, sorted sets and lists"
             }
-            Self::Blocking => "Weir blocks only on streams",
+            Self::Blocking => {
+                "Weir blocks only on streams; wait with XREADGROUP and BLOCK, or poll with a pop that does not block"
+            }
             Self::FieldExpiry => "in Weir only whole keys expire",
             Self::SeveralSets => "Weir has no commands across several sets",
-            Self::Scripts => "Weir has no functions, and cannot debug or kill scripts",
-            Self::OneDatabase => "Weir has only database 0",
+            Self::Scripts => {
+                "Weir has no functions, and cannot debug or kill scripts; send scripts with EVAL"
+            }
+            Self::OneDatabase => {
+                "Weir has only database 0; keep applications apart by a prefix of their keys"
+            }
             Self::RawBytes => "Weir does not import or export keys as raw bytes",
             Self::Replication => "nodes replicate automatically",
             Self::Modules => "Weir has no modules",
@@ -53,18 +59,16 @@ static COMMANDS: &[(Reason, &[&str])] = &[
     (Reason::OtherTypes, &[
         "ARCOUNT", "ARDEL", "ARDELRANGE", "ARGET", "ARGETRANGE", "ARGREP", "ARINFO", "ARINSERT",
         "ARLASTITEMS", "ARLEN", "ARMGET", "ARMSET", "ARNEXT", "AROP", "ARRING", "ARSCAN", "ARSEEK",
-        "ARSET", "BITCOUNT", "BITFIELD", "BITFIELD_RO", "BITOP", "BITPOS", "BLMOVE", "BLMPOP",
-        "BLPOP", "BRPOP", "BRPOPLPUSH", "GEOADD", "GEODIST", "GEOHASH", "GEOPOS", "GEORADIUS",
-        "GEORADIUSBYMEMBER", "GEORADIUSBYMEMBER_RO", "GEORADIUS_RO", "GEOSEARCH", "GEOSEARCHSTORE",
-        "GETBIT", "GETRANGE", "HGETDEL", "HINCRBYFLOAT", "INCRBYFLOAT", "INCREX", "LCS", "LINDEX",
-        "LINSERT", "LLEN", "LMOVE", "LMPOP", "LPOP", "LPOS", "LPUSH", "LPUSHX", "LRANGE", "LREM",
-        "LSET", "LTRIM", "PFADD", "PFCOUNT", "PFDEBUG", "PFMERGE", "PFSELFTEST", "RPOP",
-        "RPOPLPUSH", "RPUSH", "RPUSHX", "SETBIT", "SETRANGE", "SORT", "SORT_RO", "SUBSTR", "VADD",
-        "VCARD", "VDIM", "VEMB", "VGETATTR", "VINFO", "VISMEMBER", "VLINKS", "VRANDMEMBER",
-        "VRANGE", "VREM", "VSETATTR", "VSIM",
+        "ARSET", "BITCOUNT", "BITFIELD", "BITFIELD_RO", "BITOP", "BITPOS", "GEOADD", "GEODIST",
+        "GEOHASH", "GEOPOS", "GEORADIUS", "GEORADIUSBYMEMBER", "GEORADIUSBYMEMBER_RO",
+        "GEORADIUS_RO", "GEOSEARCH", "GEOSEARCHSTORE", "GETBIT", "GETRANGE", "HGETDEL",
+        "INCRBYFLOAT", "INCREX", "LCS", "LINSERT", "LMPOP", "LPOS", "PFADD", "PFCOUNT", "PFDEBUG",
+        "PFMERGE", "PFSELFTEST", "SETBIT", "SETRANGE", "SORT", "SORT_RO", "SUBSTR", "VADD", "VCARD",
+        "VDIM", "VEMB", "VGETATTR", "VINFO", "VISMEMBER", "VLINKS", "VRANDMEMBER", "VRANGE", "VREM",
+        "VSETATTR", "VSIM",
     ]),
     (Reason::Blocking, &[
-        "BZMPOP", "BZPOPMAX", "BZPOPMIN",
+        "BLMOVE", "BLMPOP", "BLPOP", "BRPOP", "BRPOPLPUSH", "BZMPOP", "BZPOPMAX", "BZPOPMIN",
     ]),
     (Reason::FieldExpiry, &[
         "HEXPIRE", "HEXPIREAT", "HEXPIRETIME", "HGETEX", "HPERSIST", "HPEXPIRE", "HPEXPIREAT",

@@ -81,14 +81,23 @@ async fn unsupported_commands_get_an_error_with_the_reason() {
     let mut client = server.client().await;
     for (command, why) in [
         (
-            "lpush k 1",
-            "'lpush': Weir has only streams and the basic commands for strings, hashes, sets and sorted sets",
+            "lpos k 1",
+            "'lpos': Weir has only streams and the basic commands for strings, hashes, sets, sorted sets and lists",
         ),
-        ("BZPOPMIN k 0", "'BZPOPMIN': Weir blocks only on streams"),
+        (
+            "BLPOP k 0",
+            "'BLPOP': Weir blocks only on streams; wait with XREADGROUP and BLOCK, or poll with a pop that does not block",
+        ),
         ("HEXPIRE k 1", "'HEXPIRE': in Weir only whole keys expire"),
         ("SUNION a b", "'SUNION': Weir has no commands across several sets"),
-        ("FCALL x 0", "'FCALL': Weir has no functions, and cannot debug or kill scripts"),
-        ("SWAPDB 0 1", "'SWAPDB': Weir has only database 0"),
+        (
+            "FCALL x 0",
+            "'FCALL': Weir has no functions, and cannot debug or kill scripts; send scripts with EVAL",
+        ),
+        (
+            "SWAPDB 0 1",
+            "'SWAPDB': Weir has only database 0; keep applications apart by a prefix of their keys",
+        ),
         ("RESTORE k 0 x", "'RESTORE': Weir does not import or export keys as raw bytes"),
         ("REPLICAOF NO ONE", "'REPLICAOF': nodes replicate automatically"),
         ("json.get k", "'json.get': Weir has no modules"),
@@ -96,7 +105,10 @@ async fn unsupported_commands_get_an_error_with_the_reason() {
         assert_eq!(client.call(command).await, format!("-ERR unknown command {why}"));
     }
     for (command, why) in [
-        ("FUNCTION LOAD x", "'LOAD': Weir has no functions, and cannot debug or kill scripts"),
+        (
+            "FUNCTION LOAD x",
+            "'LOAD': Weir has no functions, and cannot debug or kill scripts; send scripts with EVAL",
+        ),
         ("MODULE LOAD x", "'LOAD': Weir has no modules"),
         ("ACL LOAD", "'LOAD': Weir keeps its users in the cluster, not in a file"),
         ("MEMORY PURGE", "'PURGE': unused memory is freed automatically; see INFO memory"),

@@ -203,14 +203,14 @@ impl Builder {
                 Op::Builtin(Builtin::Format)
             }
             Callee::Builtin(builtin) => Op::Builtin(builtin),
-            Callee::Command(on_error) => {
-                let Some(name) = take_literal(&mut arguments) else {
-                    return self.refuse(Cause::CommandNotLiteral);
-                };
-                let command = name.text.to_ascii_lowercase().into();
-                let first_argument = take_literal(&mut arguments).map(|word| word.text.clone());
-                Op::Command(self.add_call(CallSite { line, command, first_argument }), on_error)
-            }
+            Callee::Command(on_error) => match take_literal(&mut arguments) {
+                Some(name) => {
+                    let command = name.text.to_ascii_lowercase().into();
+                    let first_argument = take_literal(&mut arguments).map(|word| word.text.clone());
+                    Op::Command(self.add_call(CallSite { line, command, first_argument }), on_error)
+                }
+                None => Op::ComputedCommand(on_error),
+            },
             Callee::Pcall => return self.refuse(Construct::NestedPcall),
         };
         self.marked_values(arguments)?;

@@ -27,8 +27,6 @@ pub(super) enum Cause {
     FunctionAsValue(String),
     #[error("the function '{0}' calls itself, which is not supported")]
     Recursion(String),
-    #[error("the name of a command must be a string literal")]
-    CommandNotLiteral,
     #[error("the format of string.format must be a literal with only %d, %i, %x, %f, %g and %s")]
     Format,
     #[error("'break' outside a loop")]

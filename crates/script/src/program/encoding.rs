@@ -70,6 +70,7 @@ numbered! {
         EndTry = 27,
         Return = 28,
         Null = 29,
+        ComputedCommand = 30,
     }
 }
 
@@ -101,7 +102,7 @@ impl Program {
         }
         let mut reader = Reader { bytes, fields: Fields::new(bytes, Damaged::Length) };
         let version = reader.fields.u8()?;
-        if !(Version::First as u8..=Version::Second as u8).contains(&version) {
+        if !(Version::First as u8..=Version::Third as u8).contains(&version) {
             return Err(Damaged::Version(version));
         }
         let access = reader.tag(Access::of_number)?;
@@ -150,6 +151,7 @@ impl Program {
             | Op::Binary(_)
             | Op::Start(..)
             | Op::Builtin(_)
+            | Op::ComputedCommand(_)
             | Op::EndTry
             | Op::Return => true,
         }
@@ -194,6 +196,7 @@ fn put_op(out: &mut Vec<u8>, op: &Op) {
         Op::Call(address) => put(Tag::Call, &[&address.to_le_bytes()]),
         Op::Builtin(builtin) => put(Tag::Builtin, &[&[builtin as u8]]),
         Op::Command(site, on_error) => put(Tag::Command, &[&site.to_le_bytes(), &[on_error as u8]]),
+        Op::ComputedCommand(on_error) => put(Tag::ComputedCommand, &[&[on_error as u8]]),
         Op::Try(address) => put(Tag::Try, &[&address.to_le_bytes()]),
         Op::EndTry => put(Tag::EndTry, &[]),
         Op::Return => put(Tag::Return, &[]),
@@ -267,6 +270,7 @@ impl Reader<'_> {
             Tag::Call => Op::Call(self.fields.u16()?),
             Tag::Builtin => Op::Builtin(self.tag(Builtin::of_number)?),
             Tag::Command => Op::Command(self.fields.u16()?, self.tag(OnError::of_number)?),
+            Tag::ComputedCommand => Op::ComputedCommand(self.tag(OnError::of_number)?),
             Tag::Try => Op::Try(self.fields.u16()?),
             Tag::EndTry => Op::EndTry,
             Tag::Return => Op::Return,

@@ -109,6 +109,8 @@ pub(super) enum Abort {
     ReplyDepth,
     #[error("a result with the field '{0}' is not supported")]
     ReplyType(&'static str),
+    #[error("the name of a command must be a string literal, unless it is PUBLISH or SPUBLISH")]
+    CommandNotLiteral,
     /// The compiler makes no such program.
     #[error("the script's program is malformed")]
     Malformed,
@@ -133,7 +135,7 @@ impl Failure {
 impl Abort {
     pub(super) fn is_limit(&self) -> bool {
         match self {
-            Self::Steps(_) | Self::Bytes(_) | Self::ReplyDepth => true,
+            Self::Steps(_) | Self::Bytes(_) | Self::ReplyDepth | Self::CommandNotLiteral => true,
             Self::ReplyType(_) | Self::Malformed => false,
         }
     }

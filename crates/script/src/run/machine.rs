@@ -12,7 +12,9 @@ use super::loops::{Loop, Round};
 use super::stack::{Level, Stack};
 use super::{library, operators};
 use crate::limits::COMMAND_STEPS;
-use crate::program::{ARGV_SLOT, Address, KEYS_SLOT, OnError, Op, Program, Slot};
+use crate::program::{
+    ARGV_SLOT, Address, COMPUTED_COMMANDS, KEYS_SLOT, OnError, Op, Program, Slot,
+};
 use crate::value::{Cost, Value};
 
 /// The steps for catching an error, whose message is formatted.
@@ -157,6 +159,7 @@ impl<'a> Machine<'a> {
                 self.stack.extend(library::call(builtin, items, self.line, &mut self.heap)?);
             }
             Op::Command(site, on_error) => return self.command(site.into(), on_error),
+            Op::ComputedCommand(on_error) => return self.computed_command(on_error),
             Op::Try(address) => {
                 let level = self.stack.level()?;
                 self.handlers.push(Handler { address, level, returns_count: self.returns.len() });
@@ -238,7 +241,28 @@ impl<'a> Machine<'a> {
         let site = self.program.calls.get(site).ok_or(Abort::Malformed)?;
         let mut words = vec![site.command.clone()];
         words.extend(site.first_argument.clone());
-        for item in self.stack.take_marked()? {
+        let arguments = self.stack.take_marked()?;
+        self.call(words, arguments, on_error)
+    }
+
+    fn computed_command(&mut self, on_error: OnError) -> Outcome<Option<Pause>> {
+        let mut arguments = self.stack.take_marked()?.into_iter();
+        let name = convert::to_word(arguments.next().unwrap_or_default(), &mut self.heap)?;
+        let name = name.unwrap_or_default();
+        let known =
+            COMPUTED_COMMANDS.into_iter().find(|it| name.eq_ignore_ascii_case(it.as_bytes()));
+        let command = known.ok_or(Abort::CommandNotLiteral)?;
+        self.call(vec![command.into()], arguments, on_error)
+    }
+
+    /// Pauses the run for the command that begins with `words`.
+    fn call(
+        &mut self,
+        mut words: Vec<Bytes>,
+        arguments: impl IntoIterator<Item = Item>,
+        on_error: OnError,
+    ) -> Outcome<Option<Pause>> {
+        for item in arguments {
             let Some(word) = convert::to_word(item, &mut self.heap)? else {
                 self.receive(Value::Error(BAD_WORD.into()), on_error)?;
                 return Ok(None);

@@ -43,6 +43,7 @@ fn a_program_has_the_first_version_that_has_its_instructions() {
         let disguised = [&[1], &encoded[1..]].concat().into();
         assert_eq!(Program::decode(&disguised), Err(Damaged::Version(1)), "{source}");
     }
+    assert_eq!(version("redis.call(ARGV[1])"), 3);
 }
 
 #[test]
@@ -94,7 +95,7 @@ fn a_program_that_is_cut_or_has_more_bytes_is_damaged() {
         assert_eq!(Program::decode(&golden.slice(..length)), Err(Damaged::Length));
     }
     assert_eq!(Program::decode(&[&golden[..], &[0]].concat().into()), Err(Damaged::Length));
-    assert_eq!(Program::decode(&Bytes::from_static(&[3])), Err(Damaged::Version(3)));
+    assert_eq!(Program::decode(&Bytes::from_static(&[4])), Err(Damaged::Version(4)));
 }
 
 fn program_of(ops: &[Op]) -> Program {

@@ -13,7 +13,7 @@
 //! | 5 | rules V10 and V11, parts in the archive, scheduled entries, controls, defaults, replies of scripts |
 //! | 6 | rules V12, the sessions of seats, collections, messages of scripts |
 //! | 7 | rules V13 with their refusals, the last dead letter of a group, a lowered clock, lineages |
-//! | 8 | what format 14 adds to groups, pending entries and scheduled entries |
+//! | 8 | lists, and what format 14 adds to groups, pending entries and scheduled entries |
 //!
 //! Versions 3 and 4 are subsets of 5. They are read, and never written.
 

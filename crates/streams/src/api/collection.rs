@@ -1,10 +1,14 @@
-//! Commands and queries on collections: the hashes, sets and sorted sets that frameworks keep beside
-//! their streams. A collection has elements, each with a name: a hash's fields, a set's members.
+//! Commands and queries on collections: the hashes, sets, sorted sets and lists that frameworks keep
+//! beside their streams. A collection has elements: a hash's fields, a set's members, a list's items.
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use std::cmp::Ordering;
 
+use base::Feature;
 use bytes::Bytes;
+
+use super::decimal::Decimal;
+use super::list::ListChange;
 
 /// The type of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,6 +16,17 @@ pub enum CollectionType {
     Hash,
     Set,
     SortedSet,
+    List,
+}
+
+impl CollectionType {
+    /// What the cluster's format must have before a request may name this type.
+    pub(crate) fn feature(self) -> Feature {
+        match self {
+            Self::Hash | Self::Set | Self::SortedSet => Feature::Collections,
+            Self::List => Feature::Lists,
+        }
+    }
 }
 
 /// The score of a member. It is never NaN or a negative zero, so scores have one order.
@@ -52,6 +67,8 @@ pub enum Change {
     SetFields { fields: Vec<(Bytes, Bytes)>, mode: FieldMode },
     /// HINCRBY.
     IncrementField { field: Bytes, by: i64 },
+    /// HINCRBYFLOAT.
+    IncrementDecimal { field: Bytes, by: Decimal },
     /// SADD.
     AddMembers { members: Vec<Bytes> },
     /// ZADD. It counts the new members, and with `counts_changed` those with a new score, too.
@@ -66,19 +83,33 @@ pub enum Change {
     Pop { end: End, count: Option<u64> },
     /// SPOP.
     PopAny { count: Option<u64> },
+    /// The commands on one list.
+    List(ListChange),
 }
 
 impl Change {
     /// The type that the key must have.
     pub(crate) fn of_type(&self) -> CollectionType {
         match self {
-            Self::SetFields { .. } | Self::IncrementField { .. } => CollectionType::Hash,
+            Self::SetFields { .. }
+            | Self::IncrementField { .. }
+            | Self::IncrementDecimal { .. } => CollectionType::Hash,
             Self::AddMembers { .. } | Self::PopAny { .. } => CollectionType::Set,
             Self::SetScores { .. }
             | Self::IncrementScore { .. }
             | Self::RemoveRange(_)
             | Self::Pop { .. } => CollectionType::SortedSet,
             Self::Remove { of_type, .. } => *of_type,
+            Self::List(_) => CollectionType::List,
+        }
+    }
+
+    /// What the cluster's format must have before the change may enter a log.
+    pub(crate) fn feature(&self) -> Feature {
+        if matches!(self, Self::IncrementDecimal { .. }) {
+            Feature::Decimals
+        } else {
+            self.of_type().feature()
         }
     }
 
@@ -87,18 +118,21 @@ impl Change {
         match self {
             Self::SetFields { .. }
             | Self::IncrementField { .. }
+            | Self::IncrementDecimal { .. }
             | Self::AddMembers { .. }
             | Self::SetScores { .. }
             | Self::IncrementScore { .. } => true,
             Self::Remove { .. } | Self::RemoveRange(_) | Self::Pop { .. } | Self::PopAny { .. } => {
                 false
             }
+            Self::List(change) => change.adds(),
         }
     }
 
-    /// Whether the reply has elements.
-    pub(crate) fn pops(&self) -> bool {
+    /// Whether the change returns elements, or searches through them.
+    pub(crate) fn reads_elements(&self) -> bool {
         matches!(self, Self::Pop { .. } | Self::PopAny { .. })
+            || matches!(self, Self::List(change) if change.reads_items())
     }
 
     /// Every name and value that it has.
@@ -108,6 +142,7 @@ impl Change {
                 fields.iter().flat_map(|(field, value)| [field, value]).collect()
             }
             Self::IncrementField { field: name, .. }
+            | Self::IncrementDecimal { field: name, .. }
             | Self::IncrementScore { member: name, .. } => vec![name],
             Self::AddMembers { members: names } | Self::Remove { names, .. } => {
                 names.iter().collect()
@@ -115,6 +150,7 @@ impl Change {
             Self::SetScores { members, .. } => members.iter().map(|(member, _)| member).collect(),
             Self::RemoveRange(range) => range.texts(),
             Self::Pop { .. } | Self::PopAny { .. } => Vec::new(),
+            Self::List(change) => change.texts(),
         }
     }
 }
@@ -164,7 +200,7 @@ pub enum Updates {
     IfLess,
 }
 
-/// An end of a sorted set.
+/// An end of a sorted set or of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     Lowest,
@@ -220,7 +256,7 @@ impl<T> Edge<T> {
 /// What to read of a collection. A missing key counts as an empty one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reading {
-    /// HLEN, SCARD and ZCARD.
+    /// HLEN, SCARD, ZCARD and LLEN.
     Length,
     /// HGET, HEXISTS, HSTRLEN, SISMEMBER and ZSCORE.
     One { name: Bytes, attribute: ElementAttribute },
@@ -238,13 +274,30 @@ pub enum Reading {
     Scan { position: u64, count: u64, pattern: Option<Bytes>, shown: Shown },
     /// HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. With a negative count, elements may repeat.
     Sample { seed: u64, count: Option<i64>, shown: Shown },
+    /// LINDEX. A negative index counts from the right.
+    Item { index: i64 },
+    /// LRANGE: the items between two indexes, both included.
+    Items { first: i64, last: i64 },
 }
 
 impl Reading {
+    /// What the cluster's format must have before a query may apply this reading to this type.
+    pub(crate) fn feature(&self, of_type: CollectionType) -> Feature {
+        if matches!(self, Self::Item { .. } | Self::Items { .. }) {
+            Feature::Lists
+        } else {
+            of_type.feature()
+        }
+    }
+
     /// Every name and pattern that it has.
     pub(crate) fn texts(&self) -> Vec<&Bytes> {
         match self {
-            Self::Length | Self::All { .. } | Self::Sample { .. } => Vec::new(),
+            Self::Length
+            | Self::All { .. }
+            | Self::Sample { .. }
+            | Self::Item { .. }
+            | Self::Items { .. } => Vec::new(),
             Self::One { name, .. } | Self::Rank { member: name, .. } => vec![name],
             Self::Many { names, .. } => names.iter().collect(),
             Self::Range { range, .. } | Self::Count(range) => range.texts(),
@@ -264,7 +317,7 @@ pub enum ElementAttribute {
     Length,
 }
 
-/// What a list shows of each element.
+/// What a reply shows of each element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shown {
     Names,
@@ -318,9 +371,10 @@ impl Value {
 /// What a command has done to a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CollectionEvent {
-    /// Fields or scores were set, or members added.
+    /// Fields, scores or an item were set, or members added.
     Put(CollectionType),
     FieldIncremented,
+    DecimalIncremented,
     ScoreIncremented,
     Removed(CollectionType),
     RemovedByRank,
@@ -328,6 +382,9 @@ pub enum CollectionEvent {
     RemovedByName,
     Popped(End),
     PoppedAny,
+    ItemsPushed(End),
+    ItemsPopped(End),
+    ListTrimmed,
 }
 
 /// Why a request on a collection was refused.
@@ -345,4 +402,10 @@ pub enum CollectionRefusal {
     Full,
     /// The reply would exceed [`LISTING_BYTES_MAX`](crate::limits::LISTING_BYTES_MAX).
     ReplyTooLarge,
+    /// The list has no item with this index.
+    IndexOutOfRange,
+    /// The field to increment is no number.
+    NotDecimal,
+    /// The field to increment, or the sum, is beyond the range of a [`Decimal`].
+    DecimalTooLarge,
 }

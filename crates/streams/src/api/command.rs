@@ -7,6 +7,7 @@ use super::collection::Change;
 use super::controls::Pause;
 use super::defaults::Defaults;
 use super::delivery::{Action, Fetch, Token};
+use super::list::MoveItem;
 use super::lost::LostBlocks;
 use super::policy::{Policy, PolicyPatch, RedriveRange, Retention};
 use super::query::Query;
@@ -118,8 +119,10 @@ pub enum Command {
     AutoClaim(AutoClaim),
     /// A change of strings. All keys belong to this shard.
     String(StringCommand),
-    /// A change of a hash, a set or a sorted set.
+    /// A change of a hash, a set, a sorted set or a list.
     Collection { key: Bytes, change: Change },
+    /// LMOVE and RPOPLPUSH. Both keys belong to this shard.
+    MoveItem(MoveItem),
     /// DEL and UNLINK. All keys belong to this shard.
     DeleteKeys { keys: Vec<Bytes> },
     /// EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT.

@@ -175,7 +175,12 @@ impl Refusal {
             | Self::WrongType
             | Self::String(String::NotInteger | String::Overflow | String::ConditionOnStream)
             | Self::Collection(
-                Collection::NotInteger | Collection::Overflow | Collection::NotANumber,
+                Collection::NotInteger
+                | Collection::Overflow
+                | Collection::NotANumber
+                | Collection::IndexOutOfRange
+                | Collection::NotDecimal
+                | Collection::DecimalTooLarge,
             )
             | Self::Script(
                 Script::UndeclaredKey(_)

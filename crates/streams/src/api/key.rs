@@ -17,7 +17,7 @@ impl KeyType {
     pub fn feature(self) -> Feature {
         match self {
             Self::Stream | Self::String => Feature::Strings,
-            Self::Collection(_) => Feature::Collections,
+            Self::Collection(of_type) => of_type.feature(),
         }
     }
 }

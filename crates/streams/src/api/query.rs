@@ -61,7 +61,7 @@ pub enum Query {
     String { key: Bytes, attribute: StringAttribute },
     /// MGET.
     Strings { keys: Vec<Bytes> },
-    /// A read of a hash, a set or a sorted set.
+    /// A read of a hash, a set, a sorted set or a list.
     Collection { key: Bytes, of_type: CollectionType, reading: Reading },
     /// EXISTS: how many of these keys exist. A key that is named twice counts twice.
     Exists { keys: Vec<Bytes> },

@@ -45,7 +45,8 @@ pub enum Edition {
     Second,
     /// From format 13 on: quotas, EVERY and REASON. An error in a policy shows the right form.
     Third,
-    /// From format 14 on: NOOVERLAP, LARGEST, and DEADLETTER without MAXDELIVER.
+    /// From format 14 on: lists, HINCRBYFLOAT, NOOVERLAP, LARGEST, and DEADLETTER without MAXDELIVER. A
+    /// variable may name PUBLISH or SPUBLISH, and a call of an unknown command ends the run.
     Fourth,
 }
 
@@ -71,6 +72,7 @@ impl Edition {
         match program.version() {
             Version::First => Self::First,
             Version::Second => Self::Second,
+            Version::Third => Self::Fourth,
         }
     }
 

@@ -3,6 +3,7 @@
 //! ```text
 //! elements   1 | count | (number | name | content) ...
 //!   content  in a hash: the value; in a sorted set: the score, a double LE; in a set: nothing
+//!   in a list  each element is: number | item. Its name follows from its number
 //! ```
 
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use crate::api::collection::CollectionType;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::data::collection::{Collection, Content, Element};
+use crate::data::list;
 use crate::data::part_key::PartKey;
 use crate::encoding::collections::{put_score, read_score};
 use crate::encoding::primitives::{Put, Reader};
@@ -52,11 +54,17 @@ fn put_elements(elements: &[(&Bytes, &Element)]) -> Bytes {
     let mut to = vec![VERSION];
     to.put_list(elements, |to, (name, element)| {
         to.put_number(element.number);
-        to.put_bytes(name);
         match &element.content {
-            Content::Nothing => {}
-            Content::Text(text) => to.put_bytes(text),
-            Content::Score(score) => put_score(to, *score),
+            Content::Nothing => to.put_bytes(name),
+            Content::Text(text) => {
+                to.put_bytes(name);
+                to.put_bytes(text);
+            }
+            Content::Score(score) => {
+                to.put_bytes(name);
+                put_score(to, *score);
+            }
+            Content::Item(item) => to.put_bytes(item),
         }
     });
     to.into()
@@ -72,11 +80,14 @@ pub(super) fn read_elements(
         if number >= NUMBER_END {
             return Err(from.damaged("number of an element"));
         }
-        let name = Bytes::copy_from_slice(&from.bytes()?);
-        let content = match of_type {
-            CollectionType::Hash => Content::Text(Bytes::copy_from_slice(&from.bytes()?)),
-            CollectionType::Set => Content::Nothing,
-            CollectionType::SortedSet => Content::Score(read_score(from)?),
+        let (name, content) = match of_type {
+            CollectionType::Hash => (read_copy(from)?, Content::Text(read_copy(from)?)),
+            CollectionType::Set => (read_copy(from)?, Content::Nothing),
+            CollectionType::SortedSet => (read_copy(from)?, Content::Score(read_score(from)?)),
+            CollectionType::List if number < list::NUMBER_MIN => {
+                return Err(from.damaged("number of an item"));
+            }
+            CollectionType::List => (list::name_of(number), Content::Item(read_copy(from)?)),
         };
         Ok((name, Element { number, content }))
     };
@@ -84,4 +95,8 @@ pub(super) fn read_elements(
         let elements = from.list(read_element)?;
         if elements.is_empty() { Err(from.damaged("no elements")) } else { Ok(elements) }
     })
+}
+
+fn read_copy(from: &mut Reader) -> Result<Bytes, Fault> {
+    Ok(Bytes::copy_from_slice(&from.bytes()?))
 }

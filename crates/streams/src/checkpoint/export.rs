@@ -135,8 +135,8 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
         },
         PartKey::Elements(..) => Feature::Collections,
         PartKey::Stream(number) => match values::read_stream(number, value) {
-            Ok(record) if record.collection().is_some() => Feature::Collections,
-            Ok(_) | Err(_) => Feature::Restore,
+            Ok(record) => record.collection().map_or(Feature::Restore, |it| it.of_type.feature()),
+            Err(_) => Feature::Restore,
         },
         PartKey::Session(_)
         | PartKey::Block(_)

@@ -52,11 +52,12 @@ impl Described {
     }
 }
 
-/// A string or a collection. Keys with the same value have the same outline.
+/// A string or a collection. Keys with the same value have the same outline, except for two lists whose
+/// items came there by different pushes and pops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ValueOutline {
     key_type: KeyType,
-    /// For a collection, the sum of its elements' hashes, which leaves out their order.
+    /// For a collection, the sum of its elements' hashes. The hash of a list's item covers its position.
     hash: u64,
 }
 

@@ -1,5 +1,5 @@
-//! Commands on hashes, sets and sorted sets. Each first finds the elements to put or to remove, and
-//! touches the key only if there are any and all limits hold.
+//! Commands on collections. Each first finds the elements to put or to remove, and touches the key only
+//! if there are any and all limits hold. `list` makes the plans for lists.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +9,7 @@ use crate::api::collection::{
     Change, CollectionEvent, CollectionRefusal, CollectionType, End, FieldMode, MemberRange, Score,
     ScoreCondition, Shape, Shown, Updates, Value,
 };
+use crate::api::decimal::{BadDecimal, Decimal};
 use crate::api::error::{Refusal, Stop};
 use crate::api::event::Event;
 use crate::api::limits::{ELEMENT_BYTES_MAX, NAME_BYTES_MAX};
@@ -19,36 +20,39 @@ use crate::data::listing::{listing, one};
 use crate::data::string::integer;
 
 use super::context::{ApplyContext, Outcome};
+use super::list;
 
 /// What a command is about to do.
-struct Plan<'a> {
-    edit: Edit<'a>,
-    event: CollectionEvent,
-    reply: Reply<EntryRef>,
+pub(super) struct Plan {
+    pub(super) edit: Edit,
+    pub(super) event: CollectionEvent,
+    pub(super) reply: Reply<EntryRef>,
 }
 
-enum Edit<'a> {
-    Put(Puts<'a>),
+pub(super) enum Edit {
+    Put(Puts),
     /// The names of elements that exist.
     Remove(Vec<Bytes>),
 }
 
 /// The elements that a command puts. Of one that it names twice, the last content stays.
 #[derive(Default)]
-struct Puts<'a> {
+pub(super) struct Puts {
     /// In the order in which they were first named.
-    names: Vec<&'a Bytes>,
-    contents: BTreeMap<&'a Bytes, Content>,
+    names: Vec<Bytes>,
+    contents: BTreeMap<Bytes, Content>,
 }
 
-impl<'a> Puts<'a> {
-    fn of(name: &'a Bytes, content: Content) -> Self {
-        Self { names: vec![name], contents: BTreeMap::from([(name, content)]) }
+impl Puts {
+    pub(super) fn of(name: &Bytes, content: Content) -> Self {
+        let mut puts = Self::default();
+        puts.add(name, content);
+        puts
     }
 
-    fn add(&mut self, name: &'a Bytes, content: Content) {
-        if self.contents.insert(name, content).is_none() {
-            self.names.push(name);
+    pub(super) fn add(&mut self, name: &Bytes, content: Content) {
+        if self.contents.insert(name.clone(), content).is_none() {
+            self.names.push(name.clone());
         }
     }
 
@@ -86,12 +90,7 @@ impl ApplyContext<'_> {
         Ok(reply)
     }
 
-    fn check_puts(
-        &self,
-        key: &Bytes,
-        collection: &Collection,
-        puts: &Puts<'_>,
-    ) -> Result<(), Stop> {
+    fn check_puts(&self, key: &Bytes, collection: &Collection, puts: &Puts) -> Result<(), Stop> {
         if key.len() > NAME_BYTES_MAX {
             return Err(Refusal::NameTooLong.into());
         }
@@ -106,9 +105,9 @@ impl ApplyContext<'_> {
         self.check_room(Charges::of_collection(key, charge), self.charges_of(key))
     }
 
-    fn put_elements(&mut self, key: &Bytes, of_type: CollectionType, puts: Puts<'_>) {
+    fn put_elements(&mut self, key: &Bytes, of_type: CollectionType, puts: Puts) {
         let Puts { names, contents } = puts;
-        self.state.change_collection(key, of_type, names.iter().copied(), |collection, name| {
+        self.state.change_collection(key, of_type, names.iter(), |collection, name| {
             collection.put(name, &contents[name]);
         });
         let sizes = contents.iter().map(|(name, content)| content.bytes_with(name));
@@ -116,14 +115,11 @@ impl ApplyContext<'_> {
     }
 }
 
-fn plan<'a>(
-    collection: &Collection,
-    change: &'a Change,
-    now_ms: u64,
-) -> Result<Plan<'a>, CollectionRefusal> {
+fn plan(collection: &Collection, change: &Change, now_ms: u64) -> Result<Plan, Stop> {
     Ok(match change {
         Change::SetFields { fields, mode } => set_fields(collection, fields, *mode),
         Change::IncrementField { field, by } => increment_field(collection, field, *by)?,
+        Change::IncrementDecimal { field, by } => increment_decimal(collection, field, *by)?,
         Change::AddMembers { members } => add_members(collection, members),
         Change::SetScores { members, condition, counts_changed } => {
             set_scores(collection, members, *condition, *counts_changed)
@@ -142,10 +138,11 @@ fn plan<'a>(
         Change::Pop { end, count } => pop(collection, *end, *count)?,
         // The seed is the same on every replica, and changes with each pop.
         Change::PopAny { count } => pop_any(collection, collection.hash() ^ now_ms, *count)?,
+        Change::List(change) => list::plan(collection, change)?,
     })
 }
 
-fn set_fields<'a>(hash: &Collection, fields: &'a [(Bytes, Bytes)], mode: FieldMode) -> Plan<'a> {
+fn set_fields(hash: &Collection, fields: &[(Bytes, Bytes)], mode: FieldMode) -> Plan {
     let mut puts = Puts::default();
     let mut new_count = 0;
     for (field, value) in fields {
@@ -162,11 +159,7 @@ fn set_fields<'a>(hash: &Collection, fields: &'a [(Bytes, Bytes)], mode: FieldMo
     Plan { edit: Edit::Put(puts), event: CollectionEvent::Put(CollectionType::Hash), reply }
 }
 
-fn increment_field<'a>(
-    hash: &Collection,
-    field: &'a Bytes,
-    by: i64,
-) -> Result<Plan<'a>, CollectionRefusal> {
+fn increment_field(hash: &Collection, field: &Bytes, by: i64) -> Result<Plan, CollectionRefusal> {
     let before = hash.get(field).and_then(Content::text).map_or(Some(0), |value| integer(value));
     let before = before.ok_or(CollectionRefusal::NotInteger)?;
     let sum = before.checked_add(by).ok_or(CollectionRefusal::Overflow)?;
@@ -174,7 +167,24 @@ fn increment_field<'a>(
     Ok(Plan { edit, event: CollectionEvent::FieldIncremented, reply: Reply::Signed(sum) })
 }
 
-fn add_members<'a>(set: &Collection, members: &'a [Bytes]) -> Plan<'a> {
+fn increment_decimal(
+    hash: &Collection,
+    field: &Bytes,
+    by: Decimal,
+) -> Result<Plan, CollectionRefusal> {
+    let stored = hash.get(field).and_then(Content::text);
+    let before = match stored.map_or(Ok(Decimal::default()), |value| Decimal::parse(value)) {
+        Ok(before) => before,
+        Err(BadDecimal::Malformed) => return Err(CollectionRefusal::NotDecimal),
+        Err(BadDecimal::TooLarge) => return Err(CollectionRefusal::DecimalTooLarge),
+    };
+    let sum = before.checked_add(by).ok_or(CollectionRefusal::DecimalTooLarge)?;
+    let text = Bytes::from(sum.to_string());
+    let edit = Edit::Put(Puts::of(field, Content::Text(text.clone())));
+    Ok(Plan { edit, event: CollectionEvent::DecimalIncremented, reply: one(Value::Text(text)) })
+}
+
+fn add_members(set: &Collection, members: &[Bytes]) -> Plan {
     let mut puts = Puts::default();
     for member in members.iter().filter(|member| set.get(member).is_none()) {
         puts.add(member, Content::Nothing);
@@ -183,12 +193,12 @@ fn add_members<'a>(set: &Collection, members: &'a [Bytes]) -> Plan<'a> {
     Plan { edit: Edit::Put(puts), event: CollectionEvent::Put(CollectionType::Set), reply }
 }
 
-fn set_scores<'a>(
+fn set_scores(
     set: &Collection,
-    members: &'a [(Bytes, Score)],
+    members: &[(Bytes, Score)],
     condition: ScoreCondition,
     counts_changed: bool,
-) -> Plan<'a> {
+) -> Plan {
     let mut puts = Puts::default();
     let mut count = 0;
     for (member, score) in members {
@@ -202,12 +212,12 @@ fn set_scores<'a>(
     Plan { edit: Edit::Put(puts), event, reply: Reply::Count(count) }
 }
 
-fn increment_score<'a>(
+fn increment_score(
     set: &Collection,
-    member: &'a Bytes,
+    member: &Bytes,
     by: Score,
     condition: ScoreCondition,
-) -> Result<Plan<'a>, CollectionRefusal> {
+) -> Result<Plan, CollectionRefusal> {
     let old = set.get(member).and_then(Content::score);
     let sum = match old {
         Some(old) if condition.updates != Updates::Never => {
@@ -224,7 +234,7 @@ fn increment_score<'a>(
     Ok(Plan { edit: Edit::Put(puts), event: CollectionEvent::ScoreIncremented, reply })
 }
 
-fn remove_range(set: &Collection, range: &MemberRange) -> Plan<'static> {
+fn remove_range(set: &Collection, range: &MemberRange) -> Plan {
     let members = set.ranked(End::Lowest, set.ranks_of(End::Lowest, range));
     let event = match range {
         MemberRange::Ranks { .. } => CollectionEvent::RemovedByRank,
@@ -234,11 +244,11 @@ fn remove_range(set: &Collection, range: &MemberRange) -> Plan<'static> {
     removal(members.map(|(_, name)| name.clone()).collect(), event)
 }
 
-fn removal(names: Vec<Bytes>, event: CollectionEvent) -> Plan<'static> {
+pub(super) fn removal(names: Vec<Bytes>, event: CollectionEvent) -> Plan {
     Plan { reply: Reply::Count(names.len() as u64), edit: Edit::Remove(names), event }
 }
 
-fn pop(set: &Collection, end: End, count: Option<u64>) -> Result<Plan<'static>, CollectionRefusal> {
+fn pop(set: &Collection, end: End, count: Option<u64>) -> Result<Plan, CollectionRefusal> {
     let members = || set.ranked(end, 0..size(count.unwrap_or(1)));
     let values = members().flat_map(|(score, name)| Shown::Both.of(name, Value::Score(*score)));
     let reply = listing(if count.is_some() { Shape::Pairs } else { Shape::List }, values)?;
@@ -246,11 +256,7 @@ fn pop(set: &Collection, end: End, count: Option<u64>) -> Result<Plan<'static>, 
     Ok(Plan { edit, event: CollectionEvent::Popped(end), reply })
 }
 
-fn pop_any(
-    set: &Collection,
-    seed: u64,
-    count: Option<u64>,
-) -> Result<Plan<'static>, CollectionRefusal> {
+fn pop_any(set: &Collection, seed: u64, count: Option<u64>) -> Result<Plan, CollectionRefusal> {
     let members = set.sample(seed, size(count.unwrap_or(1)));
     let names: Vec<Bytes> = members.map(|(name, _)| name.clone()).collect();
     let mut values = names.iter().cloned().map(Value::Text);

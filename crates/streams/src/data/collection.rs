@@ -1,7 +1,8 @@
-//! A hash, a set or a sorted set. All of it stays in memory.
+//! A hash, a set, a sorted set or a list. All of it stays in memory.
 //!
-//! Each element has a number, in the order in which it was added. The number is its place in a scan,
-//! and decides which part of a checkpoint has it: a change of one element writes one small part.
+//! Each element has a number: in a list by its position, otherwise in the order in which it was added.
+//! The number is its place in a scan, and decides which part of a checkpoint has it: a change of one
+//! element writes one small part.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -12,6 +13,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use crate::api::collection::{CollectionType, Edge, End, MemberRange, Score, Value};
 use crate::api::limits::ELEMENT_OVERHEAD_BYTES;
 
+use super::list;
 use super::ranked::Ranked;
 
 /// How many consecutive numbers share a part.
@@ -29,12 +31,14 @@ pub(crate) enum Content {
     Text(Bytes),
     /// In a sorted set.
     Score(Score),
+    /// In a list.
+    Item(Bytes),
 }
 
 impl Content {
     pub(crate) fn text(&self) -> Option<&Bytes> {
         match self {
-            Self::Text(text) => Some(text),
+            Self::Text(text) | Self::Item(text) => Some(text),
             Self::Nothing | Self::Score(_) => None,
         }
     }
@@ -42,21 +46,26 @@ impl Content {
     pub(crate) fn score(&self) -> Option<Score> {
         match self {
             Self::Score(score) => Some(*score),
-            Self::Nothing | Self::Text(_) => None,
+            Self::Nothing | Self::Text(_) | Self::Item(_) => None,
         }
     }
 
     pub(crate) fn to_value(&self) -> Value {
         match self {
             Self::Nothing => Value::Nil,
-            Self::Text(text) => Value::Text(text.clone()),
+            Self::Text(text) | Self::Item(text) => Value::Text(text.clone()),
             Self::Score(score) => Value::Score(*score),
         }
     }
 
     /// The size of an element with this content.
     pub(crate) fn bytes_with(&self, name: &[u8]) -> usize {
-        name.len() + self.text().map_or(0, Bytes::len)
+        match self {
+            Self::Nothing | Self::Score(_) => name.len(),
+            Self::Text(text) => name.len() + text.len(),
+            // An item's name is internal, so it doesn't count against the limit of an element.
+            Self::Item(item) => item.len(),
+        }
     }
 
     /// The bytes that an element with this content counts against the limit of its shard.
@@ -68,7 +77,7 @@ impl Content {
     pub(crate) fn hash_with(&self, name: &[u8]) -> u64 {
         let of_content = match self {
             Self::Nothing => 0,
-            Self::Text(text) => xxh3_64(text),
+            Self::Text(text) | Self::Item(text) => xxh3_64(text),
             Self::Score(score) => score.get().to_bits(),
         };
         xxh3_64_with_seed(name, of_content)
@@ -155,15 +164,24 @@ impl Collection {
         // The arguments are slices of a whole batch, which a stored slice would keep in memory.
         let content = match content {
             Content::Text(text) => Content::Text(Bytes::copy_from_slice(text)),
+            Content::Item(item) => Content::Item(Bytes::copy_from_slice(item)),
             Content::Nothing | Content::Score(_) => content.clone(),
         };
-        let (name, number) = self.take(name).unwrap_or_else(|| {
-            let number = self.by_number.last().map_or(0, |(last, _)| last + 1);
-            (Bytes::copy_from_slice(name), number)
-        });
+        let (name, number) = self
+            .take(name)
+            .unwrap_or_else(|| (Bytes::copy_from_slice(name), self.number_for_new(name)));
         let element = Element { number, content };
         self.changed_parts.insert(element.part(&name));
         self.insert(name, element);
+    }
+
+    fn number_for_new(&self, name: &[u8]) -> u64 {
+        match self.of_type {
+            CollectionType::Hash | CollectionType::Set | CollectionType::SortedSet => {
+                self.by_number.last().map_or(0, |(last, _)| last + 1)
+            }
+            CollectionType::List => list::number_of(name),
+        }
     }
 
     pub(crate) fn remove(&mut self, name: &[u8]) {
@@ -232,11 +250,11 @@ impl Collection {
         (name, &self.by_name[name])
     }
 
-    /// The elements with these ranks, in the order in which they were added.
+    /// The elements with these ranks, in the order of their numbers.
     pub(crate) fn in_order(
         &self,
         ranks: Range<usize>,
-    ) -> impl Iterator<Item = (&Bytes, &Element)> + use<'_> {
+    ) -> impl DoubleEndedIterator<Item = (&Bytes, &Element)> + use<'_> {
         self.by_number.range(ranks).map(|(_, name)| self.named(name))
     }
 
@@ -266,11 +284,7 @@ impl Collection {
         from: End,
         ranks: Range<usize>,
     ) -> impl Iterator<Item = &(Score, Bytes)> + use<'_> {
-        let mut members = self.by_score.range(self.turned(from, ranks));
-        std::iter::from_fn(move || match from {
-            End::Lowest => members.next(),
-            End::Highest => members.next_back(),
-        })
+        beginning_at(from, self.by_score.range(self.turned(from, ranks)))
     }
 
     /// The rank of a member of a sorted set from an end, and its score.
@@ -298,7 +312,8 @@ impl Collection {
         self.turned(from, ascending)
     }
 
-    fn ranks_between(&self, first: i64, last: i64) -> Range<usize> {
+    /// The ranks from `first` to `last`, both included. A negative one counts from the other end.
+    pub(crate) fn ranks_between(&self, first: i64, last: i64) -> Range<usize> {
         let len = self.len() as i64;
         let absolute = |rank: i64| if rank < 0 { rank + len } else { rank };
         let start = absolute(first).clamp(0, len);
@@ -357,6 +372,17 @@ impl Collection {
         }
         self.by_number.at(ranks.into_iter()).map(|(_, name)| self.named(name))
     }
+}
+
+/// Goes through an ascending sequence from one of its ends.
+pub(super) fn beginning_at<T>(
+    end: End,
+    mut ascending: impl DoubleEndedIterator<Item = T>,
+) -> impl Iterator<Item = T> {
+    std::iter::from_fn(move || match end {
+        End::Lowest => ascending.next(),
+        End::Highest => ascending.next_back(),
+    })
 }
 
 /// A number below `end`, which is not 0.

@@ -7,25 +7,30 @@ use crate::api::collection::{
     Change, CollectionRefusal, CollectionType, Edge, ElementAttribute, End, FieldMode, Listing,
     MemberRange, Reading, Score, ScoreCondition, Shape, Shown, Updates, Value,
 };
+use crate::api::decimal::Decimal;
 use crate::api::error::Fault;
 
+use super::lists::{put_list_change, read_list_change};
 use super::primitives::{Put, Reader};
 use super::tags::{ChangeTag, ReadingTag};
 
-pub(crate) const COLLECTION_TYPES: [CollectionType; 3] =
-    [CollectionType::Hash, CollectionType::Set, CollectionType::SortedSet];
-pub(super) const REFUSALS: [CollectionRefusal; 6] = [
+pub(crate) const COLLECTION_TYPES: [CollectionType; 4] =
+    [CollectionType::Hash, CollectionType::Set, CollectionType::SortedSet, CollectionType::List];
+pub(super) const REFUSALS: [CollectionRefusal; 9] = [
     CollectionRefusal::NotInteger,
     CollectionRefusal::Overflow,
     CollectionRefusal::NotANumber,
     CollectionRefusal::TooLong,
     CollectionRefusal::Full,
     CollectionRefusal::ReplyTooLarge,
+    CollectionRefusal::IndexOutOfRange,
+    CollectionRefusal::NotDecimal,
+    CollectionRefusal::DecimalTooLarge,
 ];
 const FIELD_MODES: [FieldMode; 3] = [FieldMode::Counted, FieldMode::Confirmed, FieldMode::OnlyNew];
 const UPDATES: [Updates; 4] =
     [Updates::Always, Updates::Never, Updates::IfGreater, Updates::IfLess];
-const ENDS: [End; 2] = [End::Lowest, End::Highest];
+pub(super) const ENDS: [End; 2] = [End::Lowest, End::Highest];
 const ATTRIBUTES: [ElementAttribute; 3] =
     [ElementAttribute::Content, ElementAttribute::Exists, ElementAttribute::Length];
 const SHOWN: [Shown; 3] = [Shown::Names, Shown::Contents, Shown::Both];
@@ -80,6 +85,14 @@ pub(super) fn put_change(to: &mut Vec<u8>, change: &Change) {
             to.put_tag(ChangeTag::PopAny);
             to.put_option(*count, Put::put_number);
         }
+        Change::IncrementDecimal { field, by } => {
+            to.put_tagged(ChangeTag::IncrementDecimal, &[field]);
+            to.put_bytes(&by.units.to_le_bytes());
+        }
+        Change::List(change) => {
+            to.put_tag(ChangeTag::List);
+            put_list_change(to, change);
+        }
     }
 }
 
@@ -112,6 +125,10 @@ pub(super) fn read_change(from: &mut Reader) -> Result<Change, Fault> {
             Change::Pop { end: from.choice(&ENDS)?, count: from.option(Reader::number)? }
         }
         ChangeTag::PopAny => Change::PopAny { count: from.option(Reader::number)? },
+        ChangeTag::IncrementDecimal => {
+            Change::IncrementDecimal { field: from.bytes()?, by: read_decimal(from)? }
+        }
+        ChangeTag::List => Change::List(read_list_change(from)?),
     })
 }
 
@@ -161,6 +178,15 @@ pub(super) fn put_reading(to: &mut Vec<u8>, reading: &Reading) {
             to.put_option(*count, Put::put_signed);
             to.put_choice(&SHOWN, shown);
         }
+        Reading::Item { index } => {
+            to.put_tag(ReadingTag::Item);
+            to.put_signed(*index);
+        }
+        Reading::Items { first, last } => {
+            to.put_tag(ReadingTag::Items);
+            to.put_signed(*first);
+            to.put_signed(*last);
+        }
     }
 }
 
@@ -198,6 +224,8 @@ pub(super) fn read_reading(from: &mut Reader) -> Result<Reading, Fault> {
             count: from.option(Reader::signed)?,
             shown: from.choice(&SHOWN)?,
         },
+        ReadingTag::Item => Reading::Item { index: from.signed()? },
+        ReadingTag::Items => Reading::Items { first: from.signed()?, last: from.signed()? },
     })
 }
 
@@ -262,7 +290,12 @@ pub(crate) fn read_score(from: &mut Reader) -> Result<Score, Fault> {
     score.ok_or_else(|| from.damaged("score"))
 }
 
-fn put_names(to: &mut Vec<u8>, names: &[Bytes]) {
+fn read_decimal(from: &mut Reader) -> Result<Decimal, Fault> {
+    let units = from.bytes()?[..].try_into().map(i128::from_le_bytes);
+    units.map(|units| Decimal { units }).map_err(|_| from.damaged("decimal number"))
+}
+
+pub(super) fn put_names(to: &mut Vec<u8>, names: &[Bytes]) {
     to.put_list(names, |to, name| to.put_bytes(name));
 }
 

@@ -16,6 +16,7 @@ use super::arguments::{
 use super::collections::{put_change, read_change};
 use super::controls::{put_pause, read_pause};
 use super::defaults::{put_defaults, read_defaults};
+use super::lists::{put_move, read_move};
 use super::lost::{put_lost_blocks, read_lost_blocks};
 use super::policy_values::{
     put_patch, put_policy, put_retention, read_patch, read_policy, read_retention,
@@ -114,6 +115,10 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
         Command::Collection { key, change } => {
             to.put_tagged(Tag::Collection, &[key]);
             put_change(to, change);
+        }
+        Command::MoveItem(request) => {
+            to.put_tag(Tag::MoveItem);
+            put_move(to, request);
         }
         Command::Script(script) => put_script(to, script),
         Command::WriteOff(all) => {
@@ -356,6 +361,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         Tag::ReadGroupDeferring => Command::ReadGroup(read_deferring_group_read(from)?),
         Tag::Transaction => Command::Transaction(read_transaction(from)?),
         Tag::Collection => Command::Collection { key: from.bytes()?, change: read_change(from)? },
+        Tag::MoveItem => Command::MoveItem(read_move(from)?),
         Tag::String => Command::String(strings::read_command(from)?),
         Tag::Script => Command::Script(read_script(from, Edition::First)?),
         Tag::ScriptSecondEdition => Command::Script(read_script(from, Edition::Second)?),

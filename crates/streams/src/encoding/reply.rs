@@ -40,13 +40,14 @@ use super::tags::ReplyTag as Tag;
 const VERSION: u8 = 1;
 
 const SETTLED: [Settled; 3] = [Settled::Done, Settled::NotYours, Settled::Parked];
-const KEY_TYPES: [Option<KeyType>; 6] = [
+const KEY_TYPES: [Option<KeyType>; 7] = [
     None,
     Some(KeyType::Stream),
     Some(KeyType::String),
     Some(KeyType::Collection(CollectionType::Hash)),
     Some(KeyType::Collection(CollectionType::Set)),
     Some(KeyType::Collection(CollectionType::SortedSet)),
+    Some(KeyType::Collection(CollectionType::List)),
 ];
 
 /// An entry inside a reply: its name, or the entry with its fields.

@@ -109,6 +109,7 @@ tags! {
         PatchPolicy = 210,
         ReadGroupInCall = 211,
         FetchInCall = 212,
+        MoveItem = 213,
     }
 }
 
@@ -169,6 +170,18 @@ tags! {
         RemoveRange = 7,
         Pop = 8,
         PopAny = 9,
+        IncrementDecimal = 10,
+        List = 11,
+    }
+}
+
+tags! {
+    ListChangeTag, "unknown change of a list" {
+        Push = 1,
+        Pop = 2,
+        Set = 3,
+        Remove = 4,
+        Trim = 5,
     }
 }
 
@@ -183,6 +196,8 @@ tags! {
         Rank = 7,
         Scan = 8,
         Sample = 9,
+        Item = 10,
+        Items = 11,
     }
 }
 

@@ -3,9 +3,10 @@
 
 use base::EntryId;
 
-use crate::api::collection::{Change, End};
+use crate::api::collection::{Change, CollectionType, End};
 use crate::api::command::{Add, Command, ReadGroup, References, Step, Trim};
 use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX};
+use crate::api::list::ListChange;
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::reply_size::ITEM_BYTES;
@@ -45,6 +46,7 @@ impl State {
         let of_key = |key, steps: &dyn Fn(&Stream) -> usize| self.loaded(key).map_or(0, steps);
         match step {
             Step::Command(Command::Collection { key, change }) => self.steps_of_change(key, change),
+            Step::Command(Command::MoveItem(_)) => PUT_STEPS + CHANGE_STEPS,
             Step::Command(Command::Schedule(_) | Command::Unschedule { .. }) => SCHEDULE_STEPS,
             Step::Command(Command::ReadGroup(read)) => read
                 .streams
@@ -89,14 +91,31 @@ impl State {
             Change::SetFields { fields, .. } => put_steps * fields.len(),
             Change::AddMembers { members } => put_steps * members.len(),
             Change::SetScores { members, .. } => put_steps * members.len(),
-            Change::IncrementField { .. } | Change::IncrementScore { .. } => put_steps,
+            Change::List(ListChange::Push { items, .. }) => put_steps * items.len(),
+            Change::IncrementField { .. }
+            | Change::IncrementScore { .. }
+            | Change::List(ListChange::Set { .. }) => put_steps,
+            Change::IncrementDecimal { field, .. } => {
+                let stored = collection.and_then(|it| it.get(field)?.text());
+                put_steps + stored.map_or(0, |digits| digits.len())
+            }
+            Change::List(ListChange::Remove { item, count }) => {
+                // A key of another type is refused, so nothing would pay for a search through it.
+                let list = collection.filter(|it| it.of_type == CollectionType::List);
+                range_steps(list.map_or(0, |it| it.items_equal_to(item, *count).count()))
+            }
+            Change::List(ListChange::Trim { first, last }) => range_steps(
+                collection.map_or(0, |it| it.len() - it.ranks_between(*first, *last).len()),
+            ),
             Change::Remove { names, .. } => {
                 steps_of_changes(names.len()).max(find_steps * names.len())
             }
             Change::RemoveRange(range) => {
                 range_steps(collection.map_or(0, |it| it.ranks_of(End::Lowest, range).len()))
             }
-            Change::Pop { count, .. } | Change::PopAny { count } => {
+            Change::Pop { count, .. }
+            | Change::PopAny { count }
+            | Change::List(ListChange::Pop { count, .. }) => {
                 range_steps(collection.map_or(0, |it| it.len().min(size(count.unwrap_or(1)))))
             }
         }

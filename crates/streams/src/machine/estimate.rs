@@ -10,6 +10,7 @@ use crate::api::error::Fault;
 use crate::api::limits::{
     ELEMENT_BYTES_MAX, ELEMENT_OVERHEAD_BYTES, ELEMENT_SCAN_BYTES, NAME_BYTES_MAX, STRING_BYTES_MAX,
 };
+use crate::api::list::ListChange;
 use crate::api::query::{After, Query};
 use crate::api::reply_size::ITEM_BYTES;
 use crate::api::scripting::Script;
@@ -74,6 +75,8 @@ impl State {
                     change.texts().into_iter().map(|text| ELEMENT_OVERHEAD_BYTES + text.len());
                 Charges::of_collection(key, texts.sum())
             }
+            // The item's own charge only changes lists, but a new target is charged as a key.
+            Step::Command(Command::MoveItem(request)) => Charges::of_collection(&request.target, 0),
             Step::Command(Command::Copy { key, to, .. }) => {
                 self.loaded(key).map(|source| source.charges_as(to)).unwrap_or_default()
             }
@@ -98,8 +101,15 @@ impl State {
             }),
             Command::Collection {
                 key,
-                change: Change::Pop { count, .. } | Change::PopAny { count },
+                change:
+                    Change::Pop { count, .. }
+                    | Change::PopAny { count }
+                    | Change::List(ListChange::Pop { count, .. }),
             } => self.elements_bytes(key, |it| count.unwrap_or(1).min(it.len() as u64)),
+            Command::Collection { key, change: Change::List(ListChange::Remove { .. }) } => {
+                self.searched_bytes(key)
+            }
+            Command::MoveItem(request) => self.elements_bytes(&request.source, |_| 1),
             Command::String(command) if command.returns_value() => {
                 command.keys().into_iter().map(|key| self.string_bytes(key)).sum()
             }
@@ -185,11 +195,14 @@ impl State {
     fn reading_bytes(&self, key: &[u8], reading: &Reading) -> u64 {
         match reading {
             Reading::Length | Reading::Count(_) | Reading::Rank { .. } => ITEM,
-            Reading::One { .. } => self.elements_bytes(key, |_| 1),
+            Reading::One { .. } | Reading::Item { .. } => self.elements_bytes(key, |_| 1),
             Reading::Many { names, .. } => self.elements_bytes(key, |_| names.len() as u64),
             Reading::All { .. } => self.elements_bytes(key, |it| it.len() as u64),
             Reading::Range { range, from, count, .. } => {
                 self.elements_bytes(key, |it| (it.ranks_of(*from, range).len() as u64).min(*count))
+            }
+            Reading::Items { first, last } => {
+                self.elements_bytes(key, |it| it.ranks_between(*first, *last).len() as u64)
             }
             Reading::Scan { .. } => ELEMENT_SCAN_BYTES as u64,
             Reading::Sample { count, .. } => {
@@ -204,6 +217,11 @@ impl State {
         let all_bytes =
             collection.elements_charge() - collection.len() * (ELEMENT_OVERHEAD_BYTES - ITEM_BYTES);
         times_mean(count(collection), all_bytes as u64, collection.len() as u64)
+    }
+
+    /// What a search through all items of a list counts as having read.
+    pub(super) fn searched_bytes(&self, key: &[u8]) -> u64 {
+        self.of_key(key, |record| record.collection().map_or(0, Collection::elements_charge) as u64)
     }
 
     fn string_bytes(&self, key: &[u8]) -> u64 {

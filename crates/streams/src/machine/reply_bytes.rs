@@ -1,10 +1,11 @@
 //! The memory that a reply takes, with the blocks that its entries are in, and what a step is charged.
 
-use crate::api::collection::{CollectionRefusal, Reading};
-use crate::api::command::Step;
+use crate::api::collection::{Change, CollectionRefusal, Reading};
+use crate::api::command::{Command, Step};
 use crate::api::error::{Fault, Refusal};
 use crate::api::id::StreamNumber;
 use crate::api::limits::{ELEMENT_SCAN_BYTES, LISTING_BYTES_MAX};
+use crate::api::list::ListChange;
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::data::block::Blocks;
@@ -44,25 +45,32 @@ impl State {
         });
         fault.map_or(Ok(blocks_bytes + reply.kept_bytes() as u64), Err)
     }
-}
 
-/// The work of a step that its reply doesn't show. It counts against the limit of its transaction or
-/// script.
-pub(super) fn discarded_bytes(step: &Step, reply: &Reply<EntryRef>) -> u64 {
-    let bytes = match (step, reply) {
-        // The reply was built up to its limit.
-        (_, Reply::Refused(Refusal::Collection(CollectionRefusal::ReplyTooLarge))) => {
-            LISTING_BYTES_MAX
+    /// The work of a step that its reply doesn't show. It counts against the limit of its transaction or
+    /// script.
+    pub(super) fn discarded_bytes(&self, step: &Step, reply: &Reply<EntryRef>) -> u64 {
+        match (step, reply) {
+            // The reply was built up to its limit.
+            (_, Reply::Refused(Refusal::Collection(CollectionRefusal::ReplyTooLarge))) => {
+                LISTING_BYTES_MAX as u64
+            }
+            (
+                Step::Query(Query::Collection {
+                    reading: Reading::Scan { pattern: Some(_), .. },
+                    ..
+                }),
+                _,
+            ) => ELEMENT_SCAN_BYTES as u64,
+            (
+                Step::Command(Command::Collection {
+                    key,
+                    change: Change::List(ListChange::Remove { .. }),
+                }),
+                Reply::Count(_),
+            ) => self.searched_bytes(key),
+            _ => 0,
         }
-        (
-            Step::Query(Query::Collection {
-                reading: Reading::Scan { pattern: Some(_), .. }, ..
-            }),
-            _,
-        ) => ELEMENT_SCAN_BYTES,
-        _ => 0,
-    };
-    bytes as u64
+    }
 }
 
 /// The last entry visited, and its block.

@@ -20,7 +20,6 @@ use crate::data::collection::size;
 use crate::shard::state::State;
 
 use super::compound::{Compound, Halt};
-use super::reply_bytes::discarded_bytes;
 use super::step::Applied;
 
 const OVER_BUDGET: Refusal = Refusal::Script(ScriptRefusal::OverBudget);
@@ -96,7 +95,7 @@ impl Compound<'_> {
         if let Step::Command(command) = step {
             self.note_handled(self.state.command_bytes(command));
         }
-        if matches!(step, Step::Command(Command::Collection { change, .. }) if !change.adds()) {
+        if removes_elements(step) {
             self.save(SAVED_ITEMS_FEW);
         }
         self.charge(steps_left, |state| state.steps_before(step))?;
@@ -107,7 +106,7 @@ impl Compound<'_> {
                 self.state.rules >= Rules::V13 && !self.blocks_read.insert((stream, span.base));
             if is_again { span.bytes / BLOCK_AGAIN_PART } else { span.bytes }
         })?;
-        self.state.script_bytes += reply_bytes + discarded_bytes(step, &reply);
+        self.state.script_bytes += reply_bytes + self.state.discarded_bytes(step, &reply);
         Ok(self.state.resolve(self.blocks, reply)?)
     }
 }
@@ -214,6 +213,15 @@ impl Host for RunningScript<'_, '_> {
         }
         self.compound.note_handled(reply_bytes as u64);
         Ok(self.dialect.value_of(&reply))
+    }
+}
+
+/// Whether a step may take elements out of a collection.
+fn removes_elements(step: &Step) -> bool {
+    match step {
+        Step::Command(Command::Collection { change, .. }) => !change.adds(),
+        Step::Command(command) => matches!(command, Command::MoveItem(_)),
+        Step::Query(_) => false,
     }
 }
 

@@ -13,7 +13,6 @@ use crate::data::steps;
 use crate::shard::state::State;
 
 use super::compound::{Compound, Halt};
-use super::reply_bytes::discarded_bytes;
 use super::step::Applied;
 
 impl Compound<'_> {
@@ -70,8 +69,8 @@ impl Compound<'_> {
                 Step::Command(Command::Script(script)) => self.run_script(script)?,
                 step => self.step(step)?,
             };
-            replies_bytes +=
-                self.state.reply_bytes(self.blocks, &reply)? + discarded_bytes(step, &reply);
+            replies_bytes += self.state.reply_bytes(self.blocks, &reply)?
+                + self.state.discarded_bytes(step, &reply);
             let removed_later = last_removal.is_some_and(|removal| removal > at);
             self.replies.push(if names_entries(&reply) && removed_later {
                 Reply::Resolved(Box::new(self.state.resolve(self.blocks, reply)?))
@@ -169,6 +168,7 @@ fn removes_entries(step: &Step) -> bool {
                 | Command::Persist { .. }
                 | Command::String(_)
                 | Command::Collection { .. }
+                | Command::MoveItem(_)
         ),
     }
 }

@@ -1,4 +1,4 @@
-//! Reads of hashes, sets and sorted sets.
+//! Reads of hashes, sets, sorted sets and lists.
 
 use bytes::Bytes;
 
@@ -37,7 +37,9 @@ fn answer(collection: &Collection, rules: Rules, reading: &Reading) -> Outcome {
             let shape = match (collection.of_type, shown) {
                 (_, Shown::Both) => Shape::Map,
                 (CollectionType::Set, _) => Shape::Set,
-                (CollectionType::Hash | CollectionType::SortedSet, _) => Shape::List,
+                (CollectionType::Hash | CollectionType::SortedSet | CollectionType::List, _) => {
+                    Shape::List
+                }
             };
             list(shape, *shown, collection.in_order(0..collection.len()))
         }
@@ -68,6 +70,14 @@ fn answer(collection: &Collection, rules: Rules, reading: &Reading) -> Outcome {
             list(Shape::Step { next }, *shown, found.into_iter())
         }
         Reading::Sample { seed, count, shown } => sample(collection, *seed, *count, *shown),
+        Reading::Item { index } => {
+            let item = collection.item_at(*index);
+            Ok(one(item.map_or(Value::Nil, |item| Value::Text(item.value.clone()))))
+        }
+        Reading::Items { first, last } => {
+            let items = collection.items(collection.ranks_between(*first, *last));
+            listing(Shape::List, items.map(|item| Value::Text(item.value.clone())))
+        }
     };
     Ok(answer?)
 }

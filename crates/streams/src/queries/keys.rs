@@ -114,6 +114,7 @@ fn encoding(record: &Stream) -> &'static str {
         Some(KeyValue::Collection(it)) => match it.of_type {
             CollectionType::Hash | CollectionType::Set => "hashtable",
             CollectionType::SortedSet => "skiplist",
+            CollectionType::List => "quicklist",
         },
     }
 }

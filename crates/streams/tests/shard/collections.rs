@@ -1,11 +1,11 @@
-//! Hashes, sets and sorted sets: their limits and costs, and that saving, loading and restoring change
-//! nothing. The server's tests compare the replies with those of Redis.
+//! Hashes, sets, sorted sets and lists: their limits and costs, and that saving, loading and restoring
+//! change nothing. The server's tests compare the replies with those of Redis.
 
 use std::collections::BTreeSet;
 
 use base::{Entropy, Feature, SeededEntropy};
 use bytes::Bytes;
-use streams::collection::CollectionType::{self, Hash, Set, SortedSet};
+use streams::collection::CollectionType::{self, Hash, List, Set, SortedSet};
 use streams::collection::{
     Change, CollectionRefusal, End, FieldMode, Listing, Reading, ScoreCondition, Shape, Shown,
     Value,
@@ -15,11 +15,13 @@ use streams::error::Refusal;
 use streams::limits::{
     COLLECTION_OVERHEAD_BYTES, COLLECTIONS_BYTES_MAX, ELEMENT_BYTES_MAX, ELEMENT_OVERHEAD_BYTES,
 };
+use streams::list::{ListChange, MoveItem};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::{Outline, Rules};
 
-use super::samples::collections::{changes, readings, score};
+use super::samples::collections::{readings, score};
+use super::samples::{collections, lists};
 use super::script::command;
 use super::stored::Stored;
 
@@ -46,6 +48,25 @@ fn set_field(field: u64, value_bytes: usize) -> Change {
 fn set_scores(members: impl Iterator<Item = (u64, u64)>) -> Change {
     let members = members.map(|(member, it)| (name(member), score(it as f64))).collect();
     Change::SetScores { members, condition: ScoreCondition::ALWAYS, counts_changed: false }
+}
+
+fn push(end: End, items: impl Iterator<Item = Bytes>) -> Change {
+    Change::List(ListChange::Push { end, items: items.collect(), creates_list: true })
+}
+
+fn move_item(source: &'static str, target: &'static str) -> Command {
+    let source = source.into();
+    let target = target.into();
+    Command::MoveItem(MoveItem {
+        source,
+        source_end: End::Highest,
+        target,
+        target_end: End::Lowest,
+    })
+}
+
+fn changes() -> Vec<Change> {
+    [collections::changes(), lists::changes()].concat()
 }
 
 fn listing(reply: Reply<Entry>) -> Listing {
@@ -110,7 +131,11 @@ fn a_pop_whose_reply_would_be_too_large_removes_nothing() {
 
 /// How many of 100 equal reads a transaction answers before it has read too much.
 fn answered_in_a_transaction(shard: &mut Stored, reading: Reading) -> usize {
-    let steps = vec![Step::Query(read("s", Set, reading)); 100];
+    answered_of_100(shard, Step::Query(read("s", Set, reading)))
+}
+
+fn answered_of_100(shard: &mut Stored, step: Step) -> usize {
+    let steps = vec![step; 100];
     let transaction = Command::Transaction(Transaction { watched: Vec::new(), steps });
     let Reply::Transaction(replies) = shard.apply(NOW, &transaction) else { unreachable!() };
     replies.iter().filter(|it| **it != Reply::Refused(Refusal::TransactionReadsTooMuch)).count()
@@ -212,7 +237,10 @@ pub(crate) fn random_command(random: &SeededEntropy) -> Command {
     ];
     let pick = |count: usize| random.below(count as u64) as usize;
     let changes = changes();
-    let change = match random.below(12) {
+    let keys = ["a", "b", "c"];
+    let change = match random.below(14) {
+        12 => return move_item(keys[pick(3)], keys[pick(3)]),
+        13 => push([End::Lowest, End::Highest][pick(2)], (0..random.below(40)).map(name)),
         0 => return command(OTHERS[pick(OTHERS.len())]),
         1 => set_scores((0..40).map(|_| (random.below(200), random.below(9)))),
         2..5 => set_field(random.below(80), [1, 2000][pick(2)]),
@@ -222,14 +250,15 @@ pub(crate) fn random_command(random: &SeededEntropy) -> Command {
         },
         _ => changes[pick(changes.len())].clone(),
     };
-    on(["a", "b", "c"][pick(3)], change)
+    on(keys[pick(3)], change)
 }
 
 fn contents(shard: &mut Stored) -> Vec<Reply<Entry>> {
     let mut replies = Vec::new();
     for key in ["a", "b", "c"] {
-        for of_type in [Hash, Set, SortedSet] {
-            let queries = readings().into_iter().map(|reading| read(key, of_type, reading));
+        for of_type in [Hash, Set, SortedSet, List] {
+            let all = readings().into_iter().chain(lists::readings());
+            let queries = all.map(|reading| read(key, of_type, reading));
             replies.extend(queries.map(|query| shard.answer(NOW, &query)));
         }
     }
@@ -283,6 +312,41 @@ fn every_piece_of_a_large_collection_waits_for_the_format_with_collections() {
 }
 
 #[test]
+fn the_restore_of_a_list_waits_for_the_format_with_lists() {
+    let mut shard = Stored::default();
+    shard.apply(NOW, &on("a", push(End::Lowest, (0..3).map(name))));
+    let restore = Command::Restore { attempt: 1, piece: shard.export().remove(0) };
+    assert_eq!(restore.feature(), Feature::Lists);
+}
+
+#[test]
+fn an_item_stays_in_its_list_if_the_target_of_its_move_refuses_it() {
+    let mut shard = Stored::default();
+    let largest = Bytes::from(vec![0; ELEMENT_BYTES_MAX]);
+    assert_eq!(
+        shard.apply(NOW, &on("l", push(End::Lowest, [largest].into_iter()))),
+        Reply::Count(1)
+    );
+    shard.apply(NOW, &command("xadd s 1-1 f v"));
+    for field in 0..200 {
+        shard.apply(NOW, &on("h", set_field(field, ELEMENT_BYTES_MAX - name(field).len())));
+    }
+    let hash = shard.state.hash();
+    assert_eq!(shard.apply(NOW, &move_item("l", "s")), Reply::Refused(Refusal::WrongType));
+    assert_eq!(shard.apply(NOW, &move_item("l", "new")), FULL);
+    assert_eq!(shard.state.hash(), hash);
+}
+
+#[test]
+fn a_search_through_a_list_counts_against_its_transaction() {
+    let mut shard = Stored::default();
+    let item = Bytes::from(vec![0; ELEMENT_BYTES_MAX - ELEMENT_OVERHEAD_BYTES]);
+    shard.apply(NOW, &on("l", push(End::Lowest, [item].into_iter())));
+    let search = on("l", Change::List(ListChange::Remove { item: name(0), count: 0 }));
+    assert_eq!(answered_of_100(&mut shard, Step::Command(search)), 64);
+}
+
+#[test]
 fn outlines_of_collections_differ_by_their_elements_and_not_by_their_order() {
     let outline = |members: [(u64, u64); 2]| {
         let mut shard = Stored::default();
@@ -317,6 +381,22 @@ fn a_checkpoint_writes_one_small_part_for_a_changed_member_of_a_large_set() {
         Change::Pop { end: End::Lowest, count: None },
     ] {
         let (count, bytes) = saved_by(&mut shard, &on("z", change));
+        assert!(count == 1 && bytes < 1024, "{count} parts, {bytes} bytes");
+    }
+}
+
+#[test]
+fn a_checkpoint_writes_one_small_part_for_a_changed_item_of_a_long_list() {
+    let mut shard = Stored::default();
+    shard.apply(NOW, &on("l", push(End::Highest, (0..20_000).map(name))));
+    for change in [
+        push(End::Lowest, [name(0)].into_iter()),
+        Change::List(ListChange::Pop { end: End::Highest, count: None }),
+        Change::List(ListChange::Set { index: 7_000, item: name(0) }),
+        Change::List(ListChange::Remove { item: name(9_000), count: 0 }),
+        Change::List(ListChange::Trim { first: 0, last: -2 }),
+    ] {
+        let (count, bytes) = saved_by(&mut shard, &on("l", change));
         assert!(count == 1 && bytes < 1024, "{count} parts, {bytes} bytes");
     }
 }

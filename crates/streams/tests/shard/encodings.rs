@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 18] = [
+const CHECKPOINTS: [&str; 19] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -155,6 +155,7 @@ const CHECKPOINTS: [&str; 18] = [
     "checkpoint_dead_letter.txt",
     "checkpoint_quotas.txt",
     "checkpoint_calls.txt",
+    "checkpoint_lists.txt",
 ];
 
 #[test]
@@ -176,6 +177,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_dead_letter.txt", super::defaults::with_dead_letter());
     check_checkpoint("checkpoint_quotas.txt", samples::quotas::state());
     check_checkpoint("checkpoint_calls.txt", samples::rules_14::state());
+    check_checkpoint("checkpoint_lists.txt", samples::lists::state());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {
@@ -237,6 +239,7 @@ fn a_damaged_checkpoint_is_a_fault_or_another_state_but_no_panic() {
     damaged_checkpoints("checkpoint_quotas.txt");
     damaged_checkpoints("checkpoint_calls.txt");
     damaged_checkpoints("checkpoint_collections.txt");
+    damaged_checkpoints("checkpoint_lists.txt");
 }
 
 fn damaged_checkpoints(name: &str) {

@@ -5,6 +5,7 @@ mod console;
 pub(crate) mod controls;
 pub(crate) mod deliveries;
 pub(crate) mod keys;
+pub(crate) mod lists;
 mod moves;
 pub(crate) mod policies;
 mod queues;
@@ -76,6 +77,7 @@ pub(crate) fn commands() -> Vec<Command> {
         quotas::commands(),
         vec![crate::joined_appends::joined(&["a", "b", "a"].map(b), "v")],
         rules_14::commands(),
+        lists::commands(),
     ]
     .concat()
 }
@@ -281,6 +283,7 @@ pub(crate) fn queries() -> Vec<Query> {
         rules_13::queries(),
         quotas::queries(),
         rules_14::queries(),
+        lists::queries(),
     ]
     .concat()
 }
@@ -471,6 +474,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
         .extend([Refusal::ScheduledNameInvalid, Refusal::ScheduledTooFarAhead].map(Reply::Refused));
     replies.extend(collections::replies());
     replies.extend(rules_14::replies());
+    replies.extend(lists::replies());
     replies
 }
 

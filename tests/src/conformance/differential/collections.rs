@@ -1,4 +1,4 @@
-//! Generates random sequences of commands on hashes, sets and sorted sets from a seed. None replaces a stream, which Weir
+//! Generates random sequences of commands on collections from a seed. None replaces a stream, which Weir
 //! refuses on purpose, and none has a reply that is left to chance.
 
 use super::forms::{Forms, KEYS};
@@ -13,12 +13,18 @@ const NAME_EDGES: &str = "-|-|+|+|[|(|[a|(a|[c|(d|[e|c|+a";
 const SCORES: &str = "0|1|1|-1|2.5|+3|.5|1e3|1798600909831|inf|-inf|1e999|1e-999|nan|x|";
 const INEXACT_SCORES: &str = "0.1|0.2|1e20|1.5e-9|123456.789|9007199254740993|-1e300";
 
+/// Redis adds in binary, and so shows a rounding error unless these are exact there, too.
+const DECIMALS: &str = "0|1|-1|2.5|-0.125|+3|.5|1e3|1E-0|x|nan|1 |";
+const ITEMS: &str = "a|a|b|c|";
+const INDEXES: &str = "0|0|1|2|5|-1|-1|-2|-9|9223372036854775807|-9223372036854775807";
+
 /// `hash`, `set` and `sorted` mostly stand for a key of that type. Only `named` gets ranges of names: its scores are equal.
 const FORMS: &[&str] = &[
     "HSET|HSETNX|HMSET hash name value",
     "HSET|HMSET hash name value name value",
     "HSET|HMSET hash name value name",
     "HINCRBY hash name value",
+    "HINCRBYFLOAT hash f|g decimal",
     "HGET|HEXISTS|HSTRLEN|HDEL hash name",
     "HMGET|HDEL hash name name name",
     "HGETALL|HKEYS|HVALS|HLEN hash",
@@ -56,6 +62,25 @@ const FORMS: &[&str] = &[
     "RENAME|RENAMENX|COPY key key",
 ];
 
+/// Lists have sequences of their own, in which any key that is no stream may be one.
+const LIST_FORMS: &[&str] = &[
+    "LPUSH|RPUSH|LPUSHX|RPUSHX list item",
+    "LPUSH|RPUSH list item item item",
+    "LPUSH|RPUSH|RPUSHX list item item item item item",
+    "LPOP|RPOP|LLEN list",
+    "LPOP|RPOP list 0|1|2|9|-1|x",
+    "LPOP|RPOP list 1 1",
+    "LINDEX list index",
+    "LSET|LREM list index item",
+    "LRANGE|LRANGE|LTRIM list rank rank",
+    "LRANGE list 0 -1",
+    "LMOVE list list LEFT|right|up LEFT|RIGHT",
+    "RPOPLPUSH list list",
+    "TYPE|PEXPIRETIME|GET|HLEN|DEL key",
+    "PEXPIREAT key 4000000000000",
+    "RENAME|RENAMENX|COPY key key",
+];
+
 /// What Redis 7.0 lacks.
 const NEWER_FORMS: &[&str] = &[
     "ZRANK|ZREVRANK sorted name WITHSCORE|WITHSCORE|x",
@@ -68,16 +93,20 @@ const NEWER_FORMS: &[&str] = &[
 pub(super) fn sequence(seed: u64, commands: usize) -> Vec<Request> {
     let forms = Forms::new(seed);
     let newer = if seed.is_multiple_of(2) { &[] } else { NEWER_FORMS };
-    forms.sequence(&[FORMS, newer].concat(), commands, |word| match word {
-        "hash" | "set" | "sorted" if forms.one_in(40) => Arg::Key("a"),
+    let all = if forms.one_in(3) { LIST_FORMS } else { &[FORMS, newer].concat() };
+    forms.sequence(all, commands, |word| match word {
+        "hash" | "set" | "sorted" | "list" if forms.one_in(40) => Arg::Key("a"),
         "hash" | "set" | "sorted" if forms.one_in(20) => Arg::Key(forms.pick(KEYS)),
-        "key" => Arg::Key(forms.pick(KEYS)),
+        "key" | "list" => Arg::Key(forms.pick(KEYS)),
         "hash" => Arg::Key(KEYS[0]),
         "set" => Arg::Key(KEYS[1]),
         "sorted" => Arg::Key(KEYS[2]),
         "named" => Arg::Key("b"),
         "name" => forms.text(NAMES),
         "value" => forms.text(VALUES),
+        "decimal" => forms.text(DECIMALS),
+        "item" => forms.text(ITEMS),
+        "index" => forms.text(INDEXES),
         "rank" => forms.text(RANKS),
         "edge" => forms.text(SCORE_EDGES),
         "limit" => forms.text(NAME_EDGES),

@@ -122,11 +122,15 @@ impl Command {
                 .returning_data_if(command.returns_value())
                 .on_any_type()
                 .routed(Routing::KeysTogether),
-            Self::Collection { key, change } => changes(Feature::Collections, One(key))
+            Self::Collection { key, change } => changes(change.feature(), One(key))
                 .growing_if(change.adds())
-                .returning_data_if(change.pops())
+                .returning_data_if(change.reads_elements())
                 .on_any_type()
                 .with_list(change),
+            Self::MoveItem(it) => grows(Feature::Lists, Two(&it.source, &it.target))
+                .returning_data()
+                .on_any_type()
+                .routed(Routing::KeysTogether),
             Self::DeleteKeys { keys } => changes(Streams, Many(keys))
                 .on_any_type()
                 .routed(Routing::ByKey(|keys| Self::DeleteKeys { keys })),

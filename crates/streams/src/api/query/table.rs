@@ -3,8 +3,7 @@
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use base::Feature::{
-    self, Collections, Console, Controls, OldestEntries, Policies, RulesV13, Schedules, Streams,
-    Strings, Tokens,
+    self, Console, Controls, OldestEntries, Policies, RulesV13, Schedules, Streams, Strings, Tokens,
 };
 use bytes::Bytes;
 
@@ -55,8 +54,11 @@ impl Query {
             // Keys of any type
             Self::String { key, .. } => reads(Strings, One(key)).on_any_type().on_followers(),
             Self::Strings { keys } => reads(Strings, Many(keys)).on_any_type().on_followers(),
-            Self::Collection { key, reading, .. } => {
-                reads(Collections, One(key)).on_any_type().on_followers().with_list(reading)
+            Self::Collection { key, of_type, reading } => {
+                reads(reading.feature(*of_type), One(key))
+                    .on_any_type()
+                    .on_followers()
+                    .with_list(reading)
             }
             Self::Exists { keys } => {
                 reads(Streams, Many(keys)).on_any_type().on_followers().in_stub().short()

@@ -7,7 +7,10 @@ use std::fmt::Debug;
 use base::{Feature, Format};
 use bytes::Bytes;
 
-use super::{ChangeTag, CommandTag, QueryTag, ReadingTag, RefusalTag, ReplyTag, StringRefusalTag};
+use super::{
+    ChangeTag, CommandTag, ListChangeTag, QueryTag, ReadingTag, RefusalTag, ReplyTag,
+    StringRefusalTag,
+};
 use crate::api::command::Command;
 use crate::api::error::Fault;
 use crate::api::query::Query;
@@ -23,10 +26,14 @@ const RELEASED_FORMAT: u32 = 13;
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, u8, Feature); 3] = [
+const NEW_IN_REPLIES: [(&str, u8, Feature); 7] = [
     ("refusal", RefusalTag::PolicyIncomplete as u8, Feature::PolicyPatches),
     ("reply", ReplyTag::ScheduledWithSkips as u8, Feature::ScheduleGuards),
     ("reply", ReplyTag::HoldsOf14 as u8, Feature::RulesV14),
+    ("KeyType", 6, Feature::Lists),
+    ("CollectionRefusal", 6, Feature::Lists),
+    ("CollectionRefusal", 7, Feature::Decimals),
+    ("CollectionRefusal", 8, Feature::Decimals),
 ];
 
 /// The position of the tag in a sample: behind the version.
@@ -65,6 +72,8 @@ fn every_tag_has_golden_bytes() {
     assert_sampled(StringRefusalTag::ALL, &[refused, RefusalTag::String.into()], REPLIES);
     // The key is `c`, and the readings are of a hash.
     assert_sampled(ChangeTag::ALL, &[CommandTag::Collection.into(), 1, b'c'], COMMANDS);
+    let of_list = [CommandTag::Collection.into(), 1, b'c', ChangeTag::List.into()];
+    assert_sampled(ListChangeTag::ALL, &of_list, COMMANDS);
     assert_sampled(ReadingTag::ALL, &[QueryTag::Collection.into(), 1, b'c', 0], QUERIES);
 }
 
