@@ -27,7 +27,7 @@ mod write;
 
 pub use read::{Damage, Error, Reader, Section};
 pub use record::Manifest;
-pub use streams::limits::COLLECTIONS_BYTES_MAX;
+pub use streams::limits::{COLLECTIONS_BYTES_MAX, ELEMENT_OVERHEAD_BYTES};
 pub use streams::restore::Piece;
 pub use streams::{
     Contents, GroupContents, MissingEntries, Outline, Salvage, names_dead_letter,

@@ -374,6 +374,25 @@ fn collections_that_match_are_imported_and_replaced_only_on_request() {
 
 #[test]
 #[ignore = "needs Redis"]
+fn a_list_is_imported_in_its_order_and_an_interrupted_copy_is_continued() {
+    let cluster = one_node();
+    let (source, mut redis) = redis();
+    let mut weir = cluster.client(0);
+    redis.ask_all((0..90).map(|at| format!("RPUSH log {}", at % 7))).unwrap();
+    weir.ask("RPUSH log 0 1");
+    let import =
+        |more: &[&str]| import(&source, &cluster, &[&["--collections", "log"], more].concat());
+    assert_eq!(import(&[]).code, 0);
+    assert_eq!(weir.ask("LRANGE log 0 -1"), redis.ask("LRANGE log 0 -1"));
+
+    weir.ask("LPUSH log newer");
+    import(&[]).assert_says(1, "--replace-collections");
+    assert_eq!(import(&["--replace-collections"]).code, 0);
+    assert_eq!(weir.ask("LRANGE log 0 -1"), redis.ask("LRANGE log 0 -1"));
+}
+
+#[test]
+#[ignore = "needs Redis"]
 fn the_script_keeps_its_options_its_output_and_its_exit_codes() {
     let cluster = one_node();
     let (source, mut redis) = redis();

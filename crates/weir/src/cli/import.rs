@@ -32,7 +32,7 @@ pub(crate) struct Import {
     /// Replace a string that has another value in the cluster, instead of stopping there.
     #[arg(long, requires = "strings")]
     pub(crate) replace_strings: bool,
-    /// Also copy the hashes, sets and sorted sets whose keys match this pattern, such as '*__queue'.
+    /// Also copy the hashes, sets, sorted sets and lists whose keys match this pattern, such as '*__queue'.
     /// May be repeated.
     #[arg(long, value_name = "PATTERN")]
     pub(crate) collections: Vec<String>,

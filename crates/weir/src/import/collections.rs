@@ -1,10 +1,11 @@
-//! Copies hashes, sets and sorted sets with their times to live, one whole collection at a time. They
-//! are chosen by a pattern, as strings are.
+//! Copies hashes, sets, sorted sets and lists with their times to live, one whole collection at a time.
+//! They are chosen by a pattern, as strings are.
 
 use std::collections::BTreeMap;
 
-use backup_format::COLLECTIONS_BYTES_MAX;
+use backup_format::{COLLECTIONS_BYTES_MAX, ELEMENT_OVERHEAD_BYTES};
 use bytes::Bytes;
+use resp::Value;
 
 use super::cursor::PAGE_ITEMS_MAX;
 use super::error::ImportError;
@@ -13,39 +14,39 @@ use super::reply;
 use super::server::{Request, Server, request, word};
 use super::values::NO_EXPIRY;
 
-/// Redis's names for one type of collection, and for its commands.
-pub(super) struct CollectionType {
-    pub(super) name: &'static str,
-    scan: &'static [u8],
-    add: &'static [u8],
-    remove: &'static [u8],
-    content: Content,
-}
+/// A page of the largest items that Weir stores must fit into one of its replies.
+const LIST_PAGE_ITEMS: usize = 30;
 
-/// What an element has beside its name.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Content {
-    Value,
-    Nothing,
-    Score,
+pub(super) enum CollectionType {
+    Hash,
+    Set,
+    SortedSet,
+    List,
 }
 
-#[rustfmt::skip]
-pub(super) static TYPES: [CollectionType; 3] = [
-    CollectionType { name: "hash", scan: b"HSCAN", add: b"HSET", remove: b"HDEL", content: Content::Value },
-    CollectionType { name: "set",  scan: b"SSCAN", add: b"SADD", remove: b"SREM", content: Content::Nothing },
-    CollectionType { name: "zset", scan: b"ZSCAN", add: b"ZADD", remove: b"ZREM", content: Content::Score },
-];
-
-/// The content of each element by its name; empty in a set.
+/// The value or score of each element by its name; empty in a set. The name of a list's item is its
+/// index, with zeros before it so that the names are sorted as the items are.
 type Elements = BTreeMap<Bytes, Bytes>;
 
 impl CollectionType {
+    pub(super) const ALL: [Self; 4] = [Self::Hash, Self::Set, Self::SortedSet, Self::List];
+
+    /// As TYPE returns it.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Hash => "hash",
+            Self::Set => "set",
+            Self::SortedSet => "zset",
+            Self::List => "list",
+        }
+    }
+
     /// Makes the target's collection equal to the source's, and reads it back. Unless it `replaces`, it
     /// only adds elements, which continues an interrupted copy. Returns `false` if the source's
     /// collection is gone meanwhile.
     pub(super) async fn copy(
-        &self,
+        self,
         source: &mut Server,
         target: &mut Server,
         key: &[u8],
@@ -60,22 +61,19 @@ impl CollectionType {
             1.. => request(&[b"PEXPIRE", key, &word(left_ms)]),
             _ => return Ok(false),
         };
-        if self.content == Content::Value && has_expiring_field(source, key, &original).await? {
+        if self == Self::Hash && has_expiring_field(source, key, &original).await? {
             observer(Step::Omitted(Omission::FieldExpiry, key));
         }
         let of_type = target.query(&[b"TYPE", key], reply::bytes).await?;
-        if of_type != "none" && of_type != self.name {
+        if of_type != "none" && of_type != self.name() {
             return Err(ImportError::CollectionOfOtherType { key: key.to_vec() });
         }
         let earlier = self.read(target, key).await?;
         if !replaces && earlier.iter().any(|(name, content)| original.get(name) != Some(content)) {
             return Err(ImportError::CollectionExists { key: key.to_vec() });
         }
-        let surplus = earlier.keys().filter(|name| !original.contains_key(*name));
-        let missing = original.iter().filter(|(name, content)| earlier.get(*name) != Some(content));
-        let removals = surplus.map(|name| request(&[self.remove, key, name]));
-        let additions = missing.map(|(name, content)| self.addition(key, name, content));
-        let requests: Vec<Request> = removals.chain(additions).chain([expiry]).collect();
+        let mut requests = self.changes(key, &earlier, &original);
+        requests.push(expiry);
         for page in requests.chunks(PAGE_ITEMS_MAX) {
             target.call_all(page).await?;
         }
@@ -86,40 +84,77 @@ impl CollectionType {
         }
     }
 
-    fn addition(&self, key: &[u8], name: &[u8], content: &[u8]) -> Request {
-        match self.content {
-            Content::Value => request(&[self.add, key, name, content]),
-            Content::Nothing => request(&[self.add, key, name]),
-            Content::Score => request(&[self.add, key, content, name]),
-        }
+    /// The requests that turn the `earlier` elements into the `wanted` ones.
+    fn changes(self, key: &[u8], earlier: &Elements, wanted: &Elements) -> Vec<Request> {
+        let surplus = earlier.keys().filter(|name| !wanted.contains_key(*name));
+        let removals = surplus.map(|name| match self {
+            Self::Hash => request(&[b"HDEL", key, name]),
+            Self::Set => request(&[b"SREM", key, name]),
+            Self::SortedSet => request(&[b"ZREM", key, name]),
+            Self::List => request(&[b"RPOP", key]),
+        });
+        let indexed = wanted.iter().enumerate();
+        let differing = indexed.filter(|(_, (name, content))| earlier.get(*name) != Some(content));
+        let puts = differing.map(|(index, (name, content))| match self {
+            Self::Hash => request(&[b"HSET", key, name, content]),
+            Self::Set => request(&[b"SADD", key, name]),
+            Self::SortedSet => request(&[b"ZADD", key, content, name]),
+            Self::List if index < earlier.len() => request(&[b"LSET", key, &word(index), content]),
+            Self::List => request(&[b"RPUSH", key, content]),
+        });
+        removals.chain(puts).collect()
     }
 
-    /// A scan, so that a large collection doesn't hold up its server.
-    async fn read(&self, server: &mut Server, key: &[u8]) -> Result<Elements, ImportError> {
+    /// Reads page by page, so that a large collection doesn't hold up its server.
+    async fn read(self, server: &mut Server, key: &[u8]) -> Result<Elements, ImportError> {
         let mut elements = Elements::new();
         let mut bytes = 0;
-        let mut cursor = word(0);
-        loop {
-            let words = [self.scan, key, &cursor, b"COUNT", &word(PAGE_ITEMS_MAX)];
-            let (next, found) = server.query(&words, reply::scanned).await?;
+        let mut cursor = Some(word(0));
+        while let Some(from) = cursor {
+            let (next, found) = self.read_page(server, key, &from, elements.len()).await?;
             bytes += found.iter().map(Bytes::len).sum::<usize>();
-            if bytes > COLLECTIONS_BYTES_MAX {
+            if bytes + elements.len() * ELEMENT_OVERHEAD_BYTES > COLLECTIONS_BYTES_MAX {
                 return Err(ImportError::CollectionTooLarge { key: key.to_vec() });
             }
             let mut found = found.into_iter();
-            while let Some(name) = found.next() {
-                let content = match self.content {
-                    Content::Value => found.next(),
-                    Content::Nothing => None,
-                    Content::Score => found.next().map(canonical_score),
+            while let Some(first) = found.next() {
+                let (name, content) = match self {
+                    Self::Hash => (first, found.next()),
+                    Self::Set => (first, None),
+                    Self::SortedSet => (first, found.next().map(canonical_score)),
+                    Self::List => (format!("{:020}", elements.len()).into(), Some(first)),
                 };
                 elements.insert(name, content.unwrap_or_default());
             }
-            if next == "0" {
-                return Ok(elements);
-            }
             cursor = next;
         }
+        Ok(elements)
+    }
+
+    /// The next cursor, unless this page is the last, and the page's texts. A list has no scan, so its
+    /// page begins at the index `read_count`, and its cursor only says that another page may follow.
+    async fn read_page(
+        self,
+        server: &mut Server,
+        key: &[u8],
+        cursor: &Bytes,
+        read_count: usize,
+    ) -> Result<(Option<Bytes>, Vec<Bytes>), ImportError> {
+        let scan: &[u8] = match self {
+            Self::Hash => b"HSCAN",
+            Self::Set => b"SSCAN",
+            Self::SortedSet => b"ZSCAN",
+            Self::List => {
+                let last = word(read_count + LIST_PAGE_ITEMS - 1);
+                let words = [b"LRANGE", key, &word(read_count), &last];
+                let texts = |page: &Value| reply::items(page)?.iter().map(reply::bytes).collect();
+                let items: Vec<Bytes> = server.query(&words, texts).await?;
+                return Ok(((items.len() == LIST_PAGE_ITEMS).then_some(last), items));
+            }
+        };
+        let words = [scan, key, cursor, b"COUNT", &word(PAGE_ITEMS_MAX)];
+        let (next, found) = server.query(&words, reply::scanned).await?;
+        Ok((Some(next).filter(|next| next != "0"), found))
     }
 }
 

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::collections::{self, CollectionType};
+use super::collections::CollectionType;
 use super::cursor::PAGE_ITEMS_MAX;
 use super::error::ImportError;
 use super::progress::{Observer, Step, ValueKind};
@@ -14,10 +14,10 @@ use super::{strings, survey};
 pub(super) const NO_EXPIRY: i64 = -1;
 
 /// Redis's names for the types of a kind. A string has no [`CollectionType`].
-fn types_of(kind: ValueKind) -> Vec<(&'static str, Option<&'static CollectionType>)> {
+fn types_of(kind: ValueKind) -> Vec<(&'static str, Option<CollectionType>)> {
     match kind {
         ValueKind::Strings => vec![("string", None)],
-        ValueKind::Collections => collections::TYPES.iter().map(|it| (it.name, Some(it))).collect(),
+        ValueKind::Collections => CollectionType::ALL.map(|it| (it.name(), Some(it))).into(),
     }
 }
 
