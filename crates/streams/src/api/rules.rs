@@ -39,6 +39,7 @@ pub enum Rules {
     /// * A retry uses the turn of its key, needs a free place under MAXPENDING, and yields to new entries.
     /// * A pending entry that has left its stream counts against no bound.
     /// * A stream is not idle while a policy holds back its entries.
+    /// * A command that MAXBACKLOG refuses moves the shard's clock, as other refused commands do.
     V14,
 }
 

@@ -54,6 +54,10 @@ impl State {
             return self.add_each(blocks, stamp, appends);
         }
         if let Err(full) = self.check_backlog(stamp, command) {
+            // Joined appends move the clock even if all are refused, and a single one must do the same.
+            if self.rules >= Rules::V14 {
+                self.clock = self.clock.max(stamp);
+            }
             return Ok(Applied { reply: Reply::Refused(full), events: Vec::new() });
         }
         let mut applied = self.apply_step(blocks, stamp, command)?;
