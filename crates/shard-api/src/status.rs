@@ -244,6 +244,8 @@ pub struct ShardStatus {
     /// The node that the synced vote is for.
     pub voted_for: Option<NodeId>,
     pub checkpoint_index: u64,
+    /// Term of the log entry at `checkpoint_index`.
+    pub checkpoint_term: u64,
     pub voters: Vec<NodeId>,
     /// Keys that this replica holds.
     pub keys: u64,

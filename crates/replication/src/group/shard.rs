@@ -265,7 +265,7 @@ impl RaftGroup {
         });
         let synced = self.raft.watch_log_progress().get().and_then(|point| point.last_log_id);
         let voted = self.raft.watch_vote_progress().get();
-        let checkpoint = self.replica.checkpoint();
+        let checkpoint = self.replica.checkpoint().and_then(|it| it.meta.last_log_id);
         let (leader, leaderless) = self.leadership.observe(&metrics);
         ShardStatus {
             shard: self.shard,
@@ -282,7 +282,8 @@ impl RaftGroup {
             synced_term: synced.map_or(0, |id| id.leader_id.term),
             voted_term: voted.map_or(0, |vote| vote.leader_id.term),
             voted_for: voted.map(|vote| NodeId(vote.leader_id.voted_for)),
-            checkpoint_index: checkpoint.map_or(0, |checkpoint| index(checkpoint.meta.last_log_id)),
+            checkpoint_index: index(checkpoint),
+            checkpoint_term: checkpoint.map_or(0, |id| id.leader_id.term),
             voters: metrics.membership_config.voter_ids().map(NodeId).collect(),
             lag: lag.unwrap_or_default(),
             state_hash,

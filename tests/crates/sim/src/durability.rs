@@ -82,18 +82,12 @@ impl DurabilityChecks {
         assert!(shard.term >= before.voted_term, "{node} forgot a vote: {before:?} {shard:?}");
         // A leader may truncate entries of earlier leaders, never its own.
         let stays = before.synced.0 == before.voted_term && before.voted_term == shard.term;
+        // A copy of a peer's checkpoint replaces the log, and leaves the vote as it was.
+        let has_later_copy = shard.checkpoint_term > before.synced.0;
         assert!(
-            !stays || shard.last_index >= before.synced.1 || self.may_have_later_copy(shard),
+            !stays || shard.last_index >= before.synced.1 || has_later_copy,
             "{node} forgot entries: {before:?} {shard:?}"
         );
-    }
-
-    /// Whether the log may have given way to a peer's checkpoint of a later term. A copy leaves the vote
-    /// as it was.
-    fn may_have_later_copy(&self, shard: &ShardStatus) -> bool {
-        let mut of_shard = self.reported.iter().filter(|((_, id), _)| *id == shard.shard);
-        shard.last_index == shard.checkpoint_index
-            && of_shard.any(|(_, reported)| reported.synced.0 > shard.term)
     }
 
     /// Fails if a node has granted another one a vote in the next term before old leases expired.
@@ -116,5 +110,39 @@ impl DurabilityChecks {
             !leads || of.is_synced(shard.shard, shard.checkpoint_index),
             "{node} has a checkpoint ahead of its journal: {shard:?}"
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Node 1 has synced entry 9 of its own term 2, and node 2 knows term 3. Node 1 then restarts with
+    /// nothing but a checkpoint of entry 5.
+    fn restart_with_checkpoint_of_term(checkpoint_term: u64) {
+        let synced_in = |term| ShardStatus {
+            term,
+            voted_term: term,
+            synced_term: term,
+            synced_index: 9,
+            ..ShardStatus::default()
+        };
+        let mut checks = DurabilityChecks::default();
+        checks.check(NodeId(1), 0, &synced_in(2));
+        checks.check(NodeId(2), 0, &synced_in(3));
+        let restarted =
+            ShardStatus { last_index: 5, checkpoint_index: 5, checkpoint_term, ..synced_in(2) };
+        checks.check(NodeId(1), 1, &restarted);
+    }
+
+    #[test]
+    #[should_panic(expected = "forgot entries")]
+    fn a_lost_tail_is_found_although_another_node_has_a_later_term() {
+        restart_with_checkpoint_of_term(2);
+    }
+
+    #[test]
+    fn a_checkpoint_of_a_later_term_may_replace_synced_entries() {
+        restart_with_checkpoint_of_term(3);
     }
 }
