@@ -47,3 +47,34 @@ pub fn check(quotas: Quotas, reads: &[Read], keys: &BTreeMap<Id, u64>) -> Vec<St
     violations.extend(missed.map(|id| format!("no worker got the entry {id:?}")));
     violations
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const QUOTAS: Quotas = Quotas { per_key: 1, rate: 2, window_ms: 100, backlog_max: 3 };
+
+    /// Checks a history that just keeps each quota, after a change. Entries 1 and 3 have the same key.
+    fn violations(change: impl FnOnce(&mut Vec<Read>)) -> Vec<String> {
+        let ids = |all: &[u64]| Vec::from_iter(all.iter().map(|ms| (*ms, 0)));
+        let mut reads = vec![
+            Read { clock_ms: 0, delivered: ids(&[1, 2]), pending: ids(&[1, 2]), backlog: 3 },
+            Read { clock_ms: 100, delivered: ids(&[3]), pending: ids(&[2, 3]), backlog: 2 },
+        ];
+        change(&mut reads);
+        check(QUOTAS, &reads, &BTreeMap::from([((1, 0), 7), ((2, 0), 8), ((3, 0), 7)]))
+    }
+
+    #[test]
+    fn each_wrong_history_is_found_and_the_right_one_passes() {
+        assert_eq!(violations(|_| {}), [""; 0]);
+        for (found, expected) in [
+            (violations(|reads| reads[0].backlog = 4), "the backlog exceeds"),
+            (violations(|reads| reads[1].pending.push((1, 0))), "a key exceeds PERKEY"),
+            (violations(|reads| reads[1].clock_ms = 99), "deliveries exceed the rate"),
+            (violations(|reads| reads.truncate(1)), "no worker got"),
+        ] {
+            assert!(found.len() == 1 && found[0].starts_with(expected), "{expected}: {found:?}");
+        }
+    }
+}

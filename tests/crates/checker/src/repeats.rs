@@ -24,3 +24,34 @@ pub fn check(period_ms: u64, mut sightings: Vec<Sighting>) -> Vec<String> {
     }
     violations
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A repeat with a period of 100 ms was due at 1,000 with 5 entries, and is seen again.
+    fn violations(due_ms: u64, length: u64) -> Vec<String> {
+        let first = Sighting { stream: "s", due_ms: 1_000, length: 5 };
+        check(100, vec![Sighting { due_ms, length, ..first }, first])
+    }
+
+    #[test]
+    fn a_repeat_may_be_appended_once_for_several_missed_times() {
+        for (due_ms, length) in [(1_000, 5), (1_100, 6), (1_300, 6), (1_300, 8)] {
+            assert_eq!(violations(due_ms, length), [""; 0], "{due_ms}, {length}");
+        }
+    }
+
+    #[test]
+    fn a_lost_a_doubled_and_a_shifted_repeat_are_found() {
+        for (due_ms, length, expected) in [
+            (1_100, 5, "lost or doubled"),
+            (1_100, 7, "lost or doubled"),
+            (1_000, 6, "lost or doubled"),
+            (1_150, 6, "left its times"),
+        ] {
+            let found = violations(due_ms, length);
+            assert!(found.len() == 1 && found[0].contains(expected), "{expected}: {found:?}");
+        }
+    }
+}
