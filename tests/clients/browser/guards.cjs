@@ -138,7 +138,7 @@ async function aGroupIsSteered(page) {
   await whileStill(page, () => page.getByLabel("Select 1-0", { exact: true }).check());
   await press(page, "Requeue selected");
   await see(page, "It is back in the queue; the next consumer that reads gets it.");
-  await submit(page, "Edit the policy", { "Back-off": "1s, 1m" });
+  await submit(page, "Edit the policy", { "Retry delays": "1s, 1m" });
   await see(page, "back-off 1s, 1m");
 }
 

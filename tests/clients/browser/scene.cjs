@@ -59,7 +59,7 @@ async function findTheOrder(page) {
 /** @param {Page} page */
 async function redriveIt(page) {
   const order = page.url();
-  await follow(page, "Read its story");
+  await follow(page, "Open the dead letter");
   const story = /billing gave up entry .* of orders after \d+ deliver.*card declined/s;
   await page.locator("#story", { hasText: story }).waitFor();
   await checkAccessibility(page);

@@ -61,7 +61,7 @@ fn figures(status: &NodeStatus, now_ms: u64) -> Markup {
     parts::figures(&[
         ("Nodes connected", format!("{connected_count} of {}", status.peers.len())),
         ("Shards", shards_count.to_string()),
-        ("Replicas of each", status.replicas.to_string()),
+        ("Replicas per shard", status.replicas.to_string()),
         ("Format", status.format.to_string()),
         ("Last backup", last_backup),
     ])

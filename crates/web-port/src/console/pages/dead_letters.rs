@@ -32,11 +32,14 @@ const SAMPLED_MAX: u64 = 5000;
 /// The page offers this many reasons, the most frequent.
 const REASONS_MAX: usize = 8;
 
-const STREAM_COLUMNS: [Column; 3] =
-    [Column::text("Dead-letter stream"), Column::text("Filled by"), Column::number("Dead letters")];
+const STREAM_COLUMNS: [Column; 3] = [
+    Column::text("Dead-letter stream"),
+    Column::text("Comes from"),
+    Column::number("Dead letters"),
+];
 
 const LETTER_COLUMNS: [Column; 3] =
-    [Column::text("Given up"), Column::text("Entry and story"), Column::action()];
+    [Column::text("Given up"), Column::text("Entry and failure"), Column::action()];
 
 /// The dead-letter stream that the page is about.
 struct Subject<'a> {

@@ -92,7 +92,7 @@ impl Subject<'_> {
     fn dead_letter_page(&self, story: &ReadStory) -> Page {
         let body = html! {
             div.actions #actions { (self.dead_letter_actions()) }
-            (parts::card("story", "Story", self.story(story)))
+            (parts::card("story", "Why it was given up", self.story(story)))
             (self.fields_card(fields::all(&story.fields)))
         };
         let page = Page::new(View::DeadLetters, self.id.to_string(), body);
@@ -277,7 +277,7 @@ fn in_line(holds: &Holds) -> Markup {
 }
 
 fn given_up(letter: &Link) -> Markup {
-    html! { span.tag.bad { "given up" } " " a href=(letter) { "Read its story" } "." }
+    html! { span.tag.bad { "given up" } " " a href=(letter) { "Open the dead letter" } "." }
 }
 
 /// An entry that the group has passed, and that is neither pending nor a dead letter.
@@ -285,5 +285,5 @@ fn done(may_be_blocked: bool) -> Markup {
     if may_be_blocked {
         return html! { "It is not pending: acknowledged, or blocked behind an entry of its key." };
     }
-    html! { span.tag.good { "done" } " It was acknowledged, or the group has passed over it." }
+    html! { span.tag.good { "done" } " It was acknowledged, or the group has skipped it." }
 }

@@ -123,10 +123,10 @@ impl Subject<'_> {
             figures.push(("Blocked", units::count(self.holds.blocked_count)));
         }
         if let Some(usage) = self.holds.quotas.filter(|it| it.keys_in_line > 0) {
-            figures.push(("Keys in line", units::count(usage.keys_in_line)));
+            figures.push(("Keys waiting for their turn", units::count(usage.keys_in_line)));
         }
         figures.push(("Dead letters", units::count(self.status.dead_letters_count)));
-        figures.push(("Removed unhandled", units::count(self.status.lost_count)));
+        figures.push(("Removed before they were handled", units::count(self.status.lost_count)));
         parts::figures(&figures)
     }
 
@@ -173,7 +173,8 @@ impl Subject<'_> {
     }
 
     fn seek_form(&self) -> Markup {
-        let input = Input::new("Go on from", "to").example("start, end, id, UTC time, or 1h ago");
+        let input = Input::new("Continue reading from", "to")
+            .example("start, end, id, UTC time, or 1h ago");
         form::folded("Seek", &self.to(Action::Seek), "Seek", input.required())
     }
 

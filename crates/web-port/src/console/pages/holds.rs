@@ -18,7 +18,7 @@ use crate::console::view::{fields, names, parts, reasons, units};
 use crate::console::visit::Visit;
 
 const COLUMNS: [Column; 3] =
-    [Column::text("Key"), Column::text("Waits for"), Column::number("Blocked entries")];
+    [Column::text("Key"), Column::text("Blocked by entry"), Column::number("Blocked entries")];
 
 const LARGEST_COLUMNS: [Column; 3] =
     [Column::text("Key"), Column::number("Blocked entries"), Column::number("Pending entries")];
@@ -59,7 +59,7 @@ pub(super) fn notices(group: &GroupStatus, holds: &Holds) -> Markup {
     let reached_max = reached_pending_max(group).filter(|_| holds.is_pending_full != Some(false));
     html! {
         @if let Some(end) = end_of_pause(holds.pause) {
-            p.notice.warn #paused { strong { "Paused" } " " (end) ". Its readers find nothing." }
+            p.notice.warn #paused { strong { "Paused" } " " (end) ". No entries are delivered." }
         }
         @if let Some(count) = reached_max {
             p.notice.warn #full {
@@ -79,7 +79,7 @@ pub(super) fn notices(group: &GroupStatus, holds: &Holds) -> Markup {
         @if holds.blocked_count >= ORDER_BLOCKED_MAX {
             p.notice.bad #jammed {
                 strong { "Too many blocked entries." }
-                " The group reads no further until a key below is freed."
+                " The group reads no further until one of the blocking entries below is acknowledged or given up."
             }
         }
     }
@@ -122,7 +122,7 @@ pub(super) fn card(visit: &Visit<'_>, key: &[u8], group: &GroupStatus, holds: &H
     let Some(field) = order_field(group) else { return Markup::default() };
     let largest = holds.largest.as_deref().unwrap_or_default();
     let body = if !visit.client.may_use(Operation::ListHolds, key) {
-        parts::empty("They need the permission for XGROUP HOLDS.", None)
+        parts::empty("To see these keys, you need the permission for XGROUP HOLDS.", None)
     } else if holds.blocking.is_empty() && holds.blocked_count > 0 {
         parts::empty(
             "No key is held back by its pending entries. The blocked entries wait for their turn.",
@@ -138,7 +138,7 @@ pub(super) fn card(visit: &Visit<'_>, key: &[u8], group: &GroupStatus, holds: &H
             @let rows = largest.iter().map(|it| largest_row(field, it));
             (parts::card("largest", "Keys with the largest backlog", table(&LARGEST_COLUMNS, rows)))
         }
-        (parts::card("blocking", "Keys that block most", body))
+        (parts::card("blocking", "Keys with the most blocked entries", body))
     }
 }
 

@@ -101,7 +101,7 @@ fn row(visit: &Visit<'_>, key: &[u8], entry: &Scheduled) -> Markup {
                 None => {},
             }
             @if let Some(count) = entry.skipped_count {
-                div.muted { "no overlap; times skipped: " (units::count(count)) }
+                div.muted { "skipped to avoid an overlap: " (units::count(count)) }
             }
         }
         td.wide.time.muted { (units::time(entry.position.ms)) }

@@ -17,21 +17,21 @@ fn input_name(option: PolicyOption) -> &'static str {
 /// The label of an option's input, and the example that an empty one shows.
 fn wording(option: PolicyOption, key: &[u8]) -> (&'static str, String) {
     let (label, example) = match option {
-        PolicyOption::AckWait => ("Ack wait", "none, or 30s"),
-        PolicyOption::Backoff => ("Back-off", "none, or 1s, 10s, 1m"),
-        PolicyOption::MaxDeliver => ("Deliveries at most", "no limit"),
+        PolicyOption::AckWait => ("Time to acknowledge (ACKWAIT)", "none, or 30s"),
+        PolicyOption::Backoff => ("Retry delays (BACKOFF)", "none, or 1s, 10s, 1m"),
+        PolicyOption::MaxDeliver => ("Most deliveries of an entry (MAXDELIVER)", "no limit"),
         PolicyOption::DeadLetter => {
             return ("Dead-letter stream", format!("{{{}}}:dead", names::short(key)));
         }
-        PolicyOption::Protect => ("Retention keeps what the group has not handled", ""),
-        PolicyOption::OrderBy => ("In order by the field", "none, or customer"),
-        PolicyOption::MaxPending => ("Pending at most", "no limit"),
+        PolicyOption::Protect => ("Keep unhandled entries from retention (PROTECT)", ""),
+        PolicyOption::OrderBy => ("Keep the order by this field (ORDERBY)", "none, or customer"),
+        PolicyOption::MaxPending => ("Most pending entries (MAXPENDING)", "no limit"),
         PolicyOption::Jitter => ("Jitter in percent", "none, or 20"),
-        PolicyOption::FairBy => ("In turns by the field", "none, or tenant"),
-        PolicyOption::PerKey => ("Pending of one key at most", "no limit"),
-        PolicyOption::RateDeliveries => ("Rate: deliveries", "no limit"),
-        PolicyOption::RateWindow => ("Rate: in any", "none, or 1s"),
-        PolicyOption::MaxBacklog => ("Backlog at most", "no limit"),
+        PolicyOption::FairBy => ("Share fairly by this field (FAIRBY)", "none, or tenant"),
+        PolicyOption::PerKey => ("Most pending entries per key (PERKEY)", "no limit"),
+        PolicyOption::RateDeliveries => ("Rate limit: deliveries", "no limit"),
+        PolicyOption::RateWindow => ("Rate limit: time window", "none, or 1s"),
+        PolicyOption::MaxBacklog => ("Refuse appends at this backlog (MAXBACKLOG)", "no limit"),
     };
     (label, example.to_owned())
 }
