@@ -11,6 +11,8 @@ pub(crate) mod group;
 mod health;
 mod import;
 pub(crate) mod node;
+#[cfg(test)]
+mod reference;
 pub(crate) mod setup;
 pub(crate) mod shards;
 pub(crate) mod stream;
