@@ -16,7 +16,8 @@ const INEXACT_SCORES: &str = "0.1|0.2|1e20|1.5e-9|123456.789|9007199254740993|-1
 /// Redis adds in binary, and so shows a rounding error unless these are exact there, too.
 const DECIMALS: &str = "0|1|-1|2.5|-0.125|+3|.5|1e3|1E-0|x|nan|1 |";
 const ITEMS: &str = "a|a|b|c|";
-const INDEXES: &str = "0|0|1|2|5|-1|-1|-2|-9|9223372036854775807|-9223372036854775807";
+/// Redis 8.8 cuts the index of LSET to 32 bits, and so replaces an item that wasn't meant. Weir refuses it.
+const INDEXES: &str = "0|0|1|2|5|-1|-1|-2|-9|2147483647|-2147483647";
 
 /// `hash`, `set` and `sorted` mostly stand for a key of that type. Only `named` gets ranges of names: its scores are equal.
 const FORMS: &[&str] = &[
