@@ -7,7 +7,7 @@
 //! | `read` | finds a part in the store or in a file |
 //! | `stage` | decides where a checkpoint's parts go |
 //! | `switch` | lists new files and removes old extents, in the wrapped store's switch |
-//! | `moving`, `compacting`, `repairing` | fill files in the background, which the next switch lists |
+//! | `moving`, `compacting`, `repair` | fill files in the background, which the next switch lists |
 //! | `scrub` | reads all files slowly |
 //! | `upkeep` | takes turns among these, and deletes files |
 //! | `verify` | reads all files of a stopped node at once |

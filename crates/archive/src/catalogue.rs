@@ -33,7 +33,7 @@ pub(crate) struct Extents<'a> {
 }
 
 impl<'a> Catalogue<'a> {
-    /// The extents whose last part has a key with this prefix and after this one.
+    /// The extents whose last part has a key that starts with `prefix` and sorts after `after`.
     pub(crate) fn extents(self, prefix: &[u8], after: &[u8]) -> Extents<'a> {
         let after = after.max(before_prefix(prefix));
         Extents {
@@ -71,8 +71,8 @@ impl<'a> Catalogue<'a> {
         Ok(found)
     }
 
-    /// The first keys of archived parts with a prefix and after a key. Stops early once a key is
-    /// beyond `enough`.
+    /// Up to `limit` keys of archived parts that start with `prefix` and sort after `after`, in order.
+    /// Stops early at the first key above `enough`.
     pub(crate) fn keys(
         self,
         prefix: &[u8],

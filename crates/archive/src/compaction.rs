@@ -35,8 +35,8 @@ pub(crate) fn is_due(usage: &Usage, options: &Options, is_disk_short: bool, now_
         || (has_garbage && is_older(removed_ms, options.garbage_age, now_ms))
 }
 
-/// Which of some short extents to merge, given their sizes. They follow each other in one series,
-/// so the older ones, which were merged before, come first.
+/// Chooses which short extents to merge, and returns their positions in `sizes`. The extents follow
+/// each other in one series, so the older ones, which were merged before, come first.
 pub(crate) fn to_merge(sizes: &[u64]) -> Range<usize> {
     let mut total: u64 = sizes.iter().sum();
     let mut first = 0;

@@ -15,7 +15,8 @@ const SAVED_PART_MIN: usize = 32;
 /// lost when the content changes.
 const SKIPPED_MAX: u32 = 31;
 
-/// After each attempt in vain, it skips twice as many frames as before.
+/// Compresses frames with zstd. After each frame that fails to shrink, it stores about twice as many
+/// frames uncompressed as before, up to `SKIPPED_MAX`, and then tries again.
 pub(crate) struct Compressor {
     trying: zstd::bulk::Compressor<'static>,
     /// At its lowest level zstd only copies.

@@ -16,7 +16,7 @@ pub struct Damage {
     pub shard: ShardId,
     pub file: PathBuf,
     pub parts_count: u64,
-    /// What was found first.
+    /// The cause of the first damage that was found in the file.
     pub cause: String,
 }
 
@@ -38,7 +38,7 @@ struct FileDamage {
 }
 
 impl DamageList {
-    /// Returns whether this is the first damage of the shard in the file.
+    /// Records damaged parts. Returns whether this is the shard's first damage in the file.
     pub(crate) fn add(
         &self,
         shard: ShardId,

@@ -1,4 +1,4 @@
-//! What one switch does to the extents of a series. Pure.
+//! Computes how a switch to a new checkpoint changes the extents of a series. No I/O.
 
 use std::ops::RangeInclusive;
 

@@ -18,7 +18,8 @@ const OPEN_FILES_MAX: usize = 32;
 /// Ends the name of an empty file that marks another as suspect.
 const SUSPECT: &str = ".suspect";
 
-/// Has the next start of its node check a file of the archive at once. Earlier versions ignore this.
+/// Marks an archive file as suspect, so that the node checks it at once at its next start. Earlier
+/// versions ignore the mark.
 ///
 /// # Errors
 /// The directory can't be written.
@@ -58,7 +59,7 @@ impl Files {
         self.dir.join(file.to_string())
     }
 
-    /// The files in the directory. Those with other names are none of the archive's business.
+    /// The archive files in the directory. Files with other names are ignored.
     pub(crate) fn list(&self) -> io::Result<BTreeSet<FileId>> {
         match self.disk.list(&self.dir) {
             Ok(names) => Ok(names.iter().filter_map(|name| FileId::of_name(name)).collect()),
@@ -73,7 +74,7 @@ impl Files {
         names.iter().filter_map(|name| FileId::of_name(name.strip_suffix(SUSPECT)?)).collect()
     }
 
-    /// Needs no sync: a mark that comes back costs one more check.
+    /// Removes a file's suspect mark. Needs no sync: a mark that reappears only costs one more check.
     pub(crate) fn clear_suspect(&self, file: FileId) -> io::Result<()> {
         self.disk.remove(&mark_of(&self.path(file)))
     }
@@ -113,7 +114,8 @@ impl Files {
         Ok(buffer)
     }
 
-    /// Has the next read of these bytes go to the device. A failure shows at that read.
+    /// Evicts these bytes from the page cache, so that the next read goes to the device. Errors are
+    /// ignored here; they show at that read.
     pub(crate) fn uncache(&self, place: Place, bytes: u64) {
         self.close(place.file);
         if let Ok(file) = self.opened(place.file) {
@@ -140,12 +142,13 @@ impl Files {
         self.reads_count.load(Ordering::Relaxed)
     }
 
-    /// Closes a file, so that the next read finds what its name stands for now.
+    /// Closes a file's cached handle, so that the next read opens whichever file has that name by then.
     pub(crate) fn close(&self, file: FileId) {
         self.open.remove(&file);
     }
 
-    /// Needs no sync: a file that comes back after a power cut is a stray.
+    /// Deletes a file. Needs no sync: a file that reappears after a power cut is a stray, which no
+    /// checkpoint lists.
     pub(crate) fn delete(&self, file: FileId) -> io::Result<()> {
         self.close(file);
         let path = self.path(file);
@@ -155,13 +158,13 @@ impl Files {
         }
     }
 
-    /// What may still be written to the volume.
+    /// Free bytes on the archive's volume; `u64::MAX` if they can't be determined.
     pub(crate) fn free_bytes(&self) -> u64 {
         self.dir.ancestors().find_map(|dir| self.disk.free_bytes(dir).ok()).unwrap_or(u64::MAX)
     }
 }
 
-/// The same kind of error, with the name of its file.
+/// A copy of `error`, of the same kind, whose message begins with `path`.
 pub(crate) fn about(path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }

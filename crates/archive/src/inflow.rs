@@ -1,12 +1,12 @@
-//! Tells whether parts arrive so fast that the store would soon exceed its budget. They then need
-//! not pass through it. No clock and no I/O.
+//! Detects when parts arrive so fast that the store would soon exceed its budget. Such parts can be
+//! written directly to archive files. No clock and no I/O.
 
 use std::time::Duration;
 
 /// A burst of this part of the budget is not yet taken for a rate that lasts.
 const BURST_PART: u64 = 32;
 
-/// A leaky bucket, which loses one budget in the time that counts as soon.
+/// A leaky bucket of incoming bytes. It drains by the store's budget in each period of `within`.
 #[derive(Debug, Default)]
 pub(crate) struct Inflow {
     level_bytes: u64,
@@ -14,8 +14,8 @@ pub(crate) struct Inflow {
 }
 
 impl Inflow {
-    /// Counts bytes that arrive `now`. Returns whether the recent rate fills the budget `within`
-    /// that time.
+    /// Counts `bytes` that arrive at `now`. Returns whether the recent rate would fill `budget_bytes`
+    /// in the time `within`.
     pub(crate) fn add(
         &mut self,
         bytes: u64,

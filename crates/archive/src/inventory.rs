@@ -1,4 +1,4 @@
-//! Knows who needs which file, and thus which ones may be deleted. No I/O.
+//! Tracks which archive files are still needed, and thus which may be deleted. No I/O.
 //!
 //! A file is needed while a shard's durable checkpoint lists it, or while somebody has a [`Claim`]
 //! on it. A file that a checkpoint has stopped listing stays claimed until the shard's older
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use crate::layout::FileId;
 use crate::layout::records::{FileFacts, Listing};
 
-/// The files of a node. Clones share them.
+/// Tracks which of a node's archive files are still needed. Clones share their state.
 #[derive(Clone, Default)]
 pub(crate) struct Inventory(Arc<Mutex<Needs>>);
 
@@ -49,7 +49,7 @@ struct ShardNeeds {
 pub(crate) struct Totals {
     pub(crate) files_count: u64,
     pub(crate) bytes_on_disk: u64,
-    /// The parts that checkpoints list, before compression.
+    /// Bytes, before compression, of the archived parts that checkpoints list.
     pub(crate) live_bytes: u64,
 }
 
@@ -58,17 +58,17 @@ pub(crate) struct Totals {
 pub(crate) struct Usage {
     pub(crate) facts: FileFacts,
     pub(crate) live_bytes: u64,
-    /// The earliest removal that a shard has recorded.
+    /// The earliest time, in milliseconds, at which a shard has recorded removing parts from the file.
     pub(crate) removed_ms: Option<u64>,
 }
 
-/// Keeps a file until it is dropped.
+/// A guard that keeps one file from being deleted while the guard lives.
 pub(crate) struct Claim {
     inventory: Inventory,
     file: FileId,
 }
 
-/// Keeps the files that a shard lists now, or will list, until it is dropped.
+/// A guard that, while it lives, keeps the files that a shard lists now or later from being deleted.
 pub(crate) struct Hold {
     inventory: Inventory,
     shard: ShardId,
@@ -81,7 +81,8 @@ impl Inventory {
         Claim { inventory: self.clone(), file }
     }
 
-    /// Must precede the pin of the store whose files it is to keep.
+    /// Keeps the shard's files from being deleted. Call this before pinning the store's checkpoint
+    /// whose files are to be kept.
     pub(crate) fn hold(&self, shard: ShardId) -> Hold {
         let mut needs = self.0.lock();
         let of_shard = needs.shards.entry(shard).or_default();
@@ -222,7 +223,8 @@ impl Drop for Claim {
 }
 
 impl Hold {
-    /// Holds of one shard and epoch have begun between the same two switches.
+    /// The number of checkpoint switches that the shard had made in this process when the hold began.
+    /// Two holds of a shard with the same epoch began between the same two switches.
     pub(crate) fn epoch(&self) -> u64 {
         self.epoch
     }

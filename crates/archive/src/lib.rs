@@ -1,4 +1,4 @@
-//! History outside sled: immutable, compressed files, behind the interface of the store.
+//! Keeps old stream data outside sled, in immutable, compressed files, behind the store's interface.
 //!
 //! [`Archive`] wraps a store. It keeps parts of a *series*, such as the blocks of a stream, in files
 //! once the store exceeds its budget or soon would, and lists them in the store's own checkpoints. Its

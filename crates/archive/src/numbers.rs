@@ -23,7 +23,7 @@ impl Numbers {
         self.ranges().map(|range| length(&range)).fold(0, u64::saturating_add)
     }
 
-    /// From the first number to the last.
+    /// The range from the set's lowest number to its highest; `None` if the set is empty.
     pub(crate) fn span(&self) -> Option<RangeInclusive<u64>> {
         Some(self.ranges.first()?.0..=self.ranges.last()?.1)
     }
@@ -41,7 +41,8 @@ impl Numbers {
         &self.ranges[self.ranges.partition_point(|(_, last)| *last < number)..]
     }
 
-    /// The last of the consecutive numbers that begin with this one; `None` if it is not in the set.
+    /// The end of the run of consecutive numbers that contains `number`; `None` if it is not in the
+    /// set.
     pub(crate) fn end_of_range(&self, number: u64) -> Option<u64> {
         let (first, last) = self.ranges_from(number).first()?;
         (*first <= number).then_some(*last)
@@ -51,7 +52,7 @@ impl Numbers {
         self.end_of_range(number).is_some()
     }
 
-    /// How many numbers of the set precede one of them.
+    /// How many numbers of the set are below `number`, which must be in the set for a result.
     pub(crate) fn position(&self, number: u64) -> Option<u64> {
         let mut before = 0;
         for range in self.ranges() {

@@ -6,7 +6,8 @@ const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Sizes are those of the parts before compression. Only tests need other ones than the defaults.
+/// Options of an archive. Sizes count the bytes of parts before compression. Only tests need values
+/// other than the defaults.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Bytes in the store beyond which parts go to files. With `None` they stay in the store; files
@@ -25,7 +26,7 @@ pub struct Options {
     /// A checkpoint writes consecutive parts of this size directly to a file. Fewer would fill the
     /// store with extents.
     pub long_stripe_bytes: u64,
-    /// Smaller extents of a series are merged.
+    /// Extents of a series that are smaller than this are merged by compaction.
     pub short_extent_bytes: u64,
     /// Memory for the tables of stripes.
     pub cache_bytes: usize,
@@ -39,12 +40,12 @@ pub struct Options {
     pub scrub_every: Duration,
     /// No scrub starts this soon after a start, when the disk is busy with catching up.
     pub scrub_delay: Duration,
-    /// In bytes of files.
+    /// The rate at which a scrub reads, in bytes on disk per second.
     pub scrub_bytes_per_second: u64,
 }
 
 impl Options {
-    /// A job starts a file only while the volume has this much room: that for three files. The
+    /// The free disk space that a background job needs to start a file: room for three files. The
     /// journal must not find the disk full because of work that can wait.
     pub fn free_bytes_min(&self) -> u64 {
         3 * self.file_bytes
@@ -73,7 +74,7 @@ impl Default for Options {
 }
 
 impl Options {
-    /// Sizes and times at which a few kilobytes and seconds use every path.
+    /// Options with tiny sizes and intervals, so that a few kilobytes and seconds exercise every path.
     pub fn tiny(budget_bytes: u64) -> Self {
         Self {
             budget_bytes: Some(budget_bytes),

@@ -39,9 +39,9 @@ pub(crate) enum Cause {
 
 #[derive(Debug)]
 pub(crate) enum ReadError {
-    /// The numbers of the extent's parts that are lost on this node.
+    /// Parts of the extent are lost on this node: their numbers, and the cause.
     Damaged(Numbers, Cause),
-    /// The file may be whole.
+    /// The operating system refused the read. The file itself may be intact.
     Refused(io::Error),
 }
 

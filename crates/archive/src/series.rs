@@ -14,23 +14,24 @@ const KEY_BYTES: usize = SERIES_BYTES + size_of::<u64>();
 /// decide this; the others are a big-endian number.
 pub type IsInSeries = fn(&[u8]) -> bool;
 
-/// Parts whose keys differ only in a number at their end.
+/// The name of a series: the common key prefix of parts whose keys differ only in a final number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Series(pub(crate) [u8; SERIES_BYTES]);
 
 impl Series {
-    /// The series and the number of a key that has their length.
+    /// Splits a key into series and number; `None` if it doesn't have the length of a series' keys.
     pub(crate) fn split(key: &[u8]) -> Option<(Self, u64)> {
         let (series, number) = key.split_first_chunk()?;
         Some((Self(*series), u64::from_be_bytes(number.try_into().ok()?)))
     }
 
-    /// The series and the number of a key, if it has them.
+    /// Splits a key into series and number; `None` if the key belongs to no series.
     pub(crate) fn of_key(key: &[u8], is_in_series: IsInSeries) -> Option<(Self, u64)> {
         Self::split(key).filter(|_| is_in_series(key))
     }
 
-    /// The parts with a prefix that ends inside the number.
+    /// The series and the range of numbers whose keys start with `prefix`. `None` unless the prefix
+    /// consists of the name of a series and at least one byte of a number.
     pub(crate) fn of_prefix(
         prefix: &[u8],
         is_in_series: IsInSeries,
@@ -52,7 +53,7 @@ impl Series {
         [&self.0[..], &number.to_be_bytes()].concat().into()
     }
 
-    /// A key after which the parts from this number on follow.
+    /// An exclusive start key for listing the parts of this series from `number` on.
     pub(crate) fn before(self, number: u64) -> Bytes {
         match number.checked_sub(1) {
             Some(previous) => self.key(previous),
@@ -61,7 +62,7 @@ impl Series {
     }
 }
 
-/// A key after which the parts of series with this prefix follow.
+/// An exclusive start key for listing the parts of series whose keys start with `prefix`.
 pub(crate) fn before_prefix(prefix: &[u8]) -> &[u8] {
     &prefix[..prefix.len().min(KEY_BYTES - 1)]
 }
@@ -105,7 +106,7 @@ impl Selection {
         self.get(series).map_or_else(|| numbers.clone(), |own| numbers.without(own))
     }
 
-    /// The keys after one, which is empty or the key of a part of a series.
+    /// The set's keys that sort after `after`, which must be empty or the key of a part of a series.
     pub(crate) fn keys_after(&self, after: &[u8]) -> impl Iterator<Item = Bytes> {
         let passed = Series::split(after);
         let first_series = passed.map_or(Series([0; SERIES_BYTES]), |(series, _)| series);

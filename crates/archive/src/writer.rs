@@ -22,7 +22,7 @@ const WRITE_BYTES: usize = 1 << 20;
 /// Bytes between two syncs. A sync of a whole file would keep the disk from the journal for long.
 const SYNC_BYTES: u64 = 8 << 20;
 
-/// A file that is being written. Dropping it has the file deleted.
+/// An archive file that is being written. If the writer is dropped, the file is deleted later.
 pub(crate) struct FileWriter {
     claim: Claim,
     file: Arc<dyn DiskFile>,
@@ -80,7 +80,8 @@ impl FileWriter {
         self.parts_bytes + self.open.as_ref().map_or(0, |open| open.bytes)
     }
 
-    /// Whether a part would follow the last one in its series.
+    /// Whether this part can continue the open stripe: it has the same series and a higher number than
+    /// the stripe's last part.
     pub(crate) fn is_continued_by(&self, series: Series, number: u64) -> bool {
         self.open.as_ref().is_some_and(|open| {
             let numbers = open.table.numbers.span();

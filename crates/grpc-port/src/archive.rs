@@ -1,4 +1,5 @@
-//! The methods that check a node's archive, and write off what no replica has any more.
+//! The methods that check a node's archive for damaged files, and that write off entries as lost when no
+//! replica has them any more.
 
 use base::ShardId;
 use port_common::failure::CallFailure;

@@ -1,8 +1,8 @@
-//! `GoAway`: tells the client of a connection to connect anew while this node has lost the
-//! majority. Behind a load balancer, the client would otherwise stay with this node until that ends.
+//! `GoAway`: tells the client of a connection to reconnect while this node has lost the majority. Behind
+//! a load balancer, the client would otherwise stay with this node until the majority is back.
 //!
 //! tonic can't end a single connection gracefully, so the connection writes the GOAWAY frame itself. h2
-//! flushes only after it has written whole frames, so another one fits in there.
+//! flushes only after it has written whole frames, so the frame can safely be inserted at a flush.
 
 use std::io;
 use std::pin::Pin;

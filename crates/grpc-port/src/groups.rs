@@ -42,7 +42,8 @@ macro_rules! open {
     }};
 }
 
-/// The service. The gRPC server calls it, and the simulation does so directly.
+/// The implementation of `weir.v1.Groups`. The gRPC server calls it, and the simulation calls it
+/// directly.
 #[derive(Clone)]
 pub struct GroupsService {
     backend: Backend,

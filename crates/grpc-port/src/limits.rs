@@ -67,16 +67,16 @@ pub const RUST_CLIENT_MESSAGE_BYTES: usize = 64 << 20;
 /// below [`CLIENT_MESSAGE_BYTES`].
 pub const DETAILS_BYTES_MAX: usize = 512 << 10;
 
-/// A delivery in a response is at most this many times as large as the shard counts its entry. The
-/// smallest entry is the worst case, because of its token.
+/// A delivery in a response is at most this many times the size that the shard counts for its entry. The
+/// smallest entry is the worst case, because each delivery also carries a token.
 pub const DELIVERY_GROWTH_MAX: u64 = 4;
 
 /// The most unanswered requests with settlements of a `Consume`. At the limit the node stops reading
 /// the call. The gateway limits their bytes.
 pub const SETTLING_MAX: usize = 64;
 
-/// How long a node without the majority lets a client use a new connection. So clients that find no
-/// better node connect at most this often.
+/// How old a connection must be before a node that has lost the majority tells its client to reconnect.
+/// So clients that find no better node connect at most this often.
 pub const CUT_OFF_CONNECTION_AGE: Duration = Duration::from_secs(1);
 
 /// How often a node checks that it still reaches a majority of the nodes. Small
@@ -119,16 +119,17 @@ pub(super) fn apply(server: Server) -> Server {
 /// Backups that a node serves at once. Each reads the disk as fast as its client receives.
 pub const BACKUPS_MAX: usize = 4;
 
-/// How long a backup waits for a client that receives nothing. Its checkpoint stays on disk so
-/// long.
+/// How long a backup waits for a client that receives nothing. The backup's checkpoint stays on disk
+/// during that time.
 pub const BACKUP_STALL: Duration = Duration::from_secs(600);
 
-/// The fingerprints in a request for an incremental backup. They fit into [`RESTORE_ROOM_BYTES`], and
-/// cover about 500 GB of a shard.
+/// The most fingerprints in a request for an incremental backup. They fit into [`RESTORE_ROOM_BYTES`],
+/// and cover about 500 GB of a shard.
 pub const KNOWN_SPANS_MAX: usize = 1_000_000;
 
-/// Pieces in a request to restore. Each is a command.
+/// The most pieces in one restore request. Each piece becomes a command.
 pub const RESTORE_PIECES_MAX: usize = 1000;
 
-/// What a request to restore may have beside the largest entry: its block, or all users.
+/// The bytes that a restore request may have in addition to the largest entry: room for the entry's
+/// block, or for all users.
 pub const RESTORE_ROOM_BYTES: usize = 16 << 20;

@@ -1,4 +1,4 @@
-//! The methods that split a shard, and the slots and the split in a status.
+//! The methods that split a shard, and the parts of a status response that describe slots and a split.
 
 use base::ShardId;
 use port_common::failure::CallFailure;

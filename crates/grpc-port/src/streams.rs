@@ -26,7 +26,8 @@ use super::{append_many, convert, defaults, list, range};
 /// The response stream of a call.
 pub(super) type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// The service. The gRPC server calls it, and the simulation does so directly.
+/// The implementation of `weir.v1.Streams`. The gRPC server calls it, and the simulation calls it
+/// directly.
 #[derive(Clone)]
 pub struct StreamsService {
     pub(super) backend: Backend,

@@ -100,7 +100,8 @@ impl Committer {
         Ok(())
     }
 
-    /// Sets what to do when the disk is full, before that counts as a failure: release the ballast.
+    /// Sets the function that frees disk space, by deleting the ballast file. The committer calls it
+    /// when the disk is full, before it treats that as a failure.
     pub fn when_full(&mut self, make_room: MakeRoom) {
         self.make_room = Some(make_room);
     }

@@ -57,7 +57,7 @@ pub enum OpenError {
     /// A newer program wrote the file. Exit code 2.
     #[error("{} has format version {version}, newer than this program: use the newer one", file.display())]
     Newer { file: PathBuf, version: u32 },
-    /// Exit code 3.
+    /// The operating system reported an I/O error. Exit code 3.
     #[error(transparent)]
     Disk(#[from] DiskError),
 }
@@ -73,8 +73,8 @@ impl OpenError {
     }
 }
 
-/// Why nothing more becomes durable. Submissions that weren't acknowledged may or may not be. The
-/// process ends with exit code 3 and never retries.
+/// Why the journal can make no more writes durable. Submissions that weren't acknowledged may or may
+/// not be on disk. The process ends with exit code 3 and never retries.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum WriteError {
     /// A write or a sync failed, so the journal can't be trusted any longer.
@@ -90,10 +90,10 @@ pub enum ReadError {
     /// The log entries were purged or truncated during the read.
     #[error("entry {index} of shard {shard} is gone")]
     Gone { shard: ShardId, index: u64 },
-    /// The process must end.
+    /// The entry's bytes on disk are damaged. The process must end.
     #[error("entry {index} of shard {shard}: {damage}")]
     Damaged { shard: ShardId, index: u64, damage: Damage },
-    /// The process must end.
+    /// The operating system reported an error while the entry was read. The process must end.
     #[error("entry {index} of shard {shard}: {error}")]
     Disk { shard: ShardId, index: u64, error: DiskError },
 }

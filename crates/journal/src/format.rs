@@ -114,7 +114,7 @@ pub(crate) struct BatchHead {
     /// Bytes of records.
     pub(crate) length: u32,
     pub(crate) records: u32,
-    /// Synced before this batch was written.
+    /// The position up to which the journal was synced before this batch was written.
     pub(crate) synced: Position,
     pub(crate) records_crc: u32,
 }

@@ -40,7 +40,7 @@ pub const STORE_DIR: &str = "store";
 /// The archive's directory. A node has none until its store exceeds its budget.
 pub const ARCHIVE_DIR: &str = "archive";
 
-/// Contents of a data directory.
+/// What the check before a node's start has found in its data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found {
     /// Nothing. The node is new, or its data was deleted; only its peers can tell.

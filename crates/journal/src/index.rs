@@ -120,8 +120,8 @@ impl ShardLog {
         self.recent.get(self.recent.len().checked_sub(from_end)?)
     }
 
-    /// Whether an entry with this index may be appended. The highest number is never accepted,
-    /// because the log's end is one more.
+    /// Whether an entry with this index may be appended. `u64::MAX` is never accepted, because the
+    /// log's end, the index after the last entry, would overflow.
     pub(crate) fn accepts(&self, index: u64) -> bool {
         if index == u64::MAX {
             false

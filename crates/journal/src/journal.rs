@@ -46,7 +46,8 @@ pub fn open(
     Ok((Journal(Arc::new(Handle(shared))), committer))
 }
 
-/// The journal, for its users. [`Committer::run`] returns once the last clone is dropped.
+/// The handle through which shards write and read the journal. [`Committer::run`] returns once the last
+/// clone is dropped.
 #[derive(Clone)]
 pub struct Journal(Arc<Handle>);
 

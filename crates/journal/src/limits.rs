@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-/// A smaller segment couldn't hold its header and a batch of ordinary size.
+/// The smallest allowed segment. A smaller one couldn't hold its header and a batch of ordinary size.
 pub const SEGMENT_BYTES_MIN: u64 = 4 * 1024;
 
 /// Zeros are written ahead in slices of this size: small enough that a batch never waits long for

@@ -158,9 +158,9 @@ impl WriteQueue {
         first
     }
 
-    /// Returns a buffer for reuse before its callbacks run: what they submit next is then written
-    /// to memory that is still in the processor's caches. Returns a buffer for the next call of
-    /// `take`.
+    /// Hands a written batch's buffer back to the queue before the batch's callbacks run: the records
+    /// that they submit then go to memory that is still in the processor's caches. Returns a spare
+    /// buffer for the next call of `take`.
     pub(crate) fn recycle(&self, batch: Batch) -> Batch {
         let mut state = self.state();
         if state.open.is_empty() { std::mem::replace(&mut state.open, batch) } else { batch }

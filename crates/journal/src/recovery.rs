@@ -1,6 +1,6 @@
-//! Makes a surveyed journal writable, always with a new segment. Batches after the synced position
-//! may only be in the page cache, so they are copied to the new segment and synced before anyone
-//! relies on them.
+//! Makes a journal writable after it has been read and checked, always with a new segment. Batches
+//! after the synced position may only be in the page cache, so they are copied to the new segment and
+//! synced before anyone relies on them.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -42,7 +42,7 @@ pub struct Repaired {
     pub behind: Vec<ShardId>,
 }
 
-/// Why a journal can't be repaired. It is unchanged then.
+/// Why a journal can't be repaired. The journal is left unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum RepairError {
     #[error(

@@ -89,7 +89,8 @@ impl Segments {
         self.positions.get(at).copied()
     }
 
-    /// The oldest of the newest segments that together have at most `bytes`.
+    /// The number of the oldest segment that, together with all newer ones, takes at most `bytes`;
+    /// `u64::MAX` if the newest segment alone is larger.
     pub(crate) fn newest_within(&self, bytes: u64) -> u64 {
         let mut sum = 0;
         let mut oldest = u64::MAX;

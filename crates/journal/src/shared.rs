@@ -13,7 +13,7 @@ use crate::queue::WriteQueue;
 use crate::segment::Segments;
 use crate::types::{LogId, Position};
 
-/// Called when something happens. Must neither block nor call the journal.
+/// A callback that wakes the committer. It must neither block nor call the journal.
 pub type Hook = Arc<dyn Fn() + Send + Sync>;
 
 /// Each shard's last checkpoint, as reported by the journal's owner.

@@ -15,13 +15,13 @@ use crate::replay::Replay;
 use crate::scan::{SegmentFiles, batch_at, highest_synced, last_whole, numbers, open_error};
 use crate::types::Position;
 
-/// The result of a survey.
+/// What reading and checking a whole journal has found.
 pub(crate) struct Survey {
     /// The logs up to `synced`.
     pub(crate) replay: Replay,
     /// Headers of the segments in use, oldest first.
     pub(crate) heads: Vec<SegmentHead>,
-    /// Known to be synced up to here; in the newest segment.
+    /// The position up to which the journal is known to be synced. It lies in the newest segment.
     pub(crate) synced: Position,
     /// Valid batches after `synced`, which may never have been synced.
     pub(crate) tail: Vec<TailBatch>,
@@ -38,7 +38,8 @@ pub(crate) struct TailBatch {
     pub(crate) body: Vec<u8>,
 }
 
-/// Surveys the journal in `dir`; `None` if there is none and the witness expects none.
+/// Reads and checks the whole journal in `dir`; `None` if there is no journal and the witness file
+/// expects none.
 pub(crate) fn survey(
     disk: &dyn Disk,
     dir: &Path,

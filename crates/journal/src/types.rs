@@ -68,7 +68,7 @@ pub struct Usage {
     pub pins: Vec<Pin>,
 }
 
-/// A shard's need for old segments.
+/// The segments that one shard's log keeps from being recycled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pin {
     pub shard: ShardId,

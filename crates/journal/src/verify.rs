@@ -17,7 +17,7 @@ pub struct Report {
     pub segments: u64,
     pub batches: u64,
     pub records: u64,
-    /// Known to be synced up to here.
+    /// The position up to which the journal is known to be synced.
     pub synced: Position,
     /// Valid batches after `synced`, which may never have been synced. An open copies them to a new
     /// segment.

@@ -80,7 +80,8 @@ impl WitnessWriter {
         }
     }
 
-    /// Whether the file lacks anything.
+    /// Whether the witness file is out of date: it records a position other than `synced`, or not the
+    /// shards' latest checkpoints.
     pub(crate) fn is_stale(&self, synced: Position) -> bool {
         self.written.synced != Some(synced)
             || self.written.checkpoints != *self.checkpoints.lock().expect(NO_PANIC)

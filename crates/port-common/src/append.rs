@@ -21,7 +21,7 @@ use crate::entry_json::{self, WithoutPosition};
 #[derive(Debug)]
 pub struct Entries {
     pub all: Vec<Texts>,
-    /// If not, there is exactly one.
+    /// Whether the JSON was a list of entries. If it was not, `all` has exactly one entry.
     pub is_list: bool,
 }
 
@@ -72,7 +72,7 @@ fn malformed(why: impl Into<String>) -> CallFailure {
     CallFailure::invalid("MALFORMED", why)
 }
 
-/// The producer that stands for one request, so that a repetition of it appends nothing.
+/// The producer name under which one request is deduplicated, so that a retry of it appends nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestName {
     pub name: Bytes,

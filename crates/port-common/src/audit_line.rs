@@ -1,4 +1,4 @@
-//! The words for a step in the audit log. No I/O.
+//! The text that describes one step of an operation in the audit log. No I/O.
 
 use base::EntryId;
 use bytes::Bytes;

@@ -132,8 +132,9 @@ impl Backend {
         }
     }
 
-    /// As [`Backend::wait`], with a standing read of a shard, and until `ended` at most. Returns the
-    /// reply to that read, which is [`Reply::Nil`] if it has taken nothing.
+    /// As [`Backend::wait`], for a standing read: a group read that the shard's leader repeats. The wait
+    /// also ends when `ended` completes. Returns the reply to that read, which is [`Reply::Nil`] if the
+    /// read has taken no entries.
     pub async fn wait_standing(
         &self,
         shard: ShardId,

@@ -1,4 +1,4 @@
-//! Refuses what is invalid whatever the state of its stream is. No I/O.
+//! Checks that refuse a request that is invalid regardless of its stream's state. No I/O.
 
 use bytes::Bytes;
 use streams::Texts;
@@ -48,7 +48,7 @@ pub fn atomic(entries: &[Texts], entry_bytes_max: usize) -> Result<(), CallFailu
     at_most("the size of all entries in bytes", bytes as u64, bytes_max as u64)
 }
 
-/// A pause of `ms`; 0 lasts until the group is resumed.
+/// Validates a group's pause of `ms` milliseconds. 0 pauses the group until it is resumed.
 pub fn pause(ms: u64) -> Result<Pause, CallFailure> {
     at_most("the pause in milliseconds", ms, POLICY_MS_MAX)?;
     Ok(if ms == 0 { Pause::UntilResumed } else { Pause::ForMs(ms) })

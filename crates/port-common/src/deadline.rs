@@ -44,7 +44,8 @@ impl Deadline {
         self.withdraw_at
     }
 
-    /// Whether the time for giving up has come. Then a timeout is the caller's, not the node's.
+    /// Whether the caller's deadline is so near that the node has begun to give up. A timeout is then
+    /// due to the caller's deadline, not to the node's own timeout.
     pub fn is_near(&self) -> bool {
         Instant::now() >= self.withdraw_at
     }

@@ -153,12 +153,13 @@ impl CallFailure {
         self.outcome
     }
 
-    /// The failure of one step of a request whose other steps may have changed something.
+    /// Marks the outcome as unknown, for the failure of one step of a request whose other steps may have
+    /// changed something.
     pub fn after_changes(self) -> Self {
         Self { outcome: Outcome::Unknown, ..self }
     }
 
-    /// Continues the message after a colon.
+    /// Appends a colon and `more` to the message.
     pub(crate) fn explained(self, more: &str) -> Self {
         Self { message: format!("{}: {more}", self.message), ..self }
     }
@@ -252,7 +253,8 @@ pub(crate) fn if_found<T>(outcome: Result<T, CallFailure>) -> Result<Option<T>, 
     }
 }
 
-/// The part of a name that a message has. gRPC sends it in a header, whose size clients limit.
+/// The beginning of a name, short enough for an error message. gRPC sends the message in a header, whose
+/// size clients limit.
 pub(crate) fn name_shown(name: &[u8]) -> Cow<'_, str> {
     const BYTES_MAX: usize = 128;
     String::from_utf8_lossy(&name[..name.len().min(BYTES_MAX)])

@@ -1,9 +1,9 @@
 //! What the ports of a node share.
 //!
-//! For gRPC, the HTTP API and the console that is the cluster without any protocol: a [`backend`] takes
-//! their requests, with permissions, audit lines and failures. RESP has Redis's own errors. It shares the
-//! [`rights`] and the [`limits`], and like the others the users in [`access`],
-//! the [`metrics`] and the [`threads`].
+//! gRPC, the HTTP API and the console share a protocol-independent view of the cluster: a [`backend`]
+//! takes their requests, and handles permissions, audit lines and failures. The RESP port has Redis's
+//! own errors instead. It shares the [`rights`] and the [`limits`], and like the other ports the users
+//! in [`access`], the [`metrics`] and the [`threads`].
 
 pub mod access;
 pub mod append;

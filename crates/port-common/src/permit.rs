@@ -45,7 +45,8 @@ impl Permit {
         Self(self.0.as_ref().map(|(caller, _)| (Arc::clone(caller), operation)))
     }
 
-    /// Checks a step ahead of its time. A denial is audited as that of the step itself.
+    /// Checks a step's permissions before the step is due. A denial is written to the audit log as if
+    /// the step itself had been denied.
     pub fn foresee(
         caller: Arc<Caller>,
         operation: Operation,
@@ -80,7 +81,8 @@ impl Permit {
             .try_for_each(|(operation, objects)| self.check(operation, objects))
     }
 
-    /// Checks a right that is no step's.
+    /// Checks that the caller may use `operation` on `objects`, for a permission that belongs to no
+    /// step.
     pub fn check<'a>(
         &self,
         operation: Operation,
@@ -96,7 +98,7 @@ impl Permit {
         Ok(caller.check(operation.command(), objects)?)
     }
 
-    /// Checks keys that are used as the operation uses them.
+    /// Checks that the caller may access these keys in the way that the permit's operation does.
     pub fn check_keys<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) -> Result<(), CallFailure> {
         let Some((_, operation)) = &self.0 else { return Ok(()) };
         self.check(*operation, keys.map(|key| operation.key(key)))

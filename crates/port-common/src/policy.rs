@@ -6,7 +6,8 @@ use streams::policy::{OutOfRange, Policy, PolicyOption, PolicyPatch, Value};
 use crate::checks::at_most;
 use crate::failure::CallFailure;
 
-/// The patch that names these options. As in protobuf, 0 and empty stand for an option that is cleared.
+/// Builds and validates the policy patch that changes the `stated` options. As in protobuf, 0 and empty
+/// stand for an option that is cleared.
 pub fn patch(
     stated: impl IntoIterator<Item = (PolicyOption, Option<Value>)>,
 ) -> Result<PolicyPatch, CallFailure> {

@@ -1,4 +1,4 @@
-//! Queries with replies of their own types.
+//! `Backend`'s typed queries: each method runs a query, and unpacks the reply into its own result type.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +17,8 @@ use super::failure::{CallFailure, refusal_failure};
 use super::range::Cursor;
 
 impl Backend {
-    /// The first streams of all shards that have a prefix, from the key `from` on. The caller may not
-    /// be allowed to see them all.
+    /// The first `count` streams, across all shards, whose keys begin with `prefix`, from the key `from`
+    /// on. The caller may not be allowed to see them all.
     pub async fn streams(
         &self,
         prefix: Bytes,
@@ -124,8 +124,9 @@ impl Backend {
         }
     }
 
-    /// What holds a group back; nothing before the cluster has controls. The blocking keys are
-    /// contents of entries, so only [`ListHolds`](super::rights::Operation::ListHolds) asks for any.
+    /// What keeps a group from delivering entries; nothing if the cluster's format lacks
+    /// `Feature::Controls`. The blocking keys are contents of entries, so only
+    /// [`ListHolds`](super::rights::Operation::ListHolds) asks for any.
     pub async fn holds(
         &self,
         key: &Bytes,

@@ -32,18 +32,20 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    /// Both ends are included. Without a `start` there is nothing to read.
+    /// A cursor over the ids from `start` to `end`, both included. Without a `start` there is nothing to
+    /// read.
     pub fn new(key: Bytes, start: Option<EntryId>, end: EntryId) -> Self {
         let left = start.filter(|start| *start <= end).map(|start| (start, end));
         Self { key, left, limit: u64::MAX, reverse: false, query_count: PAGE_ENTRIES_FIRST }
     }
 
-    /// For all entries after an id, present and future.
+    /// A cursor over all entries after `id`, present and future.
     pub fn after(key: Bytes, id: EntryId) -> Self {
         Self::new(key, id.next(), EntryId::MAX)
     }
 
-    /// From an id, or from the newest entry, to the oldest.
+    /// A cursor that reads backwards to the oldest entry, starting at `from` or else at the newest
+    /// entry.
     pub fn back_from(key: Bytes, from: Option<EntryId>) -> Self {
         Self::new(key, Some(EntryId::MIN), from.unwrap_or(EntryId::MAX)).reversed(true)
     }

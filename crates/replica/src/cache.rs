@@ -182,7 +182,8 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
         self.budget_bytes / WINDOWS_PART
     }
 
-    /// An empty reservation for a reader that will fetch values.
+    /// An empty memory reservation, for a reader that will fetch values and hold them outside the
+    /// cache.
     pub(crate) fn reservation(&self) -> Reservation {
         self.reservations.begin()
     }

@@ -80,9 +80,9 @@ impl Default for Options {
 /// The result of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// It did some work; there may be more.
+    /// The step did some work; there may be more.
     Worked,
-    /// It did nothing: the journal must sync first.
+    /// The step did nothing: the journal must sync first.
     Waiting,
     /// There was nothing to do.
     Idle,
@@ -257,12 +257,12 @@ impl Checkpointer {
         Self { archiving: Some(Archiving::new(archive)), ..self }
     }
 
-    /// Also makes the file of the replicas' store small again.
+    /// Makes the checkpointer also shrink the store's file when much of that file is wasted space.
     pub fn with_shrinker(self, shrinker: Shrinker) -> Self {
         Self { shrinker: Some(shrinker), ..self }
     }
 
-    /// Controls [`Checkpointer::run`].
+    /// A handle with which other threads control [`Checkpointer::run`].
     pub fn handle(&self) -> CheckpointerHandle {
         self.handle.clone()
     }

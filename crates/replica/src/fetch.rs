@@ -68,13 +68,15 @@ impl<'a> Fetcher<'a> {
         })
     }
 
-    /// Fails at once at a part that the archive has lost.
+    /// Makes the fetcher fail at once on a part that the archive has lost, instead of waiting for a
+    /// peer's copy.
     pub fn impatient(self) -> Self {
         Self { waits_left: 0, ..self }
     }
 
-    /// Repeats an operation until it lacks nothing. It must not change what replicas share.
-    /// `queries` tell what to fetch beyond the one value that it has lacked.
+    /// Runs `operation`, fetches the values that it found missing, and repeats until none is missing.
+    /// The operation must not change replicated state. `queries` tell what to fetch in addition to the
+    /// one value that an attempt found missing.
     pub async fn run<T>(
         &mut self,
         queries: &[Query],
@@ -118,8 +120,8 @@ impl<'a> Fetcher<'a> {
         self.replica.with(|data| data.holding(&mut self.held, run))
     }
 
-    /// Fetches values, and holds the results. If the node's memory for that is short, it first
-    /// drops what it holds, and waits.
+    /// Fetches values, and holds the results. If the node is short of memory for fetched values, the
+    /// fetcher first drops the values that it holds, and waits for memory.
     pub async fn fetch(&mut self, missing: Missing) -> Result<(), Unanswered> {
         let missing_bytes = usize::try_from(missing.values().sum::<u64>()).unwrap_or(usize::MAX);
         let bytes = self.held.bytes().saturating_add(missing_bytes);

@@ -39,7 +39,8 @@ const READY_PARTS: usize = 256;
 /// than the last, since less arrives while it is written.
 const READY_CHECKPOINTS: u32 = 3;
 
-/// A copy that is under way. Dropping it fails the receiver that [`begin`] has returned.
+/// A running copy of the parts that a split's new shard needs. Dropping it fails the receiver that
+/// [`begin`] has returned.
 pub struct Fork {
     /// The old shard.
     replica: Weak<Replica<Data>>,
@@ -57,26 +58,28 @@ pub struct Fork {
     done: Option<oneshot::Sender<Forked>>,
 }
 
-/// How far a copy is.
+/// The progress of the copy for a split.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForkStatus {
     /// The number of the split.
     pub number: u64,
-    /// Archived parts are shared, and don't count.
+    /// The bytes copied so far. Archived parts don't count, because both shards share them.
     pub copied_bytes: u64,
-    /// Rises while the copy passes keys, even if it need not copy their parts.
+    /// A progress counter. It rises as the copy advances over keys, even if their parts need no
+    /// copying.
     pub(crate) steps_count: u64,
-    /// Everything is copied, and as little is unsaved as the load allows.
+    /// Whether all parts are copied, and the old shard has as few unsaved changes as its load allows.
     pub is_ready: bool,
-    /// The shard is cut, so clients wait for the copy.
+    /// Whether the old shard has applied the split's cut, so that clients are waiting for the copy.
     pub is_awaited: bool,
     pub waits_for_space: bool,
 }
 
-/// A complete copy. It becomes a replica's checkpoint with a switch to `checkpoint`.
+/// The finished copy for a split. It becomes the new replica's checkpoint when the store switches to
+/// `checkpoint`.
 pub struct Forked {
     pub checkpoint: CheckpointNumber,
-    /// What loading that checkpoint would give.
+    /// The new shard's state, equal to the result of loading `checkpoint` from the store.
     pub state: State,
 }
 
@@ -93,8 +96,9 @@ pub fn is_unfinished_fork(root: &Root) -> bool {
     RootMeta::decode(&root.meta).is_ok_and(|meta| meta.snapshot.last_log_id.is_none())
 }
 
-/// Begins to copy for a split. The store must have nothing of the shard `new`. The receiver fails if
-/// the split ends first, or if the replica is replaced or closed.
+/// Begins the copy for the split `number`, and returns a receiver for the result. The store must have
+/// nothing of the shard `new`. The receiver fails if the split ends first, or if the replica is
+/// replaced or closed.
 pub fn begin(replica: &Arc<Replica<Data>>, number: u64, new: ShardId) -> oneshot::Receiver<Forked> {
     let (done, forked) = oneshot::channel();
     let status = ForkStatus {
@@ -126,7 +130,7 @@ pub fn cancel(replica: &Replica) {
     replica.set_fork(&mut replica.writing.lock(), None);
 }
 
-/// Does a bounded piece of a replica's fork, and returns whether there was one.
+/// Does a bounded piece of a replica's copy for a split, and returns whether there was work to do.
 pub fn step(replica: &Replica, space: DiskSpace) -> Result<bool, Broken> {
     let mut writing = replica.writing.lock();
     let Some(mut fork) = writing.fork.take() else { return Ok(false) };

@@ -42,8 +42,8 @@ impl Holds {
         Hold { holds: self.clone(), id }
     }
 
-    /// A peer has the log entries up to and including `index` and receives more: its hold moves
-    /// there.
+    /// Moves a peer's hold forward to `index`: the peer has the log entries up to and including that
+    /// index, and is receiving more.
     pub fn advance(&self, peer: NodeId, index: u64) {
         let mut table = self.0.lock();
         let Some(installed) = table.installed.get_mut(&peer) else { return };
@@ -81,7 +81,7 @@ impl Holds {
 }
 
 impl Hold {
-    /// Lets every log entry be purged, while the transfer goes on.
+    /// Stops this hold from keeping any log entry, without ending the snapshot transfer.
     pub(crate) fn keep_nothing(&self) {
         if let Some(index) = self.holds.0.lock().indices.get_mut(&self.id) {
             *index = u64::MAX;
@@ -94,7 +94,8 @@ impl Hold {
         self.follow(peer, true);
     }
 
-    /// [`Hold::until_caught_up`] for a peer that has yet to start its group.
+    /// Like [`Hold::until_caught_up`], for a peer that has not started its Raft group yet. The hold
+    /// also lasts until the peer has begun to receive log entries.
     pub fn until_started_and_caught_up(&self, peer: NodeId) {
         self.follow(peer, false);
     }

@@ -57,7 +57,7 @@ impl Lineage {
         self.last = Some(id);
     }
 
-    /// Whether no log can have both this entry and the applied ones.
+    /// Whether the log id `id` contradicts the applied log entries: no Raft log could contain both.
     pub fn excludes(&self, id: LogId) -> bool {
         let Some(last) = self.last else { return false };
         if id.index > last.index {
@@ -71,7 +71,8 @@ impl Lineage {
         }
     }
 
-    /// Whether neither log is the beginning of the other, as far as the lineages tell.
+    /// Whether the two logs have diverged, as far as their lineages show: neither is a prefix of the
+    /// other.
     pub fn differs_from(&self, other: &Self) -> bool {
         let has_other_proposal = |own: &Term| {
             let theirs = other.terms.iter().find(|it| it.first == own.first);

@@ -179,9 +179,10 @@ pub fn is_placed_elsewhere(meta: &store::Root, node: NodeId, shard: ShardId) -> 
     Meta::decode(&root.header).is_ok_and(|meta| !meta.holds(node, shard))
 }
 
-/// Deletes a replica that has not counted since a committed log entry. The vote is kept, and the
-/// log begins after that entry. The shard thus looks as if its store were lost, and can start again
-/// only from a peer's checkpoint that has everything this node has ever helped to commit.
+/// Deletes this node's replica of a shard, which no quorum has needed since the committed log entry
+/// `since` (term and index). The vote is kept, and the log begins after that entry, or after a later
+/// one known to be committed. The shard thus looks as if its store were lost, and can start again only
+/// from a peer's checkpoint that has everything this node has ever helped to commit.
 pub async fn release(
     store: &Arc<dyn Store>,
     journal: &Journal,
@@ -214,10 +215,10 @@ pub enum RefillError {
     /// The peer has no checkpoint, or the connection to it failed: retry, or use another peer.
     #[error("node {peer}: {source}")]
     Peer { peer: NodeId, source: Box<dyn std::error::Error + Send + Sync> },
-    /// The checkpoint is no longer needed.
+    /// The shard is moving to other nodes, so this node no longer needs the checkpoint.
     #[error("the shard moves elsewhere")]
     MovedElsewhere,
-    /// A move continues once the operator has freed disk space.
+    /// This node's disk is full. A move continues once the operator has freed disk space.
     #[error("this node's disk is full")]
     DiskFull,
     /// The received checkpoint is incomplete.

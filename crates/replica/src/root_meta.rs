@@ -23,14 +23,15 @@ pub struct RootMeta {
 }
 
 impl RootMeta {
-    /// In the version that every program reads.
+    /// Encodes the metadata in version 1, which has no lineage and which every release can read.
     pub fn encode(snapshot: &SnapshotMeta, header: &[u8]) -> Bytes {
         let mut out = BytesMut::from(&[VERSION][..]);
         encode_log_id(snapshot.last_log_id.as_ref(), &mut out);
         finish(out, &snapshot.last_membership, header)
     }
 
-    /// Needs [`base::Feature::Lineages`].
+    /// Encodes the metadata in version 2, with the lineage. The cluster's format must have
+    /// [`base::Feature::Lineages`].
     pub(crate) fn encode_with(
         lineage: &Lineage,
         membership: &StoredMembership,

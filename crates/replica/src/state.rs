@@ -50,7 +50,7 @@ pub struct Setup<M> {
     pub offload: Offload,
     pub machine: M,
     pub format: InUse,
-    /// Ends the process.
+    /// Called when the replica is broken, to end the process.
     pub fatal: OnBroken,
     /// Receives the replica's dirty bytes, for the node's memory accounting.
     pub dirty: Box<dyn Fn(usize) + Send + Sync>,
@@ -79,7 +79,8 @@ pub struct Replica<M: ?Sized = dyn ReplicaMachine> {
     state: Mutex<ReplicaState<M>>,
 }
 
-/// Guarded by the store's lock, because a fork reads the checkpoint and follows each switch.
+/// The data under the lock for a shard's changes to the store: the copy for a split, if one runs. It
+/// needs that lock because it reads the checkpoint and follows each switch to a new one.
 #[derive(Default)]
 pub struct Writing {
     pub(super) fork: Option<Fork>,
@@ -183,7 +184,7 @@ impl<M: ReplicaMachine> Replica<M> {
         Ok(Arc::new(replica))
     }
 
-    /// The replica for code that doesn't read the machine.
+    /// This replica without its machine's type, for code that doesn't read the machine.
     pub fn untyped(self: &Arc<Self>) -> Arc<Replica> {
         self.clone()
     }
@@ -215,7 +216,8 @@ impl Replica {
         read(&self.lineage.lock())
     }
 
-    /// Ends the node for good, because the leader has another history. Nothing is answered meanwhile.
+    /// Ends the node permanently, because the leader's log contradicts what this replica has applied.
+    /// The replica answers nothing while the node ends.
     pub fn contradict(&self, leader: NodeId) {
         self.state.lock().is_torn = true;
         drop(self.break_with(&Broken::Contradicted { leader }));
@@ -226,8 +228,8 @@ impl Replica {
         self.state.lock().checkpoint.clone()
     }
 
-    /// Hash of the applied state, with its last log entry: equal on every replica that has applied
-    /// the same ones. Walks the state's metadata.
+    /// The last applied log entry, and a hash of the applied state. The hash is equal on all replicas
+    /// that have applied the same log entries. Computing it walks the state's metadata.
     pub fn hash(&self) -> (Option<LogId>, u64) {
         let state = self.state.lock();
         (state.applied, state.machine.hash())
@@ -255,13 +257,13 @@ impl Replica {
         self.state.lock().may_freeze()
     }
 
-    /// Has the checkpointer save everything that is applied now.
+    /// Asks the checkpointer to save everything that is applied now.
     pub fn request_checkpoint(&self) {
         self.state.lock().is_requested = true;
     }
 
-    /// Has the checkpointer make a checkpoint, with or without changes: the store has some of its
-    /// own. Returns whether that makes one due.
+    /// Asks the checkpointer for a checkpoint even if nothing new was applied, because the store has
+    /// changes of its own to save. Returns whether this call made a checkpoint due.
     pub fn force_checkpoint(&self) -> bool {
         let mut state = self.state.lock();
         let was_forced = state.is_forced;
@@ -301,7 +303,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Whether [`Replica::close`] was called. The store may have moved on without the replica then.
+    /// Whether [`Replica::close`] was called. If so, the store may hold a newer state of the shard
+    /// than this replica does.
     pub fn is_closed(&self) -> bool {
         self.state.lock().closed
     }
@@ -311,7 +314,7 @@ impl Replica {
         self.state.lock().is_torn
     }
 
-    /// Follows the checkpoint and purge positions.
+    /// A receiver that sees each change of the checkpoint and purge positions.
     pub fn positions(&self) -> watch::Receiver<Positions> {
         self.positions.subscribe()
     }

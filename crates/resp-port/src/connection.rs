@@ -1,10 +1,10 @@
 //! One client's connection: reads requests, sends them to the shards, and writes the replies in the
 //! order of the requests. It is one task; no command has a task or a timer of its own.
 //!
-//! Writes don't wait for each other. A read waits for the connection's earlier writes and a write
-//! for its earlier reads, so a client sees its own order. Pending requests are bounded in number
-//! and bytes; above the limits nothing more is read from the socket. They are lower while the node is
-//! busy: see [`share`].
+//! Writes don't wait for each other. A read waits for the connection's earlier writes and a write for
+//! its earlier reads, so a client's requests take effect in the order it sent them. Pending requests are
+//! bounded in number and bytes; above the limits nothing more is read from the socket. The limits are
+//! lower while the node is busy: see [`share`].
 
 use std::future::{Future, poll_fn};
 use std::io;

@@ -193,8 +193,8 @@ impl PendingAnswer {
         Self::Probe(GroupReadProbe::start(shards, read, |_| true))
     }
 
-    /// Reads, and blocks until an entry arrives or `deadline` passes. Without one it blocks for
-    /// ever.
+    /// Reads streams, and blocks until an entry arrives or `deadline` passes. Without a deadline the
+    /// read blocks for ever.
     pub(crate) fn block(
         shards: &Arc<dyn Shards>,
         read: StreamRead,
@@ -203,8 +203,8 @@ impl PendingAnswer {
         Self::Blocking(Box::new(BlockingRead::start(shards, read, deadline)))
     }
 
-    /// WAIT: answers how many followers have synced every write that `written` shards acknowledged,
-    /// once `wanted` have or `deadline` passes.
+    /// WAIT: answers how many followers have synced every write that the shards in `written` have
+    /// acknowledged. The answer comes once `wanted` followers have synced, or when `deadline` passes.
     pub(crate) fn wait_replicas(
         shards: &Arc<dyn Shards>,
         written: &[ShardId],
@@ -214,13 +214,15 @@ impl PendingAnswer {
         Self::Replicas(ReplicaWait::start(shards, written, wanted, deadline))
     }
 
-    /// Whether the connection starts no other request before this one is answered: it may block for
-    /// as long as its client said, or it changes what the next request means.
+    /// Whether the connection must wait for this answer before it starts another request. That holds for
+    /// a request that may block for as long as its client said, or that changes what the next request
+    /// means.
     pub(crate) fn is_exclusive(&self) -> bool {
         matches!(self, Self::Blocking(_) | Self::Replicas(_) | Self::Settings(_))
     }
 
-    /// Whether it blocks at this moment, in the sense of CLIENT UNBLOCK.
+    /// Whether the request is blocked at this moment, in the sense of CLIENT UNBLOCK: a WAIT, or a read
+    /// that found nothing.
     pub(crate) fn is_blocked(&self) -> bool {
         matches!(self, Self::Replicas(_)) || self.blocked_read().is_some()
     }
@@ -243,12 +245,13 @@ impl PendingAnswer {
         }
     }
 
-    /// Whether [`Unblock::Error`] ended it.
+    /// Whether the request is a blocking read that [`Unblock::Error`] has ended.
     pub(crate) fn was_unblocked_with_error(&self) -> bool {
         matches!(self, Self::Blocking(blocking) if blocking.was_unblocked_with_error())
     }
 
-    /// Whether it is still finding out which shards it will propose to.
+    /// Whether the request is a group read that is still asking its shards which of them have entries to
+    /// deliver, before it proposes the read to those shards.
     pub(crate) fn is_probing(&self) -> bool {
         matches!(self, Self::Probe(_))
     }
@@ -306,9 +309,9 @@ fn add_watched(reply: Reply<Entry>, keys: &mut Vec<Bytes>, watched: &WatchedKeys
     Reply::Ok
 }
 
-/// Whether a group read of these streams is proposed without a probe: all are in one shard, whose
-/// leader answers an empty read without a log entry. Without [`Feature::SkippedNumbers`] each such read
-/// wrote an entry.
+/// Whether a group read of these streams is proposed without first asking the shards whether they have
+/// entries. All streams must be in one shard, whose leader answers an empty read without a log entry.
+/// That needs [`Feature::SkippedNumbers`]: without it, each empty read would write a log entry.
 pub(crate) fn proposes_at_once<'a>(
     shards: &dyn Shards,
     mut keys: impl Iterator<Item = &'a Bytes>,

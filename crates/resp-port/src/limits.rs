@@ -16,13 +16,13 @@ pub(crate) const IN_FLIGHT_COUNT_MAX: usize = 1024;
 /// Bytes of one connection's unanswered requests. A larger request is served alone.
 pub(crate) const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
-/// Unanswered writes, and their bytes, that the connections share while one is held back. They keep a shard
-/// busy, and are too few to crowd it.
+/// The number of unanswered writes, and their bytes, that a node's connections divide equally while any
+/// connection is held back by its share. They keep a shard busy, and are too few to crowd its queue.
 pub(crate) const SHARED_COUNT: usize = 2048;
 pub(crate) const SHARED_BYTES: usize = 2 << 20;
 
-/// The least share of a connection, and all that it gets of a crowded shard. With more, a hundred of them
-/// would overfill the shard's queue.
+/// The smallest share of unanswered writes that a connection gets, and its whole share while a shard is
+/// crowded. With more, a hundred connections would overfill the shard's queue.
 pub(crate) const SHARE_COUNT_MIN: usize = 32;
 pub(crate) const SHARE_BYTES_MIN: usize = 64 << 10;
 
@@ -47,7 +47,8 @@ pub(crate) const OUTPUT_BYTES_SOFT: usize = 1 << 20;
 /// Unsent reply bytes of an unauthenticated client (CVE-2025-21605: Redis had no such limit).
 pub(crate) const UNAUTHENTICATED_OUTPUT_BYTES_MAX: usize = 64 << 10;
 
-/// Unauthenticated clients may take one in so many connections, so that they can't take all.
+/// Divisor of the connection limit: unauthenticated clients may hold only the resulting number of
+/// connections, so that they can't take all.
 pub(crate) const UNAUTHENTICATED_PART: usize = 4;
 
 /// How long a client may stay unauthenticated. Programs authenticate at once.
@@ -59,15 +60,15 @@ pub(crate) const OUTPUT_STALLED_MAX: Duration = Duration::from_secs(60);
 /// Replaces [`OUTPUT_BYTES_SOFT`] when the memory for replies is full.
 pub(crate) const OUTPUT_BYTES_SOFT_FULL: usize = 32 << 10;
 
-/// Replaces [`OUTPUT_STALLED_MAX`] when the memory for replies is full, or when one client's
-/// exceed its own limit.
+/// Replaces [`OUTPUT_STALLED_MAX`] when the node's memory for replies is full, or when a client's unsent
+/// replies exceed the output limit of its connection.
 pub(crate) const OUTPUT_STALLED_FULL_MAX: Duration = Duration::from_secs(1);
 
 /// How often the limits on unsent output are checked while a client doesn't read.
 pub(crate) const OUTPUT_CHECK_EVERY: Duration = Duration::from_millis(500);
 
-/// How long a killed client waits for the leader to drop its standing read. That takes a round trip, unless
-/// the shard has no leader.
+/// How long a killed client's connection waits for the leader to drop its standing read, the blocked
+/// group read that the leader repeats. That takes a round trip, unless the shard has no leader.
 pub(crate) const WITHDRAW_WITHIN: Duration = Duration::from_secs(5);
 
 /// How long a stopping node waits for the replies of a connection.
@@ -106,7 +107,7 @@ pub(crate) const MONITORED_ARG_BYTES_MAX: usize = 512;
 /// Samples that LATENCY keeps of each event, as in Redis.
 pub(crate) const LATENCY_SAMPLES_MAX: usize = 160;
 
-/// TCP keepalive: the first probe leaves after so much silence. Redis's number.
+/// TCP keepalive: how long a connection is silent before the first probe is sent, as in Redis.
 pub(crate) const KEEPALIVE_AFTER: Duration = Duration::from_secs(300);
 /// TCP keepalive: unanswered probes, spread over another [`KEEPALIVE_AFTER`], until the connection
 /// counts as dead. Redis's number.
@@ -124,11 +125,13 @@ const _: () = assert!(READ_BYTES < READ_BYTES_MAX);
 /// The most scripts that a node keeps for EVALSHA. Applications have dozens, unless they put their
 /// arguments into the text. Clients send a forgotten script again after NOSCRIPT.
 pub(crate) const SCRIPTS_MAX: usize = 1024;
-/// Bytes of the programs of those scripts. Most have a few hundred.
+/// The most bytes of the compiled scripts that a node keeps for EVALSHA. Most scripts have a few
+/// hundred.
 pub(crate) const SCRIPTS_BYTES_MAX: usize = 8 << 20;
 
-/// How long a node names itself to Sentinel's clients while a shard has no leader. An election takes
-/// about a second. After this time the node may be the only one that can't reach the leader.
+/// How long a node still names itself as the master to Sentinel's clients while a shard has no leader.
+/// An election takes about a second. After this time the node may be the only one that can't reach the
+/// leader.
 pub(crate) const SENTINEL_ELECTION_MAX: Duration = Duration::from_secs(5);
 /// How often a node looks for lost nodes, to announce them to Sentinel's clients. Several heartbeats,
 /// so that a node that is cut off misses all its peers by the next check.

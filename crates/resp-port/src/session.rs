@@ -23,7 +23,7 @@ pub(crate) enum ReplyMode {
     #[default]
     On,
     Off,
-    /// Neither CLIENT REPLY SKIP itself nor the next request.
+    /// Neither CLIENT REPLY SKIP itself nor the next request gets a reply.
     Skip,
 }
 
@@ -46,7 +46,8 @@ pub(crate) struct ClientState {
     pub(crate) protocol: Protocol,
     /// `None` until the client has authenticated.
     login: Option<Login>,
-    /// The client connected while this node's users were not current.
+    /// The client connected while this node might have lacked a change of the cluster's users. Its login
+    /// is determined again once the node's users are current.
     pub(crate) is_provisional: bool,
     /// Set by QUIT and by errors of the protocol: further requests are ignored, and the connection
     /// closes once its replies are sent.
@@ -57,14 +58,15 @@ pub(crate) struct ClientState {
     pub(crate) reads_local_replica: bool,
     /// The shards that this client wrote to, for WAIT.
     pub(crate) written_shards: Vec<ShardId>,
-    /// Whether it subscribes to any channel or pattern.
+    /// Whether the client subscribes to any channel or pattern.
     pub(crate) is_subscriber: bool,
-    /// Whether it has sent SENTINEL MASTERS.
+    /// Whether the client has sent SENTINEL MASTERS.
     pub(crate) has_asked_for_masters: bool,
     pub(crate) transaction: TransactionQueue,
-    /// The blocked clients that its last request has killed. The reply waits until they have ended.
+    /// The blocked clients that this client's last request has killed. The reply to that request waits
+    /// until their connections have ended.
     pub(crate) killed: Vec<Arc<Client>>,
-    /// The part that other connections see.
+    /// The part of the client's state that other connections see.
     pub(crate) client: Arc<Client>,
 }
 
@@ -130,9 +132,9 @@ impl ClientState {
         }
     }
 
-    /// Refuses the command whose reply the client would cache. After MULTI that is the transaction's first
-    /// command, whose refusal aborts the transaction. It must see every request, even a CLIENT CACHING
-    /// that the user may not send.
+    /// Refuses the command whose reply the client would cache. After MULTI that is the transaction's
+    /// first command, whose refusal aborts the transaction. This method must be called for every
+    /// request, even a CLIENT CACHING that the user may not send.
     pub(crate) fn refuse_if_cached(
         &mut self,
         spec: &Spec,

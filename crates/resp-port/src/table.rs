@@ -411,7 +411,7 @@ impl Row {
         Self { spec: parsed.spec, handler }
     }
 
-    /// The subcommands of a container; none of any other command.
+    /// The subcommands of a container such as XGROUP; empty for any other command.
     pub(crate) fn subcommands(&self) -> &'static [Row] {
         match self.handler {
             Container(subcommands) => subcommands,
@@ -419,13 +419,13 @@ impl Row {
         }
     }
 
-    /// Whether a client in the subscribed state of RESP2 may send this.
+    /// Whether a client in the subscribed state of RESP2 may send this command.
     pub(crate) fn is_for_subscribers(&self) -> bool {
         let name = self.spec.name;
         name.ends_with("SUBSCRIBE") || matches!(name, "PING" | "QUIT" | "RESET")
     }
 
-    /// Whether it changes something or sends messages to other clients.
+    /// Whether the command changes something or sends messages to other clients.
     pub(crate) fn writes(&self) -> bool {
         self.changes_keys() || self.spec.publishes()
     }

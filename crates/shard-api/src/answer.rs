@@ -110,7 +110,7 @@ pub enum AdminError {
 }
 
 impl AdminError {
-    /// Nothing was changed, for this reason.
+    /// Builds the error for a change that was refused for the reason `why`. Nothing was changed.
     pub fn refused(why: impl Display) -> Self {
         Self::Refused(why.to_string())
     }

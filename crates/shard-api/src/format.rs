@@ -12,7 +12,8 @@ use streams::query::Query;
 use topology::meta::FORMAT_SETTING;
 use topology::{Meta, MetaCommand};
 
-/// Rewrites a scan for one type of keys if a cluster with this format can't be asked for the type.
+/// Removes the type filter from a scan if a cluster with this `format` does not support that filter.
+/// Such a cluster has only streams, so a scan for another type is made to return nothing.
 pub fn fit_scan(query: &mut Query, format: Format) {
     let Query::Scan { position, only, .. } = query else { return };
     match only.take_if(|only| !format.has(only.feature())) {
@@ -23,8 +24,9 @@ pub fn fit_scan(query: &mut Query, format: Format) {
     }
 }
 
-/// Rewrites a command that needs a newer format into what released programs did for its request, if they
-/// accepted that: they dropped the reason of a retry, and knew fewer types in a scan.
+/// Rewrites a command that needs a newer format into the command that older releases made of the same
+/// request, if they accepted it: they dropped the reason of a retry or release, and knew fewer key
+/// types in a scan.
 pub fn fit_command(command: &mut Command, format: Format) {
     match command {
         Command::Transaction(transaction) => {

@@ -31,7 +31,8 @@ pub trait Management: Shards {
     /// One line that says why not.
     fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>>;
 
-    /// Checks that a new node and the members reach each other at these addresses.
+    /// Checks that a new node, at the addresses in `member`, and the existing members can reach each
+    /// other.
     ///
     /// # Errors
     /// The address that fails, and whether the node runs.
@@ -51,9 +52,9 @@ pub trait Management: Shards {
     /// One line that says why not.
     fn replace(&self, lost: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, AdminError>>;
 
-    /// Records in the meta group that a shard's slots from `cut` on go to a new shard, and returns
-    /// that. The shard follows in the background: see [`crate::NodeStatus::split`]. A repeated request
-    /// returns the same shard.
+    /// Records in the meta group that a shard's slots from `cut` on go to a new shard, and returns the
+    /// new shard's id. The split runs in the background: see [`crate::NodeStatus::split`]. A repeated
+    /// request returns the same id.
     ///
     /// # Errors
     /// One line that says why not.
@@ -63,8 +64,8 @@ pub trait Management: Shards {
         cut: SlotId,
     ) -> BoxFuture<'_, Result<ShardId, AdminError>>;
 
-    /// Gives up the split that is under way. It takes place all the same if its shard is being cut
-    /// at this moment.
+    /// Cancels the split that is under way. The split still takes place if its shard is being cut at
+    /// this moment.
     ///
     /// # Errors
     /// One line that says why not.
@@ -73,11 +74,11 @@ pub trait Management: Shards {
     /// Reads and verifies the next part of this node's archive.
     ///
     /// # Errors
-    /// The operating system refuses a file that may be whole.
+    /// The operating system reports an error for a file that is not known to be damaged.
     fn scrub(&self, from: ScrubCursor) -> BoxFuture<'_, Result<Scrubbed, AdminError>>;
 
-    /// Removes from their streams the entries that this node has lost, and every other replica too.
-    /// Returns them. `is_dry_run` makes all checks, and changes nothing.
+    /// Removes from their streams the entries that this node and every other replica have lost, and
+    /// returns which entries those are. With `is_dry_run`, makes all checks but changes nothing.
     ///
     /// # Errors
     /// One line that says why not, such as the replica that has not confirmed the loss.
@@ -87,7 +88,7 @@ pub trait Management: Shards {
     /// to read, or is empty for all.
     ///
     /// # Errors
-    /// Another replica should be asked.
+    /// This node cannot provide the backup. The caller should ask another replica.
     fn back_up(
         &self,
         shard: ShardId,
@@ -97,7 +98,7 @@ pub trait Management: Shards {
     /// The meta group's state with every change that was acknowledged before this call.
     ///
     /// # Errors
-    /// Another node should be asked.
+    /// The meta group or its leader cannot answer now. The caller should ask another node.
     fn current_meta(&self) -> BoxFuture<'_, Result<Arc<Meta>, Unavailable>>;
 
     /// This node's cluster, and that cluster's lineage. Cheap enough to call for each request.
@@ -113,8 +114,8 @@ pub trait Management: Shards {
     /// The cluster's users, as far as this node knows them.
     fn users(&self) -> &KnownUsers;
 
-    /// Changes users, and returns once no node serves clients by the old ones. Returns false, and
-    /// changes nothing, if their revision is no longer `based_on`.
+    /// Changes the cluster's users, and returns once no node serves clients according to the old
+    /// users. Returns false, and changes nothing, if the users' revision is no longer `based_on`.
     ///
     /// # Errors
     /// The change was refused, or its outcome is unknown.
@@ -124,13 +125,16 @@ pub trait Management: Shards {
         changes: UserChanges,
     ) -> BoxFuture<'_, Result<bool, ProposeError>>;
 
-    /// Asks the file system, so it may block.
+    /// The size and free space of this node's volume, and the sizes of its journal and store. Asks the
+    /// file system, so it may block.
     fn disk_usage(&self) -> DiskUsage;
 
-    /// What a group has done since this node's replica loaded it; `None` if that is not in memory.
+    /// The activity of the consumer group `group` of the stream `key` since this node's replica loaded
+    /// it; `None` if it is not in memory.
     fn activity_of(&self, key: &[u8], group: &[u8]) -> Option<Activity>;
 
-    /// Sets what this node answers to [`Management::figures_of_peers`]. `source` may block.
+    /// Sets the function that supplies this node's figures for the console when a peer calls
+    /// [`Management::figures_of_peers`]. `source` may block.
     fn serve_figures(&self, source: Box<dyn Fn() -> Option<Bytes> + Send + Sync>);
 
     /// The figures of the peers that answer within a second; none before [`base::Feature::Console`].

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The bytes of all connections of a node.
+/// The bytes of memory that the requests and replies of all connections of a node take together.
 #[derive(Debug, Default)]
 pub struct MemoryTotal(AtomicU64);
 

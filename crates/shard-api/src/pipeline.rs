@@ -22,7 +22,8 @@ const REFUSING_MIN: Duration = Duration::from_secs(1);
 /// How much longer a refused pipeline may go on. A connection that many threads share may never pause.
 const OVERDUE_AFTER: Duration = Duration::from_secs(2);
 
-/// The writes of one connection or call. It is shared with the gateways that have some of them.
+/// Tracks the order and the failures of the writes of one connection or call. It is shared with the
+/// gateways that hold some of those writes.
 #[derive(Clone, Debug, Default)]
 pub struct Pipeline(Arc<Shared>);
 
@@ -45,8 +46,8 @@ struct FirstFailure {
 }
 
 impl Pipeline {
-    /// Whether the last write has joined a long queue. A caller that waits for its replies before it sends
-    /// more is then hardly ever refused.
+    /// Whether the pipeline's last write has joined a long queue. If so, the caller can avoid almost
+    /// all refusals by waiting for its replies before it sends more.
     pub fn is_crowded(&self) -> bool {
         self.0.is_crowded.load(Ordering::Relaxed)
     }
@@ -62,13 +63,15 @@ impl Pipeline {
         Some(if is_single { since } else { since + REFUSING_MIN })
     }
 
-    /// Whether the pipeline is refused and doesn't end. The caller must end it, so that its client begins
-    /// another.
+    /// Whether the pipeline's appends have been refused for too long because the client never pauses.
+    /// The caller must then end the pipeline, so that the client begins a new one.
     pub fn is_overdue(&self) -> bool {
         self.refuses_until().is_some_and(|until| until.elapsed() >= OVERDUE_AFTER)
     }
 
-    /// Notes that all writes are answered, and that no further request has arrived.
+    /// Notes that all writes are answered and no further request has arrived. This ends the refusal of
+    /// appends, unless the last failure is so recent that the client may still be sending the
+    /// pipeline.
     pub fn note_caught_up(&self) {
         if let Some(until) = self.refuses_until() {
             if Instant::now() < until {
@@ -82,15 +85,16 @@ impl Pipeline {
         }
     }
 
-    /// Adds `count` writes that share a command. It `is_append` if it may add to the shard, as a
-    /// transaction or script may.
+    /// Adds `count` writes that share one command, and returns their position in the pipeline.
+    /// `is_append` says that the command may add data to the shard, as a transaction or script may.
     pub fn add(&self, count: usize, shard: ShardId, is_append: bool) -> Turn {
         let position = self.0.writes_count.fetch_add(count, Ordering::Relaxed);
         Turn(Some(Place { shared: Arc::clone(&self.0), position, shard, is_append }))
     }
 }
 
-/// The place of a write in its [`Pipeline`]. The default is that of a write without one.
+/// The position of a write in its [`Pipeline`]. The default value stands for a write that belongs to
+/// no pipeline.
 #[derive(Clone, Debug, Default)]
 pub struct Turn(Option<Place>);
 
@@ -107,7 +111,8 @@ impl Turn {
         self.0.is_some()
     }
 
-    /// The error that the write must get because an earlier one has failed.
+    /// The error with which this append must be refused because an earlier write of its pipeline to
+    /// the same shard has failed; `None` if the write may proceed.
     pub fn refusal(&self) -> Option<ProposeError> {
         let Place { shared, position, shard, is_append } = self.0.as_ref()?;
         if !is_append || !shared.is_refusing.load(Ordering::Acquire) {
@@ -117,7 +122,9 @@ impl Turn {
         refusals.get(shard).filter(|it| it.position < *position).map(|it| it.error.clone())
     }
 
-    /// Refuses the later appends with this error.
+    /// Records that this write has failed, so that the pipeline's later appends to the same shard are
+    /// refused with `error`. `Unknown` becomes `Expired`, because those appends certainly don't
+    /// happen.
     pub fn note_failed(&self, error: &ProposeError) {
         let Some(Place { shared, position, shard, .. }) = &self.0 else { return };
         // They certainly don't happen.

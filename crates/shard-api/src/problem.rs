@@ -50,9 +50,9 @@ pub struct Diagnosis {
 pub struct CopyStatus {
     pub shard: ShardId,
     pub from: NodeId,
-    /// Received so far.
+    /// Bytes received so far.
     pub bytes: u64,
-    /// Over the last seconds.
+    /// The transfer rate over the last seconds.
     pub bytes_per_second: u64,
 }
 
@@ -77,7 +77,8 @@ pub enum ProblemKind {
     Unreachable,
     /// Two nodes cannot connect because one refuses the other's certificate.
     PeerCertificate,
-    /// A node by name waits, or the record that the cluster has formed cannot be kept.
+    /// A node that is configured by name waits to be enrolled, or the record that the cluster has
+    /// formed cannot be kept.
     Enrolment,
     /// An address of a node does not lead to it.
     Address,
@@ -184,7 +185,8 @@ impl ProblemKind {
         }
     }
 
-    /// A problem of this kind.
+    /// Builds a problem of this kind. `node` is where the operator should act, if one node is at
+    /// fault.
     pub fn at(
         self,
         node: impl Into<Option<NodeId>>,
@@ -219,7 +221,8 @@ impl ProblemBoard {
         self.by_key.lock().remove(key);
     }
 
-    /// The listed problems. This node is `node`.
+    /// Returns the listed problems. `node` is this node's id; it is set on the problems for which this
+    /// node is at fault.
     pub fn of(&self, node: NodeId) -> Vec<Problem> {
         let blamed = |(problem, is_own): &(Problem, bool)| Problem {
             node: is_own.then_some(node),
@@ -248,7 +251,8 @@ pub fn of_obstacles(first: &Obstacle, groups_count: usize) -> Problem {
     ProblemKind::RejectedEntry.at(None, cause, next_step)
 }
 
-/// `shard 1` or `shards 1, 2`. A long list ends with the number of those that are left out.
+/// Formats a list after its noun, such as `shard 1` or `shards 1, 2`. A long list ends with the number
+/// of items that are left out.
 pub fn named<T: Display>(noun: &str, all: impl IntoIterator<Item = T>) -> String {
     let all: Vec<String> = all.into_iter().map(|it| it.to_string()).collect();
     match all.len() {
@@ -258,7 +262,7 @@ pub fn named<T: Display>(noun: &str, all: impl IntoIterator<Item = T>) -> String
     }
 }
 
-/// Whether `host:port` leads every machine to itself.
+/// Whether the host in `host:port` is a loopback IP address or `localhost`.
 pub fn is_loopback(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
@@ -304,7 +308,8 @@ fn of_scattered_clocks(offsets_ms: &[(NodeId, i64)]) -> Option<Problem> {
     Some(ProblemKind::Clock.at(None, cause, "synchronise the clocks of all nodes with NTP"))
 }
 
-/// The clocks of a majority have jumped `ahead_ms`, and the stamps will follow after `wait`.
+/// The problem that the clocks of a majority have jumped `ahead_ms` ahead. The shards' clocks will
+/// follow after `wait`.
 pub fn of_clock_jump((ahead_ms, wait): (u64, Duration)) -> Problem {
     let cause = format!(
         "the nodes' clocks have jumped {} ahead. In {} s the shards follow them, and remove what is \
@@ -390,7 +395,7 @@ pub fn of_link(node: NodeId, cause: String, has_majority: bool) -> Problem {
     ProblemKind::Unreachable.at(node, cause, next_step)
 }
 
-/// A member that answers as a node of another cluster, as it does after its promotion.
+/// The problem that a member answers as a node of another cluster, as it does after its promotion.
 pub fn of_departed(node: NodeId, cluster: impl Display) -> Problem {
     let cause = format!(
         "it now belongs to another cluster, {cluster}, as after `weir promote`. Keep its data \

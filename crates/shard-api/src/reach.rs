@@ -3,16 +3,16 @@
 /// Why a new node may not join now. Each text names the address that failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unreached {
-    /// Nothing listens at its address, and it has not connected.
+    /// Nothing listens at the new node's address, and the node has not connected.
     #[error("{0}")]
     NotStarted(String),
-    /// Something is wrong that may pass while it starts, such as a host name without an address.
+    /// A fault that may pass while the new node starts, such as a host name that does not resolve yet.
     #[error("{0}")]
     NotYet(String),
-    /// It answers at its address, but has connected to no member.
+    /// The new node answers at its address, but has connected to no member.
     #[error("{0}")]
     Unconnected(String),
-    /// It runs, and an address does not work.
+    /// The new node is running, but an address does not work.
     #[error("{0}")]
     Refused(String),
 }

@@ -1,6 +1,6 @@
-//! The memory for the unsent replies of a node's Redis clients. A read reserves its part where its
-//! reply is made or arrives from a peer, and a reply for which there is none is not even made: that work
-//! would be taken from the requests that can succeed.
+//! Limits the memory for the unsent replies of a node's Redis clients. A read reserves memory where
+//! its reply is built or arrives from a peer. A reply for which there is no memory is not even built,
+//! because that work would slow down the requests that can succeed.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ const MEMORY_PART: u64 = 8;
 /// A reply of this size is sent even when the memory is full.
 const SMALL_BYTES: usize = 16 << 10;
 
-/// The unsent replies of a node, and their limit.
+/// The bytes that a node's unsent replies take, and the limit on those bytes.
 #[derive(Clone, Debug)]
 pub struct ReplyMemory {
     pub total: Arc<MemoryTotal>,
@@ -27,7 +27,7 @@ pub struct ReplyMemory {
 }
 
 impl ReplyMemory {
-    /// For a node with this `limits.memory`.
+    /// Derives the limit for replies from `node_memory_bytes`, the node's `limits.memory`.
     pub fn new(node_memory_bytes: u64) -> Self {
         Self { total: Arc::default(), bytes_max: node_memory_bytes / MEMORY_PART }
     }
@@ -54,7 +54,8 @@ struct Reservation {
 }
 
 impl ReadAnswer {
-    /// Without `memory`, the caller limits its replies by itself.
+    /// Creates the sending side and the pending reply of one query. The reply is charged to `memory`;
+    /// without `memory`, the caller must limit its replies by itself.
     pub fn new(memory: Option<&ReplyMemory>) -> (Self, Pending) {
         let (sender, pending) = Pending::new();
         let Some(memory) = memory.cloned() else {
@@ -70,7 +71,8 @@ impl ReadAnswer {
         self.sender.is_closed()
     }
 
-    /// The memory, if [`ReadAnswer::cut_if_full`] would change the query once that is full.
+    /// The memory that the reply is charged to, if [`ReadAnswer::cut_if_full`] would shorten `query`
+    /// when that memory is full; otherwise `None`.
     pub fn memory_for_large(&self, query: &Query) -> Option<&ReplyMemory> {
         let memory = &self.reservation.as_ref()?.memory;
         query.clone().limit_reply_to(SMALL_BYTES).then_some(memory)

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use base::ShardId;
 use bytes::Bytes;
 
-/// Where a scrub goes on. The default is its beginning.
+/// The position at which a scrub (a check of the archive) continues. The default is the beginning.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScrubCursor {
     pub shard: ShardId,
@@ -14,10 +14,10 @@ pub struct ScrubCursor {
     pub after: Bytes,
 }
 
-/// The result of one step.
+/// The result of one step of a scrub.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scrubbed {
-    /// `None` at the end.
+    /// Where the next step continues; `None` if the scrub is complete.
     pub next: Option<ScrubCursor>,
     /// The bytes on disk that the step has read, and those of the whole archive.
     pub bytes: u64,

@@ -32,7 +32,7 @@ pub struct RestoreRecord {
 }
 
 impl RestoreRecord {
-    /// The values that record it.
+    /// Encodes this record as named values, which the cluster stores like settings.
     pub fn values(self) -> BTreeMap<String, u64> {
         let numbers = [self.backup_id, self.cluster, self.adds_users.into(), self.finished.into()];
         RESTORE.map(str::to_owned).into_iter().zip(numbers).collect()

@@ -46,11 +46,12 @@ pub trait ClusterView: Send + Sync + 'static {
     /// The cluster's format.
     fn format(&self) -> Format;
 
-    /// The status of this node and its shards. Walks the metadata of every shard to hash it: call it
-    /// for people, not for each request.
+    /// The status of this node and its shards. Expensive, because it hashes the metadata of every
+    /// shard: call it when an operator asks, not for each request.
     fn status(&self) -> NodeStatus;
 
-    /// The status with hashes of 0: cheap enough to call for each request.
+    /// The node's status with each shard's state hash left at 0. Cheap enough to call for each
+    /// request.
     fn outline(&self) -> NodeStatus;
 
     /// The problems that this node sees, and the copies that it is receiving.
@@ -76,8 +77,8 @@ pub trait Shards: ClusterView {
     /// in the order of the calls. One that waits for the disk may be overtaken by other tasks' queries.
     fn read(&self, shard: ShardId, query: Query) -> Pending;
 
-    /// As [`Shards::read`], but the reply counts in [`Shards::reply_memory`] until the result is
-    /// dropped. While that is full, a large one is refused.
+    /// As [`Shards::read`], but the reply is charged to [`Shards::reply_memory`] until the result is
+    /// dropped. While that memory is full, a large reply is refused.
     fn read_reserving(&self, shard: ShardId, query: Query) -> Pending;
 
     /// The memory for the unsent replies of Redis clients.
@@ -107,8 +108,9 @@ pub trait Shards: ClusterView {
     /// this call.
     fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>>;
 
-    /// Changes the defaults of one prefix, even if the result is dropped. That comes when every shard
-    /// applies them, and says whether the prefix had defaults before.
+    /// Changes the defaults of one key prefix, even if the returned future is dropped. The future
+    /// completes when every shard applies the new defaults, and says whether the prefix had defaults
+    /// before.
     fn change_defaults(&self, change: DefaultsChange) -> PendingDefaults<bool>;
 
     /// The bus on which clients publish to all nodes and listen; `None` where it isn't supported.

@@ -34,7 +34,7 @@ pub struct NodeStatus {
     /// Bytes that this node's shards hold in memory because no checkpoint has them yet.
     pub unsaved_bytes: u64,
     pub archive: ArchiveStatus,
-    /// What the store has yet to copy in order to make its file small.
+    /// Bytes that the store has yet to copy in order to shrink its file.
     pub store_to_copy_bytes: u64,
     /// The id that a replacement node would get.
     pub node_id_next: u64,
@@ -60,11 +60,11 @@ pub struct ArchiveStatus {
     pub bytes_on_disk: u64,
     /// The size of the archived parts before compression.
     pub parts_bytes: u64,
-    /// What the store has beyond its budget, while parts wait to be moved.
+    /// Bytes by which the store exceeds its budget while parts wait to be moved to the archive.
     pub to_move_bytes: u64,
-    /// The free disk space that is lacking for that move.
+    /// The additional free disk space that is needed to move those waiting parts to the archive.
     pub lacking_bytes: u64,
-    /// The parts that no peer has supplied yet.
+    /// The number of damaged parts for which no peer has supplied a copy yet.
     pub damaged_parts_count: u64,
     pub damaged_files_count: u64,
     pub reads_count: u64,
@@ -72,7 +72,8 @@ pub struct ArchiveStatus {
     pub scrubbed_bytes: u64,
 }
 
-/// A node's volume, and what its files beside the archive take of it.
+/// The size and free space of a node's volume, and the bytes that its journal and store take. The
+/// archive is not included in those two.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskUsage {
     pub free_bytes: u64,
@@ -86,7 +87,8 @@ pub struct DiskUsage {
 pub enum DiskSpace {
     #[default]
     Enough,
-    /// Less than the journal may keep beyond the minimum: nothing optional is kept or begun.
+    /// Free space exceeds the minimum by less than the journal may keep for followers. The node keeps
+    /// no optional data and begins no optional work.
     Short,
     /// Less than the minimum: appends are refused.
     Exhausted,
@@ -100,7 +102,8 @@ pub struct SplitStatus {
     /// The first slot of the new shard.
     pub cut: SlotId,
     pub stage: SplitStage,
-    /// What this node's replica has copied so far; 0 without one.
+    /// Bytes that this node's replica has copied for the new shard so far; 0 if the node has no
+    /// replica.
     pub copied_bytes: u64,
 }
 
@@ -178,8 +181,8 @@ pub struct PeerStatus {
     pub is_learner: bool,
     /// The node is a standby, and no group counts on its vote.
     pub is_standby: bool,
-    /// A standby has every write that was acknowledged longer ago. `None` if it is not known to have
-    /// caught up since it or this node has started.
+    /// The standby's lag: it has every write that was acknowledged more than this long ago. `None` if
+    /// the standby is not known to have caught up since it or this node started.
     pub standby_lag: Option<Duration>,
 }
 
@@ -224,7 +227,7 @@ pub struct ShardStatus {
     /// The leader, as far as this node knows, if it can do its work: this node reaches it, and a
     /// majority is connected.
     pub leader: Option<NodeId>,
-    /// How long the shard has had no such leader.
+    /// How long the shard has had no working leader, as defined for `leader`.
     pub leaderless: Option<Duration>,
     /// The node elected in this term, even if it is unreachable.
     pub elected: Option<NodeId>,
@@ -253,13 +256,13 @@ pub struct ShardStatus {
     pub expiring_keys: u64,
     /// Keys that have expired since this node's start.
     pub expired_keys: u64,
-    /// What the strings count against their limit.
+    /// Bytes that the shard's strings are charged against the limit for strings.
     pub strings_bytes: u64,
-    /// What the collections count against their limit.
+    /// Bytes that the shard's collections are charged against the limit for collections.
     pub collections_bytes: u64,
     /// The scheduled entries of all streams.
     pub scheduled_count: u64,
-    /// How long the most overdue of them has been due; 0 if none is.
+    /// How long the most overdue scheduled entry has been due; 0 if none is due.
     pub scheduled_overdue_ms: u64,
     /// How far the shard's clock is ahead of the nodes' clocks; 0 unless it is far ahead.
     pub clock_ahead_ms: u64,
@@ -272,7 +275,7 @@ pub struct ShardStatus {
     pub repeated_count: u64,
     /// Scheduled entries whose keys have expired since this replica loaded its state.
     pub scheduled_expired_count: u64,
-    /// What the groups have done since this replica loaded its state.
+    /// The activity of the shard's consumer groups since this replica loaded its state.
     pub activity: Activity,
     /// Number of log entries that each follower is behind; only the working leader knows it.
     pub lag: Vec<(NodeId, u64)>,

@@ -2,7 +2,7 @@
 
 use tokio::sync::watch;
 
-/// The delays of one node's stop.
+/// Tracks the `StopDelay` guards for which a planned shutdown of the node waits.
 #[derive(Default)]
 pub struct StopDelays(watch::Sender<()>);
 
@@ -14,7 +14,7 @@ impl StopDelays {
         StopDelay(self.0.subscribe())
     }
 
-    /// Waits until none is left.
+    /// Waits until every `StopDelay` has been dropped.
     pub async fn ended(&self) {
         self.0.closed().await;
     }

@@ -18,7 +18,8 @@ use crate::answer::{Outcome, ProposeError};
 pub struct Wait {
     /// A [`Query::Read`] whose places are ids, or a [`Query::WouldDeliver`].
     pub query: Query,
-    /// The read that the client would send when it is woken, if the leader may propose it instead.
+    /// The standing read: the read that the client would send when it is woken, and that the leader
+    /// may propose on its behalf instead. `None` if the client only wants a hint.
     pub standing: Option<Box<Command>>,
 }
 
@@ -37,7 +38,7 @@ impl Wait {
         }
     }
 
-    /// As [`Wait::with_group_read`].
+    /// As [`Wait::with_group_read`], with a `Fetch` as the standing read.
     pub fn with_fetch(fetch: Fetch) -> Self {
         Self {
             query: Query::WouldDeliver(fetch.as_read()),
@@ -49,8 +50,8 @@ impl Wait {
 /// How a wait ends. [`Subscription::resume`] waits again.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Wake {
-    /// The read is worth repeating, but another client may be faster. A standing read may get this,
-    /// too, and has then taken nothing.
+    /// The read is worth repeating, but another client may be faster. A wait with a standing read may
+    /// also end with a hint; the standing read has then taken no entries.
     Hint,
     /// The outcome of the standing read.
     Read(Outcome),
@@ -125,7 +126,7 @@ impl Subscription {
         Self { observer: Some(observer), ..self }
     }
 
-    /// Ready once for each wait.
+    /// Polls for the wake-up that ends the current wait. Returns `Ready` once for each wait.
     pub fn poll_woken(&mut self, context: &mut Context<'_>) -> Poll<Wake> {
         let wake = ready!(self.poll_registration(context));
         if let (Wake::Read(outcome), Some(observer)) = (&wake, self.observer) {
@@ -163,7 +164,8 @@ impl Subscription {
         })
     }
 
-    /// Waits again, in its old place in line unless it was withdrawn.
+    /// Waits for another wake-up. The subscription keeps its position among the waiting clients,
+    /// unless it was withdrawn.
     pub fn resume(&mut self) {
         let Some(registration) = &mut self.registration else { return };
         let (woken, wake) = oneshot::channel();

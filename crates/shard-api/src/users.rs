@@ -1,4 +1,5 @@
-//! The cluster's users as this node knows them, and whether it may serve clients by them.
+//! The cluster's users as this node knows them, and the lease that allows the node to serve clients
+//! according to that list of users.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,10 +8,11 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use topology::Users;
 
-/// How long a node serves clients after the meta group's leader has confirmed its users. It covers
-/// a failover of that group, and is as long as a change waits for a node that has just been lost.
-/// All nodes must agree on it, so it follows no setting: `[raft]` may differ between nodes, and one
-/// with a longer lease would serve clients by users whose change was already answered.
+/// How long a node may serve clients after the meta group's leader has confirmed the node's list of
+/// users. The lease outlasts a failover of the meta group. It is also how long a change of users waits
+/// for a node that has just been lost. All nodes must agree on it, so it depends on no setting:
+/// `[raft]` may differ between nodes, and a node with a longer lease would still use the old users
+/// after their change was acknowledged.
 pub const LEASE: Duration = Duration::from_secs(4);
 
 /// The users as this node knows them.
@@ -44,17 +46,18 @@ impl KnownUsers {
         self.known.borrow().users.revision
     }
 
-    /// Whether they contain every change that has been acknowledged.
+    /// Whether the known users include every acknowledged change: true while this node's lease is
+    /// valid, or if the cluster has no users and so needs no lease.
     pub fn is_current(&self) -> bool {
         self.known.borrow().is_current()
     }
 
-    /// Waits until they are current.
+    /// Waits until the known users are current, that is, include every acknowledged change.
     pub async fn current(&self) {
         drop(self.known.subscribe().wait_for(Known::is_current).await);
     }
 
-    /// Waits until current users stop being current.
+    /// Waits until the known users are current, and then until this node's lease on them ends.
     pub async fn lapsed(&self) {
         let mut known = self.known.subscribe();
         self.current().await;
@@ -67,19 +70,19 @@ impl KnownUsers {
         }
     }
 
-    /// Waits for a later revision.
+    /// Waits until this node knows a revision of the users that is later than `revision`.
     pub async fn newer_than(&self, revision: u64) {
         drop(self.known.subscribe().wait_for(|known| known.users.revision > revision).await);
     }
 
-    /// Whether this node heard of the first users only after they had come into force. Clients that
-    /// it admitted until then may have had no right to it.
+    /// Whether this node learned of the cluster's first users only after they had come into force.
+    /// Clients that the node admitted until then may have had no right to access.
     pub fn has_missed_first(&self) -> bool {
         self.known.borrow().has_missed_first
     }
 
-    /// Adopts committed users, unless later ones are known. `is_fresh` says that their change has
-    /// not been answered yet.
+    /// Adopts a committed list of users, unless the same or a later revision is known. `is_fresh` says
+    /// that the change that produced the list has not been acknowledged yet.
     pub fn learn(&self, users: Arc<Users>, is_fresh: bool) {
         self.known.send_if_modified(|known| {
             if users.revision <= known.users.revision {
@@ -97,12 +100,13 @@ impl KnownUsers {
         });
     }
 
-    /// Stops serving clients until the users are confirmed.
+    /// Ends this node's lease now, so that it stops serving clients until its users are confirmed
+    /// again.
     pub fn doubt(&self) {
         self.known.send_modify(|known| known.until = Some(Instant::now()));
     }
 
-    /// Records that the users were the newest at `at`.
+    /// Renews the lease: records that the known users were the newest revision at the time `at`.
     pub fn confirm(&self, at: Instant) {
         self.known
             .send_modify(|known| known.until = (known.users.revision > 0).then_some(at + LEASE));

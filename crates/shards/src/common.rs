@@ -22,7 +22,8 @@ use crate::options::Options;
 /// Divisor of the memory limit: pending commands may use a quarter of it.
 const PENDING_PART: u64 = 4;
 
-/// The argument of the other parts' constructors, each of which takes what it needs.
+/// The parts of a node that exist before any Raft group runs. The constructors of the other parts
+/// receive this struct and take what they need from it.
 pub(crate) struct CommonParts {
     pub(crate) me: NodeId,
     pub(crate) options: Arc<Options>,

@@ -38,7 +38,7 @@ const FIRST_ANSWERS_WAIT: Duration = Duration::from_secs(1);
 /// How long a connected member may take to save a lineage. It is told again in the next round.
 const TELL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A node that has answered as one of another cluster.
+/// A node that has answered as a member of another cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Stranger {
     pub(crate) cluster: ClusterId,
@@ -49,7 +49,8 @@ pub(crate) struct Stranger {
 /// The other clusters that this node has met.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Strangers {
-    /// Members by their last answer, even if they are silent now.
+    /// The members of this cluster whose last answer named another cluster, even if they are silent
+    /// now.
     pub(crate) members: BTreeMap<NodeId, Stranger>,
     /// The nodes of the former cluster that have answered in the last round.
     pub(crate) former: BTreeMap<NodeId, Stranger>,

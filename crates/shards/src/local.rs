@@ -1,5 +1,5 @@
-//! This node's replicas: their storage, their groups, and the way to them. Which replicas the node
-//! should have is decided in `replicas`.
+//! This node's replicas: their storage, their Raft groups, and the routing of requests to them. Which
+//! replicas the node should have is decided in `repair`.
 //!
 //! ```text
 //! open            opens the journal and the store

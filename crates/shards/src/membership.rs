@@ -1,5 +1,5 @@
-//! Which nodes belong to the cluster, and which of them vote in each group. The data of a replica
-//! that moves is copied in `replicas`.
+//! Which nodes belong to the cluster, and which of them vote in each group. The data of a replica that
+//! moves is copied in `repair`.
 //!
 //! ```text
 //! addresses  where this node's peers are reached

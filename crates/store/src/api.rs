@@ -36,8 +36,9 @@ pub struct Part {
     pub value: Bytes,
 }
 
-/// Says which parts [`Store::parts`] leaves out. `None` if the part with this key is wanted.
-/// Otherwise the last key of a range that starts with it and has no wanted part.
+/// A filter that says which parts [`Store::parts`] leaves out. Given a part's key, it returns `None` if
+/// the part is wanted. Otherwise it returns the last key of a range that starts at the given key and
+/// contains no wanted part.
 pub type Unwanted<'a> = &'a (dyn Fn(&[u8]) -> Option<Bytes> + Sync);
 
 /// Consecutive parts of a checkpoint, in the order of their keys.
@@ -52,7 +53,7 @@ pub struct PartsPage {
 }
 
 impl PartsPage {
-    /// Adds a part. Returns whether the page ends with it.
+    /// Adds a part to the page. Returns whether the page is now full.
     pub(crate) fn push(&mut self, key: Bytes, value: Bytes) -> bool {
         self.bytes += value.len();
         let is_full = self.parts.len() + 1 >= PAGE_PARTS_MAX || self.bytes >= PAGE_BYTES_MAX;
@@ -64,11 +65,11 @@ impl PartsPage {
     }
 }
 
-/// What a switch changes. Every part staged under `number` becomes part of the checkpoint and isn't
-/// listed here.
+/// The changes of a switch, the atomic step that makes a new checkpoint a shard's current one. Every
+/// part staged under `number` becomes part of the checkpoint and isn't listed here.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Switch {
-    /// Must be above the shard's current number.
+    /// The new checkpoint's number. Must be above the shard's current number.
     pub number: CheckpointNumber,
     /// State that belongs to the checkpoint as a whole: applied log id, membership, shard clock.
     pub meta: Bytes,

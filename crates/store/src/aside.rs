@@ -10,7 +10,7 @@ use crate::durable::sync_dir;
 use crate::on_sled::{Options, Sled, beside, finish_swap, locate, parent};
 use crate::verify::open_copy;
 
-/// Opens every store in sled with these options.
+/// Opens stores on disk, in sled, all with the same options.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OnDisk(pub Options);
 

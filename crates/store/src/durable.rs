@@ -32,9 +32,9 @@ extern "C" fn sync_file_range(
     -1
 }
 
-/// Whether sled's calls reach the function above: calls it by the name that sled uses. The kernel's
-/// would answer EBADF. [`crate::Sled::open`] refuses to work without it, and this use also keeps
-/// the linker from dropping the symbol.
+/// Whether this crate's `sync_file_range` has replaced libc's. Calls the function by the name that sled
+/// uses; the real system call would answer EBADF. [`crate::Sled::open`] refuses to work without the
+/// replacement, and this use also keeps the linker from dropping the symbol.
 #[expect(unsafe_code, reason = "calls the symbol that sled calls")]
 pub fn is_in_effect() -> bool {
     // SAFETY: no pointer is passed, and -1 is never an open file.

@@ -2,11 +2,11 @@
 
 use crate::api::{Error, Part, Switch};
 
-/// Parts in one [`crate::Store::put`], during which no other write runs. Each put ends with a batch,
-/// which costs two syncs: this many blocks, in bundles, share one.
+/// The most parts in one [`crate::Store::put`], during which no other write runs. Each put ends with a
+/// sled batch, which costs two syncs: this many blocks, in bundles, share that cost.
 pub const PUT_PARTS_MAX: usize = 256;
 
-/// One call to [`crate::Store::sweep`] for this many parts that are written keeps up with them.
+/// Sweeping keeps up with writes if [`crate::Store::sweep`] is called once per this many parts written.
 pub const PARTS_PER_SWEEP: usize = 64;
 
 /// Parts, and bytes of their values, at which a page of [`crate::Store::parts`] ends: a caller that
@@ -99,11 +99,12 @@ pub(crate) const COPY_STEP_BYTES: u64 = 1 << 20;
 /// Parts that one step removes from a copy. With their chunks they take about as long as a sweep.
 pub(crate) const ERASE_STEP_PARTS: usize = if cfg!(test) { 4 } else { 64 };
 
-/// A copy that is this many keys behind the checkpoints is given up: they take some 25 MB.
+/// A copy that shrinks the store is abandoned when it is this many changed keys behind the checkpoints:
+/// those keys take some 25 MB.
 pub(crate) const COPY_CHANGES_MAX: usize = 250_000;
 
-/// A complete copy is given up after this many steps with staged parts, a minute or more. A snapshot
-/// may take hours, and the copy doubles sled's cache and writes.
+/// A complete copy of the store is abandoned after waiting this many steps, a minute or more, because
+/// parts are staged. Receiving a snapshot may take hours, and the copy doubles sled's cache and writes.
 pub(crate) const COPY_WAITS_MAX: u32 = 600;
 
 /// Disk space that a copy needs for each live byte: 1.3 for long values, and a margin for the

@@ -25,9 +25,9 @@ pub struct Memory {
 /// What an injected switch failure leaves on disk. The caller sees the same error either way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SwitchFault {
-    /// The old checkpoint.
+    /// The old checkpoint stays current.
     Lost,
-    /// The new one: only the reply was lost.
+    /// The new checkpoint is current: only the reply was lost.
     Kept,
 }
 
@@ -85,7 +85,8 @@ impl Memory {
         Self::default()
     }
 
-    /// An independent copy, with the damage that reading finds and no other fault.
+    /// An independent copy of the store. It keeps damaged parts and shards, and stays unreadable if
+    /// this store is; no other injected fault is copied.
     #[must_use]
     pub fn fork(&self) -> Self {
         let own = self.lock();
@@ -114,7 +115,7 @@ impl Memory {
         self.lock().full = full;
     }
 
-    /// Whether an injected fault has made a call fail since the last call of this.
+    /// Whether an injected fault has made a store call fail since this method was last called.
     pub fn take_refused(&self) -> bool {
         std::mem::take(&mut self.lock().fault_hit)
     }

@@ -1,9 +1,10 @@
-//! What a caller of [`crate::Store::shrink`] allows, and what it learns. Nothing about the work itself.
+//! The argument and result types of [`crate::Store::shrink`], which reclaims disk space by copying the
+//! live parts into a new file. The work itself is done elsewhere.
 
-/// The conditions for one step.
+/// The limits that the caller sets for one step of shrinking the store's file.
 #[derive(Clone, Copy, Debug)]
 pub struct ShrinkTerms {
-    /// Waste in the store's file that is never worth a copy.
+    /// Wasted bytes in the store's file that are tolerated: this much never justifies a copy.
     pub slack_bytes: u64,
     /// Disk space that a copy may take.
     pub room_bytes: u64,
@@ -13,15 +14,16 @@ pub struct ShrinkTerms {
     pub may_begin: bool,
 }
 
-/// The result of one step.
+/// The result of one step of shrinking the store's file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ShrinkStep {
     pub state: Shrinking,
-    /// The copy lacks changes of past checkpoints. Its steps should precede the next checkpoint.
+    /// Whether the copy still lacks changes of past checkpoints. If so, the caller should run more
+    /// steps before the next checkpoint.
     pub is_behind: bool,
 }
 
-/// How far a store is with making its file small.
+/// The current phase of shrinking the store's file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Shrinking {
     /// There is nothing to do.
@@ -42,22 +44,23 @@ pub enum Shrinking {
 /// Why a store's file stays large for now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// See [`ShrinkTerms::is_emptying`].
+    /// Much of the stored data is about to be removed ([`ShrinkTerms::is_emptying`]).
     Emptying,
     /// A copy needs more disk space than it may take.
     NoRoom { needed_bytes: u64 },
     /// Parts are staged, or a pin needs the file.
     InUse,
-    /// A damaged shard must be forgotten first: a copy would lack it without a trace.
+    /// A shard is damaged and must be forgotten first: the copy would silently omit it.
     Damage,
-    /// The store's directory is a mount point or a link, so no other can take its place.
+    /// The store's directory is a mount point or a link, so the copy can't be renamed into its place.
     Mounted,
-    /// See [`foreign_copy`](crate::foreign_copy).
+    /// A directory that the node didn't create has a name that shrinking needs; see
+    /// [`foreign_copy`](crate::foreign_copy).
     NameTaken,
 }
 
 impl Shrinking {
-    /// What a copy in progress still lacks.
+    /// Bytes that remain to be copied; 0 if no copy is in progress.
     pub fn to_copy_bytes(self) -> u64 {
         match self {
             Self::Copying { copied_bytes, live_bytes } => live_bytes.saturating_sub(copied_bytes),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// The most prefixes. Each checkpoint of each shard repeats all of them.
+/// The most key prefixes that may have defaults. Each checkpoint of each shard repeats all of them.
 pub const DEFAULTS_PREFIXES_MAX: usize = 256;
 
 /// The longest prefix, in bytes.

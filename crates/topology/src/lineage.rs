@@ -27,7 +27,7 @@ impl fmt::Display for FenceId {
 /// The clusters from which a cluster descends, and the fences that others have put on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lineage {
-    /// The oldest first.
+    /// The clusters from which this cluster descends, the oldest first.
     pub former: Vec<FormerCluster>,
     pub fences: Vec<Fence>,
 }
@@ -36,9 +36,9 @@ pub struct Lineage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FormerCluster {
     pub id: ClusterId,
-    /// `None` after a promotion without a fence, such as a drill.
+    /// The fence put on the former cluster; `None` after a promotion without a fence, such as a drill.
     pub fence: Option<FenceId>,
-    /// Its other nodes at that time.
+    /// The former cluster's nodes at the time of the promotion, except the promoted node.
     pub nodes: BTreeMap<NodeId, FormerNode>,
     /// How many of its nodes had a vote, the promoted one included.
     pub voters_count: usize,

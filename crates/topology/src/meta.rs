@@ -32,9 +32,9 @@ use splits::{Split, SplitChange};
 /// The addresses under which a node is reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Addresses {
-    /// For other nodes.
+    /// The address that other nodes connect to.
     pub peer: String,
-    /// For clients.
+    /// The address that Redis clients connect to.
     pub resp: String,
     pub resp_cluster: String,
     pub grpc: String,
@@ -46,22 +46,22 @@ pub enum NodeState {
     /// The node has joined, and gets its share of replicas and leaderships.
     #[default]
     Active,
-    /// It is taking the place of a lost node.
+    /// The node is taking the place of a lost node.
     Joining { replaces: NodeId },
-    /// It is lost, and another node is taking its place.
+    /// The node is lost, and another node is taking its place.
     Leaving { replaced_by: NodeId },
-    /// It was replaced or removed. Its id is never used again.
+    /// The node was replaced or removed. Its id is never used again.
     Gone,
-    /// It may join with an empty disk, and has never voted.
+    /// The node was admitted and may join with an empty disk. It has never voted.
     Added,
-    /// It gives up its leaderships, and the replicas that other nodes can take.
+    /// The node gives up its leaderships, and the replicas that other nodes can take.
     Draining,
-    /// It gives up all replicas, to its successor if it has one, and then leaves.
+    /// The node gives up all replicas, to its successor if it has one, and then leaves.
     Removing { successor: Option<NodeId> },
 }
 
 impl NodeState {
-    /// Whether the other nodes ignore the node.
+    /// Whether the node was declared lost, replaced or removed, so that the other nodes ignore it.
     pub fn is_lost(self) -> bool {
         matches!(self, Self::Leaving { .. } | Self::Gone)
     }
@@ -86,7 +86,7 @@ impl NodeState {
     }
 }
 
-/// A node.
+/// The meta group's record of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
     pub addresses: Addresses,
@@ -126,10 +126,12 @@ pub struct ClusterSettings {
     pub values: BTreeMap<String, u64>,
 }
 
-/// The settings that this crate reads itself: the cluster's format, and the replicas of a shard.
+/// The name of the setting for the cluster's format. This setting and the number of replicas of a
+/// shard are the two that this crate reads itself.
 pub const FORMAT_SETTING: &str = "format";
 pub const REPLICAS_SETTING: &str = "replicas";
-/// Each replica slows writes down, and nine survive the loss of four.
+/// The most replicas that a shard may have. Each replica slows writes down, and nine survive the loss
+/// of four.
 pub const REPLICAS_MAX: u64 = 9;
 
 /// The most settings the state stores; far more than any version knows.
@@ -138,7 +140,7 @@ const SETTINGS_MAX: usize = 64;
 /// The longest name of a setting, in bytes.
 const SETTING_NAME_BYTES_MAX: usize = 64;
 
-/// A change.
+/// A command in the meta group's log: one change of the cluster's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MetaCommand {
     /// Forms the cluster; does nothing if it is formed already.
@@ -161,13 +163,13 @@ pub enum MetaCommand {
     WriteOff(WriteOff),
 }
 
-/// The reply to a change.
+/// The meta group's reply to a `MetaCommand`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MetaReply {
     Done,
     /// The id of the node that was added.
     Node(NodeId),
-    /// The reason, one line. It travels between nodes as text.
+    /// The command was refused, for this reason of one line. The reason travels between nodes as text.
     Refused(String),
     /// The revision of the settings.
     Configured(u64),

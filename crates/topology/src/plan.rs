@@ -16,8 +16,8 @@ const META_VOTERS_MAX: usize = 5;
 /// Fewer voters survive no failure.
 const META_VOTERS_MIN: usize = 3;
 
-/// The shards whose wanted nodes should change, with the new ones. Only `connected` nodes get
-/// replicas.
+/// Plans the next moves: returns each shard whose wanted nodes should change, with its new wanted
+/// nodes. Only `connected` nodes get replicas.
 pub fn plan(meta: &Meta, connected: &Nodes) -> BTreeMap<ShardId, Nodes> {
     let wanted = meta.placements().iter().map(|(shard, it)| (*shard, it.wanted.clone())).collect();
     let mut plan = Plan { meta, connected, wanted };

@@ -23,7 +23,8 @@ pub struct Users {
 /// A user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredUser {
-    /// The revision that created it. It tells the user from a deleted one of the same name.
+    /// The revision at which the user was created. It distinguishes the user from a deleted user of
+    /// the same name.
     pub created: u64,
     pub rules: Vec<u8>,
 }
@@ -36,7 +37,7 @@ impl Users {
             .all(|(name, rules)| self.by_name.get(name).map(|it| &it.rules) == rules.as_ref())
     }
 
-    /// The next revision; `None` if it would be too large.
+    /// The users after `changes`, with the next revision; `None` if they would exceed the size limit.
     pub(crate) fn changed(&self, changes: UserChanges) -> Option<Self> {
         let revision = self.revision + 1;
         let mut by_name = self.by_name.clone();

@@ -6,7 +6,8 @@ use base::ShardId;
 /// The most ranges in a write-off.
 pub const WRITE_OFF_RANGES_MAX: usize = 1024;
 
-/// Each replica of the shard removes the blocks right after the log entry with this index.
+/// The decision to give up lost blocks of a shard. Each replica of the shard removes `blocks` right
+/// after applying the log entry at `after_index`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteOff {
     pub shard: ShardId,

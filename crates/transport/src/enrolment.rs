@@ -6,24 +6,25 @@ use std::collections::BTreeMap;
 use base::{ClusterId, NodeId};
 use futures::future::BoxFuture;
 
-/// A question, with what authenticates it. Not `Debug`, because of the password.
+/// An enrolment request to another node, with the cluster name and password that authenticate it. Not
+/// `Debug`, because of the password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Question {
     pub cluster_name: String,
-    /// Empty if the asking node has none.
+    /// The asking node's password; empty if it has none.
     pub password: Vec<u8>,
     pub purpose: Purpose,
 }
 
-/// What is asked.
+/// What a `Question` asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Purpose {
     /// Whether the answering node's cluster has formed. The asking node is reached at `peer`, and
     /// says why it waits.
     Stage { peer: String, obstacle: Option<Obstacle> },
-    /// An id for an empty node.
+    /// Asks for a node id for a node without data.
     Enrol(Applicant),
-    /// Whether this node was removed or replaced.
+    /// Asks whether `node` was removed from `cluster` or replaced.
     Removal { cluster: ClusterId, node: NodeId },
 }
 
@@ -34,16 +35,18 @@ pub struct Applicant {
     pub resp: String,
     pub resp_cluster: String,
     pub grpc: String,
-    /// It answers with this token at `peer`, which proves that the address is its own.
+    /// The applicant answers with this token at the address `peer`, which proves that the address is
+    /// its own.
     pub token: u64,
-    /// Whether it may replace a member that has the same address.
+    /// Whether the applicant may replace a member that has the same address.
     pub may_replace: bool,
 }
 
-/// An answer.
+/// A node's reply to a `Question`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// The node is empty, or its cluster is forming. It would form one of the nodes in `peers`.
+    /// The answering node has no data, or its cluster is still forming. `peers` lists the nodes of the
+    /// cluster that it would form.
     Unformed {
         peers: Vec<String>,
         token: u64,

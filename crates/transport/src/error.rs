@@ -53,7 +53,7 @@ pub enum LookupError {
     Failed { name: String, source: Arc<io::Error> },
     #[error("no name server answers for {name}")]
     TimedOut { name: String },
-    /// A probe waits less long than an attempt to connect does.
+    /// The lookup exceeded a probe's timeout, which is shorter than that of an attempt to connect.
     #[error("no name server answers")]
     TooSlowForProbe,
 }
@@ -90,7 +90,7 @@ pub enum DialError {
     BothWays { with_tls: Box<DialError>, without_tls: Box<DialError> },
     #[error("it is configured by id, so it enrols no node")]
     NoEnrolment,
-    /// A node runs there, and has not said which cluster it belongs to.
+    /// A node runs at the address, but has not said which cluster it belongs to.
     #[error("it is starting, or runs an earlier version")]
     NoAffiliation,
     #[error("its answer is unknown to this version")]

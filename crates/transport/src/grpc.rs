@@ -134,16 +134,16 @@ impl GrpcLink {
         self.address
     }
 
-    /// Answers questions from now on, also before [`Link::start`]. Called once, inside a tokio
-    /// runtime.
+    /// Answers other nodes' enrolment questions with `answerer` from now on, even before
+    /// [`Link::start`]. Call it once, inside a tokio runtime.
     pub fn answer_with(&self, answerer: Arc<dyn Answerer>) {
         if self.shared.answerer.set(answerer).is_ok() {
             self.listen();
         }
     }
 
-    /// Asks the node at this address for peers. A node with a certificate never asks without TLS,
-    /// because the question has its password.
+    /// Sends an enrolment question to the node whose address for peers is `address`. A node with a
+    /// certificate never asks without TLS, because the question contains its password.
     ///
     /// # Errors
     /// There is no valid answer in time.

@@ -113,7 +113,7 @@ pub struct Greeting {
     pub format: u32,
 }
 
-/// Which cluster a node belongs to. It tells that to the nodes of other clusters, too.
+/// A node's statement of which cluster it belongs to. Nodes of other clusters may ask for it, too.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Affiliation {
     /// Zero if the node belongs to no cluster yet.

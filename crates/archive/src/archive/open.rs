@@ -26,16 +26,17 @@ const RECENT_EXTENTS_MAX: usize = 256;
 
 /// The components of an archive.
 pub struct Setup {
-    /// Keeps all other parts, and the archive's records.
+    /// The wrapped store. It keeps the parts that are not archived, and the archive's records.
     pub store: Arc<dyn Store>,
     pub disk: Arc<dyn Disk>,
-    /// Is created with the first file.
+    /// The directory of the archive's files. It is created with the first file.
     pub dir: PathBuf,
     pub clock: Arc<dyn Clock>,
     pub entropy: Arc<dyn Entropy>,
     pub is_in_series: IsInSeries,
-    /// The cluster's format, as far as it is known. No part leaves the store before it has
-    /// [`Feature::Archive`]. Parts that have left are read and removed whatever it says.
+    /// Returns the cluster's format, as far as it is known. No part is archived until the format has
+    /// [`Feature::Archive`]. Parts that are already archived are read and removed whatever the format
+    /// is.
     pub format: Arc<dyn Fn() -> Format + Send + Sync>,
     pub options: Options,
 }

@@ -1,5 +1,5 @@
-//! Names the parts that are lost on this node, and takes copies of them. Getting those from a peer
-//! is up to the caller.
+//! Lists the archived parts that are lost on this node, and stores replacement copies. The caller must
+//! fetch those copies from a peer.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -16,8 +16,8 @@ use crate::numbers::Numbers;
 use crate::series::{Selection, Series};
 
 impl Archive {
-    /// The first keys after `after` of the parts that the shard's current checkpoint has in damaged
-    /// places, as far as reads have found them.
+    /// Up to `limit` keys, after `after`, of archived parts of the shard's current checkpoint that
+    /// reads have found damaged.
     pub fn lost_keys(
         &self,
         shard: ShardId,
@@ -39,14 +39,14 @@ impl Archive {
         self.shared.inventory.has_files(shard).then(|| self.shared.damaged_keys(shard))
     }
 
-    /// Lists all that the shard has in missing files as damaged, without waiting for a reader.
+    /// Records every part that the shard has in a missing file as damaged, without waiting for a read.
     pub fn examine_missing(&self, shard: ShardId) -> Result<(), Error> {
         let missing = self.writing.lock().missing.clone();
         self.examine(shard, &missing)
     }
 
-    /// Checks the files that are [marked](crate::mark_suspect), and lists their damage. The marks of
-    /// files without any are removed. Returns whether marks are left.
+    /// Checks the files that are [marked](crate::mark_suspect) as suspect, and records their damage.
+    /// Removes the marks of intact files. Returns whether marks are left.
     pub fn examine_suspects(&self) -> Result<bool, Error> {
         let suspects = self.shared.files.suspects();
         let mut damaged = BTreeSet::new();

@@ -30,7 +30,8 @@ pub(super) const STEP_BYTES: u64 = 1 << 20;
 /// The keys or extents that one step looks at.
 pub(super) const STEP_ITEMS: usize = 256;
 
-/// A store that keeps the parts of series in files, once another store has more than its budget.
+/// A store that wraps another store, and keeps the parts of series in compressed files once the wrapped
+/// store exceeds its budget.
 pub struct Archive {
     pub(super) store: Arc<dyn Store>,
     pub(super) shared: Arc<Shared>,

@@ -1,4 +1,4 @@
-//! What a node does for its archive between checkpoints, and what it reports of it.
+//! The archive's background work between checkpoints, and its status report.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -12,21 +12,23 @@ use crate::layout::FileId;
 /// Files that one sweep deletes. Each takes some milliseconds.
 const DELETIONS_MAX: usize = 4;
 
-/// The archive of a node. Figures that say "since the start" are those of this process.
+/// The status of a node's archive. The counters of work done and damage found start at zero in each
+/// process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Status {
     pub files_count: u64,
     pub bytes_on_disk: u64,
     /// The size of the archived parts before compression.
     pub parts_bytes: u64,
-    /// What the store has beyond its budget, while parts wait to be moved.
+    /// Bytes by which the store exceeds its budget, while parts wait to be moved to the archive.
     pub to_move_bytes: u64,
-    /// The free disk space that is lacking for that move, which waits until there is enough.
+    /// Bytes of free disk space that are lacking for moving parts to the archive. The move waits until
+    /// there is enough.
     pub lacking_bytes: u64,
     /// Files that no checkpoint lists, and that are kept until all shards are whole.
     pub strays_count: u64,
     pub damage: Vec<Damage>,
-    /// Since the start.
+    /// Reads of archive files since the process started.
     pub reads_count: u64,
     pub moved_bytes: u64,
     pub compacted_bytes: u64,
@@ -36,8 +38,8 @@ pub struct Status {
 }
 
 impl Archive {
-    /// Does a bounded piece of a shard's moving, compaction or scrub, and returns whether there was
-    /// one. Work that waits for its rate is due again within a second.
+    /// Does one bounded step of a shard's compaction, scrub or move to the archive, and returns whether
+    /// there was any work. Work that its rate limit has delayed is due again within a second.
     pub fn step(&self, shard: ShardId) -> Result<bool, Error> {
         let mut writing = self.writing.lock();
         let worked = self.step_jobs(&mut writing, shard);
@@ -68,7 +70,8 @@ impl Archive {
         self.awaiting_switch.lock().contains(&shard)
     }
 
-    /// While disk space is short, little leaves the store and compaction frees more.
+    /// Sets whether disk space is short. While it is, few parts move from the store to the archive, and
+    /// compaction frees more space.
     pub fn set_disk_short(&self, is_short: bool) {
         self.is_disk_short.store(is_short, Ordering::Relaxed);
     }
@@ -79,7 +82,7 @@ impl Archive {
         self.may_delete_strays.store(true, Ordering::Relaxed);
     }
 
-    /// Never waits for the disk.
+    /// The archive's current sizes, damage and counters. Never waits for the disk.
     pub fn status(&self) -> Status {
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let counters = &self.counters;

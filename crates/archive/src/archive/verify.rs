@@ -71,7 +71,7 @@ impl Archive {
     /// out of [`crate::Status::parts_bytes`].
     ///
     /// # Errors
-    /// The operating system refuses a file that may be whole. Damage is part of the result.
+    /// The operating system refused to read a file that may be intact. Damage is part of the result.
     pub fn verify(&self, mut progress: impl FnMut(u64)) -> io::Result<Verified> {
         let status = self.status();
         let mut verified = Verified {

@@ -51,12 +51,12 @@ impl Stripe {
     }
 }
 
-/// Parts of one stripe that exist in a checkpoint.
+/// The parts of one stripe that still exist in a checkpoint, and the stripe's location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Extent {
     pub(crate) series: Series,
     pub(crate) stripe: Stripe,
-    /// Not empty in a record.
+    /// The numbers of the parts that still exist. Never empty in a stored record.
     pub(crate) live: Numbers,
 }
 
@@ -69,7 +69,7 @@ impl Extent {
         self.live.count().saturating_mul(self.stripe.part_bytes.into())
     }
 
-    /// From its first part to its last.
+    /// The range from the number of the extent's first part to that of its last.
     pub(crate) fn span(&self) -> RangeInclusive<u64> {
         self.live.span().expect("a listed extent has a part")
     }
@@ -119,7 +119,7 @@ pub(crate) struct FileFacts {
     pub(crate) written_ms: u64,
 }
 
-/// A shard's share of a file.
+/// A checkpoint's record of an archive file: how much of the file the shard still uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Listing {
     pub(crate) facts: FileFacts,
@@ -164,7 +164,7 @@ impl Listing {
     }
 }
 
-/// How far the scrub of a shard is.
+/// The progress of a shard's scrub, the background check of its archive files' checksums.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ScrubPosition {
     /// When the last whole scrub ended; 0 before the first.

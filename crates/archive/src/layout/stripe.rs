@@ -47,7 +47,7 @@ impl Place {
         bytes
     }
 
-    /// Verifies what was read here, and returns it without its checksum.
+    /// Verifies the checksum of a frame or table read from this place. Returns the bytes without it.
     pub(crate) fn verify(self, bytes: &[u8]) -> Result<&[u8], Malformed> {
         let (body, checksum) = bytes.split_last_chunk().ok_or(Malformed::Length)?;
         if *checksum == self.checksum(body) { Ok(body) } else { Err(Malformed::Checksum) }
@@ -125,7 +125,7 @@ pub(crate) struct Table {
 /// One frame of a stripe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Frame {
-    /// Counted from the start of the stripe.
+    /// The frame's byte range, counted from the start of the stripe.
     pub(crate) bytes: Range<u64>,
     /// The positions of its parts among those of the stripe.
     pub(crate) parts: Range<u64>,

@@ -1,4 +1,4 @@
-//! Pausing and resuming a group, and what holds it back.
+//! Pausing and resuming a group, and reporting what keeps it from delivering entries.
 
 use bytes::Bytes;
 use port_common::backend::Backend;

@@ -1,5 +1,5 @@
-//! `data/contradicted`: a leader has had another history than one of this node's replicas. The node never
-//! starts again, so that its data stays as it is until somebody has saved it.
+//! `data/contradicted`: records that a leader's history conflicts with that of one of this node's
+//! replicas. The node never starts again, so that its data stays as it is until somebody has saved it.
 //!
 //! ```text
 //! shard 2 | leader 8
@@ -20,7 +20,8 @@ const KIND: Kind = Kind { magic: *b"WEIRHIST", version: 1 };
 /// Several shards may be contradicted at once. They would overwrite each other's temporary file.
 static WRITING: Mutex<()> = Mutex::new(());
 
-/// Records the contradiction durably. The process must end afterwards.
+/// Records durably that the history of `leader` conflicts with this node's replica of `shard`. The
+/// process must end afterwards.
 ///
 /// # Errors
 /// The file can't be written.
@@ -38,7 +39,7 @@ pub fn note_contradicted(
 /// Checks that no contradiction is recorded.
 ///
 /// # Errors
-/// One is, or the file can't be read.
+/// A contradiction is recorded, or the file can't be read.
 pub fn check_uncontradicted(disk: &dyn Disk, dir: &Path) -> Result<(), GuardError> {
     let path = dir.join(FILE);
     let Some(body) = load(disk, dir, FILE, &KIND)? else { return Ok(()) };

@@ -30,7 +30,7 @@ pub struct DamagedPart {
     pub key: Bytes,
 }
 
-/// The recorded values; empty if there is no file.
+/// The store's damaged values that are recorded in `data/damaged`; empty if there is no such file.
 ///
 /// # Errors
 /// The file is damaged or can't be read.
@@ -46,7 +46,7 @@ pub fn damaged_parts(disk: &dyn Disk, dir: &Path) -> Result<Vec<DamagedPart>, Gu
     Ok(parts)
 }
 
-/// Records another value durably. The process must end afterwards.
+/// Adds a damaged value to `data/damaged`, durably. The process must end afterwards.
 ///
 /// # Errors
 /// As [`damaged_parts`], or the file can't be written.

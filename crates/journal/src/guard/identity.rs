@@ -81,7 +81,8 @@ impl Identity {
         replace(disk, dir, FILE, &KIND, &self.encode())
     }
 
-    /// As [`Identity::save`], but no node starts from the directory until that is called.
+    /// Saves the identity with the mark of an unfinished promotion. No node starts from the directory
+    /// until [`Identity::save`] has replaced the file.
     ///
     /// # Errors
     /// As for [`Identity::save`].

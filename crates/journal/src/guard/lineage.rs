@@ -12,7 +12,7 @@ use crate::error::{Damage, DiskError, IoContext};
 const FILE: &str = "lineage";
 const KIND: Kind = Kind { magic: *b"WEIRLINE", version: 1 };
 
-/// Reads the file of a data directory and decodes its body; `None` if there is no such file.
+/// Reads the lineage file in `dir` and decodes its body; `None` if there is no such file.
 ///
 /// # Errors
 /// The file is damaged or can't be read. The node must not guess whether it is fenced.
@@ -26,7 +26,7 @@ pub fn load_lineage<T, E>(
     Ok(Some(decode(&body).map_err(malformed)?))
 }
 
-/// Writes the file durably.
+/// Writes the lineage file durably.
 ///
 /// # Errors
 /// The operating system reported an error. The file is the old one or this one.
@@ -34,7 +34,7 @@ pub fn save_lineage(disk: &dyn Disk, dir: &Path, body: &[u8]) -> Result<(), Disk
     replace(disk, dir, FILE, &KIND, body)
 }
 
-/// Deletes the file if there is one. The next sync of the directory makes that durable.
+/// Deletes the lineage file if there is one. The next sync of the directory makes that durable.
 ///
 /// # Errors
 /// The operating system reported an error.

@@ -18,25 +18,26 @@ use crate::error::{Damage, DiskError};
 const FILE: &str = "name";
 const KIND: Kind = Kind { magic: *b"WEIRNAME", version: 1 };
 
-/// How far a node has come.
+/// The stage of a node's membership in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// The node has an id.
     Enrolled,
     /// The node has seen its cluster in the record outside the data directories, and may serve clients.
     Serving,
-    /// It was removed or replaced. Its data is never opened again.
+    /// The node was removed or replaced. Its data is never opened again.
     Removed,
 }
 
-/// The content of the file.
+/// The contents of `data/name`, which only a node that is configured by name has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named {
     pub name: String,
     /// The zone at the last start; empty if it had none.
     pub zone: String,
     pub stage: Stage,
-    /// The members when the node got its id. They include every node that it ever has to dial.
+    /// The cluster's members when this node got its id, with their addresses for peers. They include
+    /// every node that this node ever has to dial.
     pub members: BTreeMap<NodeId, String>,
 }
 

@@ -1,5 +1,6 @@
-//! `data/witness`: what a node has promised, kept apart from the journal so that the loss of
-//! journal data is detected. It may lag behind the journal but is never ahead.
+//! `data/witness`: a record of the journal's synced position and of each shard's vote, last entry and
+//! checkpoint. It is kept apart from the journal so that the loss of journal data is detected. It may
+//! lag behind the journal but is never ahead.
 //!
 //! ```text
 //! synced segment 8, offset 8 (zeros: nothing was synced)

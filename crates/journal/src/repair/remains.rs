@@ -76,7 +76,7 @@ impl ShardRemains {
 #[derive(Default)]
 pub(crate) struct JournalRemains {
     pub(super) shards: BTreeMap<ShardId, ShardRemains>,
-    /// The damage.
+    /// The damage that was found in the journal.
     pub(crate) damage: Vec<Damage>,
     /// The highest segment number that existed.
     pub(super) newest: u64,

@@ -16,7 +16,7 @@ use super::directory::{Access, Login};
 pub enum Rejection {
     NoPassword,
     WrongPassword,
-    /// The user may not do this, in words.
+    /// The user lacks a permission; the text describes the denial.
     Denied(String),
 }
 
@@ -30,7 +30,7 @@ pub struct Caller {
     port: &'static str,
 }
 
-/// The port of people in a browser, as ACL LOG names it.
+/// The name that ACL LOG gives the console, the port that people use in a browser.
 pub const CONSOLE: &str = "console";
 
 impl Caller {
@@ -43,7 +43,8 @@ impl Caller {
         Self::log_in(access, header.and_then(credentials), from, port)
     }
 
-    /// `credentials` are a user and a password.
+    /// Authenticates a caller. `credentials` are a user name and a password; without them the caller is
+    /// `default`, if that user needs no password. A wrong password is recorded for ACL LOG.
     pub fn log_in(
         access: &Arc<Access>,
         credentials: Option<(Vec<u8>, Vec<u8>)>,

@@ -21,7 +21,7 @@ const NAME_BYTES_MAX: usize = 1024;
 /// The reason and the object of a failed login.
 pub const FAILED_LOGIN: (&str, &[u8]) = ("auth", b"AUTH");
 
-/// Equal denials.
+/// One entry of ACL LOG: recent denials with the same reason, context, object and user, and their count.
 #[derive(Clone, Debug, Default)]
 pub struct Denied {
     pub id: u64,

@@ -39,7 +39,7 @@ struct Decoded {
     by_name: BTreeMap<Bytes, Login>,
 }
 
-/// A user as of one revision.
+/// A user's name and rules, as of one revision of the cluster's users.
 #[derive(Clone, Debug)]
 pub struct Login {
     pub name: Bytes,
@@ -73,7 +73,8 @@ impl Decoded {
 }
 
 impl Access {
-    /// `password` is that of `default` until a rule changes it.
+    /// Creates a node's view of the users. `password` is the password of the user `default` until an ACL
+    /// rule changes it.
     pub fn new(password: Option<Password>, clock: Arc<dyn Clock>) -> Self {
         let decoded = Mutex::new(Decoded::of(&topology::Users::default()));
         Self {
@@ -94,7 +95,8 @@ impl Access {
         self.node.get().map(|node| node.users())
     }
 
-    /// Grows with each change; 0 in a cluster whose users were never changed.
+    /// The revision of the cluster's users. It grows with each change, and is 0 if they were never
+    /// changed.
     pub fn revision(&self) -> u64 {
         self.known().map_or(0, KnownUsers::revision)
     }
@@ -148,13 +150,14 @@ impl Access {
         login.user.with_file(self.password.as_ref().map(Password::all).as_deref())
     }
 
-    /// Whether `default` has passwords of its own, and those of the file are not among them.
+    /// Whether the user `default` has passwords of its own, and those of the node's password file are
+    /// not among them.
     pub fn ignores_file(&self) -> bool {
         let passwords = self.password.as_ref().map(Password::all).unwrap_or_default();
         self.find(DEFAULT.as_bytes()).is_some_and(|login| login.user.ignores_file(&passwords))
     }
 
-    /// The user, if a client with this password, or with none, may act as it.
+    /// Returns the user `name` if it admits a client with this password (`None`: without a password).
     pub fn log_in(&self, name: &[u8], password: Option<&[u8]>) -> Option<Login> {
         let file_admits = || {
             self.password.as_ref().is_none_or(|file| password.is_some_and(|it| file.matches(it)))

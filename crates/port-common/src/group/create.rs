@@ -7,7 +7,8 @@ use super::call::GroupCall;
 use crate::failure::{CallFailure, Code, if_found};
 use crate::policy;
 
-/// Without a limit, the entries of a lost response would stay pending for ever.
+/// The default time that a group waits for a delivery's acknowledgement. Without a limit, the entries of
+/// a lost response would stay pending for ever.
 pub const ACK_WAIT_MS_DEFAULT: u64 = 30_000;
 
 /// What a group with the policy `present` has otherwise than was requested, if anything. Options that
@@ -19,7 +20,8 @@ fn difference(requested: &PolicyPatch, present: Option<Policy>) -> Option<String
 }
 
 impl GroupCall {
-    /// Returns whether the group is new. Fails if it exists with another policy.
+    /// Creates the group unless it exists, and returns whether it is new. Fails if the group exists with
+    /// another policy.
     pub async fn create(
         &self,
         requested: &PolicyPatch,

@@ -34,7 +34,8 @@ pub struct Recipient {
     /// The id of its call, if that lasts over many fetches.
     call: Option<Arc<OnceLock<CallId>>>,
     pub last_delivery: LastDelivery,
-    /// Cancelled when it takes back its credit. A fetch then waits no longer.
+    /// Cancelled when the consumer takes back its credit for more deliveries. A fetch then stops
+    /// waiting.
     pub stop: CancellationToken,
 }
 
@@ -43,7 +44,7 @@ pub struct Recipient {
 pub struct Deliveries {
     pub entries: Vec<Fetched<Entry>>,
     pub ack_wait_ms: Option<u64>,
-    /// As this node knows it after the fetch, which may lack a change of the last moments.
+    /// The group's policy as this node knows it after the fetch. A very recent change may be missing.
     pub policy: Option<Box<Policy>>,
 }
 
@@ -51,13 +52,13 @@ pub struct Deliveries {
 type Unsent = Arc<Mutex<Deliveries>>;
 
 impl Recipient {
-    /// For a call that fetches once.
+    /// A recipient for a call that fetches once.
     pub fn new(consumer: Bytes) -> Self {
         let stop = CancellationToken::new();
         Self { consumer, call: None, last_delivery: LastDelivery::default(), stop }
     }
 
-    /// For a call that fetches again while it holds deliveries.
+    /// Adapts the recipient to a call that fetches again while it still holds deliveries.
     #[must_use]
     pub fn in_lasting_call(self) -> Self {
         Self { call: Some(Arc::default()), ..self }
@@ -94,8 +95,9 @@ impl Recipient {
 }
 
 impl GroupCall {
-    /// Fetches up to this many entries and bytes. `until` ends the wait for the first entry. So does
-    /// dropping the future, which releases what was delivered.
+    /// Fetches deliveries, up to the given numbers of entries and bytes. The wait for the first entry
+    /// ends at `until`. Dropping the future also ends the wait, and releases the entries that were
+    /// delivered.
     pub fn fetch(
         self,
         recipient: Recipient,

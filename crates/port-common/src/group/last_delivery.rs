@@ -1,6 +1,6 @@
-//! Before format 14 a group knows nothing of calls, so a call itself keeps to one last delivery at a
-//! time. With two, a worker that dies at the first would turn the second into a dead letter without having
-//! seen it.
+//! Limits a call to one last delivery (an entry's final attempt before it becomes a dead letter) at a
+//! time. Before format 14 a group knows nothing of calls, so the call itself enforces this. With two, a
+//! worker that dies at the first would turn the second into a dead letter without having seen it.
 
 use std::sync::Arc;
 use std::time::Duration;

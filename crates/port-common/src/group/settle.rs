@@ -15,7 +15,7 @@ use crate::failure::CallFailure;
 use crate::limits::ITEMS_MAX;
 use crate::token;
 
-/// Settlements that were proposed.
+/// The future results of settlements that have been proposed.
 pub type Settling = BoxFuture<'static, Result<Vec<Settled>, CallFailure>>;
 
 /// A settlement as callers state it.
@@ -45,7 +45,8 @@ pub fn token_of(fetched: &Fetched<Entry>) -> String {
     token::text([fetched.entry.id.ms, fetched.entry.id.seq, fetched.number])
 }
 
-/// Fails if there are too many, or if one is invalid.
+/// Validates settlements, and returns the token and action of each. Fails if there are too many, or if
+/// one is invalid.
 pub fn checked(
     all: impl ExactSizeIterator<Item = StatedSettlement>,
 ) -> Result<Vec<(Token, Action)>, CallFailure> {

@@ -1,4 +1,5 @@
-//! Whether any worker serves a group. A group sees no connections, so it goes by their reads.
+//! Whether any worker serves a group. A group sees no connections, so this is judged by how long its
+//! consumers have been idle.
 
 use streams::controls::{Holds, Pause};
 use streams::reply::{ConsumerInfo, GroupStatus};
@@ -6,8 +7,8 @@ use streams::reply::{ConsumerInfo, GroupStatus};
 /// A worker that waits for entries takes them long before this time is over.
 const SILENT_MS_MAX: u64 = 5000;
 
-/// Whether the group has no consumer, or has entries to deliver that none of its consumers asks for. One
-/// that holds entries may be busy with them until the group's ACKWAIT is over.
+/// Whether the group has no consumer, or has entries to deliver that none of its consumers asks for. An
+/// idle consumer with pending entries counts as busy with them until the group's ACKWAIT is over.
 pub fn has_no_worker(group: &GroupStatus, holds: &Holds, consumers: &[ConsumerInfo]) -> bool {
     let ack_wait_ms = group.policy.as_ref().and_then(|policy| policy.ack_wait_ms);
     let is_gone = |consumer: &ConsumerInfo| {

@@ -11,7 +11,7 @@ use super::observations::observe_journal_sync;
 /// The directory whose syncs are timed.
 const JOURNAL_DIR: &str = "journal";
 
-/// Passes all calls on to `disk`.
+/// A `Disk` that passes all calls on to `disk`, and times the syncs of the journal.
 pub struct TimedDisk {
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,

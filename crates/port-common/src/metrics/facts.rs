@@ -1,4 +1,4 @@
-//! What a node is asked for once for each page of metrics.
+//! The state of a node that is collected once for each page of metrics.
 
 use shard_api::problem::Diagnosis;
 use shard_api::{DiskUsage, Management, NodeStatus, ShardStatus};
@@ -13,7 +13,8 @@ pub struct Facts {
 }
 
 impl Facts {
-    /// Without the logins, which only the ports know. It blocks while a shard loads a snapshot.
+    /// Collects a node's facts, except for the failed logins, which only the ports know. The call blocks
+    /// while a shard loads a snapshot.
     pub fn of(node: &dyn Management) -> Self {
         Self {
             status: node.outline(),

@@ -35,9 +35,10 @@ pub struct Figures {
     pub store_bytes: u64,
     pub archive_bytes: u64,
     pub resident_bytes: u64,
-    /// Seconds since 1970; 0 without certificates.
+    /// When the certificate expires, in seconds since 1970; 0 without certificates.
     pub certificate_expiry_s: u64,
-    /// Through this node since its start, and the same by the buckets of their latency.
+    /// The number of appends through this node since its start. `append_latency` counts appends by
+    /// latency bucket.
     pub appends: u64,
     pub append_latency: Vec<u64>,
     /// Keys with their appends a second through this node.
@@ -57,7 +58,7 @@ pub struct ShardFigures {
     pub keys: u64,
     pub deliveries: u64,
     pub acknowledgements: u64,
-    /// Log entries that each follower is behind.
+    /// Each follower's node id, with the number of log entries that it is behind.
     pub lags: Vec<(u64, u64)>,
 }
 
@@ -70,7 +71,7 @@ pub struct GroupFigures {
     pub pending: u64,
     pub oldest_ms: u64,
     pub dead_letters: u64,
-    /// Empty without one.
+    /// The key of the group's dead-letter stream; empty if the group has none.
     pub dead_letter_key: Vec<u8>,
 }
 
@@ -84,7 +85,7 @@ pub struct ProblemFigures {
 }
 
 impl Figures {
-    /// `now` is on the monotonic clock.
+    /// Collects this node's figures. `now` is a time of the monotonic clock.
     pub fn of(facts: &Facts, groups: &Groups, busiest: &Busiest, now: Duration) -> Self {
         let Facts { status, diagnosis, disk, .. } = facts;
         let copies = diagnosis.copies.iter();

@@ -1,4 +1,4 @@
-//! Counts writes and notes group reads on their way to the shards. Never an answer of its own.
+//! Counts writes and notes group reads on their way to the shards. It never answers a request itself.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

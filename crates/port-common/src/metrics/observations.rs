@@ -1,5 +1,5 @@
-//! Observations: one function for each, and the values they change. An observation takes a few
-//! nanoseconds and allocates nothing.
+//! The functions that record events for the metrics, one for each event, and the values they change. An
+//! observation takes a few nanoseconds and allocates nothing.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,7 +11,8 @@ use shard_api::{Observer, Outcome, ProposeError};
 use streams::command::Command;
 use streams::reply::Reply;
 
-/// Upper bounds in seconds: from a sync of a fast disk to the request timeout.
+/// The upper bounds of the latency buckets, in seconds: from a sync of a fast disk to the request
+/// timeout.
 pub const LATENCY_BOUNDS: [f64; 16] = [
     0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
     5.0, 10.0,
@@ -28,7 +29,7 @@ pub(super) static WRITES_UNKNOWN: AtomicU64 = AtomicU64::new(0);
 pub(super) static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 pub(super) static CONNECTIONS_ACCEPTED: AtomicU64 = AtomicU64::new(0);
 pub(super) static CONNECTIONS_REFUSED: AtomicU64 = AtomicU64::new(0);
-/// Seconds since 1970; 0 without certificates.
+/// When the certificate expires, in seconds since 1970; 0 without certificates.
 pub static CERTIFICATE_EXPIRY: AtomicU64 = AtomicU64::new(0);
 
 /// By the number of their [`Refusal`].
@@ -75,7 +76,7 @@ impl Refusal {
     }
 }
 
-/// The ways in for clients.
+/// The ports through which clients reach a node.
 #[derive(Clone, Copy, Debug)]
 pub enum Port {
     Resp,
@@ -206,7 +207,8 @@ fn count_refusal(reason: Refusal) {
     WRITES_REFUSED.fetch_add(1, Ordering::Relaxed);
 }
 
-/// A request was answered. It has no `elapsed` time if it may wait for entries.
+/// Counts an answered request, and records its latency. `elapsed` is `None` for a request that may wait
+/// for entries.
 pub fn observe_request(port: Port, elapsed: Option<Duration>) {
     observe_requests(port, 1, elapsed);
 }

@@ -1,4 +1,4 @@
-//! Prometheus's text format, version 0.0.4. Never what is counted.
+//! Writes Prometheus's text format, version 0.0.4. This module does not decide what is counted.
 //!
 //! The crate `prometheus-client` writes OpenMetrics instead: there the type line of a counter has its
 //! name without `_total`, so readers of this format would take every counter for untyped.

@@ -35,7 +35,8 @@ impl Reservations {
 }
 
 impl Reservation {
-    /// Grows to `bytes` if they are free now. A reader that needs more than there is gets all.
+    /// Grows the reservation to `bytes` if that much memory is free now. A reader that needs more than
+    /// all readers share gets the whole of it.
     pub(crate) fn try_grow_to(&mut self, bytes: usize) -> bool {
         let held = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         let held = u32::try_from(held).expect("no more is held than exists");
@@ -48,8 +49,8 @@ impl Reservation {
         true
     }
 
-    /// Gives up everything, and waits for `bytes`. No reader waits while it holds something, so
-    /// readers can't wait for each other for ever.
+    /// Releases the whole reservation, then waits until `bytes` can be reserved. No reader waits while
+    /// it holds memory, so readers can't deadlock.
     pub(crate) async fn renew(&mut self, bytes: usize) {
         self.held = None;
         let wanted = permits_for(bytes).min(self.permits_max);

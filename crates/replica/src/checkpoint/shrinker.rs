@@ -30,7 +30,7 @@ const REST_MIN: Duration = Duration::from_secs(10);
 const SLACK_BYTES_MIN: u64 = 4 << 20;
 const SLACK_BYTES_MAX: u64 = 256 << 20;
 
-/// What the rest of the node says about shrinking at present.
+/// The node's current conditions that bear on shrinking the store's file.
 pub struct Conditions {
     /// Disk space that a copy of the store may take.
     pub room_bytes: u64,
@@ -38,10 +38,12 @@ pub struct Conditions {
     pub is_emptying: bool,
 }
 
-/// Returns `None` while the cluster's format allows no shrinking.
+/// A callback that reads the current `Conditions`. It returns `None` while the cluster's format allows
+/// no shrinking.
 pub(crate) type ReadConditions = Box<dyn Fn() -> Option<Conditions> + Send>;
 
-/// The state after the last step, for other threads. Reading it never waits for the disk.
+/// The progress of shrinking after the last step, for other threads. Reading it never waits for the
+/// disk.
 #[derive(Clone, Default)]
 pub struct ShrinkStatus(Arc<Mutex<Shrinking>>);
 
@@ -69,7 +71,8 @@ pub struct Shrinker {
 }
 
 impl Shrinker {
-    /// `budget_bytes` is what the archive leaves in the store; `None` if it leaves everything.
+    /// Creates the shrinker of `store`. `budget_bytes` is how much data the archive leaves in the
+    /// store; `None` if it leaves everything there.
     pub fn new(
         store: Arc<dyn Store>,
         clock: Arc<dyn Clock>,

@@ -116,7 +116,7 @@ impl Data {
         }
     }
 
-    /// Runs scripts in this dialect.
+    /// Sets the dialect in which the machine runs scripts.
     pub fn with_dialect(self, dialect: Option<&'static dyn Dialect>) -> Self {
         Self { dialect, ..self }
     }
@@ -127,8 +127,8 @@ impl Data {
         self
     }
 
-    /// Has the first [`Machine::load`] take this state from a split, which saves reading all keys
-    /// while clients wait.
+    /// Supplies the state that a split has built. The first [`Machine::load`] uses it instead of
+    /// reading all keys from the store while clients wait.
     pub fn with_forked(self, state: Option<State>) -> Self {
         Self { forked: state.map(Box::new), ..self }
     }
@@ -140,7 +140,7 @@ impl Data {
         EventReceiver { events: receiver }
     }
 
-    /// Notified when the time changes at which the next scheduled entry is due.
+    /// A signal that is notified whenever the due time of the next scheduled entry changes.
     pub fn next_due_changed(&mut self) -> Arc<Notify> {
         self.next_due_changed.clone()
     }
@@ -155,7 +155,8 @@ impl Data {
         &self.state
     }
 
-    /// Takes the state of the store's checkpoint, and returns the old one.
+    /// Replaces the machine's state with `state`, which is that of the store's checkpoint. Returns the
+    /// old state.
     pub(crate) fn replace_state(&mut self, state: State) -> State {
         self.blocks.forget();
         let old = std::mem::replace(&mut self.state, state);
@@ -187,16 +188,17 @@ impl Data {
         self.blocks.open(|blocks| keys.try_for_each(|key| self.state.load_key(blocks, key)))
     }
 
-    /// Records that a consumer was active though nothing was proposed for it. Only the leader knows
-    /// this.
+    /// Records that a consumer was active, although its read proposed no log entry. Only the leader
+    /// has this record.
     pub fn note_seen(&mut self, read: &ReadGroup, stamp: Stamp) {
         // A stream that can't be loaded here is reported when the read is answered.
         drop(self.load_streams(read));
         self.state.note_seen(read, stamp);
     }
 
-    /// Commands for what is due without a client. Reads the clock only if anything may be. `rules`
-    /// are the newest that the cluster's format allows.
+    /// Returns the commands for background work that is due and that no client asks for, such as
+    /// expiry. Reads the clock only if something may be due. `rules` are the newest that the cluster's
+    /// format allows.
     pub fn upkeep(
         &self,
         stamp: impl FnOnce() -> Stamp,
@@ -222,8 +224,9 @@ impl Data {
         commands
     }
 
-    /// Commands for what the defaults by prefix remove. Reads the clock only if there are any. It
-    /// blocks on the store for the evicted streams that are due, as applying the commands would.
+    /// Finds the commands that remove data as the defaults by key prefix require. Reads the clock only
+    /// if the shard has defaults. Blocks on the store for the evicted streams that are due, as
+    /// applying the commands would.
     pub fn search_defaults(&mut self, stamp: impl FnOnce() -> Stamp) -> DefaultsDue {
         if !self.state.has_defaults() {
             return DefaultsDue::default();

@@ -150,8 +150,8 @@ impl Inbox {
         Ok(())
     }
 
-    /// If the store has the inbox: the log index from which on a replica no longer needs it. Reads
-    /// no disk.
+    /// The log index from which on a replica no longer needs the inbox; `None` if the store has no
+    /// inbox for the shard. Does not read the disk.
     pub fn needed_until(&self, store: &dyn Store) -> Option<u64> {
         let decode = |meta: &[u8]| {
             let mut reader = Reader::new("inbox", meta);

@@ -40,13 +40,15 @@ impl SnapshotReader {
         Self { pinned, walk, known: BlockRanges::default(), ended: false, count: 0, sum: 0 }
     }
 
-    /// Has the receiver keep the blocks that it has named, instead of sending them.
+    /// Omits the data of the `known` blocks, which the receiver already has: the chunks tell it to
+    /// keep its own copies.
     pub fn keeping(self, known: BlockRanges) -> Self {
         Self { known, ..self }
     }
 
-    /// Keeps no more of the log for the receiver than for an absent follower. If that is too little, it
-    /// needs another transfer, without the blocks that this one has brought.
+    /// Keeps no more of the log for the receiver than for an absent follower. If entries that the
+    /// receiver needs are then purged, it needs another transfer, which omits the blocks that this
+    /// transfer has delivered.
     pub fn keep_no_log(&self) {
         self.pinned.hold.keep_nothing();
     }

@@ -126,8 +126,9 @@ impl SnapshotWriter {
         self
     }
 
-    /// Lets the sender have blocks kept: these of the old checkpoint, and those of the inbox, which
-    /// must be open. Only a cluster with [`Feature::Archive`] does so.
+    /// Allows the sender to omit blocks that this node already has: `old_blocks` from the old
+    /// checkpoint, and the blocks in the inbox, which must be open. Only a cluster with
+    /// [`Feature::Archive`] omits blocks.
     pub fn keeping(mut self, old_blocks: BlockRanges) -> Result<Self, store::Error> {
         // A node that was away may learn the format only later.
         self.staged.target.store.raise_format(Feature::Archive.since())?;
@@ -135,7 +136,8 @@ impl SnapshotWriter {
         Ok(self)
     }
 
-    /// The blocks that the sender may have kept.
+    /// The blocks that this node already has, which the sender may tell it to keep instead of sending
+    /// them.
     pub fn known_blocks(&self) -> BlockRanges {
         let mut known = self.old_blocks.clone().unwrap_or_default();
         let arrived = self.inbox().into_iter().flat_map(|inbox| inbox.blocks().iter());

@@ -13,7 +13,7 @@ use crate::machine::data::Data;
 use crate::machine::{Broken, JournalFault};
 use crate::runtime::types::decode_entry;
 
-/// The blocks of a write-off.
+/// Converts the block ranges of a write-off to the type that the state machine uses.
 pub fn blocks_of(write_off: &WriteOff) -> Vec<LostBlocks> {
     let of_range = |range: &BlockRange| LostBlocks {
         stream: StreamNumber(range.stream),
@@ -23,7 +23,7 @@ pub fn blocks_of(write_off: &WriteOff) -> Vec<LostBlocks> {
     write_off.blocks.iter().map(of_range).collect()
 }
 
-/// Blocks as the meta group stores them.
+/// Converts lost blocks to the ranges that the meta group stores.
 pub fn ranges_of(blocks: &[LostBlocks]) -> Vec<BlockRange> {
     let of_blocks =
         |it: &LostBlocks| BlockRange { stream: it.stream.0, first: it.first.0, last: it.last.0 };
@@ -31,11 +31,13 @@ pub fn ranges_of(blocks: &[LostBlocks]) -> Vec<BlockRange> {
 }
 
 impl Replica {
-    /// Takes over the shard's write-offs. Blocks on the store if one is new.
+    /// Records the write-offs that `meta` has for this shard, and applies those that are due. Blocks
+    /// on the store if a write-off is new.
     ///
     /// # Errors
-    /// The replica has passed a write-off without it, as it can if a file is put back at that very
-    /// moment. It then differs from its peers, and counts as damaged.
+    /// The replica has applied log entries beyond a write-off without applying the write-off, as it
+    /// can if a file is put back at that very moment. It then differs from its peers, and counts as
+    /// damaged.
     pub fn follow_write_offs(&self, meta: &Meta) -> Result<(), Broken> {
         for write_off in meta.write_offs(self.shard) {
             let mut state = self.state.lock();

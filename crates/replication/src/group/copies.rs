@@ -12,11 +12,12 @@ use tokio::time::Instant;
 /// A rate covers between one and two of these spans.
 const RATE_SPAN: Duration = Duration::from_secs(5);
 
-/// The newest copy of each shard.
+/// Tracks the progress of the newest incoming checkpoint copy of each shard.
 #[derive(Default)]
 pub struct Copies(Mutex<BTreeMap<ShardId, Weak<Mutex<CopyProgress>>>>);
 
-/// Counts one copy, which is listed until this is dropped.
+/// Counts the bytes of one incoming checkpoint copy. The node's status lists the copy until this meter
+/// is dropped.
 pub struct CopyMeter(Arc<Mutex<CopyProgress>>);
 
 struct CopyProgress {
@@ -53,7 +54,8 @@ impl Copies {
 }
 
 impl CopyMeter {
-    /// Counts the bytes that an interrupted copy has left. They are no part of the rate.
+    /// Adds the bytes that were already received before the copy was interrupted. They count towards
+    /// the total, but not towards the transfer rate.
     pub fn resume(&self, bytes: u64) {
         let mut progress = self.0.lock();
         progress.bytes += bytes;

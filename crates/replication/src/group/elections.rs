@@ -41,7 +41,8 @@ const ASK_AGAIN_FIRST: Duration = Duration::from_millis(1);
 /// How long an inquiry that has a result waits for the remaining voters.
 const STRAGGLERS_TIMEOUT: Duration = Duration::from_millis(20);
 
-/// Watches the leader of one group. Clones share their count.
+/// Watches the leader of one group, and starts an election when a quorum has lost it. Clones share the
+/// count of elections started because the leader was gone.
 #[derive(Clone)]
 pub struct Elector {
     router: Arc<Router>,
@@ -67,7 +68,8 @@ impl Elector {
         self.quick_count.load(Ordering::Relaxed)
     }
 
-    /// Runs until the group ends.
+    /// Watches the leader, and campaigns when this node is the chosen candidate. Returns when the group
+    /// ends.
     pub async fn run(self, group: RaftGroup) {
         let mut server = group.raft.server_metrics();
         let mut gone = self.router.gone.subscribe();
@@ -180,7 +182,8 @@ impl Elector {
         Ok(following.map(|it| it.account).unwrap_or_default())
     }
 
-    /// Answers another voter's inquiry.
+    /// Answers another voter's `Method::Loss` call, which asks whether this node has lost the leader
+    /// too.
     pub(crate) async fn answer(
         &self,
         group: &RaftGroup,

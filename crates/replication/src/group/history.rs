@@ -1,6 +1,6 @@
-//! Keeps a leader with another history away from this replica, and ends the node if one appears.
-//! openraft takes every log entry up to its commit index for the leader's, so it would acknowledge entries
-//! that it lacks, and install a snapshot over entries that only this replica has.
+//! Rejects a leader whose log contradicts this replica's history, and ends the node if one appears.
+//! openraft assumes that every local log entry up to its commit index matches the leader's. It would
+//! acknowledge entries that it lacks, and install a snapshot over entries that only this replica has.
 //!
 //! The ids in each message are compared with the replica's [`Lineage`]. From format 13 on, each new
 //! leader is also asked for its own, which covers purged log entries and two leaders in one term.
@@ -29,7 +29,7 @@ use crate::peers::router::Router;
 use crate::peers::router::call::Method;
 use crate::peers::wire::Append;
 
-/// Checks the leaders of one group.
+/// Checks that the log of each leader of one group agrees with the local replica's history.
 pub struct HistoryCheck {
     router: Arc<Router>,
     /// The longest election timeout.
@@ -54,7 +54,8 @@ enum Sender {
     KnownLeader,
 }
 
-/// A node's answer about its log.
+/// A node's reply to `Method::History`: the term in which it leads, its last log index, and its
+/// lineage.
 #[derive(Debug, PartialEq, Eq)]
 pub struct History {
     leading_term: Option<u64>,
@@ -69,7 +70,8 @@ impl HistoryCheck {
         Arc::new(Self { router, timeout, heard: Mutex::default(), agreed, is_contradicted })
     }
 
-    /// Fails unless openraft may have the append.
+    /// Checks an append request against the replica's history. If this fails, the request must not be
+    /// passed to openraft.
     pub(crate) async fn admit_append(
         &self,
         group: &RaftGroup,

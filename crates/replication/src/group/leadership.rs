@@ -44,8 +44,8 @@ impl Leadership {
         Self { router, lease, observed: Arc::default() }
     }
 
-    /// The leader, or, if there is none, for how long there has been none. Must be called
-    /// regularly, because times are counted between calls.
+    /// Returns the working leader or, if there is none, for how long there has been none. Must be
+    /// called regularly, because times are counted between calls.
     pub(crate) fn observe(&self, metrics: &Metrics) -> (Option<NodeId>, Option<Duration>) {
         let mut observed = self.observed.lock();
         let elected = metrics.current_leader.map(NodeId);

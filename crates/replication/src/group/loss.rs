@@ -21,10 +21,12 @@ pub enum Loss {
     Gone,
 }
 
-/// A follower's account of its leader and of itself.
+/// A follower's reply to another voter: whether it has lost its leader, whether it may become the
+/// leader, and where its log ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Account {
-    /// `None` while it has its leader, or follows another one.
+    /// How the follower has lost the leader. `None` if it still has that leader, or follows another
+    /// one.
     pub loss: Option<Loss>,
     pub may_lead: bool,
     pub last_log_id: Option<LogId>,
@@ -61,16 +63,16 @@ impl Account {
 /// The accounts of a group's voters.
 pub(crate) type Accounts = BTreeMap<NodeId, Account>;
 
-/// An election that a quorum of the voters would decide.
+/// An election to start: a quorum of the voters has lost the leader and could vote for `candidate`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Election {
     pub candidate: NodeId,
-    /// [`Loss::Gone`] only if a whole quorum says so.
+    /// How the leader was lost: [`Loss::Gone`] only if a whole quorum reports it as gone.
     pub loss: Loss,
 }
 
-/// The election that these accounts call for, if any. The candidate has the longest log. Among
-/// equal ones the shard decides, so that the shards of a lost node get different leaders.
+/// Chooses the election to start from the voters' accounts, if any. The candidate has the longest log.
+/// Ties are broken by the shard id, so that the shards of a lost node get different leaders.
 pub fn election(
     accounts: &Accounts,
     shard: ShardId,

@@ -1,5 +1,5 @@
-//! Serves Raft calls for a group that runs here. While the group is quiet, calls for votes get no
-//! reply, as if the node were down.
+//! Serves Raft calls for a group that runs here. While the group is quiet (after a restart, until
+//! earlier leases have expired), vote requests get no reply, as if the node were down.
 
 use std::sync::Arc;
 

@@ -39,9 +39,10 @@ const UNAPPLIED_BYTES_MAX: usize = 1 << 20;
 /// Interval at which a session checks whether appends that it holds back may continue.
 const CHECK_EVERY: Duration = Duration::from_millis(10);
 
-/// Lets the node keep log entries from a replica for reasons of its own.
+/// A hook with which the node can delay log entries before they reach a replica.
 pub trait AppendGuard: Send + Sync {
-    /// What must end before a shard gets these log entries; `None` if it may get them now.
+    /// Returns a future that must complete before the shard receives these log entries; `None` if it
+    /// may receive them now.
     fn wait_for(&self, shard: ShardId, entries: &[Entry]) -> Option<BoxFuture<'_, ()>>;
 }
 

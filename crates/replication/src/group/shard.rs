@@ -159,7 +159,7 @@ impl RaftGroup {
         })
     }
 
-    /// Waits until this node leads and a majority has answered it lately, or the group has ended.
+    /// Waits until this node holds the leader's lease, or the group has ended.
     pub(crate) async fn lease_renewed(&self) {
         let mut metrics = self.raft.metrics();
         loop {
@@ -170,7 +170,7 @@ impl RaftGroup {
         }
     }
 
-    /// Whether this node leads, and a majority has answered it lately.
+    /// Whether this node holds the leader's lease: a majority has answered it within the lease time.
     pub(crate) fn has_lease(&self, metrics: &Metrics) -> bool {
         metrics.last_quorum_acked.is_some_and(|at| at.into_inner().elapsed() < self.lease)
     }
@@ -191,8 +191,9 @@ impl RaftGroup {
         self.raft.server_metrics().borrow_watched().state == ServerState::Leader
     }
 
-    /// The leader by this replica, unless a peer has reported a later term: a replica that is
-    /// joining or leaving its group hears nothing from it.
+    /// The leader according to the local replica `group`, or the `reported` leader if its term is later
+    /// or there is no replica. A replica that is joining or leaving its group hears nothing from the
+    /// leader.
     pub fn leader_or(group: Option<&Self>, reported: Option<(u64, NodeId)>) -> Option<NodeId> {
         let Some(group) = group else { return reported.map(|(_, leader)| leader) };
         let server = group.raft.server_metrics();
@@ -221,7 +222,7 @@ impl RaftGroup {
         is_quorum(&server.borrow_watched().membership_config, |node| nodes.contains(&node))
     }
 
-    /// Waits until this replica no longer takes `leader` for the leader.
+    /// Waits until this replica no longer considers `leader` the leader, or the group has ended.
     pub async fn leader_other_than(&self, leader: NodeId) {
         let mut server = self.raft.server_metrics();
         while self.leader() == Some(leader) {

@@ -47,7 +47,7 @@ pub struct IncomingSnapshots {
     open: Mutex<BTreeMap<ShardId, Arc<Transfer>>>,
     /// A transfer locks its shard's inbox, even if it doesn't use it, so that no two overlap.
     inboxes: Mutex<BTreeMap<ShardId, Arc<tokio::sync::Mutex<Inbox>>>>,
-    /// Counts these transfers, and the checkpoints that this node fetches itself.
+    /// Tracks the progress of incoming snapshots, and of the checkpoints that this node fetches itself.
     pub copies: Copies,
 }
 
@@ -194,8 +194,8 @@ impl IncomingSnapshots {
         self.open.lock().retain(|_, transfer| transfer.begin.from != peer);
     }
 
-    /// Drops transfers that receive no more calls. A sender stops if another node leads now whose
-    /// log is enough.
+    /// Drops transfers that receive no more calls. A sender stops calling if another node has become
+    /// the leader, and can bring this replica up to date from its log.
     pub fn drop_abandoned(&self) {
         self.open.lock().retain(|_, it| it.called_at.lock().elapsed() < ABANDONED_AFTER);
     }

@@ -146,10 +146,10 @@ impl Follower<'_> {
     }
 }
 
-/// Has the peer install the snapshot. While the peer loads a large state it may answer nothing, not
-/// even the link's keep-alive, so the link is cut. The request is then repeated, and the peer
-/// replies that it has the snapshot. Without the repetition the peer would receive another
-/// snapshot, and so on for ever.
+/// Asks the peer to install the snapshot. While the peer loads a large state it may answer nothing, not
+/// even the link's keep-alive, so the link is cut. The request is then repeated, and the peer replies
+/// that it has the snapshot. Without the repetition the peer would receive another snapshot, and so on
+/// for ever.
 pub(crate) async fn request_install(
     router: &Router,
     peer: NodeId,

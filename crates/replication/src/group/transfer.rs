@@ -1,5 +1,5 @@
-//! What both kinds of transfer share: the snapshot that a leader sends, and the checkpoint that a
-//! node fetches for a refill. It knows no messages.
+//! Code shared by both kinds of transfer: the snapshot that a leader sends, and the checkpoint that a
+//! node fetches to refill its store. The messages of each kind are defined elsewhere.
 
 use std::ops::Range;
 use std::sync::{Arc, Weak};
@@ -55,8 +55,8 @@ impl ChunkSink {
         Self { writer: Box::new(writer), meter, saved_at: Instant::now() }
     }
 
-    /// Writes chunks, and stages the blocks that they say to keep. That may take long, but no single
-    /// step does.
+    /// Writes chunks, and stages the local blocks that the chunks tell the receiver to keep. The whole
+    /// may take long, so it runs as short steps on other threads.
     pub async fn write(mut self, chunks: Vec<Bytes>) -> Result<Self, SnapshotError> {
         self.meter.add(chunks.iter().map(Bytes::len).sum());
         self = self.step(move |writer| chunks.iter().try_for_each(|it| writer.accept(it))).await?;

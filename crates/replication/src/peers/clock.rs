@@ -74,8 +74,8 @@ impl LeaderClock {
         Arc::new(Self { clock, router, state: Mutex::default(), wall })
     }
 
-    /// Whether this node's wall clock has jumped so lately that its peers may still count the former
-    /// time. Must be called regularly.
+    /// Whether this node's wall clock has jumped so recently that its peers may still use its reading
+    /// from before the jump. Must be called regularly.
     pub fn has_jumped_lately(&self) -> bool {
         let now = Adjustment { wall_ms: self.clock.wall_ms(), at: self.clock.monotonic() };
         let mut wall = self.wall.lock();
@@ -92,11 +92,13 @@ impl LeaderClock {
         Stamp { now_ms: self.state.lock().adjustment.get_or_insert_with(first).now_ms(now) }
     }
 
-    /// Must be called regularly. The monotonic clock stands still while a machine sleeps, and may
-    /// have been set while the wall clocks were wrong. Adjusts only if a majority of `members` is
-    /// connected: alone, a node can't tell which of its clocks is wrong.
+    /// Sets the clock for commands to the median of all nodes' clocks if it has differed for a while.
+    /// Must be called regularly: the monotonic clock stands still while a machine sleeps, and may have
+    /// been set while the wall clocks were wrong. Adjusts only if a majority of `members` is connected:
+    /// alone, a node can't tell which of its clocks is wrong.
     ///
-    /// `shards_ms` returns the latest clock of this node's shards. A step to there is no jump.
+    /// `shards_ms` returns the latest clock of this node's shards. A step forward to that time is not
+    /// treated as a jump, so it is not delayed.
     pub fn follow(&self, members: &[NodeId], shards_ms: impl FnOnce() -> u64) {
         let now = self.clock.monotonic();
         let (lower_ms, upper_ms) = self.middle_ms(self.clock.wall_ms());
@@ -133,7 +135,8 @@ impl LeaderClock {
         }
     }
 
-    /// How far the median has jumped ahead of the stamps, and when they will follow it.
+    /// If the median of the clocks has jumped ahead and timestamps have not followed yet: the size of
+    /// the jump in milliseconds, and the time left until they follow.
     pub fn awaited_jump(&self) -> Option<(u64, Duration)> {
         let Jump { ahead_ms, since } = self.state.lock().jump?;
         Some((ahead_ms, (since + JUMP_WAIT).saturating_sub(self.clock.monotonic())))

@@ -81,7 +81,7 @@ pub struct Router {
     peers: Mutex<BTreeMap<NodeId, Peer>>,
     /// The last report of each peer. Counts as changed, too, when a peer connects or disconnects.
     pub reports: watch::Sender<BTreeMap<NodeId, Report>>,
-    /// Notified when a leadership of this node may have changed.
+    /// Notified when the shards that this node leads may have changed, so a new report is due.
     pub report_outdated: Notify,
     /// Changes when a peer is found to be [gone](Peer::is_gone).
     pub(crate) gone: watch::Sender<()>,
@@ -172,7 +172,7 @@ impl Router {
         peers.values().filter_map(|peer| peer.disk_free).fold(self.disk_free(), u64::min)
     }
 
-    /// Sets whether this node tells its peers that it accepts no log entries.
+    /// Sets the flag that tells peers that this node accepts no log entries until checkpoints catch up.
     pub fn set_pressed(&self, pressed: bool) {
         self.pressed.store(pressed, Ordering::Relaxed);
     }
@@ -270,7 +270,7 @@ impl Router {
         nodes
     }
 
-    /// Has the next report go to every peer, even if it is unchanged.
+    /// Makes the next call of `report` send to every peer, even if the report is unchanged.
     pub fn repeat_report(&self) {
         self.reported.lock().clear();
     }

@@ -1,8 +1,8 @@
 //! Answers queries from this node's replica. Whether they may be answered here is up to the caller.
 //!
-//! A query is *cold* if it needs something that only the store has. It is fetched on another
-//! thread, and the state may advance meanwhile: a later state also contains everything that was
-//! confirmed.
+//! A query is *cold* if it needs data that only the store has. That data is fetched on another thread.
+//! The replica may apply more log entries meanwhile, which is safe: a later state also contains every
+//! write that the query must see.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +35,8 @@ pub struct Answerer<'a> {
     pub group: &'a DataGroup,
     /// The time as of which keys expire and entries are idle.
     pub stamp: Stamp,
-    /// How often the shard had been split by the map of the queries' sender.
+    /// How often the shard had been split in the map of the node that sent the queries. If it has been
+    /// split more often by now, the queries are refused.
     pub splits: u16,
 }
 
@@ -48,7 +49,8 @@ pub(crate) struct Replied {
 }
 
 impl Replied {
-    /// Begins the next request of a task.
+    /// Resets the size of the replies for the task's next request. The count of bytes since the task
+    /// last yielded is kept.
     pub(crate) fn restart(&mut self) {
         self.bytes = 0;
     }
@@ -74,19 +76,19 @@ impl Replied {
 }
 
 impl<'a> Answerer<'a> {
-    /// For a replica that may not lead. It uses the time of the last applied log entry, because only
-    /// the leader's clock counts.
+    /// Creates an answerer that reads a replica which need not be the leader. It uses the time of the
+    /// last applied log entry, because only the leader's clock counts.
     pub fn unconfirmed(group: &'a DataGroup) -> Self {
         Self { group, stamp: Stamp { now_ms: 0 }, splits: u16::MAX }
     }
 
-    /// Answers a query, and reads the store on this thread if it is cold.
+    /// Answers a query. If it needs data from the store, blocks this thread to read that data.
     pub(crate) fn blocking(self, query: &Query) -> Result<Reply<Entry>, RequestError> {
         let answered = self.group.replica.unless_torn(|data| self.answer(data, query));
         answered.ok_or(RequestError::OutcomeUnknown)?.map_err(|broken| self.break_with(&broken))
     }
 
-    /// Answers a query; `None` if it is cold.
+    /// Answers a query from memory. Returns `None` if it needs data from the store.
     pub fn cached(self, query: &Query) -> Result<Option<Reply<Entry>>, RequestError> {
         let attempt = |data: &mut Data| data.without_store(|data| self.answer(data, query));
         let answered =
@@ -94,7 +96,7 @@ impl<'a> Answerer<'a> {
         answered.ok().transpose().map_err(|broken| self.break_with(&broken))
     }
 
-    /// Answers a query, and waits for the store if it is cold.
+    /// Answers a query. If it needs data from the store, waits while another thread fetches that data.
     pub async fn fetching(self, query: &Query) -> Result<Reply<Entry>, RequestError> {
         let mut fetcher = Fetcher::new(&self.group.replica);
         self.first_of(std::slice::from_ref(query), &mut fetcher).await
@@ -144,8 +146,9 @@ impl<'a> Answerer<'a> {
         Ok(false)
     }
 
-    /// Answers the first queries in their order, until `replied` is full. What the cold ones need is
-    /// fetched together. `take` gets each reply before another task of this thread can make one.
+    /// Answers queries in order, until `replied` reaches its size limit. The data that they need from
+    /// the store is fetched together. Each reply is passed to `take` before another task of this thread
+    /// can produce a reply.
     pub(crate) async fn some_fetching(
         self,
         queries: &[Query],

@@ -1,10 +1,11 @@
-//! The read barrier of a shard's leader. Behind it, the applied state has every write that was
-//! acknowledged before a read began.
+//! The read barrier of a shard's leader. Once a read has passed the barrier, the applied state has
+//! every write that was acknowledged before the read began.
 //!
-//! A leader may have been replaced without knowing it. It was not if, after the read began, a
-//! quorum knew no later term: a new leader needs a vote from every quorum. The request of a
-//! follower states that follower's term, which among three replicas completes the quorum. For other
-//! reads the leader asks in a *round*. Unlike a heartbeat, the question waits for no disk.
+//! A leader may have been replaced without knowing it. It has not been replaced if, after the read
+//! began, a quorum knew no later term: a new leader needs a vote from every quorum. A follower's read
+//! request states that follower's term, which among three replicas completes the quorum. For other
+//! reads the leader asks the voters for their terms, in a *round*. Unlike a heartbeat, this request
+//! waits for no disk.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,7 +52,7 @@ pub struct Position {
     pub index: u64,
 }
 
-/// The barrier of one shard.
+/// The read barrier of one shard: confirms that this node still leads before it answers reads.
 pub struct Barrier {
     pub group: DataGroup,
     router: Arc<Router>,
@@ -79,13 +80,16 @@ impl Barrier {
         Ok(position)
     }
 
-    /// Waits until this node has applied what it had committed before the call. It has its lease
-    /// then, which says that it still leads only if the clocks can be trusted.
+    /// Waits until this node has applied what it had committed before the call. Success means that the
+    /// node holds the leader's lease, which proves that it still leads only if the clocks can be
+    /// trusted.
     pub async fn position(&self) -> Result<Position, RequestError> {
         await_applied(&self.group, LinearizerOption::new(Some(self.group.lease), true)).await
     }
 
-    /// Whether a follower's reads need no round. `position` must be later than their arrival.
+    /// Whether a follower's reads may be answered without asking the voters for their terms: either
+    /// reads rely on the lease, or the follower knows no later term and forms a quorum with this node.
+    /// `position` must have been obtained after the reads arrived.
     pub fn is_confirmed(&self, position: &Position, follower: &Follower) -> bool {
         self.reads == Reads::Lease
             || follower.term <= position.term
@@ -128,7 +132,7 @@ impl Barrier {
     }
 }
 
-/// Replies to a leader's question with the term of this node's replica: a u64, little-endian.
+/// Answers a leader's `Method::Term` call with the term of this node's replica: a little-endian u64.
 pub fn tell_term(group: Option<RaftGroup>, responder: Responder) {
     match group.and_then(|group| group.term()) {
         Some(term) => responder.send(Bytes::copy_from_slice(&term.to_le_bytes())),
@@ -136,8 +140,9 @@ pub fn tell_term(group: Option<RaftGroup>, responder: Responder) {
     }
 }
 
-/// As `Barrier::pass`, with a round of heartbeats. Every format has them, and they also tell the
-/// followers what is committed.
+/// Confirms with a round of heartbeats that this node leads, and waits until it has applied everything
+/// committed before the call. Unlike the term requests of `Barrier::pass`, heartbeats exist in every
+/// format, and they also tell the followers what is committed.
 pub async fn confirm_by_heartbeat(group: &RaftGroup) -> Result<Position, RequestError> {
     await_applied(group, ReadPolicy::ReadIndex.into()).await
 }

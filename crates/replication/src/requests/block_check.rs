@@ -23,7 +23,8 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// Time between two attempts to read the block meanwhile.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// Checks the log entries of one shard at its leader.
+/// Checks each log entry of one shard, before the leader proposes it, for commands that need a lost
+/// block.
 pub struct BlockCheck {
     group: DataGroup,
     archive: Arc<Archive>,

@@ -26,8 +26,8 @@ use crate::requests::queued::{QueuedRun, RequestError};
 /// Confirms with a majority that this node leads. Fails if it doesn't.
 type Round = Pin<Box<dyn Future<Output = Result<(), RequestError>> + Send>>;
 
-/// Runs of group reads that found nothing in the state applied here, and wait until that is
-/// confirmed.
+/// Holds runs of consumer group reads that found nothing in this node's applied state, until a majority
+/// has confirmed that this node still leads.
 pub struct EmptyReads {
     group: DataGroup,
     clock: Arc<LeaderClock>,
@@ -63,8 +63,8 @@ impl EmptyReads {
         }
     }
 
-    /// Accepts a run that finds nothing, if everything that its gateway sent before is applied or
-    /// waits here. Returns any other run.
+    /// Keeps a run to answer it without a log entry, if its reads find nothing and all earlier runs of
+    /// its gateway are applied or are kept here. Otherwise returns the run, which must be proposed.
     pub fn accept(&mut self, run: QueuedRun) -> Option<QueuedRun> {
         let is_its = |one: &&QueuedRun| one.run.origin == run.run.origin;
         let earlier = self.confirming.iter().chain(&self.waiting).filter(is_its);
@@ -84,8 +84,8 @@ impl EmptyReads {
         confirming.chain(self.waiting.extract_if(.., is_its)).collect()
     }
 
-    /// Waits for the next round, and answers the runs that it confirms to find nothing. Returns the
-    /// runs that find something by now. Cancel safe.
+    /// Waits until the next check of this node's leadership completes, and answers the runs that still
+    /// find nothing. Returns the runs that find something by now, which must be proposed. Cancel safe.
     pub async fn confirmed(&mut self) -> Vec<QueuedRun> {
         if self.round.is_none() {
             if self.waiting.is_empty() {

@@ -72,7 +72,8 @@ pub async fn propose(
     }
 }
 
-/// As [`propose`], with `here` for the case that this node leads. `None` if the outcome is unknown.
+/// Proposes a change like [`propose`], but calls `here` with the encoded command if this node leads the
+/// meta group. Returns `None` if the outcome is unknown.
 pub async fn propose_with<F: Future<Output = Result<Bytes, Unavailable>>>(
     router: &Router,
     group: &MetaGroup,

@@ -75,7 +75,8 @@ fn targets(members: &[(NodeId, &Addresses)]) -> Vec<Target> {
     members.iter().map(|(id, at)| (*id, at.peer.clone())).collect()
 }
 
-/// Runs on a member: checks the addresses for peers in both directions.
+/// Runs on a member: checks that the members reach the new node at its peer address, and that the new
+/// node reaches them at theirs.
 pub async fn check_peers(
     router: &Router,
     meta: &Meta,
@@ -221,7 +222,8 @@ async fn check_listening(router: &Router, node: NodeId, address: &str) -> Result
     })
 }
 
-/// Runs on a new node, before the format has probes: tries the members, and its own address.
+/// Runs on a new node while the cluster's format lacks `Feature::Probes`: checks that this node reaches
+/// the members, and that something listens at its own peer address.
 pub async fn check_self(router: &Router, meta: &Meta) -> Result<(), Unreached> {
     let me = router.me().node;
     if let Some(address) = meta.nodes().get(&me).map(|it| &it.addresses.peer) {

@@ -1,8 +1,8 @@
-//! Notices when a shard was out of service. The next log entry tells the shard, whose groups then give
-//! the owners of pending entries a grace period.
+//! Detects periods in which a shard was out of service. The next log entry records the outage, and the
+//! shard's consumer groups then give the owners of pending entries a grace period.
 //!
-//! Every replica keeps watch, because any may lead next. A replica that has looked too seldom, as after
-//! a restart, can't tell what happened meanwhile, and takes that time for an outage.
+//! Every replica checks for outages, because any replica may lead next. A replica with a gap between
+//! its checks, as after a restart, can't tell what happened meanwhile, and counts the gap as an outage.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,7 +51,7 @@ impl History {
     }
 }
 
-/// Keeps watch over one shard. Clones share what they have seen.
+/// Detects the outages of one shard. Clones share their observations.
 #[derive(Clone)]
 pub struct OutageWatch {
     router: Arc<Router>,
@@ -63,7 +63,7 @@ impl OutageWatch {
         Self { router, history: Arc::default() }
     }
 
-    /// Looks whether the shard is in service. Must be called more often than [`Outage::MS_MIN`].
+    /// Records whether the shard is in service. Calls must be less than [`Outage::MS_MIN`] apart.
     pub(crate) fn look(&self, group: &DataGroup, now_ms: u64) {
         let Some(leader) = group.leader() else { return };
         let Some(silence) = self.silence(group, leader) else { return };
@@ -73,7 +73,8 @@ impl OutageWatch {
         *self.history.lock() = History { last_sign, last_outage: outage };
     }
 
-    /// The outage that a log entry of this node must tell of.
+    /// The outage that the shard's state doesn't know yet, and that this node must therefore record in
+    /// the next log entry that it proposes.
     pub(crate) fn unlogged(&self, group: &DataGroup, now_ms: u64) -> Option<Outage> {
         self.unlogged_under(group, self.router.me().node, now_ms)
     }

@@ -10,7 +10,7 @@
 
 use crate::limits::MESSAGE_BYTES;
 
-/// The sizes of the last two batches.
+/// Decides when the next batch of commands is sent, from the sizes of the last two batches.
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
     last_two: [usize; 2],
@@ -24,7 +24,7 @@ pub(crate) struct Waiting {
 }
 
 impl Waiting {
-    /// Adds up numbers of commands with their bytes, until they fill a message.
+    /// Sums pairs of a command count and a size in bytes. Stops once the bytes fill a message.
     pub(crate) fn of(parts: impl Iterator<Item = (usize, usize)>) -> Self {
         let mut sum = Self::default();
         for (commands, bytes) in parts {

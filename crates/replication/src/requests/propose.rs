@@ -1,7 +1,8 @@
-//! Proposes a shard's commands at its leader. Queued runs share one log entry, up to a limit in
-//! bytes; it is encoded once. `Pace` decides when it leaves. No run is answered before its entry
-//! is committed and applied here. Group reads that find nothing need no log entry: see
-//! [`EmptyReads`]. Standing reads join the log entry that appends something for them.
+//! Proposes a shard's commands at its leader. Queued runs (a gateway's consecutively numbered commands)
+//! share one log entry, up to a limit in bytes. The entry is encoded once, and `Pace` decides when it
+//! is proposed. No run is answered before its entry is committed and applied here. Group reads that
+//! find nothing need no log entry: see [`EmptyReads`]. Standing reads, which blocked clients have left
+//! with the leader, join the log entry that appends stream entries for them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -20,7 +20,7 @@ pub struct QueuedRun {
 /// Queries sent in one request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Queries {
-    /// As [`CommandRun::splits`].
+    /// How often the shard had been split in the sender's map, like [`CommandRun::splits`].
     pub splits: u16,
     pub list: Vec<Query>,
 }
@@ -48,7 +48,7 @@ pub struct ReadRequest {
 /// The gateway that has sent queries to the leader.
 #[derive(Clone, Copy, Debug)]
 pub enum Asker {
-    /// The leader's own.
+    /// The gateway on the leader's own node.
     Leader,
     Follower(Follower),
     /// The gateway of a node which has no replica, or uses an older format.
@@ -63,7 +63,8 @@ impl Asker {
         }
     }
 
-    /// Whether the gateway answers from its own replica if that must have this log entry.
+    /// Whether the gateway will answer the queries from its own replica, given that they must see the
+    /// log entry at `index`.
     pub(crate) fn answers_at(self, index: u64) -> bool {
         match self {
             Self::Leader => true,
@@ -73,26 +74,31 @@ impl Asker {
     }
 }
 
-/// A follower's replica, at a moment after the reads of its clients had arrived.
+/// The state of a follower's replica, which the follower sends to the leader with its queries. It is
+/// read after those queries arrived from the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Follower {
     pub node: NodeId,
     pub term: u64,
-    /// The follower offers to answer the queries itself if they need no later log entry than this.
+    /// The follower offers to answer the queries itself if they need no log entry beyond this index.
+    /// `None` if it makes no offer.
     pub(crate) answers_up_to: Option<u64>,
 }
 
 /// A leader's reply to queries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReadReply {
-    /// The replies to the first queries.
+    /// The replies, in the order of the queries. If they are large, only the first queries are
+    /// answered, and the gateway sends the others again.
     Replies(Vec<Reply<Entry>>),
-    /// The gateway answers them as of `stamp`, once its replica has the log entry at `index`.
+    /// The gateway must answer the queries itself, as of the time `stamp`, once its replica has applied
+    /// the log entry at `index`.
     Delegated { index: u64, stamp: Stamp },
 }
 
 impl ReadReply {
-    /// The replies to a request that made no offer.
+    /// Extracts the replies, for a gateway that did not offer to answer the queries itself. A
+    /// `Delegated` reply is then an error.
     pub(crate) fn replies(self) -> ReadOutcome {
         match self {
             Self::Replies(replies) => Ok(replies),

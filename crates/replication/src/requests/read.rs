@@ -1,5 +1,6 @@
 //! Answers reads at a shard's leader from the applied state, behind a [`Barrier`] that all waiting
-//! reads share. Only the hint that a group read is worth proposing is sent without the barrier.
+//! reads share. Only one reply skips the barrier: the hint that a consumer group read would find
+//! entries, and is therefore worth proposing.
 
 use std::sync::Arc;
 

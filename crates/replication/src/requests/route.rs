@@ -30,7 +30,7 @@ type Leaders = <<replica::runtime::Runtime as openraft::AsyncRuntime>::Watch as 
 /// A change that may affect a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// The group has a new report about its leader.
+    /// The local replica or a peer has reported news, so the shard's leader may have changed.
     Leader,
     /// The shard's group on this node was replaced or removed. Requests sent to the old one are
     /// lost.
@@ -39,7 +39,7 @@ pub enum Change {
     End,
 }
 
-/// The way from this node to a shard's leader.
+/// Tracks the node to which this node sends a shard's requests: the leader, as far as it is known.
 pub struct Route {
     node: NodeId,
     /// The shard's group on this node, while it runs.
@@ -157,7 +157,8 @@ impl Route {
         self.paused_until
     }
 
-    /// The target doesn't lead the shard; `leader` may.
+    /// Records that the target node refused a request or did not answer. `leader` is the node that it
+    /// named as the leader, if any.
     pub fn refused(&mut self, leader: Option<NodeId>) {
         self.hint = leader.filter(|leader| Some(*leader) != self.target);
     }

@@ -17,29 +17,30 @@ use topology::ShardMap;
 
 use crate::requests::gateway::handle::{Handle, Request};
 
-/// The routing of one node.
+/// Holds this node's shard map and gateways under one lock.
 pub struct Routing {
     table: RwLock<Table>,
     /// The number of shards that have a gateway.
     count: watch::Sender<usize>,
 }
 
-/// A map with its gateways.
+/// A shard map, and the gateway of each of its shards.
 pub struct Table {
-    /// Until the table is open, this is the map of `cluster.toml`, which may be outdated.
+    /// The shard map. Until the node has the map from the meta group, this is the map of
+    /// `cluster.toml`, which may be outdated.
     pub map: ShardMap,
-    /// By shard. Empty until the node has the map from the meta group.
+    /// The gateways, indexed by shard id. Empty until the node has the map from the meta group.
     pub gateways: Vec<Handle>,
 }
 
 impl Routing {
-    /// A routing that is not open yet.
+    /// Creates a routing without gateways. `guess` is its map until the meta group's map is known.
     pub fn new(guess: ShardMap) -> Self {
         let table = RwLock::new(Table { map: guess, gateways: Vec::new() });
         Self { table, count: watch::Sender::new(0) }
     }
 
-    /// The table. Taking it again while it is held can deadlock.
+    /// Locks the table for reading. Locking it again while the guard is held can deadlock.
     pub fn table(&self) -> RwLockReadGuard<'_, Table> {
         self.table.read()
     }
@@ -59,7 +60,7 @@ impl Routing {
         self.count.send_replace(table.gateways.len());
     }
 
-    /// Follows the number of shards that have a gateway.
+    /// Subscribes to the number of shards that have a gateway.
     pub fn count(&self) -> watch::Receiver<usize> {
         self.count.subscribe()
     }
@@ -75,8 +76,9 @@ impl Table {
         self.map.splits_of(shard) > 0 && keys.any(|key| self.map.shard_of(key) != shard)
     }
 
-    /// Passes a request to a shard's gateway. The caller may have chosen the shard before a split:
-    /// the request then follows its first key, and the keys of DEL and joined appends each go their own way.
+    /// Passes a request to a shard's gateway. The caller may have chosen the shard before a split: the
+    /// request then goes to the shard of its first key. A DEL or a command of joined appends is divided
+    /// among the shards of its keys.
     pub fn send(&self, shard: ShardId, request: Request) {
         if self.map.splits_of(shard) == 0 {
             return self.send_to(shard, request);

@@ -46,7 +46,8 @@ enum Next {
 }
 
 impl Timer {
-    /// Runs until the shard ends.
+    /// Proposes scheduled entries as they become due, while this node leads. Returns when the shard
+    /// ends.
     pub async fn run(self, routing: Arc<Routing>) {
         // A gateway must send nothing before the node knows how often its shard has been split.
         drop(routing.count().wait_for(|count| *count > 0).await);

@@ -1,6 +1,7 @@
-//! What falls due without a client: expired keys, entries that consumer groups give up, and what
-//! retention and defaults remove. The shard's leader searches for it and proposes it, so nothing is
-//! removed except through the log. It may be late, and a repeated command changes nothing.
+//! A shard's background work, which no client requests: expired keys, entries that consumer groups give
+//! up, and what retention and defaults remove. The shard's leader searches for such work and proposes
+//! commands for it, so nothing is removed except through the log. A command may be late, and a repeated
+//! command changes nothing.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -38,7 +39,8 @@ struct Due {
     pause: Duration,
 }
 
-/// Runs until the shard ends.
+/// Searches for due background work and proposes it, while this node leads. Returns when the shard
+/// ends.
 pub async fn run(
     shard: Weak<Shard>,
     clock: Arc<LeaderClock>,

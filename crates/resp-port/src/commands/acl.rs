@@ -288,7 +288,8 @@ pub(crate) fn delete_users(port: &PortState, args: Args<'_>) -> Result<Change, S
 /// A valid change of users, which begins when it is first polled.
 pub(crate) type Change = BoxFuture<'static, Outcome>;
 
-/// Checks a change. `reply` gets the number of changed users.
+/// Validates the change of users that `calculate` computes, and returns the future that makes it.
+/// `reply` builds the reply from the number of changed users.
 pub(crate) fn change(
     port: &PortState,
     calculate: impl Fn(&Access) -> Result<UserChanges, RuleError> + Send + Sync + 'static,

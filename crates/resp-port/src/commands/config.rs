@@ -203,7 +203,7 @@ pub(crate) fn get(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<()
 pub(crate) struct SettingsChange(Vec<(&'static Setting, u64)>);
 
 impl SettingsChange {
-    /// Whether any of them concerns the whole cluster.
+    /// Whether any of the changed settings concerns the whole cluster.
     pub(crate) fn is_shared(&self) -> bool {
         self.0.iter().any(|(setting, _)| setting.is_shared())
     }

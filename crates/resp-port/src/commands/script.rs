@@ -1,5 +1,5 @@
-//! EVAL, EVALSHA and SCRIPT. A script becomes a program for its shard to run, and a
-//! [`LockScript`] the one command that does the same.
+//! EVAL, EVALSHA and SCRIPT. A script is compiled into a program that its shard runs. A script that is
+//! recognized as a [`LockScript`] becomes a single command with the same effect instead.
 
 use bytes::Bytes;
 use dialect::commands::string_options::expiry_of;

@@ -25,7 +25,7 @@ pub(crate) static WAITAOF: Doc = Doc {
 /// The arguments of WAIT or WAITAOF.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct WaitRequest {
-    /// Followers, without the leader.
+    /// The number of followers to wait for; the leader is not counted.
     pub(crate) replicas: usize,
     pub(crate) block: Block,
     pub(crate) form: ReplyForm,

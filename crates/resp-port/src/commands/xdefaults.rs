@@ -1,4 +1,4 @@
-//! XDEFAULTS: what holds for all streams whose keys have a prefix.
+//! XDEFAULTS: the default settings for all streams whose keys begin with a given prefix.
 
 use bytes::Bytes;
 use dialect::commands::xcfgset::limit;

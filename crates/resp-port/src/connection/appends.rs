@@ -1,5 +1,6 @@
-//! Plain appends of a pipeline that reach their shard as one command, and how its answer becomes a reply
-//! to each. Which requests are joined is up to `joining`.
+//! Plain XADD requests of a pipeline that are joined into one command for their shard, and how the
+//! shard's answer becomes a reply to each request. The module `joining` decides which requests are
+//! joined.
 
 use std::task::{Context, Poll};
 use std::time::Duration;

@@ -1,7 +1,8 @@
-//! Joins consecutive plain appends that are in the input buffer. None waits for a later one.
+//! Joins consecutive plain XADD requests in the input buffer into one command. No request waits for a
+//! later one to arrive.
 //!
-//! The first passes every check of a request. What concerns the connection or the shard then holds for
-//! the others, which need only their own permission and size.
+//! The first request passes every check. The checks of the connection and the shard then hold for the
+//! following requests too, so only their permission and size are checked.
 
 use base::{Feature, ShardId};
 use bytes::Bytes;

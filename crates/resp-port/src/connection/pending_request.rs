@@ -1,5 +1,5 @@
-//! One request that the shards have received, and how its answer becomes a reply. When that happens is up
-//! to the queue of replies.
+//! One request that the shards have received, and how its answer becomes a reply. The connection's queue
+//! of replies decides when the reply is written.
 
 use std::future::Future;
 use std::pin::Pin;

@@ -1,5 +1,5 @@
-//! Publishes the messages of scripts. They come with the reply, which only the client's node gets, once
-//! and after the commit: a replay of the log publishes nothing.
+//! Publishes the Pub/Sub messages of scripts. The messages arrive in the script's reply, which only the
+//! client's node gets, once and after the commit. So a replay of the log publishes nothing.
 
 use std::sync::Arc;
 

@@ -1,8 +1,9 @@
-//! Shares a busy node equally among pipelines. Does not decide when a shard is crowded.
+//! Shares a busy node's capacity for writes equally among pipelining connections. It does not decide
+//! when a shard counts as crowded.
 //!
-//! Replies arrive in batches, and wake the connections in the same order each time. The first ones find
-//! the shard's queue short, and would fill it again. So while any connection is held back, each may have only
-//! an equal share of writes pending.
+//! Replies arrive in batches, and wake the connections in the same order each time. The first
+//! connections find the shard's queue short, and would fill it again. So while any connection is held
+//! back by its limit, each connection may have only an equal share of the pending writes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

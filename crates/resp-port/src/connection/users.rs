@@ -1,5 +1,5 @@
-//! Applies the rules of a connection's user: to each request, and, when the rules change, to what
-//! the connection has begun before.
+//! Applies the ACL rules of a connection's user to each request. When the rules change, it also applies
+//! them to what the connection has already begun.
 
 use acl::{Denial, User};
 use bytes::Bytes;

@@ -1,11 +1,11 @@
 //! XREAD and XREADGROUP with BLOCK: if there is nothing to read, the read registers with its shards
 //! and is repeated when one of them wakes it, until its deadline passes.
 //!
-//! A group read of one shard *stands*: the leader repeats it, and the wake-up brings its reply. It
-//! must be withdrawn before its client is told that there is nothing. For other reads a wake-up is
-//! only a hint, and entries are delivered by the repeated read alone.
+//! A group read of one shard is a *standing read*: the leader repeats it, and the wake-up carries its
+//! reply. It must be withdrawn before its client is told that there is nothing. For other reads a
+//! wake-up is only a hint, and entries are delivered by the repeated read alone.
 //!
-//! A split wakes the reads whose keys it takes away. They register anew, by the new map.
+//! A shard split wakes the reads whose keys move. They register again, using the new shard map.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -48,12 +48,12 @@ impl StreamRead {
 /// How a blocked request ends before its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unblock {
-    /// With the reply of a timeout.
+    /// The client gets the same reply as after a timeout.
     Timeout,
     /// With an error: `CLIENT UNBLOCK id ERROR`.
     Error,
-    /// As with a timeout, because its user may read no more. The client gets no entries, even if its
-    /// standing read has taken some.
+    /// The request ends as after a timeout, because its user has lost the permission to read. The client
+    /// gets no entries, even if its standing read (which the leader repeats) has taken some.
     Denied,
 }
 

@@ -1,5 +1,5 @@
-//! Requests about the defaults by key prefix. No shard answers them, so their replies are built here,
-//! from the items that can describe any value of RESP.
+//! XDEFAULTS: requests about the default settings of streams by key prefix. No shard answers them, so
+//! their replies are built here, from the generic reply items that can describe any RESP value.
 
 use bytes::Bytes;
 use shard_api::defaults::{DefaultsChange, DefaultsError};

@@ -1,8 +1,9 @@
 //! A group read of several shards, first stage: each shard is asked whether it has anything to
 //! deliver. The second stage, a [`FanOut`], proposes the read to those that have.
 //!
-//! An entry's last delivery comes alone in its reply. If a shard has one, only that shard is read.
-//! If several shards are read, they keep back any that has fallen due since.
+//! An entry's last allowed delivery comes alone in its reply. If a shard has such a delivery, only that
+//! shard is read. If several shards are read, they hold back any last delivery that has become due since
+//! they were asked.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};

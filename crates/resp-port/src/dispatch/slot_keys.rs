@@ -15,7 +15,7 @@ use topology::{SlotId, slot_of};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SlotQuery {
     pub(crate) slot: SlotId,
-    /// At most so many keys; `None` counts them instead.
+    /// The most keys to return; `None` asks for the number of keys instead.
     pub(crate) keys_max: Option<usize>,
 }
 

@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 
 use crate::limits;
 
-/// Shared by a connection and its WATCH requests that are still unanswered.
+/// The keys that a connection watches, with their revisions. The connection shares this set with its
+/// WATCH requests that are still unanswered.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WatchedKeys(Arc<Mutex<Revisions>>);
 

@@ -1,5 +1,5 @@
-//! A read of several keys, or of all. It was divided among the shards by the map of that moment, so
-//! it is repeated if a split changes the map before it is answered.
+//! A read of several keys, or of all keys. It is divided among the shards by the current shard map, so
+//! it is repeated if a shard split changes the map before the read is answered.
 
 use std::future::Future;
 use std::pin::Pin;

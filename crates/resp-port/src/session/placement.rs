@@ -12,7 +12,8 @@ use crate::shared::port::PortState;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Placement {
     Shard(ShardId),
-    /// On the port for cluster-aware clients, where Redis Cluster's stricter rule applies.
+    /// The key's slot. Used on the port for cluster-aware clients, where Redis Cluster's stricter rule
+    /// applies.
     Slot(SlotId),
 }
 

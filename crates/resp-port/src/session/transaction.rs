@@ -50,7 +50,7 @@ pub(crate) enum QueuedRequest {
     Step(Box<Step>, ReplyForm),
     /// Run by the connection after the commit.
     Local(&'static Spec, Vec<Bytes>),
-    /// Its reply is known already: an error, for example.
+    /// A request whose reply is known already: an error, for example.
     Replied(BytesMut),
 }
 
@@ -97,7 +97,7 @@ impl TransactionQueue {
         (self.requests.as_ref().map(Vec::len), self.watched_names.len())
     }
 
-    /// MULTI.
+    /// MULTI: opens the transaction.
     pub(crate) fn open(&mut self) -> Result<(), SyntaxError> {
         if self.is_open() {
             return Err(SyntaxError::MultiNested);
@@ -106,7 +106,7 @@ impl TransactionQueue {
         Ok(())
     }
 
-    /// Queues a request of `bytes`. All requests together may have `bytes_max`.
+    /// Queues a request whose size is `bytes`. All queued requests together may have `bytes_max` bytes.
     pub(crate) fn push(
         &mut self,
         sent: SentRequest,
@@ -179,7 +179,8 @@ impl TransactionQueue {
         self.watched_placement = None;
     }
 
-    /// EXEC: takes the requests and the watched keys, and leaves the transaction whatever follows.
+    /// EXEC: takes the requests and the watched keys. The transaction ends even if it was aborted and
+    /// this returns an error.
     pub(crate) fn take(&mut self) -> Result<(Vec<QueuedRequest>, Watched), SyntaxError> {
         let requests = self.requests.take().ok_or(SyntaxError::ExecWithoutMulti)?;
         let queue = std::mem::take(self);
@@ -196,9 +197,9 @@ impl TransactionQueue {
 pub(crate) enum ExecPlan {
     /// There are no steps and no watched keys.
     Empty,
-    /// As one command of one shard.
+    /// The steps are proposed as one command to one shard.
     Atomic(Transaction),
-    /// As an ordinary request: it concerns several shards.
+    /// The only step concerns several shards, so it is sent as an ordinary request.
     Single(Step),
 }
 
@@ -251,7 +252,7 @@ pub(crate) enum ReplyPart {
 /// How to write the reply to EXEC.
 #[derive(Debug)]
 pub(crate) struct ExecReply {
-    /// One for each request.
+    /// One part for each request of the transaction.
     pub(crate) parts: Vec<ReplyPart>,
     /// The plan was [`ExecPlan::Single`], so the shards' reply has no transaction around it.
     pub(crate) is_single: bool,
@@ -261,7 +262,7 @@ pub(crate) struct ExecReply {
 pub(crate) enum Remainder<'a> {
     /// The reply to a step, which may have messages of a script.
     Step(&'a Reply<Entry>),
-    /// The request at this position.
+    /// A request that the connection runs itself, with its position in the transaction.
     Local(usize, &'static Spec, &'a [Bytes]),
 }
 
@@ -279,7 +280,8 @@ impl ExecReply {
         }
     }
 
-    /// What is left to do after a reply, in the order of the requests, and as far as the shard has come.
+    /// The work left for the client's node after the shard's reply to a transaction, in the order of the
+    /// requests. The list ends at the first step that was interrupted or has no reply.
     pub(crate) fn remainders<'a>(&'a self, reply: &'a Reply<Entry>) -> Vec<Remainder<'a>> {
         let mut remainders = Vec::new();
         let Some(mut steps) = self.steps(reply).map(<[_]>::iter) else { return remainders };

@@ -89,8 +89,8 @@ impl Channels {
         self.deliver_if(sharded, channel, payload, |_, _| true);
     }
 
-    /// Delivers a message to the subscribers at this node that `accepts` chooses. It gets the client
-    /// and, unless the client has subscribed to the channel by name, its pattern.
+    /// Delivers a message to the subscribers at this node that `accepts` chooses. `accepts` gets the
+    /// client and the matching pattern, or `None` if the client has subscribed to the channel by name.
     pub(crate) fn deliver_if(
         &self,
         sharded: bool,

@@ -35,7 +35,7 @@ pub(crate) struct Client {
     info: Mutex<ClientInfo>,
     subscriptions: Mutex<Subscriptions>,
     pub(crate) inbox: Inbox,
-    /// Cancelled once its connection has ended.
+    /// Cancelled once the client's connection has ended.
     pub(crate) ended: CancellationToken,
 }
 
@@ -46,7 +46,7 @@ pub(crate) struct ClientInfo {
     pub(crate) library_name: String,
     pub(crate) library_version: String,
     pub(crate) resp3: bool,
-    /// `None` until the client has authenticated.
+    /// The name of the client's user; `None` until the client has authenticated.
     pub(crate) user: Option<Bytes>,
     pub(crate) last_command: Option<&'static Spec>,
     /// Requests since MULTI; `None` outside a transaction.
@@ -109,7 +109,7 @@ impl Client {
         self.blocked_on.lock().is_some()
     }
 
-    /// Whole seconds since it connected.
+    /// Whole seconds since the client connected.
     pub(crate) fn age_s(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.connected_ms) / 1000
     }
@@ -135,8 +135,8 @@ impl Client {
         self.info.lock().user.clone().unwrap_or(Bytes::from_static(acl::DEFAULT.as_bytes()))
     }
 
-    /// The client gets no further reply. Its connection ends when its pending requests have, so that
-    /// none of them overtakes what the client sends again.
+    /// Stops all further replies to the client. Its connection ends once its pending requests have
+    /// finished, so that none of them overtakes a request that the client sends again.
     pub(crate) fn withhold_replies(&self) {
         self.are_replies_withheld.store(true, Ordering::Relaxed);
     }
@@ -231,7 +231,7 @@ impl Clients {
         }
     }
 
-    /// MONITOR: whether a client is sent every request of this node.
+    /// MONITOR: sets whether a client is sent every request of this node.
     pub(crate) fn set_monitor(&self, client: &Client, is_monitor: bool) {
         // Waits for a line that another thread is sending: none may follow the end of MONITOR.
         let _sending = client.is_monitor.load(Ordering::Relaxed).then(|| self.by_id.lock());

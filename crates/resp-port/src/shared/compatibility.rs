@@ -7,7 +7,7 @@ use dialect::protocol::error::SyntaxError;
 use shard_api::settings::Compatibility;
 use streams::reply::{Entry, GroupInfo, Reply};
 
-/// Three plain numbers, since some clients compare them.
+/// The Redis version that the node reports. It is three plain numbers, since some clients compare them.
 pub(crate) fn redis_version(chosen: Compatibility) -> &'static str {
     match chosen {
         Compatibility::V7_2 => "7.2.0",
@@ -15,7 +15,8 @@ pub(crate) fn redis_version(chosen: Compatibility) -> &'static str {
     }
 }
 
-/// A reply in the form of the chosen version. `chosen` runs only if the versions differ in it.
+/// A reply in the form of the chosen Redis version. `chosen` is called only if the reply's form depends
+/// on the version.
 pub(crate) fn adapt_reply(
     reply: &Reply<Entry>,
     chosen: impl FnOnce() -> Compatibility,
@@ -28,7 +29,8 @@ pub(crate) fn adapt_reply(
     Cow::Owned(older)
 }
 
-/// An error in the words of the chosen version. `chosen` runs only if the versions differ in it.
+/// An error's text in the chosen Redis version. `chosen` is called only if the text depends on the
+/// version.
 pub(crate) fn error_text(error: &SyntaxError, chosen: impl FnOnce() -> Compatibility) -> String {
     match error {
         SyntaxError::Unbalanced { command: "xread", .. } if chosen() == Compatibility::V7_2 => {

@@ -17,11 +17,12 @@ pub(crate) struct Counters {
     pub(crate) accept_failed: Counter,
     pub(crate) logins_failed: Counter,
     pub(crate) http: Counter,
-    /// Requests that point to a wrong setting of a client. They are counted to limit the log.
+    /// Requests that reveal a misconfigured client, here by an unknown Sentinel master name. They are
+    /// counted to limit how often they are logged.
     pub(crate) unknown_masters: Counter,
     pub(crate) other_databases: Counter,
     pub(crate) glide_probes: Counter,
-    /// How often a node that knows no master has named another node all the same.
+    /// How often this node knew no master, and gave a Sentinel client another node as a guess.
     pub(crate) guessed_masters: AtomicUsize,
     pub(crate) withheld_errors: Counter,
     /// Changes by requests since the last SAVE, which Redis calls `rdb_changes_since_last_save`.
@@ -49,7 +50,7 @@ impl Counters {
         }
     }
 
-    /// CONFIG RESETSTAT: sets to zero what Redis does.
+    /// CONFIG RESETSTAT: sets to zero the counters that Redis resets.
     pub(crate) fn reset(&self) {
         [
             &self.connections,

@@ -1,6 +1,6 @@
-//! Debezium Server's Redis sink takes every reply to XADD for a success, except Redis's own sentence
-//! about memory. It repeats its events only after that, or when its connection ends. So its
-//! connection ends in place of a reply after which it should repeat them.
+//! Debezium Server's Redis sink takes every reply to XADD for a success, except Redis's own error about
+//! memory. It sends its events again only after that error, or when its connection ends. So the node
+//! closes the sink's connection instead of sending an error after which the sink should retry.
 
 use super::clients::Client;
 use super::counters::Counters;

@@ -37,7 +37,7 @@ struct Contents {
 pub(crate) enum CloseReason {
     /// CLIENT KILL.
     Killed,
-    /// Its client reads push messages too slowly.
+    /// The connection's client reads push messages too slowly.
     Overflow,
 }
 

@@ -11,7 +11,8 @@ const LETTERS: &[u8; 15] = b"g$lshzxetdnKEmo";
 
 const ALL_COUNT: usize = 10;
 
-/// The classes of events that are sent, and the channels that they go to. Bit n is letter n.
+/// The classes of events that are sent, and the channels that they go to. Bit n stands for letter n of
+/// `LETTERS`, the letters of `notify-keyspace-events`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Classes(u64);
 
@@ -57,7 +58,7 @@ pub(crate) fn messages(wanted: Classes, event: &Event) -> impl Iterator<Item = (
     messages_of(wanted, event.key(), described(event).map(|(class, name)| (class, name.into())))
 }
 
-/// An event's class and name, for a node that has no replica of its shard.
+/// Encodes an event's class and name, to send them to a node that has no replica of the event's shard.
 pub(crate) fn encode(event: &Event) -> Option<Bytes> {
     described(event).map(|(class, name)| joined(&[class], name.as_bytes()))
 }

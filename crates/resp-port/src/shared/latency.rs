@@ -14,7 +14,7 @@ const EVENTS: [&str; 2] = ["command", "fast-command"];
 pub(crate) struct Sample {
     /// Unix time.
     pub(crate) at_s: u64,
-    /// The slowest request of that second.
+    /// The duration of the slowest request of that second.
     pub(crate) ms: u64,
 }
 
@@ -23,7 +23,7 @@ pub(crate) struct Sample {
 pub(crate) struct History {
     /// The slowest request since the last reset, samples that were dropped included.
     pub(crate) ms_max: u64,
-    /// Oldest first.
+    /// The event's samples, oldest first.
     pub(crate) samples: VecDeque<Sample>,
 }
 

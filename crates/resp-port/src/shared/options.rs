@@ -31,12 +31,12 @@ pub struct Options {
     pub node: NodeId,
     pub access: Arc<Access>,
     pub tls: tls::Policy,
-    /// Field names and values of one entry together.
+    /// The most bytes of one entry's field names and values together.
     pub entry_bytes_max: usize,
     pub connections_max: usize,
     /// The node's memory limit, which CONFIG GET calls `maxmemory`.
     pub memory_bytes: u64,
-    /// Unsent output of one connection; a connection with more is closed.
+    /// The most unsent output of one connection; a connection with more is closed.
     pub output_bytes_max: usize,
     /// The names by which Sentinel's clients find the cluster, beside `mymaster`.
     pub sentinel_names: Vec<String>,

@@ -49,9 +49,9 @@ pub(crate) struct PortState {
     pub(crate) latency: Arc<Latency>,
     pub(crate) pause: Arc<Pause>,
     pub(crate) scripts: Arc<Scripts>,
-    /// Requests that the shards have yet to answer.
+    /// The memory taken by the requests that the shards have yet to answer.
     pub(crate) request_memory: Arc<MemoryTotal>,
-    /// The connections that wait because they have their share of pending writes.
+    /// The number of connections that wait because they have used up their share of pending writes.
     pub(crate) held_back_count: Arc<AtomicUsize>,
     /// Cancelled when a client sends SHUTDOWN.
     pub(crate) shutdown: CancellationToken,
@@ -78,7 +78,7 @@ pub(crate) enum RequestResult<'a> {
 impl<'a> RequestResult<'a> {
     pub(crate) const OK: Self = Self::Done(audit::OK);
 
-    /// The result of a request whose reply was this error, or none.
+    /// The result of a request: failed with the text of `error_reply`, or OK if that is `None`.
     pub(crate) fn of(error_reply: Option<&'a str>) -> Self {
         error_reply.map_or(Self::OK, Self::Failed)
     }
@@ -306,7 +306,7 @@ impl PortState {
         )
     }
 
-    /// Bytes of all requests between MULTI and EXEC.
+    /// The most bytes that all requests between MULTI and EXEC may have together.
     pub(crate) fn transaction_bytes_max(&self) -> usize {
         self.options.entry_bytes_max.saturating_add(limits::TRANSACTION_BYTES_ROOM)
     }

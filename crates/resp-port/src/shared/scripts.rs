@@ -18,11 +18,11 @@ use crate::limits::{SCRIPTS_BYTES_MAX, SCRIPTS_MAX};
 pub(crate) enum Runnable {
     Lock(LockScript),
     Program {
-        /// Encoded.
+        /// The compiled script, encoded.
         program: Bytes,
-        /// The most that its calls may do.
+        /// The strongest effect that any command called by the script may have.
         effect: Effect,
-        /// The first edition that has its instructions and its commands.
+        /// The first edition that supports all instructions and commands of the script.
         since: Edition,
         publishes: bool,
     },
@@ -52,8 +52,9 @@ impl Runnable {
     }
 }
 
-/// The command that brought a script. A client that has sent SCRIPT LOAD may rely on it in a
-/// pipeline, where it can't repair NOSCRIPT, so those of EVAL are forgotten first.
+/// The command with which a client sent a script. A client that has sent SCRIPT LOAD may rely on the
+/// script in a pipeline, where it can't recover from NOSCRIPT, so scripts sent by EVAL are evicted
+/// first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SentBy {
     Eval,

@@ -25,7 +25,8 @@ const DOWN_PATTERN: &str = "[-+]sdown";
 /// Patterns of Sentinel's clients that match only [`SENTINEL_CHANNELS`].
 const PATTERNS: [&str; 2] = [DOWN_PATTERN, "[-+]odown"];
 
-/// Whether only Sentinel's events can reach this subscription. Every user may subscribe to them.
+/// Whether this subscription can receive only Sentinel's events. Every user may subscribe to those
+/// events.
 pub(crate) fn is_for_events(kind: ChannelKind, name: &[u8]) -> bool {
     let is_among = |names: &[&str]| names.iter().any(|known| known.as_bytes() == name);
     match kind {
@@ -35,7 +36,7 @@ pub(crate) fn is_for_events(kind: ChannelKind, name: &[u8]) -> bool {
     }
 }
 
-/// Lettuce gives its name from version 6.3 on.
+/// Whether the client's library is Lettuce, which reports its name from version 6.3 on.
 pub(crate) fn is_lettuce(client: &Client) -> bool {
     client.info().library_name.starts_with("Lettuce")
 }

@@ -13,11 +13,11 @@ const SLOW_COUNT: u64 = 128;
 #[derive(Debug)]
 pub(crate) struct Settings {
     pub(crate) connections_max: Number,
-    /// Unsent output of one connection; a connection with more is closed.
+    /// The most unsent output of one connection; a connection with more is closed.
     pub(crate) output_bytes_max: Number,
     /// The slow log keeps requests that took at least this many microseconds.
     pub(crate) slow_us: Number,
-    /// Requests in the slow log.
+    /// The most requests that the slow log keeps.
     pub(crate) slow_count_max: Number,
     /// LATENCY records requests that took at least this many milliseconds; 0 records none.
     pub(crate) latency_ms: Number,

@@ -142,8 +142,8 @@ impl Statistics {
     }
 }
 
-/// The keys of a read that exist according to its reply, and those that don't. A reply without
-/// entries counts as neither: the stream may exist and be empty.
+/// Counts a read's hits and misses: the keys that exist according to its reply, and those that don't. A
+/// reply without entries counts as neither: the stream may exist and be empty.
 #[deny(clippy::wildcard_enum_match_arm)]
 pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (usize, usize) {
     let found = |found: usize| (found.min(keys_count), 0);

@@ -70,8 +70,8 @@ pub(crate) fn check_calls(user: &User, script: &Script) -> Result<(), Denial> {
     Ok(())
 }
 
-/// The patterns of the channels to which a user's script may publish. Only its run knows the channels,
-/// so the replicas compare them.
+/// The patterns of the channels to which a user's script may publish. The channels are known only when
+/// the script runs, so the replicas compare them with these patterns.
 pub(crate) fn channels_of(user: &User, script: &Script) -> Vec<Bytes> {
     let mut commands = commands_of(script);
     commands.retain(|command| callable::publishes(command.name));

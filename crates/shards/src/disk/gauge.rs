@@ -66,7 +66,8 @@ impl DiskGauge {
         Ok(())
     }
 
-    /// The work of a thread that corrects the measurements until the store is closed.
+    /// Returns the body of a thread that updates the corrections to the measured free space until the
+    /// store is closed.
     pub(crate) fn corrector(&self, store: Weak<dyn Store>) -> impl FnOnce() + Send + use<> {
         let corrections = self.corrections.clone();
         let ballast = self.ballast();
@@ -109,7 +110,8 @@ impl DiskGauge {
         (free_bytes < needed_bytes && self.free_on_volume() >= needed_bytes).then_some(dir)
     }
 
-    /// A node's bytes for appends, by its last report. Without one they are unlimited.
+    /// The free bytes that a node has for appends, according to its last report; `u64::MAX` if it has
+    /// sent no report.
     pub(crate) fn free_for_appends(&self, node: NodeId) -> u64 {
         if node == self.options.node {
             self.router.disk_free()
@@ -141,8 +143,9 @@ impl DiskGauge {
         able.count() >= majority_of(voters.len())
     }
 
-    /// A voter with a full disk, if its shard cannot commit without such voters. Otherwise a full
-    /// leader refuses nothing: it is about to hand over.
+    /// Returns a connected voter whose disk is full, if the connected voters with space are no
+    /// majority. Otherwise `None`: even a leader with a full disk then refuses nothing, because it is
+    /// about to transfer its leadership.
     pub(crate) fn blocking_voter(&self, voters: &[NodeId]) -> Option<NodeId> {
         if self.majority_has_space(voters) {
             return None;

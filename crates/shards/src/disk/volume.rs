@@ -210,13 +210,13 @@ impl SpaceCorrections {
 /// Space left on the volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Room {
-    /// On the file system alone.
+    /// How much space is left on the file system, not counting free space inside the store's file.
     pub(crate) space: DiskSpace,
     /// Bytes for appends, which peers compare with `disk_free_min`. Includes free space inside the
     /// store's file.
     pub(crate) for_appends: u64,
-    /// Bytes that a copy of the store may take. It never makes the node refuse appends; if the node
-    /// does so anyway, it leaves what trimming needs.
+    /// Bytes that a copy of the store may take without making the node refuse appends. If the node
+    /// refuses appends already, this is the free space minus what trimming needs.
     pub(crate) for_copy: u64,
 }
 

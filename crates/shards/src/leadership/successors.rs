@@ -1,4 +1,4 @@
-//! Which voters may get a leadership of this node.
+//! Selects the voters to which this node may transfer the leadership of a Raft group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,8 +76,9 @@ impl Successors {
         }
     }
 
-    /// Voters that have caught up, should lead the shard, and whose disks are no reason against it.
-    /// If some are in the preferred zone and have the right time, only those.
+    /// The voters that may take over the group's leadership: they have caught up, should lead the
+    /// shard, and their disks are not too full. If some of them are in the preferred zone and have a
+    /// correct clock, only those are returned.
     pub(crate) fn suitable(&self, group: &RaftGroup, meta: &Meta) -> Vec<NodeId> {
         let mut voters = self.caught_up(group);
         voters.retain(|it| should_lead(meta, *it, group.shard) && !self.is_too_full(group, *it));
@@ -134,7 +135,7 @@ pub(super) fn prefer(voters: &mut Vec<NodeId>, is_preferred: impl Fn(NodeId) -> 
     }
 }
 
-/// One of the candidates, so that consecutive turns are spread over all of them.
+/// Picks a candidate round-robin by the number `turn`; `None` if there are no candidates.
 pub(crate) fn take_turn(candidates: &[NodeId], turn: usize) -> Option<NodeId> {
     let position = turn.checked_rem(candidates.len())?;
     Some(candidates[position])

@@ -217,7 +217,7 @@ impl Intake {
         }
     }
 
-    /// Refuses the requests that wait for the map now.
+    /// Refuses all requests that are currently queued until the node has the shard map.
     pub(crate) fn refuse_waiting(&self) {
         self.early_requests.refuse_all();
     }

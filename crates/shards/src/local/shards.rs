@@ -193,7 +193,8 @@ impl LocalShards {
         }
     }
 
-    /// See [`LocalShard::needed_parts`]. Empty once a refill has deleted the shard's checkpoint.
+    /// The keys of the lost archived parts without which a shard's group cannot start: see
+    /// [`LocalShard::needed_parts`]. Empty once a refill has deleted the shard's checkpoint.
     pub(crate) fn needed_parts(&self, shard: ShardId) -> Vec<Bytes> {
         let local = self.local_shard(shard);
         let mut needed = local.needed_parts.lock();
@@ -203,7 +204,7 @@ impl LocalShards {
         needed.clone()
     }
 
-    /// Adds to the parts without which a shard can't start.
+    /// Records `key` as an archived part without which the shard's group cannot start.
     pub(crate) fn need_part(&self, shard: ShardId, key: Bytes) {
         let local = self.local_shard(shard);
         let mut needed = local.needed_parts.lock();
@@ -444,7 +445,7 @@ impl LocalShards {
         self.meta()?.map()
     }
 
-    /// Whether every group runs that may count on this node's vote.
+    /// Whether this node runs the Raft group of every shard that may count on its vote.
     pub(crate) fn is_whole(&self) -> bool {
         let Some(meta) = self.meta() else { return false };
         let runs = |shard| self.shard(shard).is_some() || !meta.keeps_vote(self.me, shard);

@@ -128,7 +128,8 @@ impl Storage {
         &self.offload
     }
 
-    /// Whether an earlier process has left damage notes. Any others belong to the next start.
+    /// Whether an earlier process has left damage notes. Notes that this process writes are handled at
+    /// the next start.
     pub(crate) fn had_damage_notes(&self) -> bool {
         self.had_damage_notes
     }

@@ -37,8 +37,8 @@ impl AddressBook {
         }
     }
 
-    /// Gives the link the peers' addresses, and the router the replaced nodes and the standbys.
-    /// Returns all other nodes, including this one.
+    /// Gives the link the peers' addresses, and tells the router which nodes are replaced or standbys.
+    /// Returns the nodes that have an address and are not standbys, including this node.
     pub(crate) fn update(&self) -> Vec<NodeId> {
         let mut addresses = match self.best_meta() {
             Some(meta) if meta.map().is_some() => {

@@ -38,7 +38,8 @@ use super::stopped_nodes::StoppedNodes;
 /// Only a vote and a position for each shard are written. The node begins a segment of its own size.
 const SEGMENT_BYTES: u64 = 1 << 20;
 
-/// What a directory has. It is locked, and unchanged.
+/// The result of reading a stopped node's directory before a promotion. The directory is locked, and
+/// unchanged.
 pub struct PromotionSurvey {
     environment: OfflineEnvironment,
     read: StoppedNodes,
@@ -75,7 +76,8 @@ impl PromotionSurvey {
         self.read.findings()
     }
 
-    /// Decides what the new cluster is.
+    /// Plans the new cluster from the surveyed directory, and returns the promotion that will create
+    /// it.
     ///
     /// # Errors
     /// The directory is damaged or lacks slots: no peer could supply them afterwards.
@@ -137,7 +139,7 @@ impl PromotionSurvey {
 }
 
 impl Promotion {
-    /// The node keeps its id.
+    /// The id of the promoted node, which stays the same in the new cluster.
     pub fn node(&self) -> NodeId {
         self.directory.node
     }
@@ -152,7 +154,8 @@ impl Promotion {
         self.lineage.left_behind()
     }
 
-    /// Declares that cluster replaced. Its nodes learn of the fence when they ask the promoted one.
+    /// Declares the former cluster replaced. Its nodes learn of the fence when they ask the promoted
+    /// node.
     ///
     /// # Errors
     /// The cluster's format is too old, so its nodes may not know fences.

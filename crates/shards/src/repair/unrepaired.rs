@@ -6,19 +6,20 @@ use base::{NodeId, ShardId};
 use parking_lot::Mutex;
 use streams::lost::{LostBlocks, LostEntries};
 
-/// What one round of the repairer has left of a shard's damage.
+/// The damage to a shard that one round of the repairer could not repair from peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unrepaired {
     pub(crate) blocks: Vec<LostBlocks>,
-    /// What this replica has in those blocks.
+    /// The stream entries that this replica had in the lost `blocks`.
     pub(crate) entries: Vec<LostEntries>,
     /// The peers that have answered for all of the blocks, and have none.
     pub(crate) confirmed_by: BTreeSet<NodeId>,
-    /// The last log entry that the replica can apply, if its group is stopped for that reason.
+    /// The index of the last log entry that the replica can apply, if its group is stopped because it
+    /// cannot apply the next entry.
     pub(crate) stuck_after: Option<u64>,
 }
 
-/// The result of the last round for each shard with such damage.
+/// The result of the repairer's last round for each shard that still has unrepaired damage.
 #[derive(Debug, Default)]
 pub(crate) struct UnrepairedShards(Mutex<BTreeMap<ShardId, Unrepaired>>);
 

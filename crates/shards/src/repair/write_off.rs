@@ -55,7 +55,8 @@ pub(crate) struct WriteOffs {
 }
 
 impl WriteOffs {
-    /// Returns the entries. `is_dry_run` makes all checks, and changes nothing.
+    /// Writes off the blocks that every replica has lost, and returns the stream entries that were in
+    /// them. With `is_dry_run`, makes all checks but changes nothing.
     pub(crate) async fn run(&self, is_dry_run: bool) -> Result<Vec<LostEntries>, AdminError> {
         self.groups.require_format(Feature::WriteOffs)?;
         let meta = self.groups.current_meta().await.map_err(AdminError::refused)?;

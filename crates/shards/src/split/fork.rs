@@ -1,6 +1,6 @@
-//! Makes this node's replica of a split's new shard from its replica of the old one, and tells the
-//! old shard's leader how far that is. A node that misses the split gets the new shard from a peer,
-//! like any other: see `replicas`.
+//! Makes this node's replica of a split's new shard from its replica of the old shard, and reports the
+//! progress to the old shard's leader. A node that misses the split copies the new shard from a peer,
+//! like any other replica: see `repair`.
 //!
 //! ```text
 //! request  1, number of the split u64, new shard u16

@@ -17,7 +17,7 @@ use crate::local::groups::Groups;
 /// The pause between two measurements. Each costs every leader a round of heartbeats.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Knows until when this node has every acknowledged write.
+/// Tracks the point in time up to which this standby has every acknowledged write.
 pub(crate) struct LagMeter {
     groups: Arc<Groups>,
     router: Arc<Router>,
@@ -45,14 +45,16 @@ impl LagMeter {
         }
     }
 
-    /// `None` unless this node is a standby, and has caught up since its start.
+    /// This standby's lag: it has every write that was acknowledged more than this long ago. `None`
+    /// unless this node is a standby and has caught up since its start.
     pub(crate) fn lag(&self) -> Option<Duration> {
         let complete = (*self.complete.lock())?;
         Some(self.clock.monotonic().saturating_sub(complete.monotonic))
     }
 
-    /// The wall clock's time before the lag. It stays the same unless that clock is set, so that
-    /// reports are not sent for nothing.
+    /// The wall-clock time in milliseconds up to which this standby has every acknowledged write.
+    /// Between measurements the value changes only if the clock is set, so that no needless reports
+    /// are sent.
     pub(crate) fn complete_ms(&self) -> Option<u64> {
         let mut complete = self.complete.lock();
         let complete = complete.as_mut()?;
@@ -64,7 +66,7 @@ impl LagMeter {
         Some(complete.wall_ms)
     }
 
-    /// Runs until the node stops.
+    /// Measures the lag repeatedly while this node is a standby, until the node stops.
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             sleep(PAUSE).await;

@@ -36,8 +36,9 @@ impl SplitGuard {
             && !is_planted(Bug::StandbyEndsSplit)
     }
 
-    /// The answer holds for everything that the leader has sent before the call: the meta group has a
-    /// new shard before the old one deletes any key.
+    /// Whether this standby's replica of `shard` may now delete the keys that splits have moved to new
+    /// shards. The answer holds for everything that the leader has sent before the call, because the
+    /// meta group records a new shard before the old shard deletes any key.
     pub(crate) async fn may_lose_keys(&self, shard: ShardId) -> bool {
         let Some(map) = self.current_map().await else { return false };
         let offspring = || map.shards().filter(|new| is_split_from(&map, *new, shard));

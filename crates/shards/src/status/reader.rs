@@ -68,13 +68,14 @@ impl StatusReader {
         }
     }
 
-    /// The status with what is expensive: the hashes of states, and the moves that are about to
-    /// begin.
+    /// The node's full status, including the parts that are expensive to compute: the state hashes,
+    /// and the moves that are about to begin.
     pub(crate) fn full(&self) -> NodeStatus {
         self.gather(true)
     }
 
-    /// The status without what is expensive.
+    /// The node's status without the expensive parts: the state hashes, and the moves that are about
+    /// to begin.
     pub(crate) fn outline(&self) -> NodeStatus {
         self.gather(false)
     }

@@ -1,6 +1,6 @@
-//! The keys that a version wrote. The record precedes their entries. It is deleted once the entries
-//! that they replaced are deleted or, if the version was abandoned, once all of its own records
-//! are.
+//! A change record lists the keys that a version wrote, and is written before their entries. It is
+//! deleted once the older entries of those keys are deleted or, if the version was abandoned, once all
+//! of the version's own records are deleted.
 //!
 //! ```text
 //! key:   3 | version (12 bytes) | sequence (4, big endian)

@@ -19,7 +19,7 @@ pub(crate) fn key(version: Version, sequence: u32, chunk: u32) -> Vec<u8> {
     key
 }
 
-/// Version, sequence, chunk.
+/// Decodes a chunk's key into the version, the part's sequence number and the chunk's number.
 pub(crate) fn decode_key(key: &[u8]) -> Result<(Version, u32, u32), FormatError> {
     let mut fields = Fields::new(key);
     let (version, sequence) = version::take_key(&mut fields)?;

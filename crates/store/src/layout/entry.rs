@@ -1,4 +1,5 @@
-//! The state of one name as of the version that wrote it.
+//! An entry: the value or the removal of one part, or of a checkpoint's meta, as written by one
+//! version. The entry's *name* says which part or meta it describes.
 //!
 //! ```text
 //! key:   5 | name, escaped: 00 as 00 FF | 00 00 | version, inverted (12 bytes)

@@ -1,4 +1,4 @@
-//! A shard's current checkpoint. Writing this record is the switch.
+//! The root record, which names a shard's current checkpoint. Writing it switches to a new checkpoint.
 //!
 //! ```text
 //! key:   2
@@ -18,7 +18,8 @@ pub(crate) const KEY: &[u8] = &[KIND];
 pub(crate) struct RootRecord {
     pub(crate) version: Version,
     pub(crate) abandoned: Vec<Version>,
-    /// `None` if the meta has an entry of its own ([`super::entry::meta_name`]).
+    /// The checkpoint's metadata; `None` if that is stored in an entry of its own
+    /// ([`super::entry::meta_name`]).
     pub(crate) meta: Option<Vec<u8>>,
 }
 

@@ -10,7 +10,7 @@
 use super::FormatError;
 use super::fields::Fields;
 
-/// Ordered by number, then attempt.
+/// A checkpoint number and the attempt at writing it. Ordered by number, then attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Version {
     pub(crate) number: u64,
@@ -65,7 +65,7 @@ pub(crate) fn key(kind: u8, version: Version, sequence: u32) -> Vec<u8> {
     key
 }
 
-/// Reads the version and sequence from the front of such a key.
+/// Reads the version and sequence from the front of a key of the form `kind | version | sequence`.
 pub(crate) fn take_key(fields: &mut Fields<'_>) -> Result<(Version, u32), FormatError> {
     fields.u8()?;
     Ok((Version::take(fields)?, fields.array().map(u32::from_be_bytes)?))

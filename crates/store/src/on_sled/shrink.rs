@@ -1,5 +1,5 @@
-//! Makes sled's file small again, which sled itself doesn't: copies what lives into a new store, and
-//! swaps the directories. Every step runs as the store's writer, and checkpoints go on between steps.
+//! Shrinks sled's file, which sled itself never does: copies the live parts into a new store, and swaps
+//! the directories. Every step runs as the store's writer, and checkpoints go on between steps.
 //!
 //! ```text
 //! idle      waits until the sizes suggest that most of the file is waste

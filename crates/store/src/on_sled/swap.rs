@@ -40,7 +40,8 @@ pub(super) fn claim_names(dir: &Path) -> io::Result<()> {
     sync_dir(parent(dir))
 }
 
-/// A directory of somebody else under one of these names. No copy can begin while it is there.
+/// Finds a directory named `<dir>.old` or `<dir>.copy` that the node didn't create. Shrinking needs
+/// both names, so no copy can begin while such a directory exists.
 pub fn foreign_copy(dir: &Path) -> Option<PathBuf> {
     let found = [old_of(dir), copy_of(dir)].into_iter().find(|it| it.exists());
     found.filter(|_| !claim_of(dir).exists())
@@ -52,8 +53,8 @@ fn is_between_renames(dir: &Path) -> bool {
     old_of(dir).exists() && copy_of(dir).exists() && is_own()
 }
 
-/// The directory that has the store of `dir`: another one if a crash has interrupted a swap. For
-/// readers that must change nothing.
+/// The directory that holds the store: `dir`, or `<dir>.copy` if a crash has interrupted the swap of
+/// the two. For readers that must change nothing.
 pub fn locate(dir: &Path) -> PathBuf {
     if is_between_renames(dir) { copy_of(dir) } else { dir.to_owned() }
 }
@@ -74,7 +75,8 @@ pub(super) fn swap(dir: &Path) -> io::Result<bool> {
     }
 }
 
-/// Completes a swap that a crash has interrupted, and makes one durable that a kill has.
+/// Completes a swap of the store and its copy that a crash has interrupted. Also syncs the renames,
+/// which a killed process may have left unsynced.
 pub(crate) fn finish(dir: &Path) -> io::Result<()> {
     if !old_of(dir).exists() {
         return Ok(());

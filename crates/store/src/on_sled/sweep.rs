@@ -1,6 +1,6 @@
-//! Deletes records that nothing refers to, a little at a call, and nothing that an observer can
-//! see. Records that say where to look are deleted last, so after a crash between two batches the
-//! next sweep continues.
+//! Deletes records that nothing refers to, a few per call, and never one that a reader can still see.
+//! The records that list what to delete are deleted last, so after a crash between two batches the next
+//! sweep continues.
 
 use std::ops::Bound;
 use std::sync::Arc;

@@ -3,10 +3,10 @@
 
 use std::ops::AddAssign;
 
-/// Entries by what has happened to them.
+/// Counts of the entries that groups have delivered, redelivered, acknowledged and dead-lettered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Activity {
-    /// Redeliveries included.
+    /// All deliveries, redeliveries included.
     pub deliveries: u64,
     pub redeliveries: u64,
     pub acknowledgements: u64,

@@ -1,5 +1,5 @@
-//! Plain appends that travel as one command, in one buffer. An append is *plain* if it has an automatic id
-//! and no option. They are not atomic: each has the effect and the reply that it would have alone.
+//! Plain appends that travel as one command, in one buffer. An append is *plain* if it has an automatic
+//! id and no option. They are not atomic: each has the effect and the reply that it would have alone.
 //!
 //! ```text
 //! each append: place of its key | count of its texts | their bytes, counted | the texts, as in a block
@@ -15,26 +15,26 @@ use super::texts::{Texts, encoded_bytes, write_texts};
 const COUNT_MAX: usize = 64;
 const BYTES_MAX: usize = 128 << 10;
 
-/// An item for each key of joined appends. Most pipelines write to few streams, and need no allocation
-/// for it.
+/// A list with one item for each key of a batch of appends. Most pipelines write to few streams, so the
+/// list usually needs no allocation.
 pub(crate) type PerKey<T> = SmallVec<[T; 4]>;
 
 /// Plain appends to any streams of one shard, in their order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Appends {
-    /// In the order of their first use.
+    /// The distinct keys of the appends, in the order of their first use.
     keys: PerKey<Bytes>,
     count: usize,
     encoded: Bytes,
 }
 
 impl Appends {
-    /// Whether another append may join so many, with so many bytes.
+    /// Whether a batch that already has `count` appends and `bytes` bytes has room for another append.
     pub fn have_room(count: usize, bytes: usize) -> bool {
         count < COUNT_MAX && bytes < BYTES_MAX
     }
 
-    /// A copy of these appends: each a key, and names and values in pairs.
+    /// Copies appends into a batch. Each append is a key with its field names and values, alternating.
     pub fn of<'a, T>(appends: impl Iterator<Item = (&'a Bytes, T)> + Clone) -> Self
     where
         T: Iterator<Item: AsRef<[u8]>> + Clone,
@@ -59,7 +59,8 @@ impl Appends {
         Self { keys, count, encoded: encoded.into() }
     }
 
-    /// `None` unless the bytes are whole appends to these keys, each with pairs of texts.
+    /// Builds a batch from its encoded form. `None` unless `encoded` consists of complete appends to
+    /// `keys`, each with pairs of field names and values.
     pub(crate) fn of_encoded(keys: PerKey<Bytes>, encoded: Bytes) -> Option<Self> {
         let mut rest = &encoded[..];
         let mut count = 0;
@@ -91,13 +92,13 @@ impl Appends {
         self.by_place().map(|(place, fields)| (&self.keys[place], fields))
     }
 
-    /// As [`Appends::iter`], with the place of each key among all.
+    /// As [`Appends::iter`], but yields the index of each key in `keys` instead of the key.
     pub(crate) fn by_place(&self) -> impl Iterator<Item = (usize, Texts<&[u8]>)> + Clone {
         let mut rest = &self.encoded[..];
         std::iter::from_fn(move || take_append(&mut rest))
     }
 
-    /// Those whose keys meet a condition.
+    /// A new batch with only the appends whose keys satisfy `is_kept`.
     #[must_use]
     pub fn only(&self, is_kept: impl Fn(&Bytes) -> bool) -> Self {
         let kept = Vec::from_iter(self.iter().filter(|(key, _)| is_kept(key)));

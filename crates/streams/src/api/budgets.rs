@@ -1,5 +1,5 @@
-//! The limits that decide whether a request is refused, as a value. Every node has the default. Tests
-//! compare a state that has tiny ones with a state that never meets its own.
+//! The limits that decide whether a request is refused, gathered in a struct. Every node uses the
+//! default. Tests compare a state that has tiny limits with a state that never reaches its limits.
 
 use script::Cost;
 
@@ -9,7 +9,8 @@ use super::limits::{
     SCRIPTS_BYTES_MAX, STRINGS_BYTES_MAX, TRANSACTION_REPLY_BYTES_MAX,
 };
 
-/// [`limits`](super::limits) describes the constant behind each field.
+/// The limits at which a request is refused. [`limits`](super::limits) describes the constant behind
+/// each field.
 #[derive(Clone, Copy, Debug)]
 pub struct Budgets {
     /// The most bytes of a read whose reply can't say that more may follow.

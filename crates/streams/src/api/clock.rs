@@ -1,4 +1,5 @@
-//! A shard whose clock has run ahead of its nodes' clocks, and the times that it leaves behind.
+//! Types for reporting a shard clock that has run ahead of the nodes' clocks, the future times that
+//! such a clock leaves in keys, and outages of a shard.
 
 use bytes::Bytes;
 
@@ -14,7 +15,8 @@ pub struct AheadPage {
     pub next: u64,
 }
 
-/// A time that a client has seen, and which therefore stays when the shard clock is lowered.
+/// A kind of future time in a key. Clients have seen these times, so they stay when the shard clock is
+/// lowered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TimeAhead {
     /// The stream's last id.
@@ -41,7 +43,7 @@ impl TimeAhead {
     }
 }
 
-/// A time in which a shard could commit nothing, by the stamps of its leader.
+/// A period in which a shard could commit nothing, measured by its leader's timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outage {
     pub from_ms: u64,
@@ -49,7 +51,7 @@ pub struct Outage {
 }
 
 impl Outage {
-    /// Anything shorter is an ordinary delay.
+    /// The shortest period that counts as an outage. Anything shorter is an ordinary delay.
     pub const MS_MIN: u64 = 250;
 
     pub fn length_ms(self) -> u64 {

@@ -60,7 +60,7 @@ impl PartialOrd for Score {
 }
 
 /// A change of a collection. A missing key counts as an empty collection, and a collection is removed
-/// with its last element. None replaces a key of another type.
+/// with its last element. No change replaces a key of another type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// HSET, HMSET and HSETNX.
@@ -113,7 +113,7 @@ impl Change {
         }
     }
 
-    /// Whether it may add an element, and so create the key.
+    /// Whether the change may add an element, and so create the key.
     pub(crate) fn adds(&self) -> bool {
         match self {
             Self::SetFields { .. }
@@ -135,7 +135,7 @@ impl Change {
             || matches!(self, Self::List(change) if change.reads_items())
     }
 
-    /// Every name and value that it has.
+    /// Every name and value among the arguments of the change.
     pub(crate) fn texts(&self) -> Vec<&Bytes> {
         match self {
             Self::SetFields { fields, .. } => {
@@ -158,11 +158,11 @@ impl Change {
 /// Which fields [`Change::SetFields`] sets, and what it returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FieldMode {
-    /// HSET: all; the number of new ones.
+    /// HSET: sets all fields, and returns the number of new fields.
     Counted,
-    /// HMSET: all; OK.
+    /// HMSET: sets all fields, and returns OK.
     Confirmed,
-    /// HSETNX: the new ones; their number.
+    /// HSETNX: sets only new fields, and returns their number.
     OnlyNew,
 }
 
@@ -290,7 +290,7 @@ impl Reading {
         }
     }
 
-    /// Every name and pattern that it has.
+    /// Every name and pattern among the arguments of the read.
     pub(crate) fn texts(&self) -> Vec<&Bytes> {
         match self {
             Self::Length
@@ -311,7 +311,7 @@ impl Reading {
 pub enum ElementAttribute {
     /// A field's value or a member's score; nil if the element is missing.
     Content,
-    /// 1 or 0.
+    /// 1 if the element exists, otherwise 0.
     Exists,
     /// The bytes of a field's value.
     Length,

@@ -37,7 +37,8 @@ pub enum Command {
     Add(Add),
     /// XADD with IFLAST: refused unless this is the stream's last id.
     AddIfLast { last_id: EntryId, add: Add },
-    /// Several XADD of a pipeline. [`Reply::of_append`](super::reply::Reply::of_append) divides the reply.
+    /// Several XADD of a pipeline. [`Reply::of_append`](super::reply::Reply::of_append) divides the
+    /// reply.
     AddEach(Appends),
     /// XADDALL. The reply has the ids of the entries.
     AddAll(AddAll),
@@ -47,8 +48,8 @@ pub enum Command {
     Unschedule { key: Bytes, name: Bytes },
     /// XCFGSET: how long and how many producers' ids the stream remembers; at least one is given.
     ConfigureProducers { key: Bytes, duration_ms: Option<u64>, ids_max: Option<u64> },
-    /// XCFGSET with KEEP-MS, KEEP-BYTES or KEEP-LEN, where 0 removes a limit; and what
-    /// [`Command::ConfigureProducers`] changes.
+    /// XCFGSET with KEEP-MS, KEEP-BYTES or KEEP-LEN: changes the stream's retention; 0 removes a limit.
+    /// `duration_ms` and `ids_max` work as in [`Command::ConfigureProducers`].
     SetRetention { key: Bytes, changes: Retention, duration_ms: Option<u64>, ids_max: Option<u64> },
     /// XTRIM.
     Trim { key: Bytes, trim: Trim },
@@ -98,18 +99,19 @@ pub enum Command {
     /// XEXTEND: ACKWAIT starts anew for those of the entries that the consumer still owns. The reply
     /// has their ids.
     Extend { key: Bytes, group: Bytes, consumer: Bytes, ids: Vec<EntryId> },
-    /// Dead letters with these ids become pending again, for the groups that gave them up.
+    /// XGROUP REDRIVE: the dead letters with these ids become pending again in the groups that gave
+    /// them up.
     Redrive { key: Bytes, ids: Vec<EntryId>, add_missing: bool },
     /// As [`Command::Redrive`], for a range of ids.
     RedriveRange(RedriveRange),
-    /// Adds a piece to a key that appears, whole, with its last piece. The reply is 1, or 0 if the
-    /// key exists. `attempt` is the same for all pieces, and tells them from those of another
-    /// restore.
+    /// Restores one piece of a key from a backup. The key appears, complete, when its last piece is
+    /// applied. The reply is 1, or 0 if the key exists. `attempt` is the same for all pieces of one
+    /// restore, and distinguishes them from the pieces of another restore.
     Restore { attempt: u64, piece: Piece },
     /// Creates a group with a policy, and its stream if that is missing. Returns 1, or 0 if the group
     /// exists with this policy. Refused if it exists with another one.
     GroupEnsure { key: Bytes, group: Bytes, start: GroupStart, policy: Box<Policy> },
-    /// Delivers entries with tokens.
+    /// Delivers entries to a consumer, each with a token by which the consumer settles the delivery.
     Fetch(Fetch),
     /// Settles deliveries by their tokens, one after the other.
     Settle { key: Bytes, group: Bytes, settlements: Vec<(Token, Action)> },
@@ -140,14 +142,16 @@ pub enum Command {
     ExpireDue,
     /// The leader's tick for a group with a policy. `ids` are entries that may be due.
     GroupDue { key: Bytes, group: Bytes, ids: Vec<EntryId> },
-    /// The leader's tick for a stream with this retention: removes what it allows below an id.
+    /// Proposed by the leader to enforce a stream's retention: removes the entries below `from` that
+    /// `retention` allows to remove. Does nothing if the stream's retention has changed meanwhile.
     Retain { key: Bytes, retention: Retention, from: EntryId },
-    /// The leader's tick for a stream with scheduled entries: appends the first that are due. The reply is
-    /// their number, or [`Reply::Crons`](super::reply::Reply::Crons) if it has stopped at one with CRON.
+    /// Proposed by the leader to append the first scheduled entries of a stream that are due. The reply
+    /// is their number, or [`Reply::Crons`](super::reply::Reply::Crons) if the command stopped at an
+    /// entry with CRON.
     ScheduleDue { key: Bytes },
     /// As [`Command::ScheduleDue`], with the next times for entries with CRON.
     CronsDue { key: Bytes, times: Vec<CronTime> },
-    /// WATCH: returns a number for each key, which the key keeps until it changes.
+    /// WATCH: returns a number for each key. A key keeps its number until the key changes.
     Watch { keys: Vec<Bytes> },
     /// Takes over the cluster's settings, unless this shard has newer ones.
     SetSettings(ShardSettings),
@@ -155,16 +159,16 @@ pub enum Command {
     SetDefaults(Defaults),
     /// The leader's proposal for a stream with IDLE-MS: deletes it, if it is still idle.
     DeleteIdle { key: Bytes },
-    /// An operator's removal of blocks that every replica has lost. It reads none of them. The reply
-    /// is the number of their entries.
+    /// An operator's request: removes blocks that every replica has lost, without reading them. The
+    /// reply is the number of entries in those blocks.
     WriteOff(Vec<LostBlocks>),
-    /// An operator's request: sets a shard clock that is far ahead back to the stamp. The reply is the
-    /// difference in milliseconds, or 0.
+    /// An operator's request: sets a shard clock that is far ahead back to the leader's time, which the
+    /// command's `Stamp` holds. The reply is the difference in milliseconds, or 0.
     LowerClock,
     /// The leader's tick after [`Command::LowerClock`]: sets some stored times that lie in the future
     /// to the present. The reply is 1 if more are left.
     ClampTimes,
-    /// A step of the split with this number.
+    /// One step of a shard split. `number` identifies the split.
     Split { number: u64, step: SplitStep },
     /// The commands between MULTI and EXEC: all of them or none.
     Transaction(Transaction),
@@ -190,7 +194,7 @@ pub struct Add {
     /// NOMKSTREAM: reply nil if the stream doesn't exist, instead of creating it.
     pub must_exist: bool,
     pub trim: Option<Trim>,
-    /// Only with [`AddId::Auto`].
+    /// IDMP: identifies the request, so that a retry adds no duplicate. Only with [`AddId::Auto`].
     pub producer: Option<Producer>,
 }
 
@@ -212,8 +216,8 @@ pub struct AddAll {
 pub struct Producer {
     pub name: Bytes,
     pub id: Bytes,
-    /// The name that an earlier version gave this producer. An id that is remembered under it
-    /// counts, too, but none is added there.
+    /// The name that an earlier version of Weir gave this producer. Ids remembered under the former
+    /// name also count as duplicates, but no new id is recorded under it.
     pub former_name: Option<Bytes>,
 }
 
@@ -223,7 +227,7 @@ impl Producer {
         Self { name, id, former_name: None }
     }
 
-    /// The names under which its id may be remembered.
+    /// The names under which the producer's id may be remembered: the current and the former name.
     pub(crate) fn names(&self) -> impl Iterator<Item = &Bytes> {
         [&self.name].into_iter().chain(&self.former_name)
     }
@@ -379,7 +383,8 @@ pub enum Step {
 }
 
 impl Command {
-    /// Visits the times that the leader must fill in when it stamps the command.
+    /// Visits the next times of cron expressions, which the leader must fill in when it stamps the
+    /// command.
     pub fn visit_cron_times(&mut self, visit: &mut impl FnMut(&mut CronTime)) {
         match self {
             Self::Schedule(Schedule { when: When::Cron(time), .. }) => visit(time),
@@ -427,7 +432,7 @@ pub struct Stamp {
 }
 
 impl Add {
-    /// Whether it has an automatic id and no option, so that it can be one of [`Appends`].
+    /// Whether this XADD has an automatic id and no option, so that it can be batched into [`Appends`].
     pub fn is_plain(&self) -> bool {
         matches!(
             self,

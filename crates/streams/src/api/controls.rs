@@ -19,19 +19,21 @@ pub enum Pause {
 /// What holds a group back at the moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Holds {
-    /// What is left of its pause.
+    /// The remainder of the group's pause.
     pub pause: Pause,
-    /// The entries that the group has read past, and that wait behind an entry of their key or for its turn.
+    /// The number of entries that the group has read but not delivered, because they wait behind an
+    /// entry with the same key (the value of the ORDERBY or FAIRBY field), or for their key's turn.
     pub blocked_count: u64,
     /// The keys behind which most entries wait, the worst first.
     pub blocking: Vec<BlockingKey>,
-    /// `None` if its policy has no quotas.
+    /// How much of its quotas the group uses; `None` if its policy has no quotas.
     pub quotas: Option<QuotaUsage>,
-    /// The pending entries that have a reason.
+    /// The number of pending entries with a recorded reason why they were given back.
     pub reasons_count: u64,
-    /// With FAIRBY, the keys with the most blocked entries, the largest first. `None` unless the query asks for them.
+    /// With FAIRBY, the keys with the most blocked entries, the largest first. `None` unless the query
+    /// asks for them.
     pub largest: Option<Vec<KeyBacklog>>,
-    /// Whether MAXPENDING allows no further entry. `None` without it, and before rules V14.
+    /// Whether the group has reached MAXPENDING. `None` without MAXPENDING, and before rules V14.
     pub is_pending_full: Option<bool>,
 }
 
@@ -44,7 +46,8 @@ pub struct KeyBacklog {
     pub pending_count: u64,
 }
 
-/// An entry that a worker has rejected, that no dead-letter stream takes, and behind which others wait.
+/// An entry that blocks other entries of its group: a worker has rejected it, and no dead-letter stream
+/// takes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Obstacle {
     pub key: Bytes,
@@ -52,7 +55,8 @@ pub struct Obstacle {
     pub id: EntryId,
 }
 
-/// A value of the field of ORDERBY or FAIRBY, behind whose pending entry others wait.
+/// A value of the ORDERBY or FAIRBY field that has a pending entry, behind which other entries with
+/// this value wait.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockingKey {
     /// The value, or the beginning of a long one.

@@ -9,11 +9,11 @@ use super::policy::Retention;
 pub struct Defaults {
     /// Grows with each change. A shard ignores defaults that are not newer than its own.
     pub revision: u64,
-    /// Sorted by prefix. The longest prefix of a key counts.
+    /// The defaults for each prefix, sorted by prefix. The longest prefix that matches a key applies.
     pub prefixes: Vec<PrefixDefaults>,
 }
 
-/// What holds for the streams whose keys have a prefix.
+/// The defaults for the streams whose keys begin with `prefix`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PrefixDefaults {
     pub prefix: Bytes,

@@ -14,7 +14,7 @@ pub struct Fetch {
     pub key: Bytes,
     pub group: Bytes,
     pub consumer: Bytes,
-    /// At least 1.
+    /// The most entries to deliver; at least 1.
     pub entries_max: u64,
     /// As [`ReadLimits::bytes`].
     pub bytes_max: u64,
@@ -54,7 +54,8 @@ pub struct Fetched<E> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Token {
     pub id: EntryId,
-    /// The shard never uses a number twice, not even for a group that was deleted and created again.
+    /// The number of the delivery. The shard never uses a number twice, not even for a group that was
+    /// deleted and created again.
     pub number: u64,
 }
 
@@ -62,12 +63,13 @@ pub struct Token {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Ack,
-    /// The entry is due after this delay, or else after its step of BACKOFF.
+    /// The entry is due for redelivery after `delay_ms`, or without it after the policy's BACKOFF
+    /// delay.
     Retry {
         delay_ms: Option<u64>,
         reason: Bytes,
     },
-    /// The entry is due after this delay, and the delivery doesn't count.
+    /// The entry is due for redelivery after `delay_ms`, and this delivery is not counted.
     Release {
         delay_ms: u64,
         reason: Bytes,

@@ -1,4 +1,5 @@
-//! The syntax of a script's calls, which this crate doesn't know. It is handed in, as blocks are.
+//! The interface to the syntax of a script's calls. This crate doesn't know that syntax: the caller
+//! supplies a `Dialect`, as it supplies blocks.
 
 use bytes::Bytes;
 use script::Value;
@@ -12,7 +13,7 @@ use super::scripting::{Message, Script};
 /// Its results are part of what `apply` does. They may depend on the arguments alone, and must be
 /// the same in every program that supports a format.
 pub trait Dialect: Sync {
-    /// What the words of a call stand for. `now` is the shard clock.
+    /// Parses the command name and arguments of a script's call. `now` is the shard clock.
     fn parse(&self, words: &[Bytes], script: &Script, now: Stamp) -> Call;
 
     /// The value that a script gets for a reply.

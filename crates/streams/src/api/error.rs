@@ -1,4 +1,4 @@
-//! Refusals, which are replies, and faults, which end the process.
+//! Two kinds of error: a `Refusal` is a reply to the client, and a `Fault` ends the process.
 
 use base::EntryId;
 use bytes::Bytes;
@@ -46,7 +46,8 @@ pub enum Refusal {
     TooBigToCopy,
     /// A step of a transaction whose earlier steps have read as much as a transaction may.
     TransactionReadsTooMuch,
-    /// The reply would exceed the limits of one read, and can't say that more follows.
+    /// The reply would exceed the limits of one read, and it has no way to tell the client that more
+    /// follows.
     ReadTooLarge,
     /// An exact trim with ACKED or DELREF would have to read more blocks than one read may.
     TrimReadsTooMuch,
@@ -56,7 +57,7 @@ pub enum Refusal {
     BacklogFull { key: Bytes, group: Bytes },
     /// A policy would have both ORDERBY and FAIRBY.
     FairBesideOrder,
-    /// A patch would leave this option of a policy without one that it needs.
+    /// A policy patch would leave this option set without another option that it requires.
     PolicyIncomplete(PolicyOption),
     /// The leader knows no time at which a cron expression matches.
     CronWithoutTime,
@@ -86,7 +87,8 @@ pub enum Refusal {
     NoPolicy,
     /// XGROUP REDRIVE of a dead letter whose group has no policy, and so would never deliver it.
     RedriveNeedsPolicy { key: Bytes, group: Bytes },
-    /// XCFGSET KEEP-MS: the stream's last id is no time near the clock.
+    /// XCFGSET KEEP-MS: the stream's last id is not a timestamp near the shard clock, so the ids don't
+    /// tell the age of entries.
     IdsAreNoTimes,
     /// XSCHEDULE with a name that is empty, or longer than
     /// [`SCHEDULED_NAME_BYTES_MAX`](crate::limits::SCHEDULED_NAME_BYTES_MAX).
@@ -124,7 +126,8 @@ pub enum StringRefusal {
 }
 
 impl Refusal {
-    /// Whether a limit that Redis doesn't have is the cause. Such a refusal ends a transaction or script.
+    /// Whether the refusal is caused by a limit that Weir has and Redis doesn't. Such a refusal ends a
+    /// transaction or script.
     #[deny(clippy::wildcard_enum_match_arm)]
     pub fn is_limit(&self) -> bool {
         use {CollectionRefusal as Collection, ScriptRefusal as Script, StringRefusal as String};
@@ -230,7 +233,7 @@ pub enum Fault {
     Damaged { what: &'static str, detail: String },
 }
 
-/// Why a command stopped early, so that `?` works for both reasons.
+/// Why a command stopped early: a refusal or a fault. One type for both lets `?` propagate either.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
     Refused(Refusal),

@@ -10,9 +10,9 @@ use super::rules::Rules;
 /// Whether matching distinguishes upper and lower case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Case {
-    /// It does, as for keys and channels.
+    /// Case matters, as for keys and channels.
     Sensitive,
-    /// It doesn't, as for names of commands and settings.
+    /// Case is ignored, as for names of commands and settings.
     Insensitive,
 }
 
@@ -37,7 +37,8 @@ pub(crate) fn matches_with_steps(pattern: &[u8], text: &[u8], case: Case) -> (bo
     (is_match == Some(true), steps)
 }
 
-/// [`matches_with_steps`] for a list of names, which must not lack one unnoticed.
+/// [`matches_with_steps`] for selecting the names of a listing. From rules V13 on, a match that runs
+/// out of steps is refused, so that no name is silently left out.
 pub(crate) fn selects(pattern: &[u8], name: &[u8], rules: Rules) -> Result<(bool, usize), Refusal> {
     if rules < Rules::V13 {
         return Ok(matches_with_steps(pattern, name, Case::Sensitive));

@@ -17,8 +17,8 @@ pub const BLOCK_BYTES_DEFAULT: u64 = 4096;
 /// each checkpoint writes the open block of a stream whole.
 pub const BLOCK_BYTES_MAX: u64 = 1 << 20;
 
-/// The block numbers that a page of the index covers. The keys of their blocks differ only in the
-/// last byte, so one prefix removes them all.
+/// How many consecutive block numbers one page of a stream's index covers. The store keys of these
+/// blocks differ only in the last byte, so one prefix removes them all.
 pub const PAGE_BLOCKS: u64 = 256;
 
 /// The most that one `~` trim without LIMIT removes, in blocks' worth of entries; Redis's number.
@@ -38,12 +38,12 @@ pub const KEPT_REPLY_BYTES_MAX: usize = 4 << 20;
 /// many of them into one part.
 pub const NAME_BYTES_MAX: usize = 1 << 20;
 
-/// The replies and copies of one run of commands may take this many bytes; the rest of the run is
-/// then not applied. The replies travel to the gateway in one message, and it sends the rest again.
+/// The most bytes that the replies and copies of one run of commands may take; the rest of the run is
+/// not applied. The replies travel to the gateway in one message, and the gateway sends the rest again.
 pub const RUN_REPLY_BYTES_MAX: u64 = 32 << 20;
 
-/// The most bytes of blocks that one command or query reads, beyond one block. The streams of one
-/// read share them.
+/// The most bytes of blocks that one command or query reads, beyond one block. All streams of one read
+/// share this limit.
 pub const READ_BYTES_MAX: u64 = 64 << 20;
 
 /// Once a read over several streams has delivered an entry and read this many bytes of blocks, it
@@ -67,8 +67,9 @@ pub const TRANSACTION_REPLY_BYTES_MAX: u64 = READ_BYTES_MAX;
 /// a checkpoint has them. Of the first stream copied, only the blocks count against this limit.
 pub const COPY_BYTES_MAX: u64 = 64 << 20;
 
-/// What one run of a script may use: enough to move 20,000 jobs with two commands each, or to return
-/// 100,000 small entries. Raft's heartbeats wait for it, so it must end well within an election timeout.
+/// The steps and bytes that one run of a script may use: enough to move 20,000 jobs with two commands
+/// each, or to return 100,000 small entries. Raft's heartbeats wait while a script runs, so the script
+/// must end well within an election timeout.
 pub const SCRIPT_BUDGET: Cost = Cost { steps: 5_000_000, bytes: 96 << 20 };
 
 /// [`SCRIPT_BUDGET`] before rules V13.
@@ -79,26 +80,28 @@ pub const SCRIPT_BUDGET_SMALL: Cost = Cost { steps: 250_000, bytes: 16 << 20 };
 /// that crosses the limit is still completed.
 pub const SCRIPTS_BYTES_MAX: u64 = 64 << 20;
 
-/// What a step of a script costs. The scripts of a transaction then have about 8 million together.
+/// The bytes charged against `SCRIPTS_BYTES_MAX` for each step of a script. The scripts of a
+/// transaction therefore have about 8 million steps together.
 pub const SCRIPT_STEP_BYTES: usize = 8;
 
-/// A block that the scripts of a command have read before costs one in so many of its bytes: it is
-/// searched again, but not fetched.
+/// The divisor for the cost of a block that the scripts of a command have read before. The block is
+/// charged only this fraction of its bytes, because it is searched again, but not fetched.
 pub const BLOCK_AGAIN_PART: u64 = 16;
 
 /// Once the copies, savepoints and scripts of a log entry have cost this much, its further transactions
 /// and scripts are not applied. Their gateways send them again, and heartbeats get a turn in between.
 pub const LOG_ENTRY_COST_BYTES_MAX: u64 = 8 << 20;
 
-/// A script gets a savepoint if it has handled this many bytes since its last change: about 1,000 short
-/// values. It would have to spend thousands of steps on each of fewer ones to exceed its budget.
+/// A script gets a savepoint, so that it can be undone, if it has handled this many bytes since its
+/// last change: about 1,000 short values. With fewer values, the script would have to spend thousands
+/// of steps on each to exceed its budget.
 pub const LARGE_SCRIPT_BYTES: u64 = 32 << 10;
 
-/// A transaction gets a savepoint if its steps may return or copy this many bytes: far less than it may,
-/// because that is only an estimate.
+/// A transaction gets a savepoint, so that it can be undone, if its steps may return or copy this many
+/// bytes. The threshold is far below the transaction's limits, because the size is only an estimate.
 pub const LARGE_TRANSACTION_BYTES: u64 = 1 << 20;
 
-/// The most pending entries and the like that a savepoint copies: up to 0.1 s of work.
+/// The most items, such as pending entries, that a savepoint copies: up to 0.1 s of work.
 pub const SAVED_ITEMS_MAX: u64 = 250_000;
 
 /// The most deliveries, settlements or ids in a message, entries in an atomic append, and items in a
@@ -108,26 +111,27 @@ pub const ITEMS_MAX: u32 = 1000;
 /// The greatest MAXPENDING, PERKEY and MAXBACKLOG. No node has the memory for that many pending entries.
 pub const PENDING_LIMIT_MAX: u64 = 1_000_000_000;
 
-/// The items that even a small script may copy once it takes elements out of a collection, since it may be
-/// moving jobs. That takes less time than its commit.
+/// The most items that the savepoint of even a small script may copy once the script removes elements
+/// from a collection, since it may be moving jobs. The copy takes less time than the script's commit.
 pub const SAVED_ITEMS_FEW: u64 = 2000;
 
-/// What the copy of an item costs, on the scale of [`SCRIPT_STEP_BYTES`].
+/// The bytes charged for each item that a savepoint copies, on the scale of [`SCRIPT_STEP_BYTES`].
 pub const SAVED_ITEM_BYTES: u64 = 32;
 
 /// By how much a transaction or script may exceed the limit of strings or of collections, once it has
 /// made a change that can't be undone.
 pub const OVERSHOOT_BYTES_MAX: usize = 32 << 20;
 
-/// A larger reply to a call ends its script. The interpreter has no room for it, and converting it
-/// first would take several times its size.
+/// The largest reply that a script's call may get; a larger reply ends the script. The interpreter has
+/// no room for such a reply, and converting it first would take several times its size.
 pub const SCRIPT_REPLY_BYTES_MAX: usize = 32 << 20;
 
 /// The most steps that matching one name against one pattern takes, some 200 us.
 /// That suffices to try a pattern of 100 bytes at each byte of a name of 1,000.
 pub const PATTERN_STEPS_MAX: usize = 1 << 17;
 
-/// The further steps that a scan has for each byte of a name, so that simple patterns work on any name.
+/// The extra pattern-matching steps that a scan may take for each byte of a name, so that simple
+/// patterns work on names of any length.
 pub const PATTERN_STEPS_PER_BYTE: usize = 8;
 
 /// The most expired keys that one tick removes. The rest waits for the next tick, already invisible
@@ -137,8 +141,8 @@ pub const EXPIRE_KEYS_MAX: usize = 1000;
 /// XAUTOCLAIM examines COUNT times this many pending entries at most; Redis's number.
 pub const AUTO_CLAIM_SCAN_FACTOR: u64 = 10;
 
-/// The most pending entries without an entry in the stream that one read with CLAIM skips. It marks
-/// them, so the next read does not meet them again.
+/// The most pending entries that one read with CLAIM skips because they are no longer in the stream.
+/// The read marks them, so the next read does not meet them again.
 pub const CLAIM_DELETED_MAX: u64 = 1000;
 
 /// The greatest delivery count; Redis stores a signed number.
@@ -166,7 +170,8 @@ pub const POLICY_MS_MAX: u64 = 30 * 86_400_000;
 /// The longest name of the field of ORDERBY or FAIRBY. Every description of the group's policy has it.
 pub const ORDER_FIELD_BYTES_MAX: usize = 1024;
 
-/// With this many blocked entries a group reads no further: each takes some 70 bytes of memory.
+/// The most blocked entries of a group; at this limit the group reads no further in its stream. Each
+/// blocked entry takes some 70 bytes of memory.
 pub const ORDER_BLOCKED_MAX: u64 = 1 << 20;
 
 /// The most entries that one read looks at in a group with ORDERBY, beside those that it delivers: a
@@ -179,16 +184,18 @@ pub const FAIR_SCAN_MAX: u64 = 100_000;
 /// The most deliveries in the window of RATE. The group stores the time of each.
 pub const RATE_DELIVERIES_MAX: u64 = 10_000;
 
-/// A longer reason for giving an entry back is cut: it is a line for people, and stays in memory.
+/// The longest reason for giving an entry back; a longer reason is truncated. A reason is one line for
+/// people to read, and stays in memory.
 pub const REASON_BYTES_MAX: usize = 1024;
 
-/// The memory for the reasons of a group. They all fit into one reply.
+/// The most memory that the reasons of one group's pending entries take. They all fit into one reply.
 pub const GROUP_REASONS_BYTES_MAX: usize = 1 << 20;
 
-/// The shortest interval of EVERY. Each time costs a log entry.
+/// The shortest interval of XSCHEDULE EVERY. Each repetition costs a log entry.
 pub const REPEAT_MS_MIN: u64 = 10;
 
-/// The longest cron expression together with its zone. They are in the page of their entry.
+/// The most bytes of a cron expression and its time zone together. Both are stored in the page that
+/// holds their scheduled entry.
 pub const CRON_BYTES_MAX: usize = 256;
 
 /// The greatest JITTER: a delay is at most doubled.
@@ -204,7 +211,8 @@ pub const HOLDS_VALUE_BYTES_MAX: usize = 256;
 /// that one tick examines: some 2 ms of work.
 pub const UPKEEP_ENTRIES_MAX: usize = 1000;
 
-/// The longest name of a scheduled entry. A page has several names, and its first stays in memory.
+/// The longest name of a scheduled entry. A page holds several names, and the first name of each page
+/// stays in memory.
 pub const SCHEDULED_NAME_BYTES_MAX: usize = 256;
 
 /// How far ahead an entry may be scheduled: ten years. A time in microseconds, or a point in time
@@ -214,7 +222,8 @@ pub const SCHEDULED_AHEAD_MS_MAX: u64 = 3653 * 86_400_000;
 /// The largest page of scheduled entries or of their names. A change writes its page whole.
 pub const SCHEDULED_PAGE_BYTES_MAX: usize = 4096;
 
-/// The longest fields that a scheduled entry has in its page. Longer ones are a part of their own.
+/// The most bytes of fields that a scheduled entry stores inline in its page. Longer fields are stored
+/// as a separate part.
 pub const SCHEDULED_INLINE_BYTES_MAX: usize = 256;
 
 /// The most scheduled entries that one command appends: about a millisecond of work.
@@ -250,14 +259,15 @@ pub const COLLECTION_OVERHEAD_BYTES: usize = 2048;
 /// The memory that an element is charged in addition to its name and its value.
 pub const ELEMENT_OVERHEAD_BYTES: usize = 256;
 
-/// The largest reply about a collection. It must fit a message, and that of a pop is kept for a retry.
+/// The largest reply about a collection. A reply must fit into a message, and the reply to a pop is
+/// kept for a retry.
 pub const LISTING_BYTES_MAX: usize = 32 << 20;
 
-/// One step of a scan examines at least so many elements, or all. Programs written for Redis count on
-/// getting a small collection whole.
+/// The fewest elements that one step of a collection scan examines, unless the collection has fewer.
+/// Programs written for Redis count on getting a small collection whole.
 pub const ELEMENT_SCAN_MIN: u64 = 128;
 
-/// One step of a scan examines at most so many elements, whatever its COUNT.
+/// The most elements that one step of a collection scan examines, whatever its COUNT.
 pub const ELEMENT_SCAN_MAX: u64 = 1000;
 
 /// One step of a scan examines no further element once it has seen this many bytes. Each step of
@@ -274,25 +284,27 @@ pub const PAGE_NAMES_BYTES: usize = 256 << 10;
 /// without delaying other commands; only a single part can exceed this.
 pub const PIECE_BYTES: usize = 256 << 10;
 
-/// The most bytes of blocks in a span of a backup; only a single block can exceed this. A span is sent
-/// in one message, and sent again as a whole if one of its blocks goes.
+/// The most bytes of blocks in a span (consecutive immutable parts) of a backup; only a single block
+/// can exceed this. A span is sent in one message, and sent again whole if one of its blocks is
+/// removed.
 pub const SPAN_BYTES_MAX: u64 = 8 << 20;
 
-/// A page that lacks blocks is cut into spans at every multiple of this block number. Trimming costs
-/// the next backup at most one such span.
+/// For a backup, an index page that lacks some of its blocks is cut into spans at every block number
+/// that is a multiple of this. After a trim, the next backup sends at most one such span again.
 pub const SHORT_SPAN_BLOCKS: u64 = 16;
 
 /// How long the pieces of an interrupted restore are kept. A stream with dead letters waits for the
 /// rest of its shard, so this exceeds the time that the largest shard takes.
 pub const RESTORE_KEPT_MS: u64 = 24 * 3_600_000;
 
-/// A shard clock that is further ahead of its leader's clock is wrong. The clocks of leaders differ by
-/// two seconds at most.
+/// How far a shard clock may be ahead of its leader's clock before it counts as wrong. The clocks of
+/// leaders differ by two seconds at most.
 pub const CLOCK_AHEAD_MS_MAX: u64 = 10_000;
 
-/// The departed keys that one command deletes after a split: each takes a record in the store.
+/// The most keys that one command deletes after a split has moved them to the new shard: each deletion
+/// takes a record in the store.
 pub const SPLIT_END_KEYS_MAX: usize = 1000;
 
-/// The entries of departing streams that a split puts into the replies kept for one gateway. They
-/// are stored as one part, and a part has at most 192 MiB.
+/// The most bytes of entries that a split copies from departing streams into the replies kept for one
+/// gateway. These replies are stored as one part, and a part has at most 192 MiB.
 pub const SPLIT_KEPT_BYTES_MAX: u64 = 128 << 20;

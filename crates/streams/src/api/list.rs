@@ -49,7 +49,8 @@ impl ListChange {
     }
 }
 
-/// LMOVE and RPOPLPUSH: pops an item from one list, and pushes it onto another list or onto the same one.
+/// LMOVE and RPOPLPUSH: pops an item from one list, and pushes it onto another list or onto the same
+/// one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MoveItem {
     pub source: Bytes,

@@ -1,5 +1,5 @@
-//! A range that is too long for one reply of a shard. The first reply fixes what belongs to it, and further
-//! queries read that. No shard remembers anything in between.
+//! A range read that is too long for one reply of a shard. The first reply fixes which entries belong
+//! to the range, and further queries read the rest. The shard keeps no state between the queries.
 
 use base::EntryId;
 use bytes::Bytes;
@@ -10,9 +10,11 @@ use super::id::StreamNumber;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeRest {
     pub key: Bytes,
-    /// A later stream with the same key has another number, and none of these entries.
+    /// The stream's number. A later stream with the same key has another number, and none of these
+    /// entries.
     pub stream: StreamNumber,
-    /// Both ends are included. The one at which the read ends is the id of its last entry.
+    /// `start` and `end` are both included. The bound at which the read ends (`start` if `reverse`,
+    /// otherwise `end`) is the id of the last entry to read.
     pub start: EntryId,
     pub end: EntryId,
     pub reverse: bool,
@@ -20,8 +22,8 @@ pub struct RangeRest {
 }
 
 impl RangeRest {
-    /// What is left once `count` entries were read, up to `last`. `None` if they show that the range has
-    /// changed since the first reply.
+    /// The rest of the range after `count` more entries were read, up to the id `last`. `None` if those
+    /// entries show that the range has changed since the first reply.
     pub fn after(self, count: u64, last: EntryId) -> Option<Self> {
         let count = self.count.checked_sub(count)?;
         let is_at_end = last == if self.reverse { self.start } else { self.end };

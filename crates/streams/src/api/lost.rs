@@ -29,7 +29,7 @@ impl LostBlocks {
     }
 }
 
-/// What a stream has in [`LostBlocks`].
+/// The entries that a stream has in [`LostBlocks`]: their id range and their number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LostEntries {
     pub key: Bytes,

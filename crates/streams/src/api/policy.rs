@@ -15,21 +15,21 @@ pub use patch::PolicyPatch;
 pub(crate) use patch::ReleasedPatch;
 pub use value::Value;
 
-/// What happens to an entry once it is due.
+/// What a group's policy does with a pending entry once the entry is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     DeliverAgain,
-    /// It is delivered for the last time. That delivery counts as timed out only if its worker held
-    /// nothing else: if the worker dies, the entry is then the cause, and not merely beside it.
+    /// The entry is delivered for the last time. That delivery counts as timed out only if its worker
+    /// held no other entry: if the worker then dies, this entry is the cause, and not a bystander.
     DeliverLast,
-    /// It moves to the dead-letter stream.
+    /// The entry moves to the dead-letter stream.
     GiveUp,
 }
 
 /// When a pending entry falls due, and what happens to it then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Due {
-    /// 0 if it is due.
+    /// The milliseconds until the entry is due; 0 if it is due already.
     pub in_ms: u64,
     pub fate: Fate,
 }
@@ -45,18 +45,20 @@ impl Policy {
         self.options().any(|(option, _)| option.row().feature == feature)
     }
 
-    /// The first option that is set without one that it needs.
+    /// The first option that is set although another option that it requires is missing.
     pub fn incomplete(&self) -> Option<PolicyOption> {
         let lacks = |needed: &PolicyOption| self.get(*needed).is_none();
         self.options().map(|(option, _)| option).find(|it| it.row().needs.iter().any(lacks))
     }
 
-    /// Whether it has DEADLETTER without MAXDELIVER, so that only rejected entries become dead letters.
+    /// Whether the policy has DEADLETTER without MAXDELIVER, so that only rejected entries become dead
+    /// letters.
     pub fn has_lone_dead_letter(&self) -> bool {
         self.dead_letter_stream.is_some() && self.deliveries_max.is_none()
     }
 
-    /// What a command with this policy needs, if it needs `at_least` by itself.
+    /// The feature that the cluster's format must have for a command with this policy. `at_least` is
+    /// the feature that the command needs without the policy.
     pub fn feature(&self, at_least: Feature) -> Feature {
         let of_options = self.options().map(|(option, _)| option.row().feature);
         let of_dead_letter = self.has_lone_dead_letter().then_some(Feature::PolicyPatches);
@@ -70,7 +72,7 @@ impl Policy {
         self.order_by.as_ref().or(self.fair_by.as_ref())
     }
 
-    /// Whether the entries of a key are pending one at a time.
+    /// Whether entries with the same value in the ORDERBY or FAIRBY field are pending one at a time.
     pub fn keeps_order(&self) -> bool {
         self.order_by.is_some() || self.per_key == Some(1)
     }
@@ -79,7 +81,7 @@ impl Policy {
         Some(Rate { deliveries: self.rate_deliveries?, window_ms: self.rate_window_ms? })
     }
 
-    /// The size of its keys and of the names of its fields.
+    /// The bytes of the dead-letter stream's key and of the name of the ORDERBY or FAIRBY field.
     pub(crate) fn names_bytes(&self) -> usize {
         self.dead_letter_stream.iter().chain(self.key_field()).map(Bytes::len).sum()
     }
@@ -138,7 +140,7 @@ pub struct Redriven {
     /// Dead letters that stay, because their entry or their group no longer exists, or because
     /// another entry has the id now.
     pub kept: u64,
-    /// The range of the next step, if one is needed. It leaves out later dead letters, so a redrive
-    /// ends even if its entries fail again at once.
+    /// The id range for the next step, if another step is needed. The range leaves out dead letters
+    /// that were added later, so a redrive ends even if its entries fail again at once.
     pub rest: Option<(EntryId, EntryId)>,
 }

@@ -44,16 +44,19 @@ pub enum Query {
     Consumers { key: Bytes, group: Bytes },
     /// XGROUP GETPOLICY.
     Policy { key: Bytes, group: Bytes },
-    /// Up to `count` streams of this shard whose keys have a prefix, in byte order from the key `from` on.
+    /// Up to `count` streams of this shard whose keys have a prefix, in byte order from the key `from`
+    /// on.
     StreamPage { prefix: Bytes, from: Bytes, count: u64 },
     /// Up to `count` groups of a stream, in byte order from the name `from` on.
     GroupPage { key: Bytes, from: Bytes, count: u64 },
     /// Up to `count` pending entries of a group, from the id `from` on, with what happens to them.
     PendingPage { key: Bytes, group: Bytes, from: EntryId, count: u64 },
-    /// The keys with times from a shard clock that is or was far ahead, from a SCAN position on.
+    /// Lists the keys that hold times from a shard clock that is or was far ahead. `position` is the
+    /// SCAN position at which to start.
     KeysAhead { position: u64 },
-    /// What an entry waits for that a group has blocked. The reply has the id of the pending entry that takes
-    /// its key, or no id if the key is ready. It is nil if the entry is not blocked.
+    /// Finds what a blocked entry of a group waits for. The reply has the id of the pending entry with
+    /// the same ORDERBY or FAIRBY value, or no id if that value is ready for delivery. The reply is nil
+    /// if the entry is not blocked.
     Blocker { key: Bytes, group: Bytes, id: EntryId },
     /// XGROUP REASONS: why the pending entries from `start` to `end` were last given back.
     Reasons { key: Bytes, group: Bytes, start: EntryId, end: EntryId },
@@ -65,13 +68,15 @@ pub enum Query {
     Collection { key: Bytes, of_type: CollectionType, reading: Reading },
     /// EXISTS: how many of these keys exist. A key that is named twice counts twice.
     Exists { keys: Vec<Bytes> },
-    /// What holds a group back, with `keys_max` of its blocking keys at most. If it `lists_largest`,
-    /// the reply also has that many of a FAIRBY group's largest keys.
+    /// XGROUP HOLDS: what holds back a group's deliveries, with at most `keys_max` blocking keys
+    /// (values of the ORDERBY or FAIRBY field). With `lists_largest`, the reply also has up to
+    /// `keys_max` of a FAIRBY group's largest keys.
     Holds { key: Bytes, group: Bytes, keys_max: u64, lists_largest: bool },
     /// The id of the first entry that is pending, blocked or undelivered in a group, as a list of one id
     /// or none.
     OldestUnacknowledged { key: Bytes, group: Bytes },
-    /// XSCHEDULED: at most `count` scheduled entries, behind a position or from the first on.
+    /// XSCHEDULED: at most `count` scheduled entries after the position `after`; `None` starts at the
+    /// first.
     Scheduled { key: Bytes, after: Option<EntryId>, count: u64 },
     /// TYPE.
     Type { key: Bytes },

@@ -10,7 +10,8 @@ pub struct Rate {
 /// How much of its quotas a group uses at the moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QuotaUsage {
-    /// The keys that wait for their turn. Those at PERKEY don't.
+    /// The number of keys (values of the FAIRBY field) that wait for their turn. Keys that have reached
+    /// PERKEY are not counted.
     pub keys_in_line: u64,
     /// The time until RATE allows a delivery; 0 if it does.
     pub rate_wait_ms: u64,

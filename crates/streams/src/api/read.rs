@@ -27,22 +27,23 @@ impl ReadGroup {
     }
 }
 
-/// How a worker receives the entries of a read. This decides whether it can hold an entry alone, as
-/// it must for the entry's last delivery.
+/// How a worker receives the entries of a read. This decides whether the worker can hold an entry
+/// without any other, which the entry's last delivery requires.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Receiver {
-    /// In a reply of their own.
+    /// The entries arrive in a reply of their own.
     #[default]
     OwnReply,
-    /// Together with entries of other reads, so the read leaves out last deliveries.
+    /// The entries arrive together with entries of other reads, so the read leaves out last deliveries.
     SharedReply,
-    /// In a call that lasts over many reads, and whose open deliveries the group keeps track of. A call
-    /// has no id before its first delivery.
+    /// The entries arrive in a `Consume` call, which lasts over many reads. The group tracks the call's
+    /// open deliveries. A call has no id before its first delivery.
     Call(Option<CallId>),
 }
 
 impl Receiver {
-    /// What a read needs, if it needs `at_least` by itself.
+    /// The feature that the cluster's format must have for a read with this receiver. `at_least` is the
+    /// feature that the read needs by itself.
     pub(crate) fn feature(self, at_least: Feature) -> Feature {
         match self {
             Self::OwnReply => at_least,
@@ -111,7 +112,8 @@ pub struct ReadLimits {
 }
 
 impl ReadLimits {
-    /// The share of part `part` of `parts`, for shards that answer one read independently.
+    /// Divides the limits evenly into `parts` shares, and returns the share with index `part`. For
+    /// shards that answer one read independently.
     pub fn share(self, part: u64, parts: u64) -> Self {
         let share = |whole: u64| whole / parts + u64::from(part < whole % parts);
         Self { entries: self.entries.map(share), bytes: self.bytes.map(share) }

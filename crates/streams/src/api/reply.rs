@@ -77,12 +77,12 @@ pub enum Reply<E> {
     Consumers(Vec<ConsumerInfo>),
     /// XGROUP GETPOLICY.
     Policy(Option<Box<Policy>>),
-    /// Deliveries with tokens, and the group's ACKWAIT. With `is_last`, the one entry is a
-    /// redelivery after which no other follows.
+    /// The deliveries of a fetch, with their tokens, and the group's ACKWAIT. With `is_last`, the reply
+    /// has a single entry, and this redelivery is that entry's last.
     Fetched { entries: Vec<Fetched<E>>, ack_wait_ms: Option<u64>, is_last: bool },
     /// The result of each settlement.
     Settled(Vec<Settled>),
-    /// The redrive of a range.
+    /// The result of one step of redriving a range of dead letters.
     Redriven(Redriven),
     /// A part of the list of streams.
     StreamPage(Page<StreamStatus>),
@@ -90,13 +90,14 @@ pub enum Reply<E> {
     GroupPage(Page<GroupStatus>),
     /// A part of the list of a group's pending entries.
     PendingPage(Vec<PendingStatus>),
-    /// What holds a group back.
+    /// XGROUP HOLDS: what holds back a group's deliveries.
     Holds(Holds),
     /// A part of the list of keys with times from a clock that was ahead.
     KeysAhead(AheadPage),
     /// XSCHEDULED.
     Scheduled(ScheduledPage),
-    /// The expressions of the entries that are due, and that need a next time to be appended.
+    /// The cron expressions of due scheduled entries that can't be appended until the leader has
+    /// supplied their next time.
     Crons(Vec<Cron>),
     /// XGROUP REASONS, by ascending ids.
     Reasons(Vec<(EntryId, Bytes)>),
@@ -118,8 +119,9 @@ pub enum Reply<E> {
     Script(Vec<Item>),
     /// As `Script`, with the messages that the client's node is to publish.
     Publishing { items: Vec<Item>, messages: Vec<Message> },
-    /// A reply that already contains its entries. Ranges are read that way at once. Other replies
-    /// are resolved early if a split, or a later step of their transaction, may remove the entries.
+    /// A reply that already contains the fields of its entries. Range reads produce this form directly.
+    /// Other replies are resolved early if a shard split, or a later step of their transaction, may
+    /// remove the entries.
     Resolved(Box<Reply<Entry>>),
     /// GET, RANDOMKEY, OBJECT ENCODING: a text.
     Text(Bytes),
@@ -168,7 +170,7 @@ pub enum Deleted {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery<E> {
     pub entry: E,
-    /// `None` in a consumer's history, where nothing is claimed.
+    /// The entry's previous delivery. `None` for a read of a consumer's history, which claims nothing.
     pub previous: Option<PreviousDelivery>,
 }
 
@@ -215,7 +217,7 @@ pub struct PendingStatus {
     /// The time since that delivery; `None` if the consumer has given the entry back.
     pub idle_ms: Option<u64>,
     pub deliveries: u64,
-    /// `None` if nothing happens by itself.
+    /// When the entry falls due, and what happens then. `None` if nothing happens automatically.
     pub due: Option<Due>,
 }
 
@@ -231,7 +233,8 @@ pub struct StreamSummary {
     pub max_deleted_id: EntryId,
     pub entries_added: u64,
     pub first_id: EntryId,
-    /// `None` in the reply of a node whose version doesn't report it.
+    /// The producers' ids that the stream remembers. `None` from a node whose version doesn't report
+    /// them.
     pub idempotence: Option<IdempotenceInfo>,
 }
 
@@ -358,8 +361,9 @@ pub struct GroupStatus {
 }
 
 impl<E: Clone> Reply<E> {
-    /// The reply to one append of an [`AddEach`](super::command::Command::AddEach). That of the command has
-    /// all ids, or a reply for each append if any was refused, or one refusal for all.
+    /// Extracts the reply to the append at index `place` from the reply to an
+    /// [`AddEach`](super::command::Command::AddEach). The command's reply has all ids, or one reply for
+    /// each append if any was refused, or a single refusal for all appends.
     #[must_use]
     pub fn of_append(&self, place: usize) -> Self {
         let own = match self {

@@ -11,7 +11,7 @@ use super::reply::{Claimed, Entry, EntryRef, GroupFullInfo, Reply};
 use super::scripting::{Item, ScriptRefusal};
 use super::texts::Texts;
 
-/// An item of a list without its name; also the reply itself.
+/// The bytes charged for each item of a list in addition to its name, and for the reply itself.
 pub(crate) const ITEM_BYTES: usize = 24;
 
 /// A field name or value without its text.
@@ -180,9 +180,9 @@ impl Reply<EntryRef> {
 }
 
 impl Query {
-    /// Has a read of entries end once its reply certainly exceeds `bytes`, by
-    /// [`Reply::approximate_bytes`]. Returns whether it may end earlier than asked: only a reply
-    /// within `bytes` is then the reply to the original query.
+    /// Lowers the COUNT of a range read or XREAD, so that the read ends once its reply certainly
+    /// exceeds `bytes`, by [`Reply::approximate_bytes`]. Returns whether COUNT was lowered. If so, only
+    /// a reply within `bytes` is also the reply to the original query.
     pub fn limit_reply_to(&mut self, bytes: usize) -> bool {
         let smallest_entry_bytes = ITEM_BYTES + 2 * FIELD_BYTES;
         let count_max = (bytes / smallest_entry_bytes + 1) as u64;

@@ -1,5 +1,5 @@
-//! Keys on their way into a backup and back. A key is cut into pieces, which don't depend on its
-//! shard.
+//! The form in which keys are written to a backup and restored from it. A key is cut into pieces, which
+//! don't depend on the key's shard.
 
 use bytes::Bytes;
 
@@ -7,7 +7,7 @@ use bytes::Bytes;
 const HEAD_BYTES: usize = 64;
 const PART_HEAD_BYTES: usize = 16;
 
-/// Consecutive parts of one key.
+/// A piece of a key in a backup: consecutive checkpoint parts of that key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Piece {
     pub key: Bytes,
@@ -27,8 +27,9 @@ impl Piece {
     }
 }
 
-/// Identifies the content of a span, whatever its key, shard or cluster. It is derived from the index
-/// of a stream, so it costs no read of the span. Repositories store it: its definition must not change.
+/// Identifies the content of a span (see `Item::Span`), whatever its key, shard or cluster. A
+/// fingerprint is derived from the stream's index, without reading the span. Backup repositories store
+/// fingerprints, so their definition must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Fingerprint(pub [u8; 16]);
 

@@ -3,8 +3,8 @@
 
 use base::{Feature, Format};
 
-/// A version of the rules, named after its format. Each adds to the one before, and a shard never goes
-/// back.
+/// A version of the rules for applying commands, named after its cluster format. Each version adds to
+/// the previous one, and a shard never returns to an older version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rules {
     /// Up to format 7: a policy governs only reads with `>`, and retention removes whole blocks.
@@ -44,7 +44,7 @@ pub enum Rules {
 }
 
 impl Rules {
-    /// In the order of the numbers by which they are encoded.
+    /// All versions, in the order of the numbers by which they are encoded.
     pub(crate) const ALL: [Self; 6] =
         [Self::V1, Self::V10, Self::V11, Self::V12, Self::V13, Self::V14];
 

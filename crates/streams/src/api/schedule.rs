@@ -1,4 +1,4 @@
-//! Scheduled entries: each waits beside its stream, and is appended when it is due.
+//! Scheduled entries: each is stored outside its stream, and is appended to the stream when it is due.
 
 use std::ops::Range;
 
@@ -15,7 +15,8 @@ pub struct Schedule {
     pub key: Bytes,
     pub when: When,
     pub naming: Naming,
-    /// NOOVERLAP: a repeat skips its times while a group has yet to finish its last entry.
+    /// NOOVERLAP: a repeating entry skips its due times while a group has yet to finish the entry that
+    /// was appended last time.
     pub no_overlap: bool,
     /// Non-empty and of even length: name, value, name, value.
     pub fields: Texts,
@@ -37,7 +38,7 @@ pub enum When {
 /// The rule by which an entry is scheduled again when it is appended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Repeat {
-    /// At least 1.
+    /// The interval in milliseconds; at least 1.
     EveryMs(u64),
     Cron(Cron),
 }
@@ -53,8 +54,8 @@ pub struct Cron {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CronTime {
     pub cron: Cron,
-    /// The first time after the stamp of the log entry. `None` until the leader has filled it in, and if
-    /// it has found none.
+    /// The first matching time after the stamp of the log entry. `None` until the leader has filled it
+    /// in, and also if the leader found no matching time.
     pub next_ms: Option<u64>,
 }
 
@@ -92,13 +93,15 @@ impl Repeat {
 /// appended at once.
 const UNIX_SECONDS: Range<u64> = 1_000_000_000..100_000_000_000;
 
-/// The client must correct its request.
+/// Error: the due time of XSCHEDULE AT looks like seconds, not milliseconds. The client must correct
+/// its request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the due time looks like seconds; it must be a Unix time in milliseconds")]
 pub struct DueTimeInSeconds;
 
 impl When {
-    /// The check that every port makes. The shard checks how far ahead the entry is due.
+    /// Rejects an AT time that looks like Unix seconds. Every client protocol makes this check; the
+    /// shard checks how far ahead the entry is due.
     pub fn check(&self) -> Result<(), DueTimeInSeconds> {
         match self {
             Self::AtMs(ms) if UNIX_SECONDS.contains(ms) => Err(DueTimeInSeconds),
@@ -106,7 +109,7 @@ impl When {
         }
     }
 
-    /// `None` if the entry is appended only once.
+    /// The rule by which the entry repeats; `None` if the entry is appended only once.
     pub fn repeat(&self) -> Option<Repeat> {
         match self {
             Self::InMs(_) | Self::AtMs(_) => None,
@@ -119,14 +122,14 @@ impl When {
 /// The name by which a scheduled entry is cancelled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Naming {
-    /// The shard makes one.
+    /// The shard generates a name.
     Made,
     /// NAME: an entry that is scheduled under this name stays, and the new one is dropped.
     Given(Bytes),
     /// NAME with REPLACE: the new entry takes the place of one with this name.
     Replacing(Bytes),
-    /// As [`Naming::Given`], and the name is a request id: the stream remembers it once the entry is
-    /// appended, and drops a new entry for as long.
+    /// As [`Naming::Given`], and the name is a request id: the stream remembers the name once the entry
+    /// is appended, and drops new entries with this name for as long as it remembers the name.
     Request(Bytes),
 }
 
@@ -138,7 +141,7 @@ pub struct Scheduled {
     pub name: Bytes,
     pub fields: Texts,
     pub repeat: Option<Repeat>,
-    /// How many times a repeat has skipped; `None` without NOOVERLAP.
+    /// How many due times a repeating entry has skipped; `None` without NOOVERLAP.
     pub skipped_count: Option<u64>,
 }
 
@@ -200,7 +203,7 @@ pub struct TimetableKey {
 }
 
 impl TimetableKey {
-    /// Whether these are the bytes that the key names.
+    /// Whether `value` is the part that this key names, judged by its checksum.
     pub fn names(&self, value: &[u8]) -> bool {
         xxh3_64(value) == self.checksum
     }

@@ -4,8 +4,8 @@ use base::{Feature, Format};
 use bytes::Bytes;
 use script::{Program, Version};
 
-/// EVAL and its relatives: a program that calls commands on its declared keys, with nothing in
-/// between. The client's node fixes everything here that depends on its configuration.
+/// EVAL and its relatives: a program that calls commands on its declared keys, with no other command in
+/// between. The client's node fills in every value here that depends on that node's configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script {
     /// The encoded program.
@@ -14,18 +14,18 @@ pub struct Script {
     pub keys: Vec<Bytes>,
     /// `ARGV`.
     pub args: Vec<Bytes>,
-    /// The most that any of its calls may do.
+    /// The strongest effect that any call of the script may have.
     pub effect: Effect,
     /// The size limit of the entries that it adds.
     pub entry_bytes_max: u64,
     pub edition: Edition,
-    /// The patterns of the channels to which its user may publish; `None` if no call publishes. Only
-    /// from the second edition on.
+    /// The patterns of the channels to which the script's user may publish; `None` if no call
+    /// publishes. Used only from `Edition::Second` on.
     pub channels: Option<Vec<Bytes>>,
 }
 
-/// What a script publishes. It is part of the reply, so only the client's node sends it, and only once
-/// the script is committed.
+/// A message that a script publishes. The message is part of the script's reply, so only the client's
+/// node sends it, and only once the script is committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
     /// SPUBLISH.
@@ -67,7 +67,7 @@ impl Edition {
         }
     }
 
-    /// The first edition that runs a program.
+    /// The oldest edition that can run `program`.
     pub fn of_program(program: &Program) -> Self {
         match program.version() {
             Version::First => Self::First,

@@ -11,13 +11,15 @@ pub const SEQUENCE_FIRST: u64 = 1;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Origin {
     pub node: NodeId,
-    /// Set for a standing read, which is numbered apart from the gateway's other commands.
+    /// Set for a standing read (a read that waits at the leader), which is numbered separately from the
+    /// gateway's other commands.
     pub seat: Option<Seat>,
     pub incarnation: Incarnation,
 }
 
-/// A further sequence of numbers of a node, for one standing read at a time. Such a read may wait at
-/// the leader for any time, and would hold up all later numbers of the gateway.
+/// An additional series of sequence numbers of a node, used by one standing read at a time. A standing
+/// read may wait at the leader indefinitely, so in the gateway's main series it would hold up all later
+/// commands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Seat(pub u16);
 
@@ -29,7 +31,7 @@ pub struct SessionId {
 }
 
 impl Origin {
-    /// The session that numbers its commands.
+    /// The session that assigns sequence numbers to this origin's commands.
     pub fn session(&self) -> SessionId {
         SessionId { node: self.node, seat: self.seat }
     }
@@ -38,22 +40,22 @@ impl Origin {
 /// Whether a command is to be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admit {
-    /// It is next in sequence: apply it, then pass its reply to
+    /// The command is next in sequence: apply it, then pass its reply to
     /// [`State::keep`](crate::State::keep).
     Apply,
-    /// It was applied before, with this reply.
+    /// The command was applied before, with this reply.
     Duplicate(Reply<EntryRef>),
-    /// It must not be applied.
+    /// The command must not be applied.
     Refused(NotAdmitted),
 }
 
 /// Why a command must not be applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotAdmitted {
-    /// It was applied and its reply is no longer kept, or an older incarnation of the gateway sent
-    /// it.
+    /// The command was applied and its reply is no longer kept, or an older incarnation of the gateway
+    /// sent the command.
     Stale,
-    /// A command before it is missing.
+    /// A command with an earlier sequence number is missing.
     Gap,
     /// Too many replies are kept for its gateway. The sequence number remains unused.
     TooMany,

@@ -11,9 +11,9 @@ use super::limits::{
 pub struct ShardSettings {
     /// Grows with each change. A shard ignores settings that are not newer than its own.
     pub revision: u64,
-    /// Entries in a block; 0 is the greatest possible number.
+    /// The most entries in a block; 0 stands for `BLOCK_ENTRIES_MAX`.
     pub block_entries_max: u64,
-    /// Bytes in a block, as Redis would encode it; 0 is the greatest possible number.
+    /// The most bytes in a block, as Redis would encode it; 0 stands for `BLOCK_BYTES_MAX`.
     pub block_bytes_max: u64,
     /// How long a stream remembers producers' ids, unless XCFGSET has set it for the stream.
     pub idempotence_ms: u64,
@@ -47,14 +47,14 @@ impl ShardSettings {
         Self { revision, block_entries_max, block_bytes_max, idempotence_ms, idempotence_ids_max }
     }
 
-    /// Entries in a block, within range.
+    /// The effective limit of entries in a block: the setting, capped at `BLOCK_ENTRIES_MAX`.
     pub(crate) fn block_entries(&self) -> usize {
         let max = BLOCK_ENTRIES_MAX;
         usize::try_from(self.block_entries_max)
             .map_or(max, |it| if it == 0 { max } else { it.min(max) })
     }
 
-    /// Bytes in a block, within range.
+    /// The effective limit of bytes in a block: the setting, capped at `BLOCK_BYTES_MAX`.
     pub(crate) fn block_bytes(&self) -> u64 {
         let max = BLOCK_BYTES_MAX;
         if self.block_bytes_max == 0 { max } else { self.block_bytes_max.min(max) }

@@ -14,7 +14,7 @@ pub enum SplitStep {
     /// The shard owns the slots `first` to `last`, and those from `cut` on are to depart. From now
     /// on no stream is renamed from one side to the other.
     Begin { first: SlotId, cut: SlotId, last: SlotId },
-    /// The keys depart: they are frozen as the first state of the new shard.
+    /// The keys of the departing slots are frozen as the initial state of the new shard.
     Cut,
     /// Gives up a split that has not been cut.
     Cancel,
@@ -27,7 +27,7 @@ pub enum SplitStep {
 pub enum SplitProgress {
     NotBegun,
     Begun,
-    /// The shard has all departed keys.
+    /// The split is cut, and the shard has not yet deleted any of the departed keys.
     Cut,
     /// The shard has deleted some of the departed keys.
     Ending,

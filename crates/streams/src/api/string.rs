@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::key::ExpireTime;
 
-/// A change of strings. None replaces or deletes a stream.
+/// A change of strings. No string command replaces or deletes a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StringCommand {
     /// SET and its relatives: sets all keys if each meets the condition, otherwise none.
@@ -163,13 +163,13 @@ pub enum SetReply {
 /// How the time to live of a lock changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extension {
-    /// It becomes the given time.
+    /// The time to live becomes the given time.
     Set,
-    /// It becomes the given time, unless the lock never expires.
+    /// The time to live becomes the given time, unless the lock never expires.
     Replace,
-    /// It grows by the given time, unless the lock never expires.
+    /// The time to live grows by the given time, unless the lock never expires.
     Add,
-    /// As `Add`, for a negative time. It stays as it is if nothing would be left of it.
+    /// As `Add`, for a negative time. The time to live stays unchanged if none of it would be left.
     Shorten,
 }
 

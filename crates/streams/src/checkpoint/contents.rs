@@ -27,7 +27,7 @@ use crate::data::timetable::record::{Fields, Record};
 /// The blocks whose entries are hashed one by one: about 100,000 entries, in 2.4 MB.
 const DETAILED_BLOCKS_MAX: usize = 1000;
 
-/// What one stream holds. It takes about a hundredth of the stream's size.
+/// Hashes of one stream's contents. They take about a hundredth of the stream's size.
 #[derive(Clone, Debug, Default)]
 pub struct Contents {
     /// By the first id that each block ever had.
@@ -66,21 +66,22 @@ pub struct GroupContents {
 /// The entries of a saved stream that a present one does not have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MissingEntries {
-    /// Those whose ids it lacks.
+    /// The number of saved entries whose ids the present stream lacks.
     pub absent_count: u64,
-    /// Those under whose ids it has other contents.
+    /// The number of saved entries for whose ids the present stream has other contents.
     pub replaced_count: u64,
     /// Whether the counts include whole blocks that differ, some of whose entries may be there.
     pub is_upper_bound: bool,
 }
 
 impl Contents {
-    /// Empty contents for a stream that will be compared with a saved one whose last id is this.
+    /// Empty contents for a stream that will be compared with a saved stream whose last id is
+    /// `last_id`.
     pub fn for_comparison_up_to(last_id: EntryId) -> Self {
         Self { detailed_until: Some(last_id), ..Self::default() }
     }
 
-    /// Takes in one more piece of the key. A part that does not decode says nothing.
+    /// Adds one more piece of the key to the contents. Ignores parts that can't be decoded.
     pub fn add(&mut self, piece: &Piece) {
         for (name, value) in &piece.parts {
             drop(part_named(name).map(|part| self.add_part(part, value)));

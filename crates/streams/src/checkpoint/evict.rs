@@ -70,7 +70,7 @@ impl State {
         })
     }
 
-    /// Whether a query leaves evicted streams in the store.
+    /// Whether a query can be answered from the stubs of evicted streams, without loading the streams.
     pub(crate) fn answers_from_stubs(&self, query: &Query) -> bool {
         match query {
             // Metrics ask every stream for its groups in turn.

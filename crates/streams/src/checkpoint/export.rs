@@ -18,7 +18,7 @@ use crate::api::rules::Rules;
 use crate::data::part_key::{PartKey, TimetablePart, stream_prefix};
 use crate::data::timetable::record;
 
-/// Takes the parts of a checkpoint in the order of their keys.
+/// Turns the parts of a checkpoint, given in the order of their keys, into the pieces of a backup.
 #[derive(Debug, Default)]
 pub struct Exporter {
     /// Empty for all keys.
@@ -34,7 +34,7 @@ impl Exporter {
         Self { only, ..Self::default() }
     }
 
-    /// Whether the next part belongs in [`Exporter::add`].
+    /// Whether the next part, which has this key, should be passed to [`Exporter::add`].
     pub fn wants(&self, key: &[u8]) -> bool {
         match PartKey::decode(key) {
             Some(PartKey::Stream(_)) => true,
@@ -87,14 +87,15 @@ pub(super) fn part_key(stream: StreamNumber, name: &[u8]) -> Bytes {
 }
 
 impl Piece {
-    /// What the cluster's format must have before the piece may enter a log. A replica with an older
-    /// program would refuse a part that one with a newer program accepts.
+    /// The feature that the cluster's format must support before the piece may enter a log. Otherwise
+    /// a replica with an older program would refuse a part that a replica with a newer program
+    /// accepts.
     pub(crate) fn feature(&self) -> Feature {
         let features = self.parts.iter().map(|(name, value)| feature_of_part(name, value));
         features.max_by_key(|feature| feature.since()).unwrap_or(Feature::Restore)
     }
 
-    /// The rules of the first program that doesn't refuse the piece as it arrives. Records of keys and
+    /// The rules version of the oldest program that accepts this piece on arrival. Records of keys and
     /// groups are only read with the last piece.
     pub(crate) fn first_rules(&self) -> Rules {
         let of_part = |(name, value): &(Bytes, Bytes)| match part_named(name) {
@@ -154,8 +155,8 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
     }
 }
 
-/// Whether a piece has a group that sends dead letters. Its stream must not appear before theirs
-/// has begun to be restored.
+/// Whether a piece has a group with a dead-letter stream. The group's own stream must not appear
+/// before the restore of the dead-letter stream has begun.
 pub fn names_dead_letter(piece: &Piece) -> bool {
     piece.parts.iter().any(|(name, value)| match part_named(name) {
         Some(PartKey::Group(_, group)) => group_values::read_group(group, value)

@@ -17,10 +17,10 @@ use crate::data::part_key::PartKey;
 use crate::data::retention::times_around;
 use crate::data::stream::Stream;
 
-/// A key as it was backed up.
+/// A summary of a key as it was backed up, without its entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outline {
-    /// `None` for a stream.
+    /// The summary of a string or a collection; `None` for a stream.
     pub value: Option<ValueOutline>,
     pub length: u64,
     pub last_id: EntryId,
@@ -62,7 +62,7 @@ pub struct ValueOutline {
 }
 
 impl Outline {
-    /// Takes in one more piece of the key. A part that does not decode says nothing.
+    /// Adds one more piece of the key to the outline. Ignores parts that can't be decoded.
     pub fn add(&mut self, piece: &Piece) {
         for (name, value) in &piece.parts {
             drop(part_named(name).map(|part| self.add_part(part, value)));
@@ -119,7 +119,8 @@ impl Outline {
         self.length > 0 && has_times && !is_young
     }
 
-    /// About the most that the stream's entries may take.
+    /// An approximate upper bound of the size of the stream's entries; `u64::MAX` if the pieces so far
+    /// don't describe all entries.
     pub fn bytes_max(&self) -> u64 {
         self.all_blocks().map_or(u64::MAX, |it| it.bytes)
     }

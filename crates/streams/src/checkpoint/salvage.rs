@@ -51,7 +51,8 @@ impl BlockSet {
 }
 
 impl Salvage {
-    /// Takes in the next piece. A part that does not decode says nothing: the restore refuses it.
+    /// Examines the next piece in the first pass. Ignores parts that can't be decoded: the restore
+    /// refuses them.
     pub fn survey(&mut self, piece: &Piece) {
         for (name, value) in &piece.parts {
             match part_named(name) {

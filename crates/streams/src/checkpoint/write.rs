@@ -38,7 +38,8 @@ pub struct CheckpointParts {
     pub dropped_prefixes: Vec<Bytes>,
 }
 
-/// The parts that left memory with a checkpoint, for a cache.
+/// The blocks and other parts that the state dropped from memory once the store had their checkpoint.
+/// The caller can put them into a cache.
 #[derive(Clone, Debug, Default)]
 pub struct Released {
     pub blocks: Vec<(BlockKey, Arc<Block>)>,
@@ -111,9 +112,9 @@ impl State {
         parts
     }
 
-    /// Call this once the store has the last checkpoint. Returns what was in memory only for that;
-    /// from now on the state fetches it. The streams of the checkpoint that have not changed since
-    /// become evictable.
+    /// Call this once the store has the last checkpoint. Returns the parts that stayed in memory only
+    /// until the store had them; from now on the state fetches them. The streams of the checkpoint
+    /// that have not changed since become evictable.
     pub fn release(&mut self) -> Released {
         let mut released = Released::default();
         let mut restoring: BTreeMap<_, _> =

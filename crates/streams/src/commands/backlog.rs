@@ -20,8 +20,8 @@ use super::add_all::for_count;
 type Acknowledged<'a> = BTreeMap<(&'a Bytes, &'a Bytes), BTreeSet<EntryId>>;
 
 impl State {
-    /// Refuses an append to a stream with a full group, or a transaction that has one, unless the append's
-    /// request id was seen before.
+    /// Refuses an append to a stream in which a group has reached MAXBACKLOG, or a transaction with
+    /// such an append, unless the append's request id was seen before.
     pub(crate) fn check_backlog(&self, stamp: Stamp, command: &Command) -> Result<(), Refusal> {
         // A stream with a policy has upkeep, and is never evicted.
         if !self.has_upkeep() {
@@ -46,7 +46,8 @@ impl State {
         Ok(())
     }
 
-    /// The streams with a full group to which the scripts of a command may append. Only their run tells.
+    /// The keys to which a command's scripts may append, and in whose streams a group has reached
+    /// MAXBACKLOG. Only running the scripts tells whether they do append.
     pub(crate) fn full_script_keys<'a>(&self, command: &'a Command) -> BTreeSet<&'a Bytes> {
         let keys = with_steps(command).flat_map(|command| match command {
             Command::Script(script) if script.effect == Effect::Grows => &script.keys[..],

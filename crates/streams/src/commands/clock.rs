@@ -1,4 +1,5 @@
-//! Lowers a shard clock that has run ahead, and clamps the times that it has left, in bounded steps.
+//! Lowers a shard clock that has run ahead, and clamps, in bounded steps, the future times that the
+//! clock has left in the state.
 
 use std::sync::Arc;
 

@@ -91,7 +91,7 @@ impl ApplyContext<'_> {
 }
 
 impl State {
-    /// What expiry has dropped since the state was loaded.
+    /// The scheduled entries that the expiry of their keys has dropped since the state was loaded.
     pub fn expired_scheduled(&self) -> &ExpiredScheduled {
         &self.expired_scheduled
     }

@@ -1,5 +1,6 @@
-//! What a group read would deliver, without changing anything: for the read itself, for the leader,
-//! which spares empty reads a log entry, and for waking blocked readers.
+//! Predicts what a group read would deliver, without changing anything. The read itself uses the
+//! prediction, the leader uses it to answer empty reads without a log entry, and it decides when to
+//! wake blocked readers.
 
 use std::ops::Bound;
 
@@ -169,7 +170,8 @@ pub(super) fn check_groups(view: View<'_>, read: &ReadGroup) -> Result<(), Refus
     Ok(())
 }
 
-/// What the read would do.
+/// Predicts whether a group read would do nothing, make an entry's last allowed delivery, or make
+/// another change.
 pub(crate) fn prospect(view: View<'_>, read: &ReadGroup) -> Result<Prospect, Refusal> {
     Ok(if !would_deliver(view, read)? {
         Prospect::Nothing

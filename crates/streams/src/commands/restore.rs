@@ -1,5 +1,6 @@
-//! Restores a key from the pieces of a backup. It never replaces one. Under another name than in
-//! the backup, the key stays as it is: it has no policies, retention, expiry and scheduled entries.
+//! Restores a key from the pieces of a backup, and never replaces an existing key. A key restored
+//! under another name than in the backup does not change by itself: it gets no policies, retention,
+//! expiry or scheduled entries.
 
 use base::Feature;
 

@@ -9,22 +9,23 @@ use crate::shard::state::State;
 use super::context::ApplyContext;
 
 impl State {
-    /// What the strings count against their limit.
+    /// The bytes that the shard's strings count against their memory limit.
     pub fn strings_bytes(&self) -> u64 {
         self.charges.strings as u64
     }
 
-    /// What the collections count against their limit.
+    /// The bytes that the shard's collections count against their memory limit.
     pub fn collections_bytes(&self) -> u64 {
         self.charges.collections as u64
     }
 
-    /// The limits of the charges.
+    /// The memory limits for the shard's strings and for its collections.
     pub(crate) fn charges_max(&self) -> Charges {
         Charges { strings: self.budgets.strings_bytes, collections: self.budgets.collections_bytes }
     }
 
-    /// The limits for a command that can't be refused whole any more.
+    /// The memory limits plus the allowed overshoot, for a command that can no longer be refused as a
+    /// whole.
     pub(crate) fn charges_with_overshoot(&self) -> Charges {
         let bytes = self.budgets.overshoot_bytes;
         self.charges_max() + Charges { strings: bytes, collections: bytes }
@@ -32,7 +33,7 @@ impl State {
 }
 
 impl Charges {
-    /// Refuses charges that exceed others.
+    /// Returns a refusal if the charge for strings or for collections exceeds its limit in `most`.
     pub(crate) fn check_within(self, most: Self) -> Result<(), Refusal> {
         if self.strings > most.strings {
             return Err(Refusal::String(StringRefusal::Full));

@@ -1,4 +1,4 @@
-//! The function of each command.
+//! Dispatches each command to the function that applies it.
 
 use crate::api::command::Command;
 use crate::api::error::{Fault, Refusal};

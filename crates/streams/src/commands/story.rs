@@ -56,13 +56,14 @@ fn content(fields: &Texts) -> impl Iterator<Item = &[u8]> + Clone {
     own.flat_map(|(name, value)| [name, value])
 }
 
-/// The story that a dead letter was found to have.
+/// The story read from a dead letter's fields: where the entry came from, and why its group gave it
+/// up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadStory {
     pub stream: Bytes,
     pub id: EntryId,
     pub group: Bytes,
-    /// Empty if it isn't known.
+    /// The name of the consumer; empty if it isn't known.
     pub consumer: Bytes,
     pub deliveries: Option<u64>,
     pub reason: Bytes,
@@ -71,7 +72,7 @@ pub struct ReadStory {
 }
 
 impl ReadStory {
-    /// Reads the fields of an entry; `None` if it is no dead letter.
+    /// Parses the story from an entry's fields; `None` if the entry is not a dead letter.
     pub fn of(all: &Texts) -> Option<Self> {
         Self::read(all, Rules::V10)
     }

@@ -1,5 +1,5 @@
-//! Removes blocks that every replica has lost. Their index tells all that this needs, so none is
-//! read. Pending entries in them stay pending, as after a trim.
+//! Removes blocks that every replica has lost. The block index has all the information needed, so no
+//! block is read. Pending entries in the removed blocks stay pending, as after a trim.
 
 use base::EntryId;
 

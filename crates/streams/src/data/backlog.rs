@@ -52,14 +52,15 @@ impl Group {
 }
 
 impl Stream {
-    /// The kept number of the entries ahead of a group.
+    /// The number of entries after a group's position, as tracked for MAXBACKLOG. Includes the appends
+    /// that the stream has counted for the group while it was dormant.
     pub(crate) fn ahead_count(&self, group: &Group) -> u64 {
         let dormant = group.dormant.zip(self.bounds.as_ref());
         let uncounted = dormant.map_or(0, |(dormant, bounds)| bounds.appends - dormant.counted);
         group.ahead_count.saturating_add(uncounted)
     }
 
-    /// The unread and pending entries of a group; `None` without MAXBACKLOG.
+    /// The number of a group's unread, blocked and pending entries; `None` without MAXBACKLOG.
     pub(crate) fn backlog(&self, group: &Group) -> Option<u64> {
         group.backlog_max()?;
         // Damage can leave the count too high, but it must not keep a group full that has nothing to read.
@@ -67,7 +68,8 @@ impl Stream {
         Some(group.backlog(if has_unread { self.ahead_count(group) } else { 0 }))
     }
 
-    /// The entries beyond a group's MAXBACKLOG; `None` if it has room.
+    /// By how many entries a group exceeds its MAXBACKLOG: 0 if it is exactly full, `None` if it has
+    /// room or has no MAXBACKLOG.
     pub(crate) fn excess(&self, group: &Group) -> Option<u64> {
         self.backlog(group)?.checked_sub(group.backlog_max()?)
     }
@@ -78,7 +80,7 @@ impl Stream {
         awake.filter_map(|name| Some((name, self.excess(self.groups.get(name)?)?)))
     }
 
-    /// Has appends look at a group that has got a bound.
+    /// Registers a group that now has MAXBACKLOG, so that appends update its count.
     pub(crate) fn note_bound(&mut self, name: &[u8]) {
         self.bounds.get_or_insert_default().awake.insert(Bytes::copy_from_slice(name));
     }
@@ -127,7 +129,8 @@ impl Stream {
         }
     }
 
-    /// Counts anew, after a group has got its bound or was moved.
+    /// Recounts the entries after a group's position, after the group got MAXBACKLOG or its position was
+    /// set. Does nothing for a group without MAXBACKLOG.
     pub(crate) fn recount_ahead(&mut self, blocks: &dyn Blocks, name: &[u8]) -> Result<(), Fault> {
         let Some(group) = self.groups.get(name).filter(|it| it.backlog_max().is_some()) else {
             return Ok(());

@@ -50,8 +50,8 @@ impl ReadBudget {
         Self::new(ReadLimits::default())
     }
 
-    /// For the first reply to a range. With all the names and values that one read may have, it could
-    /// exceed a message between nodes.
+    /// The budget for the first reply to a range read: half the usual number of field names and values.
+    /// With the full number, the reply could exceed the size of a message between nodes.
     pub(crate) fn of_long_range() -> Self {
         Self { texts: READ_TEXTS_MAX / 2, ..Self::unbounded() }
     }
@@ -157,7 +157,8 @@ impl BlockBudget {
         self.bytes >= self.bytes_max
     }
 
-    /// Whether the block may be read: it is the last one again, or the limit is not reached.
+    /// Whether the block may be read: it is the block that was read last, which is not charged again, or
+    /// the limit is not yet reached.
     pub(crate) fn admit(&mut self, span: &Span) -> bool {
         self.last == Some(span.base) || self.admit_again(span)
     }

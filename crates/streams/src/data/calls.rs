@@ -9,7 +9,8 @@ use crate::api::read::CallId;
 
 use super::pending::CallDelivery;
 
-/// The most stalled calls that a group remembers. Most have ended, which nothing tells the group.
+/// The most stalled calls that a group remembers. Most stalled calls have ended, but the group is never
+/// told when a call ends.
 pub(crate) const STALLED_MAX: usize = 256;
 
 /// The `Consume` calls of a group.
@@ -18,14 +19,14 @@ pub(crate) struct Calls {
     /// Derived from the pending entries. Those that have timed out are among them until they are taken
     /// or excused.
     pub(super) deliveries: BTreeSet<CallDelivery>,
-    /// The calls from which a delivery was taken, the oldest first.
+    /// The calls that lost a delivery to a timeout and have settled none since, the oldest first.
     pub(crate) stalled: Vec<CallId>,
     /// When any worker last settled a delivery.
     pub(crate) worked_ms: u64,
 }
 
 impl Calls {
-    /// Whether a checkpoint has anything to store.
+    /// Whether there is state that a checkpoint must store. `deliveries` is derived and is not stored.
     pub(crate) fn is_stored(&self) -> bool {
         self.worked_ms > 0 || !self.stalled.is_empty()
     }

@@ -23,7 +23,8 @@ use crate::api::limits::{DELIVERIES_MAX, POLICY_DELIVERIES_MAX, POLICY_MS_MAX};
 
 use super::jitter;
 
-/// How often an entry was delivered, as far as a policy can tell.
+/// How often an entry was delivered, in one byte. Counts above the greatest that a policy can name are
+/// equal, except the count that XNACK FATAL sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct DeliveryCount(u8);
 
@@ -62,7 +63,8 @@ pub(crate) enum Turn {
     None,
     /// The entry is due, and waits for the turn of its key.
     Awaited,
-    /// Its key has used a turn for it, but the reader couldn't take it. The next one that can gets it.
+    /// The entry's key has spent a turn on this retry, but the reader couldn't take the entry. The next
+    /// reader that can take it gets it.
     Granted,
 }
 
@@ -71,7 +73,8 @@ impl Turn {
     pub(crate) const ALL: [Self; 3] = [Self::None, Self::Awaited, Self::Granted];
 }
 
-/// The milliseconds of silence that an owner was allowed before ACKWAIT was shortened.
+/// The ACKWAIT, in milliseconds, that an entry's owner had before the group's ACKWAIT was shortened. The
+/// current delivery keeps this longer timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Promise(pub(crate) u32);
 
@@ -86,7 +89,7 @@ impl Promise {
     }
 }
 
-/// The position of a pending entry.
+/// The sort key of a pending entry in its group's claim order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ClaimPosition {
     pub(crate) kind: Kind,
@@ -95,7 +98,7 @@ pub(crate) struct ClaimPosition {
     pub(crate) is_suspect: bool,
     pub(crate) turn: Turn,
     pub(crate) promise: Promise,
-    /// The turn of a released entry, the delivery time of another one.
+    /// For a released entry, the `turn` of `Owner::Released`; for an owned entry, its delivery time.
     pub(crate) at: u64,
     pub(crate) id: EntryId,
 }
@@ -115,7 +118,7 @@ impl ClaimPosition {
     }
 }
 
-/// The positions of all pending entries.
+/// A group's pending entries, sorted in the order in which they can be claimed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClaimOrder {
     /// The only lane without JITTER. It has all released entries, whose turns include their jitter.
@@ -162,8 +165,8 @@ impl ClaimOrder {
         }
     }
 
-    /// The tiers of both kinds, each in ascending order. None is empty, and the released ones come
-    /// first.
+    /// The tiers of released and of delivered entries, each in ascending order. No tier is empty, and
+    /// the tiers of released entries come first.
     pub(crate) fn tiers(&self) -> impl Iterator<Item = Tier<'_>> {
         self.lanes().flat_map(Self::tiers_of)
     }

@@ -12,17 +12,18 @@ use super::group::Group;
 use super::pending::{ConsumerNumber, Owner, Pending};
 use super::stream::Stream;
 
-/// The last lowering of the shard clock.
+/// Records the last time that the shard clock was set back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lowering {
-    /// The shard clock before it.
+    /// The shard clock before it was set back.
     pub(crate) from_ms: u64,
-    /// The streams from this number on may have times that are yet to be clamped; `None` once all
-    /// are. A copy of such a stream gets a higher number, and a renamed one keeps its own.
+    /// The streams from this number on may still have times to clamp; `None` once all streams are
+    /// clamped. A copy of an unclamped stream gets a higher number, and a renamed stream keeps its
+    /// number.
     pub(crate) unclamped: Option<StreamNumber>,
 }
 
-/// Which times are clamped, and to what.
+/// The limits beyond which a stored time is clamped, and the present time to which it is then set.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clamp {
     now_ms: u64,
@@ -57,13 +58,14 @@ pub(crate) enum StoredTime {
 }
 
 impl Clamp {
-    /// After the shard clock was lowered. Nothing tells how long a retry was meant to wait, so all are
-    /// due at once.
+    /// The clamp to apply after the shard clock was set back. The intended delay of a retry is not
+    /// stored, so all retries become due at once.
     pub(crate) fn after_lowering(now_ms: u64) -> Self {
         Self { now_ms, past_ms: now_ms, retry_ms: now_ms }
     }
 
-    /// For a key from a backup. The times that a right clock could have made stay.
+    /// The clamp for a key that is restored from a backup. It keeps every time that a correct clock
+    /// could have produced.
     pub(crate) fn for_restore(now_ms: u64) -> Self {
         let past_ms = now_ms.saturating_add(CLOCK_AHEAD_MS_MAX);
         Self { now_ms, past_ms, retry_ms: past_ms.saturating_add(POLICY_MS_MAX) }
@@ -85,7 +87,8 @@ impl Clamp {
 }
 
 impl Stream {
-    /// The times to clamp. Pending entries cost time only if they are found.
+    /// The stream's stored times that lie beyond the limits of `clamp`. Pending entries are searched
+    /// from the latest end of the claim order, so the cost grows with those that are found.
     pub(crate) fn times_ahead(&self, clamp: Clamp) -> impl Iterator<Item = StoredTime> {
         let touched = self.touched_ms.filter(|ms| *ms > clamp.past_ms).map(|_| StoredTime::Touched);
         let additions = self.idempotence.additions.iter();
@@ -134,7 +137,8 @@ impl Stream {
         }
     }
 
-    /// Forgets the sightings of consumers that only the leader knows, if they lie in the future.
+    /// Clears each consumer's `seen_by_leader_ms`, which only the leader knows, if it lies after
+    /// `now_ms`.
     pub(crate) fn forget_sightings_after(&mut self, now_ms: u64) {
         for group in self.groups.values_mut() {
             let ahead = group.consumers.iter().filter(|(_, it)| it.seen_by_leader_ms > now_ms);

@@ -22,7 +22,7 @@ const PART_NUMBERS: u64 = 32;
 /// A larger element has a part of its own, so that changes of its neighbours don't write it again.
 const SHARED_BYTES_MAX: usize = 1024;
 
-/// What an element has beside its name.
+/// The content of a collection's element, apart from its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Content {
     /// In a set.
@@ -113,7 +113,7 @@ pub(crate) struct Former {
     element: Option<Element>,
 }
 
-/// The elements of a key. It has none only during a command.
+/// The elements of one hash, set, sorted set or list. A collection is empty only during a command.
 #[derive(Clone, Debug)]
 pub(crate) struct Collection {
     pub(crate) of_type: CollectionType,

@@ -44,7 +44,8 @@ impl Group {
         self.policy.as_ref().is_some_and(|policy| policy.uses(Feature::Quotas))
     }
 
-    /// What a cluster needs for the group, if it needs `at_least` for any.
+    /// The feature that a cluster must support to hold this group, given that every group needs
+    /// `at_least`.
     pub(crate) fn feature(&self, at_least: Feature) -> Feature {
         let needs_rules_14 =
             self.has_calls_or_grace() || self.pending.iter().any(|(_, it)| it.needs_rules_14());
@@ -60,7 +61,8 @@ impl Group {
         self.policy.as_ref().map_or(of_state, |policy| policy.feature(of_state))
     }
 
-    /// Whether the group's own record has anything that only rules V14 bring.
+    /// Whether the group itself has state to store that exists only from rules V14 on: a grace period,
+    /// or the state of its `Consume` calls.
     pub(crate) fn has_calls_or_grace(&self) -> bool {
         self.grace.is_some() || self.calls.as_ref().is_some_and(|calls| calls.is_stored())
     }
@@ -75,7 +77,8 @@ impl Group {
         self.order_field().is_some() || self.pending_max().is_some()
     }
 
-    /// A rejected entry that no dead-letter stream takes, if it keeps a key or a place from others.
+    /// A parked entry (rejected, with no dead-letter stream to take it) that can hold back other
+    /// entries, because it occupies an ORDERBY or PERKEY key or a place of MAXPENDING.
     pub(crate) fn obstacle(&self, rules: Rules, now_ms: u64) -> Option<EntryId> {
         let policy = self.policy.as_ref()?;
         let keeps_place = policy.pending_max.is_some() && !self.lines_up_retries(rules);
@@ -83,7 +86,7 @@ impl Group {
         self.deadlines(rules).filter(|_| keeps_place || keeps_key)?.parked(now_ms).next()
     }
 
-    /// Whether a policy can keep entries from workers that ask for them.
+    /// Whether the policy can withhold entries from readers: it has ORDERBY, FAIRBY, MAXPENDING or RATE.
     pub(crate) fn has_bounds(&self) -> bool {
         self.waits_for_pending() || self.rate().is_some()
     }
@@ -114,8 +117,9 @@ impl Group {
         max.saturating_sub(held).min(wanted)
     }
 
-    /// Takes one of the `free` places for a delivery of a pending entry, unless a worker holds the entry
-    /// already. Returns `false` if there is none.
+    /// Subtracts one from `free`, the free places of MAXPENDING, to deliver a pending entry again. An
+    /// entry that a worker already holds needs no place. Returns `false` if a place is needed and none
+    /// is free.
     pub(crate) fn take_place(
         &self,
         rules: Rules,

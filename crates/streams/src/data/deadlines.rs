@@ -12,7 +12,8 @@ use super::claim_order::{
 };
 use super::grace::Grace;
 
-/// Chooses tiers, by the fate and the position of any of their entries.
+/// A filter that selects whole tiers of the claim order, given the fate and the position of any one
+/// entry of the tier.
 pub(crate) trait Choice: Fn(Fate, ClaimPosition) -> bool + Copy {}
 
 impl<T: Fn(Fate, ClaimPosition) -> bool + Copy> Choice for T {}
@@ -40,7 +41,7 @@ pub(crate) struct Deadlines<'a> {
 }
 
 impl<'a> Deadlines<'a> {
-    /// The chosen entries that are due at `now_ms`, the longest overdue first.
+    /// The entries that `choice` selects and that are due at `now_ms`, the longest overdue first.
     pub(crate) fn due<C: Choice>(
         self,
         choice: C,
@@ -51,7 +52,7 @@ impl<'a> Deadlines<'a> {
         due.filter_map(move |position| Some((position.id, self.fate(position.count)?)))
     }
 
-    /// The time at which the first of the chosen entries falls due.
+    /// The earliest time at which an entry that `choice` selects falls due.
     pub(crate) fn next_ms(self, choice: impl Choice) -> Option<u64> {
         self.tiers(choice).map(|tier| self.due_ms(tier.first)).min()
     }
@@ -83,8 +84,8 @@ impl<'a> Deadlines<'a> {
         owned.filter_map(|tier| self.timeout_ms(tier.first)).min()
     }
 
-    /// The parked entries that no worker may still have at `now_ms`: they were rejected, and no
-    /// dead-letter stream takes them. None before rules V12.
+    /// The *parked* entries at `now_ms`: XNACK FATAL rejected them, the group has no dead-letter stream
+    /// for them, and no worker may still hold them. Empty before rules V12.
     pub(crate) fn parked(self, now_ms: u64) -> impl Iterator<Item = EntryId> + use<'a> {
         let tiers = self.order.tiers().filter(move |tier| self.fate(tier.first.count).is_none());
         let parked = move |tier: Tier<'a>| tier.take_while(move |it| self.is_parked(**it, now_ms));
@@ -105,7 +106,8 @@ impl<'a> Deadlines<'a> {
         Some(Due { in_ms: self.due_ms(position).saturating_sub(now_ms), fate })
     }
 
-    /// The chosen entries that a read with CLAIM takes or gives up at `now_ms`, in Redis's order.
+    /// The entries that `choice` selects and that a read with CLAIM takes or gives up at `now_ms`, in
+    /// Redis's order.
     pub(crate) fn claimable<C: Choice>(
         self,
         claiming: Claiming,
@@ -120,7 +122,7 @@ impl<'a> Deadlines<'a> {
             .filter_map(move |position| Some((position.id, fate(position)?)))
     }
 
-    /// The time from which [`Deadlines::claimable`] has an entry, as it looks at `now_ms`.
+    /// The time from which [`Deadlines::claimable`] returns an entry, judged by the state at `now_ms`.
     pub(crate) fn next_claim_ms(
         self,
         claiming: Claiming,

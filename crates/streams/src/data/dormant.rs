@@ -14,7 +14,8 @@ pub(crate) struct Bounds {
     pub(super) dormant: BTreeSet<(u64, Bytes)>,
 }
 
-/// Both numbers are values of [`Bounds::appends`].
+/// The state of a dormant group: one with MAXBACKLOG that appends skip until it is full or is changed.
+/// Both fields are values of [`Bounds::appends`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Dormant {
     /// Up to which append the group's own count goes.

@@ -25,10 +25,10 @@ use super::order::Order;
 use super::pending::{ConsumerNumber, Mark, Owner, Pending};
 use super::reasons::Reasons;
 
-/// Pending entries in a chunk, which a checkpoint writes as a whole.
+/// The most pending entries in one chunk. A checkpoint writes a chunk as a whole.
 pub(crate) const PENDING_CHUNK_ITEMS: usize = 128;
 
-/// Consumers in a chunk. Fewer than pending entries, since consumers have names of any length.
+/// The most consumers in one chunk. Lower than for pending entries, since names have any length.
 pub(crate) const CONSUMER_CHUNK_ITEMS: usize = 64;
 
 /// The number of a group in its stream. Never reused.
@@ -57,20 +57,24 @@ pub(crate) struct Group {
     pub(crate) pending: ChunkMap<EntryId, Pending, PENDING_CHUNK_ITEMS>,
     /// The pending entries in the order in which they are claimed, derived from `pending`.
     pub(crate) claim_order: ClaimOrder,
-    /// The pending entries that have a consumer and are still in the stream, derived from `pending`.
+    /// The number of pending entries that have a consumer and are still in the stream. Derived from
+    /// `pending`.
     pub(crate) owned_count: u64,
-    /// The pending entries with [`Mark::Removed`], derived from `pending`.
+    /// The number of pending entries with [`Mark::Removed`]. Derived from `pending`.
     pub(crate) removed_count: u64,
-    /// `None` is the same as no calls.
+    /// The state of the `Consume` calls that read from the group. `None` is the same as no calls.
     pub(crate) calls: Option<Box<Calls>>,
-    /// What the owners of pending entries were granted after the last outage.
+    /// The extra time that the owners of pending entries got after the last outage, before they time
+    /// out.
     pub(crate) grace: Option<Box<Grace>>,
     pub(crate) consumers: ChunkMap<ConsumerNumber, Consumer, CONSUMER_CHUNK_ITEMS>,
     pub(crate) names: BTreeMap<Bytes, ConsumerNumber>,
     pub(crate) consumer_next: u64,
-    /// [`Group::set_policy`] changes it, together with what is derived from it.
+    /// The group's delivery policy. Change it with [`Group::set_policy`], which also updates derived
+    /// state.
     pub(crate) policy: Option<Arc<Policy>>,
-    /// The keys of pending and blocked entries. `None` is the same as an empty order.
+    /// The ORDERBY or FAIRBY keys of the pending entries and of the blocked ones (read past, but not yet
+    /// delivered). `None` is the same as an empty order.
     pub(crate) order: Option<Box<Order>>,
     /// With RATE, the times of the last deliveries, the oldest first. `None` is the same as none.
     pub(crate) delivery_times: Option<Box<NumberQueue>>,
@@ -78,23 +82,23 @@ pub(crate) struct Group {
     /// lacks the latest appends, which [`Stream::ahead_count`](super::stream::Stream::ahead_count) adds.
     pub(crate) ahead_count: u64,
     pub(crate) dormant: Option<Dormant>,
-    /// `None` is the same as no reasons.
+    /// Why pending entries were last given back. `None` is the same as no reasons.
     pub(crate) reasons: Option<Box<Reasons>>,
     /// The time at which the group's pause ends, or has ended.
     pub(crate) paused_until_ms: Option<u64>,
-    /// Entries that were removed before the group had handled them: see [`super::losses`].
+    /// The number of entries that were removed before the group had handled them: see [`super::losses`].
     pub(crate) lost_count: u64,
     /// The stream and the id of the newest dead letter that the group has made under rules V13.
     pub(crate) last_dead_letter: Option<Box<(Bytes, EntryId)>>,
-    /// Deleted consumers that still have entries to give back. They have no name any more.
+    /// Deleted consumers whose pending entries have yet to be released. They are no longer in `names`.
     pub(crate) leaving: BTreeSet<ConsumerNumber>,
     /// Whether anything but pending entries and consumers changed since the last checkpoint.
     pub(crate) changed: bool,
-    /// Whether the stream's list of changed groups contains this one.
+    /// Whether this group is already in the stream's list of changed groups.
     pub(crate) listed: bool,
     /// Whether a checkpoint contains the group.
     pub(crate) stored: bool,
-    /// Since the group was loaded.
+    /// The counters of the group's activity since the group was loaded.
     pub(crate) activity: Activity,
 }
 
@@ -195,7 +199,8 @@ impl Group {
         }
     }
 
-    /// Completes a delivery with its token and its call. Returns its delivery count.
+    /// Records the token and the `Consume` call of a pending entry's current delivery. Returns the
+    /// entry's delivery count, or `None` if the entry is not pending.
     pub(crate) fn issue_token(
         &mut self,
         id: EntryId,
@@ -229,7 +234,8 @@ impl Group {
         }
     }
 
-    /// Releases an entry, behind those that were released before.
+    /// Leaves a pending entry without an owner. It is claimed after the entries that were released
+    /// earlier.
     pub(crate) fn release(&mut self, id: EntryId, deliveries: u64) {
         let turn = self.claim_order.last_turn().map_or(0, |last| last.saturating_add(1));
         let owner = Owner::Released { turn };
@@ -276,17 +282,20 @@ impl Group {
         self.deadlines(rules).filter(|_| self.keeps_marks(rules))
     }
 
-    /// The deadlines, if they govern claims and reads of the history, too.
+    /// The deadlines of the pending entries, if the group has a policy and the rules are V10 or later.
+    /// Under those rules the deadlines also govern claims and reads of a consumer's pending entries.
     pub(crate) fn strict_deadlines(&self, rules: Rules) -> Option<Deadlines<'_>> {
         self.deadlines(rules).filter(|_| rules >= Rules::V10)
     }
 
-    /// The deadlines that claims and reads of the history follow; `None` if they do as in Redis.
+    /// The deadlines that govern claims and reads of a consumer's pending entries; `None` if those
+    /// commands behave as in Redis.
     pub(crate) fn claim_deadlines(&self, rules: Rules) -> Option<Deadlines<'_>> {
         self.strict_deadlines(rules).filter(|_| !is_planted(Bug::ClaimIgnoresPolicy))
     }
 
-    /// What XAUTOCLAIM or a read of the history does with a pending entry; `None` is nothing.
+    /// What XAUTOCLAIM or a read of a consumer's pending entries does with this pending entry; `None` if
+    /// it leaves the entry alone.
     pub(crate) fn fate_on_claim(
         &self,
         rules: Rules,
@@ -301,7 +310,8 @@ impl Group {
         }
     }
 
-    /// Whether an entry that is given back with this delivery count is given up at once.
+    /// Whether the policy allows no further delivery of an entry that is released with this delivery
+    /// count, so that the group gives the entry up at once.
     pub(crate) fn is_exhausted(&self, rules: Rules, deliveries: u64) -> bool {
         let deadlines = self.strict_deadlines(rules);
         deadlines.and_then(|it| it.fate(DeliveryCount::of(deliveries))) == Some(Fate::GiveUp)
@@ -332,7 +342,8 @@ impl Group {
         self.claim_order.len() < self.pending.len()
     }
 
-    /// Returns all pending entries to the claim order: their ids may be used again.
+    /// Returns the pending entries that are marked as deleted to the claim order, because their ids may
+    /// be used again.
     pub(crate) fn unmark_deleted(&mut self) {
         let marked = self.pending.iter().filter(|(_, pending)| pending.entry_deleted);
         let marked: Vec<(EntryId, Pending)> = marked.map(|(id, pending)| (*id, *pending)).collect();
@@ -355,7 +366,8 @@ impl Group {
         items.iter().all(&mut name) && self.consumers.load(chunk, items)
     }
 
-    /// Derives what a checkpoint leaves out. Returns `false` if its parts contradict each other.
+    /// Rebuilds the group's derived state after it was loaded from a checkpoint. Returns `false` if the
+    /// loaded parts contradict each other.
     pub(crate) fn link(&mut self) -> bool {
         self.claim_order.set_lanes(self.lanes_count());
         self.link_pending() && self.link_order() && self.link_reasons()

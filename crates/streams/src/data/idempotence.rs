@@ -24,7 +24,7 @@ pub(crate) const IDEMPOTENCE_CHUNK_ITEMS: usize = 64;
 /// An entry that a producer added, with the producer's id for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Addition {
-    /// The shard clock at that time.
+    /// The shard clock when the entry was added.
     pub(crate) added_ms: u64,
     pub(crate) producer: Bytes,
     pub(crate) id: Bytes,
@@ -61,7 +61,7 @@ pub(crate) struct Idempotence {
     pub(crate) duplicates: u64,
     /// Ids that were forgotten early, to make room.
     pub(crate) dropped: u64,
-    /// By number, so the oldest comes first.
+    /// The remembered additions by their number, so the oldest comes first.
     pub(crate) additions: ChunkMap<u64, Addition, IDEMPOTENCE_CHUNK_ITEMS>,
     /// Derived from `additions`.
     producers: BTreeMap<Bytes, ProducerIds>,

@@ -71,7 +71,8 @@ pub(crate) struct ResidentPage {
 /// The index of one stream.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
-    /// The loose entries by base id, and their deletions.
+    /// The index entries that are in memory (loose), by their block's base id. Their deletions are kept
+    /// apart.
     pub(crate) loose: ChunkMap<EntryId, BlockMeta, CHUNK_ITEMS>,
     pub(crate) deletions: DeletionsByBlock,
     /// The summaries, by the base id of their first block.
@@ -159,7 +160,8 @@ impl Index {
         self.resident.remove(&page.summary.number).is_none_or(|resident| resident.stored)
     }
 
-    /// Folds a page, given the base id of its first entry.
+    /// Replaces the loose index entries of a page with the page's summary. `base` is the base id of the
+    /// page's first block.
     pub(crate) fn fold(&mut self, number: PageNumber, base: EntryId) {
         let entries = self.loose.from(base).map(|item| self.entry(item));
         let entries: Vec<_> = entries.take_while(|it| it.meta.number.page() == number).collect();

@@ -97,7 +97,8 @@ impl IndexPage {
         Bytes::from(to)
     }
 
-    /// Tells this content of the page from others: see [`PageKey`](crate::id::PageKey).
+    /// A hash that distinguishes this version of the page from others: see
+    /// [`PageKey`](crate::id::PageKey).
     pub fn hash(&self) -> u64 {
         self.folded.summary.hash
     }

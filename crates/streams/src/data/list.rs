@@ -14,8 +14,8 @@ use super::collection::{Collection, beginning_at, size};
 /// The first item of a list gets a number beside this one, which leaves room in both directions.
 const MIDDLE: u64 = 1 << 60;
 
-/// A checkpoint or backup with a lower number is damaged: no list gets that many pushes. Refusing it keeps
-/// later pushes from going below 0.
+/// The lowest valid number of a list item. A checkpoint or backup with a lower number is damaged: no
+/// list gets that many pushes. Refusing it keeps later pushes from going below 0.
 pub(crate) const NUMBER_MIN: u64 = MIDDLE / 2;
 
 /// An item of a list, with the name by which its collection knows it.
@@ -44,7 +44,7 @@ impl Collection {
         beginning_at(end, self.items(0..self.len()))
     }
 
-    /// A negative index counts from the right.
+    /// The item at this index of the list. A negative index counts from the right.
     pub(crate) fn item_at(&self, index: i64) -> Option<Item<'_>> {
         self.items(self.ranks_between(index, index)).next()
     }

@@ -6,7 +6,7 @@ use crate::api::collection::{CollectionRefusal, Listing, Shape, Shown, Value};
 use crate::api::limits::LISTING_BYTES_MAX;
 use crate::api::reply::Reply;
 
-/// The reply with these values. It takes no further one once they are too large.
+/// Builds a reply from these values. Stops and refuses as soon as they exceed `LISTING_BYTES_MAX`.
 pub(crate) fn listing<E>(
     shape: Shape,
     all: impl IntoIterator<Item = Value>,
@@ -29,7 +29,7 @@ pub(crate) fn one<E>(value: Value) -> Reply<E> {
 }
 
 impl Shown {
-    /// The values for an element.
+    /// The values that a reply shows for one element: its name, its content, or both.
     pub(crate) fn of(self, name: &Bytes, content: Value) -> impl Iterator<Item = Value> + use<> {
         let name = (self != Self::Contents).then(|| Value::Text(name.clone()));
         name.into_iter().chain((self != Self::Names).then_some(content))

@@ -26,7 +26,7 @@ use super::stream::Stream;
 /// Whether the groups with a policy count what a command removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Losses {
-    /// Counted, and pending entries get [`Mark::Removed`].
+    /// Removed entries are counted as lost, and pending ones also get [`Mark::Removed`].
     Marked,
     Counted,
     Ignored,
@@ -209,7 +209,8 @@ impl Stream {
         Ok(removed)
     }
 
-    /// The entries that a group has lost, with the trimmed ones that are still pending.
+    /// The number of entries that a group has lost. With a policy and from rules V10 on, this includes
+    /// trimmed entries that are still pending.
     pub(crate) fn lost_count(&self, group: &Group, rules: Rules) -> u64 {
         if group.strict_deadlines(rules).is_none() {
             return group.lost_count;

@@ -27,15 +27,17 @@ use super::pending::{CallDelivery, Mark};
 /// Takes the place of ACKWAIT in a group without one.
 const PATIENCE_MS: u64 = 30_000;
 
-/// What a reader may get at one moment, whatever the group's bounds allow.
+/// Which deliveries a reader may get at one moment. The group's bounds apply in addition. A *last
+/// delivery* is the last that MAXDELIVER allows; a *suspect* is an entry that has timed out before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Offer {
     pub entries_max: u64,
-    /// Whether it gets last deliveries of entries that were only ever given back.
+    /// Whether the reader gets last deliveries of entries that were released but never timed out.
     pub takes_last: bool,
-    /// Whether those may be beside other deliveries.
+    /// Whether the last delivery of an entry that is no suspect may be made together with other
+    /// deliveries.
     pub shares_last: bool,
-    /// Whether it gets the last delivery of a suspect, which is always alone.
+    /// Whether the reader gets the last delivery of a suspect, which is never made together with others.
     pub takes_suspect: bool,
 }
 
@@ -45,12 +47,12 @@ impl Offer {
     const NO_LAST: Self = Self { takes_last: false, takes_suspect: false, ..Self::ALL };
     const NOTHING: Self = Self { entries_max: 0, ..Self::NO_LAST };
 
-    /// The offer of a group that knows of no call.
+    /// The offer to a reader when the group tracks no `Consume` calls.
     pub(crate) fn without_calls(receiver: Receiver) -> Self {
         if receiver == Receiver::SharedReply { Self::NO_LAST } else { Self::ALL }
     }
 
-    /// Whether the reader may deal with a due entry.
+    /// Whether the reader may handle a due entry with this fate, by receiving it or by giving it up.
     pub(crate) fn takes(self, fate: Fate, is_suspect: bool) -> bool {
         match fate {
             Fate::DeliverLast if is_suspect => self.takes_suspect,
@@ -175,7 +177,8 @@ impl Group {
         }
     }
 
-    /// Notes that a delivery is about to be taken from its silent owner.
+    /// Marks the `Consume` call that holds this entry as stalled. Called before the entry is taken from
+    /// an owner that did not answer.
     pub(crate) fn note_time_out(&mut self, id: EntryId) {
         let delivery = self.pending.get(&id).and_then(|pending| pending.in_call(id));
         if let Some((CallDelivery { call, .. }, calls)) = delivery.zip(self.calls.as_mut())

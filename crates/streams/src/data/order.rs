@@ -42,13 +42,13 @@ impl Key {
     }
 }
 
-/// Which of the ready keys is served next.
+/// The rule that picks the key to serve next, among the keys that may have an entry delivered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Discipline {
     /// ORDERBY: the key with the oldest entry.
     #[default]
     OldestFirst,
-    /// FAIRBY: each in its turn.
+    /// FAIRBY: the keys take turns, and each may have up to `per_key` pending entries.
     InTurns { per_key: u64 },
 }
 
@@ -62,14 +62,15 @@ impl Discipline {
     }
 }
 
-/// Whether an entry of the order is on the group's pending list, which alone stores that.
+/// Whether an entry of the order is pending, or blocked: read past, but not yet delivered. The order
+/// doesn't store the stage, which follows from the group's pending list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
     Pending,
     Blocked,
 }
 
-/// A pending entry behind which others wait.
+/// A pending entry that holds back the blocked entries with the same key.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Blocking {
     pub(crate) pending: EntryId,
@@ -77,7 +78,7 @@ pub(crate) struct Blocking {
     pub(crate) blocked_count: u64,
 }
 
-/// The entries of a key that has blocked ones.
+/// The numbers of blocked and pending entries of one key that has blocked entries.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KeySize {
     pub(crate) first_blocked: EntryId,
@@ -85,10 +86,12 @@ pub(crate) struct KeySize {
     pub(crate) pending_count: u64,
 }
 
-/// The order by key of one group.
+/// The ORDERBY or FAIRBY state of one group: the key of each pending or blocked entry, and a queue for
+/// each key.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Order {
-    /// Leaves out pending entries without a key, which hold nothing back.
+    /// The key of each pending or blocked entry. Omits pending entries without a key: they hold nothing
+    /// back.
     pub(crate) keys: ChunkMap<EntryId, Key, KEY_CHUNK_ITEMS>,
     queues: BTreeMap<u64, KeyQueue>,
     ready: BTreeSet<EntryId>,
@@ -107,7 +110,8 @@ impl Order {
         Self { discipline, ..Self::default() }
     }
 
-    /// The entries that the group has read past without delivering them, the ready ones included.
+    /// The number of entries that the group has read past without delivering them, including those that
+    /// are now ready for delivery.
     pub(crate) fn blocked_count(&self) -> u64 {
         self.blocked_count
     }
@@ -176,7 +180,8 @@ impl Order {
         self.unknown.first().copied()
     }
 
-    /// Whether a further entry with this key has to wait.
+    /// Whether the key has pending or blocked entries, so that a further entry with this key has to
+    /// wait.
     pub(crate) fn is_taken(&self, key: Key) -> bool {
         matches!(key, Key::Hash(hash) if self.queues.contains_key(&hash))
     }
@@ -202,7 +207,8 @@ impl Order {
         })
     }
 
-    /// The first pending entry with the key of a blocked one, if that key is taken.
+    /// The first pending entry with the same key as the blocked entry `id`; `None` if that key has room
+    /// for another delivery.
     pub(crate) fn blocker_of(&self, id: EntryId) -> Option<EntryId> {
         let Key::Hash(hash) = self.keys.get(&id)? else { return None };
         match self.queues.get(hash)?.standing(self.discipline.per_key()) {

@@ -39,7 +39,8 @@ impl Group {
         self.discipline() != Discipline::OldestFirst
     }
 
-    /// The key for an entry's value in the field. With FAIRBY, entries without one take turns, too.
+    /// The key of an entry that has this value in the ORDERBY or FAIRBY field. With FAIRBY, a missing
+    /// value counts as an empty one, so that entries without the field take turns too.
     pub(crate) fn key_for(&self, value: Option<&[u8]>) -> Key {
         Key::of(value.or(self.is_fair().then_some(b"")))
     }
@@ -55,7 +56,8 @@ impl Group {
         }
     }
 
-    /// Whether reads go through the order: the group has a field, or entries that it left blocked.
+    /// Whether reads must use the group's `Order`: the group has ORDERBY or FAIRBY, or still has blocked
+    /// entries from an earlier policy.
     pub(crate) fn is_ordered(&self) -> bool {
         self.order_field().is_some() || self.blocked_count() > 0
     }
@@ -66,7 +68,7 @@ impl Group {
         self.order.get_or_insert_with(|| Box::new(Order::new(discipline)))
     }
 
-    /// The entries that the group has read past without delivering them.
+    /// The number of *blocked* entries: those that the group has read past without delivering them.
     pub(crate) fn blocked_count(&self) -> u64 {
         self.order.as_ref().map_or(0, |order| order.blocked_count())
     }
@@ -76,7 +78,8 @@ impl Group {
         self.blocked_count() < ORDER_BLOCKED_MAX
     }
 
-    /// Whether any key has yet to be read. Until then the group can't tell which keys are free.
+    /// Whether the key of any entry in the order has yet to be read from the stream. Until all are read,
+    /// the group can't tell which keys are free.
     pub(crate) fn has_unknown_keys(&self) -> bool {
         self.order.as_ref().is_some_and(|order| order.first_unknown().is_some())
     }

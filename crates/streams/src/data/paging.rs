@@ -18,7 +18,8 @@ impl Stream {
         self.tail.as_ref().map_or(BlockNumber(self.block_next), |tail| tail.number)
     }
 
-    /// Whether all sealed blocks lie before the open one and before any later one.
+    /// Whether all sealed blocks precede the open block, by ids and by numbers, and have lower numbers
+    /// than any block that is sealed later.
     pub(crate) fn ends_in_order(&self) -> bool {
         let last = self.index.sections_back_from(EntryId::MAX).next();
         let numbers = last.and_then(|last| last.numbers());
@@ -41,7 +42,7 @@ impl Stream {
             .filter(move |(page, _)| std::mem::replace(&mut previous, *page) != *page)
     }
 
-    /// Whether a checkpoint would fold a page, the next one or a later one.
+    /// Whether the index has a complete page that the next checkpoint, or a later one, would fold.
     pub(crate) fn has_page_to_fold(&self) -> bool {
         self.complete_pages().next().is_some()
     }
@@ -51,7 +52,8 @@ impl Stream {
         self.complete_pages().filter(|(page, _)| !self.index.unfolded.contains(page))
     }
 
-    /// Makes the entry of the block with this base id loose, so that it can be changed.
+    /// Loads the index page of the block with this base id into memory, if the page is folded, so that
+    /// the block's index entry can be changed.
     pub(crate) fn unfold_block(&mut self, blocks: &dyn Blocks, base: EntryId) -> Result<(), Fault> {
         let section = self.index.sections_back_from(base).next();
         let Some(Section::Page(folded)) = section else { return Ok(()) };

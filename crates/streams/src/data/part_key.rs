@@ -75,7 +75,7 @@ const GROUP_TURNS: u8 = 5;
 const GROUP_RATE: u8 = 6;
 const GROUP_REASONS: u8 = 7;
 
-/// A part, as its key names it.
+/// The decoded key of a checkpoint part. A part is one key and value that a checkpoint stores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PartKey {
     Stream(StreamNumber),

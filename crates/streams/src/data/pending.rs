@@ -24,18 +24,22 @@ pub(crate) enum Owner {
     },
 }
 
-/// What a group with a policy notes of a pending entry under rules V14. Checkpoints store the numbers.
+/// A flag that a group with a policy sets on a pending entry under rules V14. Checkpoints store the
+/// numeric values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mark {
-    /// An earlier delivery ended without a word from its owner, so the entry may be what kills workers.
+    /// An earlier delivery ended with no answer from its owner, so this entry may be what crashes
+    /// workers.
     TimedOut = 1,
     /// The stream no longer has the entry.
     Removed = 2,
-    /// This is a last delivery beside others of its call. It doesn't count if it times out.
+    /// This is the last delivery that MAXDELIVER allows, and its `Consume` call holds other entries too.
+    /// If the delivery times out, it doesn't count against MAXDELIVER.
     SharedLast = 4,
-    /// This delivery has timed out, but its call has settled another one since.
+    /// This delivery has timed out, but its `Consume` call has since settled or extended a delivery. The
+    /// timeout therefore no longer makes the call count as stalled.
     Excused = 8,
-    /// This retry has let a new entry go first.
+    /// The entry's retry has already let a new entry be delivered first, which it does only once.
     Yielded = 16,
 }
 
@@ -44,7 +48,7 @@ pub(crate) enum Mark {
 pub(crate) struct Marks(u8);
 
 impl Marks {
-    /// `None` if a bit stands for no mark.
+    /// Decodes a set of marks; `None` if a bit is set that stands for no mark.
     pub(crate) fn from_bits(bits: u8) -> Option<Self> {
         (bits < 2 * Mark::Yielded as u8).then_some(Self(bits))
     }
@@ -78,9 +82,9 @@ pub(crate) struct Pending {
     /// Whether a read with CLAIM found that the stream no longer has the entry. It stays pending,
     /// but leaves the claim order.
     pub(crate) entry_deleted: bool,
-    /// The number in the valid token, if the last delivery had one.
+    /// The number in the token of the last delivery, if that delivery had one. Only that token is valid.
     pub(crate) token: Option<NonZeroU64>,
-    /// The call that holds the entry.
+    /// The `Consume` call that holds the entry, if any.
     pub(crate) call: Option<CallId>,
     pub(crate) marks: Marks,
     pub(crate) turn: Turn,
@@ -116,7 +120,8 @@ impl Pending {
         Self { marks: Marks(self.marks.0 | mark as u8), ..self }
     }
 
-    /// Whether it has anything that only rules V14 bring.
+    /// Whether the entry has state that exists only from rules V14 on: a call, a mark, a turn or a
+    /// promise.
     pub(crate) fn needs_rules_14(&self) -> bool {
         self.call.is_some()
             || self.marks != Marks::default()
@@ -124,7 +129,7 @@ impl Pending {
             || self.promise != Promise::NONE
     }
 
-    /// The same delivery, after its owner has asked for more time.
+    /// This pending entry after its owner has asked for more time: its delivery time becomes `now_ms`.
     pub(crate) fn extended(self, now_ms: u64) -> Self {
         let marks = Marks(self.marks.0 & !(Mark::Excused as u8));
         Self { delivered_ms: now_ms, marks, turn: Turn::None, ..self }
@@ -134,12 +139,13 @@ impl Pending {
         matches!(self.owner, Owner::Consumer(_))
     }
 
-    /// Whether the entry, if it is delivered again now, has ever been taken from a silent owner.
+    /// Whether a delivery now would be that of a *suspect*: an entry that was taken from an owner that
+    /// did not answer, either earlier or by this delivery.
     pub(crate) fn is_suspect(&self) -> bool {
         self.is_owned() || self.has(Mark::TimedOut)
     }
 
-    /// The deliveries that count against MAXDELIVER if the owner stays silent.
+    /// The number of deliveries that count against MAXDELIVER if the current delivery times out.
     pub(crate) fn counted_deliveries(&self) -> u64 {
         self.deliveries.saturating_sub(self.has(Mark::SharedLast).into())
     }
@@ -182,7 +188,7 @@ impl Pending {
         }
     }
 
-    /// The position in the claim order, unless the entry has left that.
+    /// The entry's position in the claim order; `None` if it has left that order because it was deleted.
     pub(crate) fn claim_position(&self, id: EntryId) -> Option<ClaimPosition> {
         (!self.entry_deleted).then(|| self.position(id))
     }

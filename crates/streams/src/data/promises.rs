@@ -16,7 +16,8 @@ impl Group {
         self.ack_wait_ms().is_some() && self.pending.len() > 0 && !is_planted(Bug::NoGrace)
     }
 
-    /// Gives the owners as long as the outage has lasted, and at most one ACKWAIT.
+    /// Postpones the timeouts of deliveries past the end of an outage, by as long as the outage lasted
+    /// and by at most one ACKWAIT.
     pub(crate) fn grant_grace(&mut self, outage: Outage) {
         let length_ms = outage.length_ms().min(self.ack_wait_ms().unwrap_or(0));
         let grace = self.grace.get_or_insert_default();
@@ -30,8 +31,8 @@ impl Group {
         self.changed = true;
     }
 
-    /// Lets the present owners keep their time, before ACKWAIT changes to this value. Returns how many
-    /// entries it has looked at.
+    /// Lets current deliveries keep the timeout that their owners were given. Called before ACKWAIT
+    /// changes to `new_wait_ms`. Returns the number of pending entries that were examined.
     pub(crate) fn keep_promises(&mut self, new_wait_ms: Option<u64>) -> usize {
         let wait_ms = self.ack_wait_ms();
         let is_extended = wait_ms.is_some() && new_wait_ms > wait_ms;

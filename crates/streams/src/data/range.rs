@@ -27,7 +27,8 @@ pub(crate) struct RangeRead {
 /// What a read of a range has found.
 pub(crate) struct Collected<T> {
     pub(crate) found: Vec<T>,
-    /// The last id, if a limit or the count has ended the read. More may lie behind it.
+    /// The last id found, if a limit or the count ended the read. The range may have more entries after
+    /// it.
     pub(crate) stopped_at: Option<EntryId>,
 }
 
@@ -53,7 +54,7 @@ impl RangeRead {
         Self { start, end, reverse, entries_max, bytes_max: READ_BYTES_MAX }
     }
 
-    /// The next entries of a long range.
+    /// The read of the next entries of a range that did not fit in one reply.
     pub(crate) fn of_rest(rest: &RangeRest) -> Self {
         Self {
             bytes_max: RANGE_REST_BYTES,

@@ -27,8 +27,7 @@ impl<T: Ord> Ranked<T> {
         self.chunks.last()?.last()
     }
 
-    /// The number of items that are before some place. `is_before` must hold for exactly the first
-    /// few items.
+    /// The number of leading items for which `is_before` holds. It must hold for no item after those.
     pub(crate) fn rank(&self, is_before: impl Fn(&T) -> bool) -> usize {
         let (chunk, offset) = self.place(is_before);
         self.chunks[..chunk].iter().map(Vec::len).sum::<usize>() + offset

@@ -8,7 +8,8 @@ use super::group::Group;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Allowance {
     pub(crate) count: u64,
-    /// When the count grows, if it is less than was wanted and a delivery is in the window.
+    /// The time at which RATE allows one more delivery. `None` if `count` is all that was wanted, or if
+    /// no delivery is in the window.
     pub(crate) grows_ms: Option<u64>,
 }
 
@@ -17,7 +18,8 @@ impl Group {
         self.policy.as_ref()?.rate()
     }
 
-    /// How many of the wanted deliveries the group may make. The cost is at most proportional to them.
+    /// How many of `wanted` deliveries RATE allows at `now_ms`. The cost is at most proportional to
+    /// `wanted`.
     pub(crate) fn allowance(&self, now_ms: u64, wanted: u64) -> Allowance {
         let Some(rate) = self.rate() else { return Allowance { count: wanted, grows_ms: None } };
         let mut count = rate.deliveries.saturating_sub(self.delivery_times_count()).min(wanted);

@@ -14,11 +14,11 @@ const CHUNK_ITEMS: usize = 16;
 /// The memory that a reason takes beside its text.
 const OVERHEAD_BYTES: usize = 64;
 
-/// The reasons of one group. Each belongs to a pending entry.
+/// Why the pending entries of one group were last given back: at most one text for each pending entry.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reasons {
     pub(crate) texts: ChunkMap<EntryId, Bytes, CHUNK_ITEMS>,
-    /// Derived from `texts`.
+    /// The memory charged for all reasons. Derived from `texts`.
     pub(crate) bytes: usize,
 }
 
@@ -37,8 +37,8 @@ impl Group {
         self.reasons.as_ref().map_or(0, |reasons| reasons.texts.len() as u64)
     }
 
-    /// Replaces the reason of a pending entry, unless the new one is empty. The reasons of the oldest
-    /// entries make room for it.
+    /// Replaces the reason of a pending entry, unless the new reason is empty. If the group's reasons
+    /// then exceed their size limit, those of the oldest entries are dropped.
     pub(crate) fn set_reason(&mut self, id: EntryId, reason: &Bytes) {
         if reason.is_empty() {
             return;

@@ -38,7 +38,7 @@ pub(crate) fn deleted(of: EntryId) -> u64 {
     array(2) + id(of) + NULL_ARRAY
 }
 
-/// The size of the two numbers that describe an entry's previous delivery.
+/// The size of the idle time and the delivery count that describe an entry's previous delivery.
 pub(crate) fn previous(idle_ms: u64, deliveries: u64) -> u64 {
     array(idle_ms) + array(deliveries)
 }

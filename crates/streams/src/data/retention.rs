@@ -23,7 +23,8 @@ pub(crate) const BLOCKS_MAX: usize = 1000;
 /// and need not fetch it.
 const PAGES_MAX: usize = 4;
 
-/// Limits what one step of retention removes, whichever pages are folded.
+/// Limits how much one step of retention removes. The result doesn't depend on which index pages are
+/// folded, which differs between replicas.
 pub(crate) struct StepLimit {
     counts_pages: bool,
     /// The blocks or the pages that may follow.
@@ -38,7 +39,7 @@ impl StepLimit {
         Self { counts_pages, left: if counts_pages { PAGES_MAX } else { BLOCKS_MAX }, page: None }
     }
 
-    /// Whether the next section belongs to the step.
+    /// Whether this step may still remove the next section; if so, counts the section against the limit.
     pub(crate) fn admit(&mut self, section: &Section) -> bool {
         let page = section.page_number().filter(|_| self.counts_pages);
         if page.is_some() && page == self.page {
@@ -56,13 +57,14 @@ impl StepLimit {
 const AGE_MS_MAX: u64 = 20 * 365 * 86_400_000;
 const AHEAD_MS_MAX: u64 = 86_400_000;
 
-/// The first parts of the ids that are times in milliseconds.
+/// The range in which the `ms` part of an id counts as a time in milliseconds: from 20 years before
+/// `now_ms` to one day after it.
 pub(crate) fn times_around(now_ms: u64) -> RangeInclusive<u64> {
     now_ms.saturating_sub(AGE_MS_MAX)..=now_ms.saturating_add(AHEAD_MS_MAX)
 }
 
-/// How long the oldest entry outlives KEEP-MS before it goes with all others whose age is up. A busy
-/// stream would otherwise cost a log entry for each of its entries.
+/// How long the oldest entry stays beyond KEEP-MS before it is removed, together with all other entries
+/// that are too old. Without this delay, a busy stream would cost a log entry for each of its entries.
 pub(crate) const AGE_SLACK_MS: u64 = 500;
 
 /// The shard clock from which the leader removes an entry whose id has the time `id_ms`.
@@ -76,7 +78,8 @@ impl Retention {
         Self { age_ms: None, ..self }
     }
 
-    /// Whether KEEP-LEN or KEEP-BYTES lets a block go behind which so much is left.
+    /// Whether KEEP-LEN or KEEP-BYTES allows removing a block if `length` entries and `bytes` bytes then
+    /// remain in the stream.
     pub(crate) fn allows_leaving(self, length: u64, bytes: u64) -> bool {
         self.entries.is_some_and(|entries| length >= entries)
             || self.bytes.is_some_and(|limit| bytes >= limit)
@@ -128,7 +131,8 @@ impl Stream {
         Ok(cut)
     }
 
-    /// The ids that are times, are older than KEEP-MS at `now_ms`, and that no group protects.
+    /// The range of ids that KEEP-MS removes at `now_ms`: those that are plausible times, are older than
+    /// KEEP-MS, and that no group with PROTECT still needs.
     pub(crate) fn aged_out(
         &self,
         limits: Retention,

@@ -18,7 +18,7 @@ use super::pending::{Mark, Pending};
 const YIELDS_AFTER: u64 = 2;
 
 impl Group {
-    /// Whether retries go through the line of keys.
+    /// Whether a due retry must wait for its key's turn, as it does with FAIRBY from rules V14 on.
     pub(crate) fn lines_up_retries(&self, rules: Rules) -> bool {
         rules >= Rules::V14 && self.is_fair() && !is_planted(Bug::RetrySkipsLine)
     }
@@ -29,15 +29,16 @@ impl Group {
         self.lines_up_retries(Rules::V14) && position.turn != Turn::Granted
     }
 
-    /// Whether a due entry can only be delivered in its key's turn. One without a key has left the
-    /// stream, or is ahead of the group.
+    /// Whether a due entry can only be delivered in its key's turn. An entry without a key needs no
+    /// turn: it has left the stream, or lies after the group's position.
     pub(crate) fn needs_turn(&self, rules: Rules, id: EntryId) -> bool {
         self.lines_up_retries(rules)
             && self.key_in_order(id).is_some()
             && self.pending.get(&id).is_some_and(|pending| pending.turn != Turn::Granted)
     }
 
-    /// Puts a due entry into the queue of its key, if that is known.
+    /// Puts a due entry into the queue of its key to wait for a turn. Does nothing if the key is not
+    /// known.
     pub(crate) fn line_up(&mut self, id: EntryId) {
         if let Some(Key::Hash(_)) = self.key_in_order(id) {
             self.set_turn(id, Turn::Awaited);
@@ -50,7 +51,8 @@ impl Group {
         }
     }
 
-    /// Whether a due entry lets a new one go first. It does so once for each retry.
+    /// Whether a due retry lets a new entry be delivered first. If so, marks the entry, so that it
+    /// yields only once for each retry.
     pub(crate) fn yield_once(&mut self, rules: Rules, id: EntryId) -> bool {
         let deadlines = self.marked_deadlines(rules);
         let yields = self.pending.get(&id).zip(deadlines).is_some_and(|(pending, deadlines)| {

@@ -10,7 +10,7 @@ use super::deletions::Deletions;
 use super::index_entry::IndexEntry;
 use super::index_page::Folded;
 
-/// A sealed block or the open one, as its stream describes it.
+/// The metadata of one block, sealed or open: what its stream knows without reading the block.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Span {
     /// The number of a sealed block; `None` is the open one.

@@ -37,7 +37,7 @@ use super::section::Span;
 use super::tail::Tail;
 use super::timetable::Timetable;
 
-/// A sealed block that stays in memory until the store has it.
+/// A sealed block that is kept in memory until it can be fetched from the store.
 #[derive(Clone, Debug)]
 pub(crate) struct Resident {
     pub(crate) block: Arc<Block>,
@@ -45,10 +45,10 @@ pub(crate) struct Resident {
     pub(crate) stored: bool,
 }
 
-/// What changed since the last checkpoint, apart from the chunked maps.
+/// What changed in a stream since the last checkpoint. Each `ChunkMap` tracks its own changes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Changed {
-    /// Whether the state's list of changed streams contains this one.
+    /// Whether this stream is already in the state's list of changed streams.
     pub(crate) listed: bool,
     pub(crate) meta: bool,
     pub(crate) tail: bool,
@@ -60,20 +60,24 @@ pub(crate) struct Changed {
     pub(crate) removed: Vec<Bytes>,
     /// See [`Stream::take_freed_bytes`].
     pub(crate) freed_bytes: u64,
-    /// The entries of the index that became loose, until the shard has charged their memory.
+    /// The number of index entries that unfolding pages has brought into memory, and whose memory the
+    /// shard has not charged yet.
     pub(crate) unfolded_blocks: usize,
     /// The prefixes of keys whose parts are all obsolete.
     pub(crate) dropped_prefixes: Vec<Bytes>,
-    /// Whether a checkpoint contains the stream, and an open block of it.
+    /// Whether a checkpoint contains the stream. `tail_stored` says whether one contains its open block.
     pub(crate) stored: bool,
     pub(crate) tail_stored: bool,
-    /// Whether the expiry changed, and whether a checkpoint contains one.
+    /// Whether the expiry time changed. `expiry_stored` says whether a checkpoint contains an expiry
+    /// time.
     pub(crate) expiry: bool,
     pub(crate) expiry_stored: bool,
-    /// Whether the number for WATCH changed, and whether a checkpoint contains one.
+    /// Whether `Stream::watched` changed. `watch_stored` says whether a checkpoint contains a value of
+    /// it.
     pub(crate) watch: bool,
     pub(crate) watch_stored: bool,
-    /// Whether [`Stream::touched_ms`] changed, and whether a checkpoint contains one.
+    /// Whether [`Stream::touched_ms`] changed. `touched_stored` says whether a checkpoint contains a
+    /// value of it.
     pub(crate) touched: bool,
     pub(crate) touched_stored: bool,
 }
@@ -96,7 +100,7 @@ pub(crate) struct Stream {
     pub(crate) block_next: u64,
     pub(crate) groups: BTreeMap<Bytes, Group>,
     pub(crate) group_next: u64,
-    /// `None` only if no group has MAXBACKLOG.
+    /// Tracks the groups that have MAXBACKLOG. `None` only if no group has it.
     pub(crate) bounds: Option<Box<Bounds>>,
     /// The last millisecond at which the stream exists.
     pub(crate) expires_ms: Option<u64>,
@@ -104,12 +108,14 @@ pub(crate) struct Stream {
     pub(crate) watched: Option<u64>,
     pub(crate) idempotence: Idempotence,
     pub(crate) retention: Retention,
-    /// The shard clock when the stream, under a prefix with IDLE-MS, last got an entry, a last id or
-    /// its key. `None` if the last id tells that time, as it mostly does.
+    /// For a stream under a key prefix with IDLE-MS: the shard clock when the stream last got an entry,
+    /// a new last id or its key. `None` if the time in `last_id` already gives that time, as it mostly
+    /// does.
     pub(crate) touched_ms: Option<u64>,
     /// The scheduled entries; `None` until the first is scheduled.
     pub(crate) timetable: Option<Box<Timetable>>,
-    /// `None` if the key is a stream: see [`super::key_value`].
+    /// The string or collection that the key holds; `None` if the key is a stream. See
+    /// [`super::key_value`].
     pub(crate) value: Option<KeyValue>,
     pub(crate) changed: Changed,
 }
@@ -135,7 +141,7 @@ impl Stream {
         self.timetable.as_ref().is_some_and(|timetable| timetable.entries.len() > 0)
     }
 
-    /// The timetable, which begins empty.
+    /// The stream's scheduled entries. Creates an empty timetable if the stream has none.
     pub(crate) fn timetable_mut(&mut self) -> &mut Timetable {
         self.timetable.get_or_insert_with(|| Box::new(Timetable::new(self.number)))
     }
@@ -365,7 +371,7 @@ impl Stream {
         Ok(())
     }
 
-    /// The group with this name. It counts as changed.
+    /// The group with this name, for changing it. The group is added to the list of changed groups.
     pub(crate) fn group_mut(&mut self, name: &[u8]) -> Option<&mut Group> {
         let (name, group) = self.groups.range_mut::<[u8], _>((bound(name), bound(name))).next()?;
         self.changed.list_group(name, group);
@@ -417,7 +423,8 @@ impl Stream {
         true
     }
 
-    /// Notes that XSETID moved an id back, so that deleted ids may be used again or be unknown.
+    /// Records that XSETID moved `last_id` or `max_deleted_id` back, so that deleted ids may be used
+    /// again or be unknown. Pending entries that were marked as deleted return to the claim order.
     pub(crate) fn rewind(&mut self) {
         self.rewound = true;
         let marked = self.groups.iter().filter(|(_, group)| group.has_marked_deleted());

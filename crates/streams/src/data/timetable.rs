@@ -35,7 +35,7 @@ pub(crate) struct Timetable {
     pub(crate) parts: Parts,
     pub(crate) entries: PagedMap,
     pub(crate) names: PagedMap,
-    /// No entry has had a greater `seq` in its position.
+    /// An upper bound of the `seq` in the position of every entry that was ever scheduled.
     pub(crate) sequence_max: u64,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct Timetable {
 #[derive(Debug, Default)]
 pub(crate) struct Listing {
     pub(crate) records: Vec<Record>,
-    /// Whether the range that was asked for has further ones.
+    /// Whether the requested range has more entries after `records`.
     pub(crate) has_more: bool,
 }
 
@@ -75,7 +75,7 @@ impl Timetable {
         Some(position_of(&first.first)?.ms)
     }
 
-    /// The entry with a name, given or made.
+    /// The scheduled entry with this name, whether a client gave the name or the shard generated it.
     pub(crate) fn find(&self, blocks: &dyn Blocks, name: &[u8]) -> Result<Option<Record>, Fault> {
         if let Some(key) = self.names.get(&self.parts, blocks, name)? {
             let position = position_of(&key).ok_or_else(|| damaged("position of a name"))?;

@@ -74,8 +74,8 @@ impl State {
         Ok(applied)
     }
 
-    /// What the copies, scripts and savepoint of the last command have cost, in bytes; a transaction
-    /// is one command. No checkpoint has this number, so it must not count for a later command.
+    /// Takes the cost in bytes of the last command's copies, scripts and savepoint; a transaction is
+    /// one command. Checkpoints don't save this number, so it must not count for a later command.
     pub fn take_cost_bytes(&mut self) -> u64 {
         let saved_bytes = std::mem::take(&mut self.saved_items) * SAVED_ITEM_BYTES;
         let cost_bytes = self.copied_bytes + saved_bytes + std::mem::take(&mut self.script_bytes);
@@ -129,10 +129,10 @@ impl State {
         }
     }
 
-    /// The shard clock from which a group read with CLAIM has a pending entry to claim in any of
-    /// its streams, as it looks at `now_ms`; `None` if no entry is pending. If the stream no longer has that entry, the read
-    /// finds out, and the next call returns the time of another one. 0 if a stream is evicted: only
-    /// a read can tell then.
+    /// The shard clock from which a group read with CLAIM has a pending entry to claim in any of its
+    /// streams, judged at `now_ms`; `None` if no entry is pending. If the stream no longer has that
+    /// entry, the read finds out, and the next call returns the time of another entry. Returns 0 if a
+    /// stream is evicted, because only a read can tell then.
     pub fn claimable_ms(&self, read: &ReadGroup, now_ms: u64) -> Option<u64> {
         if self.names_evicted(read) {
             return Some(0);

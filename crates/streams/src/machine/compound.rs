@@ -1,5 +1,5 @@
-//! What transactions and scripts share: they apply steps, and under rules V13 they end at the first
-//! limit that one meets.
+//! The code shared by transactions and scripts: both apply a series of steps, and under rules V13 both
+//! end as soon as a step hits a limit.
 //!
 //! | the limit is met | result |
 //! |---|---|

@@ -1,5 +1,6 @@
-//! Tells in advance, roughly, whether steps may meet a limit. That decides on a savepoint, so it uses only
-//! what all replicas agree on, and reads no block.
+//! Estimates in advance whether the steps of a transaction or script may hit a limit. The estimate
+//! decides whether a savepoint is set, so it uses only data that all replicas agree on, and reads no
+//! block.
 
 use base::EntryId;
 use bytes::Bytes;

@@ -28,7 +28,7 @@ use super::scheduled::listed_parts;
 const PAGE_BYTES: u64 = 12 << 10;
 const STREAM_BYTES: u64 = 16 << 10;
 
-/// Something that the state fetches through [`Blocks`].
+/// A stored part that the state fetches through [`Blocks`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Need {
     Block(BlockKey),
@@ -37,8 +37,9 @@ pub enum Need {
     Stream(StreamNumber),
 }
 
-/// What will be needed, each with about its size. The blocks of a page are named only if `blocks`
-/// has the page, so a forecast grows once its pages are fetched.
+/// A list of the stored parts that will be needed, each with its approximate size. The blocks of an
+/// index page are listed only if `blocks` has the page, so a forecast grows once its pages are
+/// fetched.
 pub struct Forecast<'a> {
     pub(super) blocks: &'a dyn Blocks,
     pub needs: Vec<(Need, u64)>,
@@ -49,10 +50,10 @@ pub struct Forecast<'a> {
 /// The stretch of a stream that a forecast for a moving reader covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stretch {
-    /// The first id of its second half.
+    /// The first id in the second half of the stretch.
     pub middle: EntryId,
     pub last: EntryId,
-    /// Whether it ends early, at entries that the store doesn't have yet.
+    /// Whether the stretch ends early, at entries that the store doesn't have yet.
     pub is_short: bool,
 }
 
@@ -69,7 +70,8 @@ impl<'a> Forecast<'a> {
         Self { blocks, needs: Vec::new(), bytes: 0 }
     }
 
-    /// Adds what a query needs. Of an evicted stream that is only the stream itself.
+    /// Adds the stored parts that a query needs. For an evicted stream it adds only the stream itself,
+    /// not its blocks.
     pub fn add_query(&mut self, state: &State, query: &Query) {
         if state.answers_from_stubs(query) {
             return;
@@ -113,8 +115,8 @@ impl<'a> Forecast<'a> {
         }
     }
 
-    /// Adds the blocks from an id on, until they have `bytes`, and their pages. `None` if the stream
-    /// is not in memory.
+    /// Adds a stream's blocks from the id `from` on, until their total size reaches `bytes`, and their
+    /// index pages. Returns the stretch that they cover; `None` if the stream is not in memory.
     pub fn add_blocks_from(
         &mut self,
         state: &State,
@@ -360,7 +362,7 @@ impl State {
         })
     }
 
-    /// The keys of the evicted streams that have groups, and blocks of `bytes_min` at least.
+    /// The keys of the evicted streams that have groups, and whose blocks total at least `bytes_min`.
     pub fn evicted_with_groups(&self, bytes_min: u64) -> impl Iterator<Item = Bytes> {
         let is_wanted = move |listed: &Listed<'_>| {
             let Listed::Evicted(stub) = listed else { return false };

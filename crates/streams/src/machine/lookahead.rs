@@ -37,7 +37,7 @@ pub struct Unapplied {
 }
 
 impl Unapplied {
-    /// Adds what other commands do.
+    /// Adds the counts of `other` to these counts.
     pub fn add(&mut self, other: &Self) {
         for (stream, count) in &other.added {
             *self.added.entry(*stream).or_default() += count;
@@ -49,7 +49,7 @@ impl Unapplied {
 }
 
 impl Command {
-    /// Whether [`Forecast::add_command`] may add anything. It needs no state.
+    /// Whether [`Forecast::add_command`] may add anything for this command. The check needs no state.
     pub fn may_read_blocks(&self) -> bool {
         match self {
             Self::Add(add) | Self::AddIfLast { add, .. } => add.trim.is_some(),
@@ -79,7 +79,8 @@ impl Command {
         }
     }
 
-    /// The keys of the scripts that the command runs. No forecast can tell what those read.
+    /// The keys of the scripts that the command runs. No forecast can tell which blocks a script
+    /// reads.
     pub fn script_keys(&self) -> Vec<&Bytes> {
         fn keys_of(step: &Step) -> Vec<&Bytes> {
             match step {
@@ -96,7 +97,8 @@ impl Command {
 }
 
 impl State {
-    /// Loads the evicted streams of a command, of which a forecast could tell nothing.
+    /// Loads the evicted streams that a command names, because a forecast can't tell which blocks of
+    /// an evicted stream the command will read.
     pub fn load_for_command(
         &mut self,
         blocks: &dyn Blocks,
@@ -109,13 +111,13 @@ impl State {
     }
 }
 
-/// The commands of one log entry, in their order.
+/// The context for forecasting the commands of one log entry, one after the other in their order.
 pub struct Lookahead<'a> {
     pub state: &'a State,
     pub stamp: Stamp,
-    /// What the commands of earlier log entries do.
+    /// The appends and group reads of earlier log entries that are not yet applied.
     pub earlier: &'a Unapplied,
-    /// What the commands of this log entry do, so far.
+    /// The appends and group reads of the commands of this log entry that were forecast so far.
     pub own: &'a mut Unapplied,
     /// Whether a stream is known to have lost blocks. The forecast for such a stream also names what
     /// is seldom needed.
@@ -123,7 +125,8 @@ pub struct Lookahead<'a> {
 }
 
 impl Forecast<'_> {
-    /// Adds what a command needs of the streams in memory. Nothing is known of a script.
+    /// Adds the stored parts that a command will read from streams that are in memory. Adds nothing
+    /// for a script, whose reads are unknown.
     pub fn add_command(&mut self, ahead: &mut Lookahead<'_>, command: &Command) {
         if let Command::Transaction(transaction) = command {
             return transaction.steps.iter().for_each(|step| match step {

@@ -1,4 +1,5 @@
-//! Tells the groups of a shard that it was out of service, so that no delivery times out for that.
+//! Tells a shard's consumer groups that the shard was out of service, so that no delivery times out
+//! because of the outage.
 
 use bytes::Bytes;
 
@@ -8,8 +9,9 @@ use crate::shard::dirty;
 use crate::shard::state::State;
 
 impl State {
-    /// The part of an outage that the shard doesn't know of. It was in service at the time of its clock.
-    /// `None`, too, if no group has a policy.
+    /// The part of an outage that lies after the shard clock, at whose time the shard was still in
+    /// service. `None` if that part is shorter than `Outage::MS_MIN`, or if no stream has a retention
+    /// or a group with a policy.
     pub fn unknown_part(&self, outage: Outage) -> Option<Outage> {
         let outage = Outage { from_ms: outage.from_ms.max(self.clock.now_ms), ..outage };
         (outage.length_ms() >= Outage::MS_MIN && self.has_upkeep()).then_some(outage)

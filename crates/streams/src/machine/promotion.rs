@@ -1,5 +1,5 @@
-//! What a promotion reads from a shard's state, and changes in it. No log entry does this: the result is
-//! the first checkpoint of a new cluster, whose other replicas copy it.
+//! Reads and adjusts a shard's state for its promotion into a new cluster. No log entry makes these
+//! changes: the result is the first checkpoint of the new cluster, whose other replicas copy it.
 
 use std::ops::RangeInclusive;
 
@@ -15,34 +15,37 @@ use crate::shard::state::State;
 /// More tokens than the old cluster can have handed out since: a million a second for twelve days.
 const NUMBERS_SKIPPED: u64 = 1 << 40;
 
-/// What a shard knows of its cluster. The meta group's replica beside it may know less, or more.
+/// The cluster's configuration as one shard has recorded it. The meta group's replica on the same node
+/// may be behind or ahead of this.
 #[derive(Clone, Debug)]
 pub struct Standing {
-    /// `None` if it has never taken part in a split.
+    /// The slots that the shard owns; `None` if it has never taken part in a split.
     pub owned: Option<RangeInclusive<SlotId>>,
-    /// The slots that depart in a split that is under way, and how far that is.
+    /// The slots that depart in a split that is under way, and the progress of that split.
     pub departing: Option<(RangeInclusive<SlotId>, SplitProgress)>,
     pub split_number: u64,
     pub settings_revision: u64,
     pub defaults: Defaults,
     pub rules: Rules,
-    /// The highest id of a node that has sent it commands.
+    /// The highest id among the nodes that have sent commands to the shard.
     pub node_max: Option<NodeId>,
 }
 
-/// What becomes of a shard's slots.
+/// What a promotion does with a shard's slots, and with its split if one is under way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PromotedSlots {
-    /// It keeps those that it owns. A split is cancelled before its cut, and ended after it.
+    /// The shard keeps the slots that it owns. A split is cancelled if it has not reached its cut, and
+    /// ended if it has.
     Keep,
-    /// Its split is cut and ended, because the new shard is there already.
+    /// The shard's split is cut and ended, because the new shard exists already.
     Cut,
-    /// Its split stays at the cut, under this number. The new cluster makes the new shard.
+    /// The shard's split stays at the cut, and gets `number` as its number. The new cluster creates
+    /// the new shard.
     SplitGoesOn { number: u64 },
 }
 
 impl State {
-    /// What the shard knows of its cluster.
+    /// The cluster's configuration as this shard has recorded it.
     pub fn standing(&self) -> Standing {
         let prefixes = self.defaults.by_prefix.iter().map(|(prefix, covering)| PrefixDefaults {
             prefix: prefix.clone(),
@@ -60,7 +63,8 @@ impl State {
         }
     }
 
-    /// Fits the shard into the new cluster's map, and makes the old cluster's later tokens worthless.
+    /// Fits the shard into the new cluster's map. Also skips a range of token numbers, so that tokens
+    /// which the old cluster issued after this state match none of the new cluster's.
     ///
     /// # Errors
     /// A block can't be read.

@@ -1,5 +1,5 @@
-//! Whether a blocked read is worth repeating, and for how many readers. The blocked reads
-//! themselves are elsewhere.
+//! Tells whether a blocked read is worth repeating, and how many blocked readers could get entries.
+//! The blocked reads themselves are not part of the state.
 
 use base::EntryId;
 
@@ -20,23 +20,24 @@ use crate::shard::state::State;
 pub enum Undelivered {
     /// The stream or the group doesn't exist, so reads are refused.
     Gone,
-    /// The stream is evicted, so only a read can tell.
+    /// The stream is evicted, so only a read, which loads it, can tell whether it has entries.
     Unknown,
     Entries(Deliverable),
 }
 
-/// The entries that a group would deliver.
+/// The numbers of entries that a group would deliver, by kind of delivery.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Deliverable {
     /// The entries never delivered to the group that its controls may let through. May be too high.
     pub new: u64,
-    /// The pending entries that its policy delivers again, and not for the last time.
+    /// The pending entries that the group's policy delivers again, and not for the last time.
     pub due: u64,
-    /// The last deliveries of entries that were only ever given back.
+    /// The pending entries due for their last allowed delivery that consumers have only ever given
+    /// back.
     pub last: u64,
-    /// The last deliveries of entries that have timed out.
+    /// The pending entries due for their last allowed delivery that have timed out before.
     pub suspects: u64,
-    /// If RATE holds some back, when it allows more.
+    /// The time at which RATE allows more deliveries, if it holds some entries back.
     pub more_ms: Option<u64>,
 }
 
@@ -104,9 +105,9 @@ impl State {
         running.map_or(0, |it| it.allowance(now_ms, it.room(self.rules, now_ms, count)).count)
     }
 
-    /// The entries of a stream that the readers of a group would get at `now_ms`, up to `max` of
-    /// each kind. Of a sealed block or a folded page that was delivered in part all entries count
-    /// as new, so that nothing has to be fetched.
+    /// Counts the entries of a stream that the readers of a group would get at `now_ms`, up to `max`
+    /// of each kind. If a sealed block or a folded index page was delivered in part, all its entries
+    /// count as new, so that nothing has to be fetched.
     pub fn undelivered(&self, key: &[u8], group: &[u8], now_ms: u64, max: u64) -> Undelivered {
         let stream = match self.at(self.clock.now_ms).listed(key) {
             Some(Listed::Loaded(stream)) => stream,

@@ -1,5 +1,5 @@
-//! Replacing the references in a reply by the entries. Only the leader does that: it has a client
-//! to answer.
+//! Replaces the entry references in a reply by the entries themselves. Only the leader does this,
+//! because only the leader has a client to answer.
 
 use bytes::Bytes;
 

@@ -1,5 +1,6 @@
-//! What the node asks about scheduled entries: when the next is due, which streams the leader should
-//! serve now, and what a list of them will fetch. No reply depends on any of it.
+//! Answers the node's questions about scheduled entries: when the next one is due, to which streams
+//! the leader should append now, and which stored parts XSCHEDULED will fetch. No reply to a client
+//! depends on these answers.
 
 use base::EntryId;
 
@@ -32,7 +33,7 @@ impl State {
         self.timers.earliest_ms().map_or(0, |due_ms| now_ms.saturating_sub(due_ms))
     }
 
-    /// When the next scheduled entry is due that can be appended.
+    /// The due time of the earliest scheduled entry that can be appended.
     pub fn scheduled_next_ms(&self) -> Option<u64> {
         self.timers.next_due_ms()
     }

@@ -1,4 +1,4 @@
-//! The steps of a split: see [`SplitStep`].
+//! Applies the steps by which a shard is split in two: see [`SplitStep`].
 
 use base::SlotId;
 

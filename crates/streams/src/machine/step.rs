@@ -13,7 +13,7 @@ use crate::shard::dirty;
 use crate::shard::state::State;
 use crate::shard::view::View;
 
-/// The result of a command.
+/// The result of applying a command: its reply, and the events that describe its changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
     pub reply: Reply<EntryRef>,

@@ -37,8 +37,8 @@ pub(super) const WORK_MAX: usize = 2000;
 /// The entries that one search gives up take this share of the blocks that a command may read.
 const BLOCKS_SHARE: usize = 8;
 
-/// The streams at which the last search ended. The next one continues behind them and goes round,
-/// so that every stream has its turn.
+/// The streams at which the last upkeep search ended. The next search continues after them and wraps
+/// around, so that every stream has its turn.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UpkeepPosition {
     due: Option<StreamNumber>,
@@ -47,13 +47,13 @@ pub struct UpkeepPosition {
     lost: Option<StreamNumber>,
 }
 
-/// A search has passed over streams that it could not read.
+/// The error of an upkeep search that skipped streams which it could not read.
 #[derive(Debug, thiserror::Error)]
 #[error("{fault}")]
 pub struct PartlySearched {
-    /// What is due in the other streams.
+    /// The commands for the work that is due in the streams that could be read.
     pub commands: Vec<Command>,
-    /// Why the first of them could not be read.
+    /// Why the first skipped stream could not be read.
     pub fault: Fault,
 }
 
@@ -63,7 +63,8 @@ impl State {
         !self.upkeep.is_empty()
     }
 
-    /// The number of searches that visit every such stream once, if they find nothing.
+    /// The number of searches needed to visit every stream with a retention or a policy once, if the
+    /// searches find nothing.
     pub fn upkeep_searches(&self) -> usize {
         self.upkeep.len().div_ceil(STREAMS_MAX)
     }
@@ -107,7 +108,7 @@ impl State {
         }
     }
 
-    /// For each group that has any, one entry that holds others back until somebody deals with it.
+    /// The entries that hold other entries back until somebody deals with them; at most one per group.
     pub fn obstacles(&self) -> impl Iterator<Item = Obstacle> {
         let streams = self.upkeep.iter().filter_map(|number| self.streams.get(number));
         streams.flat_map(|stream| {

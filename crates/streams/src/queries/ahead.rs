@@ -1,5 +1,5 @@
-//! Lists the keys with times that a shard clock has made while it was ahead, and that stay when it is
-//! lowered. It reads no block, and loads no stream.
+//! Lists the keys with times that came from a shard clock while it was ahead, and that remain after
+//! the clock is lowered. The query reads no block, and loads no stream.
 
 use crate::api::clock::{AheadPage, TimeAhead};
 use crate::api::controls::Pause;

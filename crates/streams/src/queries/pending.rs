@@ -1,4 +1,5 @@
-//! XPENDING, pages of pending entries, and the oldest unacknowledged entry. Only the last reads a block.
+//! XPENDING, pages of pending entries, and the oldest unacknowledged entry. Only the query for the
+//! oldest unacknowledged entry reads a block.
 
 use base::EntryId;
 use bytes::Bytes;

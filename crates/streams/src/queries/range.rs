@@ -1,4 +1,4 @@
-//! XRANGE and XREVRANGE. Under rules V13, no reply lacks entries without saying so.
+//! XRANGE and XREVRANGE. Under rules V13, a reply is never truncated silently.
 
 use base::EntryId;
 

@@ -45,13 +45,14 @@ pub(super) fn page<E>(
     Ok(Reply::Scheduled(ScheduledPage { entries, next, total: timetable.entries.len() }))
 }
 
-/// The positions behind a cursor.
+/// The range of positions after the cursor `after`, or all positions without a cursor; `None` if no
+/// position can follow it.
 pub(crate) fn behind(after: Option<EntryId>) -> Option<RangeInclusive<EntryId>> {
     let first = after.map_or(Some(EntryId::MIN), EntryId::next)?;
     Some(first..=EntryId::MAX)
 }
 
-/// The entries of one reply, without their long fields.
+/// The scheduled entries of one XSCHEDULED reply, without their long fields.
 pub(crate) fn list(
     timetable: &Timetable,
     blocks: &dyn Blocks,

@@ -14,7 +14,8 @@ use crate::api::id::StreamNumber;
 /// The numbers that share an entry. More would save memory, and cost more examinations.
 const NEIGHBOURS: u64 = 16;
 
-/// The most streams that one turn takes from each of its three sources.
+/// The most streams that one turn takes from each of its three sources: streams that were never
+/// examined, streams that are due, and streams that have changed.
 pub(crate) const TURN_STREAMS: usize = 512;
 
 /// Which streams to examine, and when.
@@ -32,7 +33,7 @@ pub(crate) struct Agenda {
     pub(crate) unvisited: Option<Bytes>,
     /// The streams of the present turn that are left.
     pub(crate) turn: Vec<StreamNumber>,
-    /// Whether its times leave KEEP-MS and IDLE-MS out, because the shard clock is far ahead.
+    /// Whether the agenda's times ignore KEEP-MS and IDLE-MS, because the shard clock is far ahead.
     pub(crate) ignores_age: bool,
 }
 
@@ -50,12 +51,12 @@ impl Agenda {
         }
     }
 
-    /// Has a stream examined soon.
+    /// Notes that a stream has changed, so that it is examined soon.
     pub(crate) fn note_changed(&mut self, stream: StreamNumber) {
         self.changed.insert(stream);
     }
 
-    /// Has a stream examined at `due_ms` at the latest.
+    /// Schedules a stream to be examined at `due_ms` at the latest.
     pub(crate) fn note_due(&mut self, stream: StreamNumber, due_ms: u64) {
         let first = stream.0 - stream.0 % NEIGHBOURS;
         if let Some(&before_ms) = self.due_ms.get(&first) {
@@ -78,8 +79,8 @@ impl Agenda {
         self.by_time.first().is_some_and(|(due_ms, _)| *due_ms <= now_ms)
     }
 
-    /// Begins a turn with streams that were never examined, and adds some that are due and some that
-    /// have changed.
+    /// Fills `turn`, the next batch of streams to examine, with the `unvisited` streams, some streams
+    /// that are due, and some that have changed.
     pub(crate) fn begin_turn(&mut self, unvisited: Vec<StreamNumber>, now_ms: u64) {
         self.turn = unvisited;
         let turn_max = self.turn.len() + TURN_STREAMS;

@@ -67,7 +67,7 @@ impl Aging {
         }
     }
 
-    /// Takes the result of [`Aging::put`] from the start of `from`.
+    /// Decodes what [`Aging::put`] wrote from the start of `from`, and advances `from` past it.
     pub(crate) fn take(from: &mut &[u8], last_id: EntryId) -> Self {
         let flags = take_number(from);
         let first_ms = last_id.ms.wrapping_sub(take_number(from));
@@ -103,7 +103,8 @@ impl Aging {
 }
 
 impl Stream {
-    /// Whether entries wait for their time, or for a consumer's acknowledgement.
+    /// Whether the stream has scheduled entries, or entries that wait for a consumer's
+    /// acknowledgement.
     pub(crate) fn has_work(&self) -> bool {
         self.has_scheduled() || self.groups.values().any(|group| group.first_unfinished().is_some())
     }

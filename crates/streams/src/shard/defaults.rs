@@ -1,4 +1,4 @@
-//! A shard's copy of the cluster's defaults, and which of them hold for a key.
+//! A shard's copy of the cluster's defaults by key prefix, and the lookup of the defaults for a key.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Included, Unbounded};
@@ -17,7 +17,7 @@ pub(crate) struct ShardDefaults {
     pub(crate) by_prefix: BTreeMap<Bytes, Covering>,
 }
 
-/// What holds for the streams that a prefix covers: those for which it is the longest one.
+/// The defaults of one key prefix. They apply to each stream whose key has no longer matching prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Covering {
     pub(crate) retention: Retention,
@@ -31,7 +31,7 @@ impl Covering {
     }
 }
 
-/// IDLE-MS.
+/// A prefix's IDLE-MS limit: how long a stream may be idle before it is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct IdleLimit {
     pub(crate) ms: u64,
@@ -51,7 +51,7 @@ impl IdleLimit {
 }
 
 impl ShardDefaults {
-    /// What holds for a key.
+    /// The defaults of the longest prefix that matches a key; `None` if no prefix matches.
     pub(crate) fn of(&self, key: &[u8]) -> Option<Covering> {
         self.longest_prefix(key).map(|(_, covering)| *covering)
     }
@@ -84,7 +84,8 @@ impl ShardDefaults {
         }
     }
 
-    /// The defaults that follow these when `next` arrives at `now_ms`.
+    /// The defaults that replace these when `next` arrives at `now_ms`. A prefix that already had
+    /// IDLE-MS keeps its `since_ms`, unless it takes over the streams of a removed prefix.
     pub(crate) fn followed_by(&self, next: &Defaults, now_ms: u64) -> Self {
         let mut followed = Self { revision: next.revision, by_prefix: BTreeMap::new() };
         for it in &next.prefixes {
@@ -101,7 +102,7 @@ impl ShardDefaults {
         followed
     }
 
-    /// The same defaults, under which no stream has been idle before `now_ms`.
+    /// A copy of these defaults in which idle time counts from `now_ms` at the earliest.
     pub(crate) fn restarted_at(&self, now_ms: u64) -> Self {
         let mut restarted = self.clone();
         let limits = restarted.by_prefix.values_mut().filter_map(|it| it.idle.as_mut());

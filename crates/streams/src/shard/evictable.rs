@@ -77,7 +77,9 @@ impl Evictable {
         }
     }
 
-    /// Moves the hand to the next stream. Removes and returns it, unless it was used.
+    /// Moves the clock algorithm's hand to the next stream, and removes and returns that stream. If
+    /// the stream was used since the hand last passed it, clears its use mark and returns `None`
+    /// instead.
     pub(crate) fn advance(&mut self) -> Option<StreamNumber> {
         let behind = self.streams.range((Excluded(self.hand), Unbounded)).next();
         self.hand = *behind.or_else(|| self.streams.first_key_value())?.0;

@@ -1,5 +1,5 @@
-//! The streams whose indexes a checkpoint has yet to fold. Replicas differ in this, so no reply may
-//! depend on it.
+//! Tracks the streams whose block indexes a checkpoint has yet to fold into pages, which can leave
+//! memory. Replicas differ in their progress, so no reply may depend on it.
 
 use std::collections::BTreeSet;
 
@@ -7,18 +7,19 @@ use crate::api::id::StreamNumber;
 use crate::api::rules::Rules;
 use crate::data::stream::Stream;
 
-/// What is left to fold.
+/// The streams whose block indexes still have pages to fold.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Folding {
-    /// The streams that the next checkpoints visit, changed or not. May name others.
+    /// The streams that the next checkpoints visit, changed or not. May also contain streams with
+    /// nothing to fold.
     pub(crate) streams: BTreeSet<StreamNumber>,
-    /// Whether they are worth a checkpoint of their own. A page that a command has just unfolded is
-    /// not, or a steady flow of XDEL would cause one checkpoint after the other.
+    /// Whether folding `streams` is worth a checkpoint of its own. A page that a command has just
+    /// unfolded is not, or a steady flow of XDEL would cause one checkpoint after the other.
     pub(crate) is_behind: bool,
 }
 
 impl Folding {
-    /// Notes a stream if it has a page to fold. Returns whether it has.
+    /// Adds a stream to `streams` if its index has a page to fold. Returns whether it has such a page.
     pub(crate) fn note(&mut self, stream: &Stream, rules: Rules) -> bool {
         let is_due = rules >= Rules::V11 && stream.has_page_to_fold();
         if is_due {

@@ -5,25 +5,27 @@ use bytes::Bytes;
 use crate::api::limits::RESTORE_KEPT_MS;
 use crate::data::stream::Stream;
 
-/// A key whose last piece has not arrived.
+/// A key that is being restored from a backup, and whose last piece has not arrived yet.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Restoring {
     pub(crate) attempt: u64,
     /// When the newest piece arrived.
     pub(crate) touched_ms: u64,
-    /// The pieces as a checkpoint has them. Without `progress`: all of them, with a summary in the
-    /// place of each sealed block. With it: only the parts that are neither blocks nor their index.
+    /// The received pieces in the form that a checkpoint saves. If `progress` is `None`, these are the
+    /// whole pieces, with a summary in place of each sealed block. Otherwise they hold only the parts
+    /// that are neither blocks nor the block index.
     pub(crate) pieces: Vec<Bytes>,
-    /// How many of them are in a checkpoint.
+    /// How many elements of `pieces` are in a checkpoint.
     pub(crate) stored: usize,
-    /// Has only the stream's number and its sealed blocks, with `progress` also their index. Blocks
-    /// and pages leave memory as those of any stream do.
+    /// A partial stream that has only its number and its sealed blocks, and also their index if
+    /// `progress` is set. Blocks and pages leave memory as those of any stream do.
     pub(crate) blocks: Box<Stream>,
-    /// Set if the restore began under rules V11.
+    /// The restore's running totals. Present if the restore began under rules V11.
     pub(crate) progress: Option<RestoredSoFar>,
 }
 
-/// What a restore keeps of its pieces, in a size that doesn't grow with them.
+/// Running totals over the pieces that a restore has received. Their size doesn't grow with the number
+/// of pieces.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RestoredSoFar {
     pub(crate) pieces_count: u64,
@@ -32,7 +34,7 @@ pub(crate) struct RestoredSoFar {
     /// The hashes of the blocks that have arrived, minus those of the blocks that the index names.
     /// It is 0 once the two agree.
     pub(crate) balance: u64,
-    /// Whether no checkpoint has this state.
+    /// Whether these totals have changed since a checkpoint last saved them.
     pub(crate) changed: bool,
 }
 

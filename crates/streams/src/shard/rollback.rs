@@ -1,7 +1,7 @@
 //! Sets a [`Savepoint`], fills it, and returns to it.
 //!
-//! No command knows of it. Every change goes through [`State::numbered_mut`] or [`State::drop_stream`], or
-//! no checkpoint would save it, and those two fill the savepoint.
+//! Commands need not know of the savepoint. Every change has to go through [`State::numbered_mut`] or
+//! [`State::drop_stream`] to be saved by a checkpoint, and those two functions fill the savepoint.
 
 use std::collections::{BTreeMap, BTreeSet};
 

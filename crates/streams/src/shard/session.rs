@@ -48,7 +48,7 @@ impl Session {
         }
     }
 
-    /// Keeps a reply behind the others.
+    /// Appends a reply to the kept replies.
     pub(crate) fn push(&mut self, reply: Reply<EntryRef>) {
         self.kept_bytes += reply.kept_bytes();
         self.kept.push_back(reply);
@@ -65,7 +65,8 @@ impl Sessions {
         session.kept[at] = reply;
     }
 
-    /// The session of a gateway. It counts as changed, and a newer incarnation starts a new one.
+    /// Mutable access to a gateway's session, which is marked as changed. Starts a new session if the
+    /// gateway is unknown or `origin` is a newer incarnation.
     pub(crate) fn of(&mut self, origin: &Origin) -> &mut Session {
         let session = self
             .by_id

@@ -15,17 +15,19 @@ use crate::api::id::StreamNumber;
 use crate::api::split::SplitProgress;
 use crate::data::part_key::PartKey;
 
-/// What a shard knows about its slots. Before its first split it knows nothing, and only its leader
-/// checks keys.
+/// The slots that a shard owns, and the state of its last split. Before its first split a shard
+/// doesn't know its slots, and only its leader checks keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Ownership {
     pub(crate) owned: Option<RangeInclusive<SlotId>>,
-    /// How often the shard has been cut.
+    /// The number of the shard's splits that have reached their cut, the step at which the keys
+    /// depart.
     pub(crate) splits: u16,
-    /// The number of the last split that the shard has heard of, and how far that is.
+    /// The number of the last split that the shard has heard of. `progress` tells how far that split
+    /// is.
     pub(crate) split_number: u64,
     pub(crate) progress: SplitProgress,
-    /// The slots that depart in that split; `None` once it is over.
+    /// The slots that depart in the split `split_number`; `None` once that split is over.
     pub(crate) departing: Option<RangeInclusive<SlotId>>,
 }
 
@@ -35,13 +37,14 @@ impl Ownership {
     }
 }
 
-/// The keys that have departed.
+/// The keys that a split has moved to the new shard. The old shard keeps them until the split ends.
 #[derive(Clone, Debug)]
 pub(crate) struct Departed {
-    /// The keys, with the shard's clock, next number, settings and defaults at the cut. No command is
-    /// applied to it.
+    /// A state with the departed keys, and with the shard's clock, next stream number, settings and
+    /// defaults at the cut. No command is applied to this state.
     pub(crate) state: State,
-    /// Whether a checkpoint has taken their last changes, and whether the store has that one.
+    /// Whether a checkpoint has taken the last changes of the departed keys. `is_stored` tells whether
+    /// the store has that checkpoint.
     pub(crate) is_frozen: bool,
     pub(crate) is_stored: bool,
 }
@@ -73,7 +76,7 @@ impl State {
         self.slots.owned.clone()
     }
 
-    /// The slots that depart in the split that is under way, and how far that is.
+    /// The slots that depart in the split that is under way, and the progress of that split.
     pub fn departing_slots(&self) -> Option<(RangeInclusive<SlotId>, SplitProgress)> {
         Some((self.slots.departing.clone()?, self.slots.progress))
     }

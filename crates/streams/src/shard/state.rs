@@ -43,12 +43,12 @@ use super::timers::Timers;
 ///   last id of a stream only by XSETID.
 #[derive(Clone, Debug, Default)]
 pub struct State {
-    /// The greatest stamp applied since the last lowering.
+    /// The shard clock: the greatest stamp applied since the clock was last lowered.
     pub(crate) clock: Stamp,
     pub(crate) lowering: Option<Lowering>,
-    /// The keys of `streams`.
+    /// Maps the key of each stream in `streams` to its number. Evicted streams are not included.
     pub(crate) names: BTreeMap<Bytes, StreamNumber>,
-    /// All keys, those of evicted streams included.
+    /// All keys in the order in which SCAN visits them, those of evicted streams included.
     pub(crate) scan_index: ScanIndex,
     /// The streams in memory. Boxed, so that the map's nodes stay small and a new stream moves no
     /// other one.
@@ -56,36 +56,40 @@ pub struct State {
     pub(crate) evicted: Evicted,
     pub(crate) evictable: Evictable,
     pub(crate) folding: Folding,
-    /// The streams loaded since the last eviction.
+    /// The number of streams loaded from the store since the last eviction.
     pub(crate) loads: usize,
-    /// An evicted stream that was taken for a missing one. See [`State::check_loaded`].
+    /// An evicted stream that was looked up without being loaded first, and so appeared not to exist.
+    /// See [`State::check_loaded`].
     pub(crate) missed: Cell<Option<StreamNumber>>,
     /// The streams that have an expiry, by their last millisecond.
     pub(crate) expiring: BTreeSet<(u64, StreamNumber)>,
-    /// The streams with something that falls due without a command. May name others.
+    /// The streams in which the leader searches for work that falls due without a client's command,
+    /// such as trimming for retention. May also contain streams that no longer need the search.
     pub(crate) upkeep: BTreeSet<StreamNumber>,
     pub(crate) timers: Timers,
     /// The next number for a stream, a watched key, a token or a scheduled entry. None is used twice.
     pub(crate) stream_next: u64,
-    /// The charges of all strings and collections, derived from `streams`.
+    /// The memory that all strings and collections count against their limits, derived from `streams`.
     pub(crate) charges: Charges,
     pub(crate) settings: ShardSettings,
     pub(crate) defaults: Arc<ShardDefaults>,
-    /// Only while this replica searches for what the defaults remove.
+    /// The index of when to examine each stream that prefix defaults cover. Present only while this
+    /// replica searches for what the defaults remove.
     pub(crate) agenda: Option<Box<Agenda>>,
-    /// Since the state was loaded.
+    /// The number of streams deleted for IDLE-MS since the state was loaded.
     pub(crate) idle_deleted_count: u64,
-    /// Since the state was loaded.
+    /// The scheduled entries that the expiry of their keys has dropped since the state was loaded.
     pub(crate) expired_scheduled: ExpiredScheduled,
     pub(crate) rules: Rules,
     pub(crate) budgets: Budgets,
-    /// Since the state was loaded.
+    /// The number of transactions and scripts that a limit has ended after a change that could not be
+    /// undone, since the state was loaded.
     pub(crate) interrupted_count: u64,
-    /// Since the state was loaded.
+    /// The number of entries that EVERY and CRON have appended since the state was loaded.
     pub(crate) repeated_count: u64,
     pub(crate) sessions: Sessions,
     pub(crate) slots: Ownership,
-    /// From the cut of a split to its end.
+    /// The keys that a split has moved to the new shard. Present from the split's cut to its end.
     pub(crate) departed: Option<Box<Departed>>,
     pub(crate) restoring: BTreeMap<Bytes, Restoring>,
     /// The streams that changed since the last checkpoint. May name one that no longer exists.
@@ -97,19 +101,21 @@ pub struct State {
     pub(crate) unwatched: Vec<(StreamNumber, u64)>,
     /// The bytes that the current command copied; a transaction counts as one command.
     pub(crate) copied_bytes: u64,
-    /// What the scripts of the current command have cost.
+    /// The cost of the current command's scripts so far, in bytes.
     pub(crate) script_bytes: u64,
-    /// What the current command may raise the charges to, if that exceeds their limits.
+    /// The level to which the current command may raise `charges`. It matters only where it exceeds
+    /// the ordinary limits.
     pub(crate) charges_granted: Charges,
-    /// Only during a large transaction or script.
+    /// The data needed to undo the current command's changes. Present only during a large transaction
+    /// or script.
     pub(crate) savepoint: Option<Box<Savepoint>>,
-    /// The items that the savepoint of the current command has copied.
+    /// The number of items that the savepoint of the current command has copied.
     pub(crate) saved_items: u64,
     /// The blocks in the last checkpoint, which stay in memory until the store has them.
     pub(crate) awaiting_release: Vec<BlockKey>,
     /// The streams in the last checkpoint, which become evictable once the store has them.
     pub(crate) frozen: Vec<StreamNumber>,
-    /// What all groups have done since the state was loaded.
+    /// The activity counters of all consumer groups together, since the state was loaded.
     pub(crate) activity: Activity,
 }
 
@@ -119,13 +125,13 @@ impl State {
         Self::default()
     }
 
-    /// The state with other limits, which no checkpoint saves.
+    /// Returns the state with its limits replaced by `budgets`. Checkpoints do not save these limits.
     pub fn with_budgets(self, budgets: Budgets) -> Self {
         Self { budgets, ..self }
     }
 
-    /// The transactions and scripts that a limit has ended after a lasting change, since the state was
-    /// loaded.
+    /// The number of transactions and scripts that a limit has ended after a change that could not be
+    /// undone, since the state was loaded.
     pub fn interrupted_count(&self) -> u64 {
         self.interrupted_count
     }
@@ -140,12 +146,13 @@ impl State {
         self.clock
     }
 
-    /// What all groups have done since the state was loaded.
+    /// The activity counters of all consumer groups together, since the state was loaded.
     pub fn activity(&self) -> Activity {
         self.activity
     }
 
-    /// What a group has done since it was loaded; `None` if it is not in memory.
+    /// The activity counters of one consumer group since it was loaded; `None` if the group is not in
+    /// memory.
     pub fn activity_of(&self, key: &[u8], group: &[u8]) -> Option<Activity> {
         Some(self.streams.get(self.names.get(key)?)?.groups.get(group)?.activity)
     }
@@ -155,7 +162,7 @@ impl State {
         self.settings
     }
 
-    /// The rules in effect.
+    /// The version of the rules by which the shard applies commands.
     pub fn rules(&self) -> Rules {
         self.rules
     }
@@ -225,19 +232,20 @@ impl State {
         None
     }
 
-    /// Fails if an evicted stream was ever taken for a missing one. Every entry point that returns
-    /// a reply checks this last, so that a forgotten load can't make replicas differ.
+    /// Fails if an evicted stream was ever looked up without being loaded, and so appeared not to
+    /// exist. Every entry point that returns a reply checks this last, so that a forgotten load can't
+    /// make replicas differ.
     pub(crate) fn check_loaded(&self) -> Result<(), Fault> {
         self.missed.get().map_or(Ok(()), |number| Err(Fault::StreamNotLoaded(number)))
     }
 
-    /// The stream of a key, which must not be evicted. It counts as changed.
+    /// Mutable access to the stream of a key, which must not be evicted. Marks the stream as changed.
     pub(crate) fn stream_mut(&mut self, key: &[u8]) -> Option<&mut Stream> {
         let number = self.names.get(key).copied().or_else(|| self.miss(self.evicted.get(key)))?;
         self.numbered_mut(number)
     }
 
-    /// The stream with a number from `names`. It counts as changed.
+    /// Mutable access to the stream with a number from `names`. Marks the stream as changed.
     pub(crate) fn numbered_mut(&mut self, number: StreamNumber) -> Option<&mut Stream> {
         self.save_before_change(number);
         let stream = self.streams.get_mut(&number)?;
@@ -256,8 +264,8 @@ impl State {
         Some(stream)
     }
 
-    /// Removes a key and its stream, which may be evicted: at once here, in the background in the
-    /// store. Returns whether the key existed.
+    /// Removes a key and its stream, which may be evicted. The state drops the stream at once; the
+    /// store deletes its parts in the background. Returns whether the key existed.
     pub(crate) fn drop_stream(&mut self, key: &[u8]) -> bool {
         let loaded = self.names.remove(key).and_then(|number| self.streams.remove(&number));
         let (outline, is_stored) = if let Some(stream) = loaded {
@@ -345,7 +353,7 @@ impl State {
         self.insert_stream(key, Stream { number, ..stream });
     }
 
-    /// Adds a stream that has its number under a key that doesn't exist.
+    /// Adds a stream under a key that doesn't exist. The stream must already have its number.
     pub(crate) fn insert_stream(&mut self, key: &[u8], mut stream: Stream) -> &mut Stream {
         // A copy: the argument is a slice of a whole batch.
         stream.key = Bytes::copy_from_slice(key);
@@ -383,13 +391,13 @@ impl State {
         StreamNumber(self.stream_next - 1)
     }
 
-    /// Gives up the restores that meet a condition.
+    /// Abandons the unfinished restores for which `meets` returns true.
     pub(crate) fn discard_restoring(&mut self, meets: impl Fn(&Restoring) -> bool) {
         let all: Vec<_> = self.restoring.extract_if(.., |_, it| meets(it)).collect();
         all.iter().for_each(|(_, restoring)| self.discard(restoring));
     }
 
-    /// Removes what checkpoints have of a restore that is given up.
+    /// Marks the parts that checkpoints have saved for an abandoned restore as obsolete.
     pub(crate) fn discard(&mut self, restoring: &Restoring) {
         if restoring.is_stored() {
             let number = restoring.blocks.number;
@@ -398,7 +406,7 @@ impl State {
         }
     }
 
-    /// Sets or removes the last millisecond of a key.
+    /// Sets or removes a key's expiry. `expires_ms` is the last millisecond in which the key exists.
     pub(crate) fn set_expiry(&mut self, key: &[u8], expires_ms: Option<u64>) {
         let Some(stream) = self.stream_mut(key) else { return };
         let number = stream.number;
@@ -414,7 +422,8 @@ impl State {
         self.dirty.bytes += dirty::KEY_BYTES;
     }
 
-    /// Notes whether the leader has to look after a stream as time passes.
+    /// Adds a key's stream to `upkeep` or removes it, depending on whether the stream can have work
+    /// that falls due as time passes.
     pub(crate) fn update_upkeep(&mut self, key: &[u8]) {
         let Some(stream) = self.stream(key) else { return };
         let number = stream.number;

@@ -1,5 +1,5 @@
-//! What an evicted stream leaves in memory: what lists of keys, expiry, defaults, blocked reads and
-//! the hash of the state need, so that none of them reads the store.
+//! A stub is the compact record that an evicted stream leaves in memory. It holds what key listings,
+//! expiry, defaults, blocked reads and the state's hash need, so that none of them reads the store.
 //!
 //! ```text
 //! stub        number | size | key | bytes of blocks | groups | flags | expiry ms if flagged
@@ -71,13 +71,13 @@ struct Decoded<'a> {
     sightings: &'a [u8],
 }
 
-/// The result of [`Stub::encode`].
+/// The compact record that an evicted stream leaves in memory, as encoded by [`Stub::encode`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stub<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Stub<'a> {
-    /// `hash_input` is what the stream adds to the hash of the state under `rules`, after its number
-    /// and key.
+    /// Encodes the stub of a stream. `hash_input` is what the stream adds to the hash of the state
+    /// under `rules`, after its number and key.
     pub(crate) fn encode(stream: &Stream, rules: Rules, hash_input: &[u8]) -> Vec<u8> {
         let mut to = Vec::with_capacity(stream.key.len() + hash_input.len() + 64);
         let Outline { number, bytes, groups_count, last_id, last_live_id, .. } =
@@ -123,7 +123,8 @@ impl<'a> Stub<'a> {
         self.read().hash_input
     }
 
-    /// Whether the stream was evicted under rules V11.
+    /// Whether the stub's hash input has the sum of its blocks' hashes, as it does if the stream was
+    /// evicted under rules V11.
     pub(crate) fn is_summed(self) -> bool {
         self.read().is_summed
     }
@@ -151,7 +152,8 @@ impl<'a> Stub<'a> {
         Decoded { outline, is_summed: flags & SUMMED != 0, hash_input, aging, sightings: from }
     }
 
-    /// Gives the stream, loaded again, what only the leader knew of its consumers.
+    /// Copies into a reloaded stream the times at which the leader last saw its consumers. The store
+    /// doesn't have these times, so the stub kept them.
     pub(crate) fn restore_sightings(self, stream: &mut Stream) {
         let mut sightings = self.read().sightings;
         while !sightings.is_empty() {

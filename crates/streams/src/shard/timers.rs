@@ -13,7 +13,7 @@ use crate::data::stream::Stream;
 pub(crate) struct Timer {
     due_ms: u64,
     pub(crate) count: u64,
-    /// Their size in the store.
+    /// The size of the stream's scheduled entries in the store.
     pub(crate) bytes: u64,
     /// Whether nothing can be appended, because the stream's ids are exhausted.
     is_stuck: bool,
@@ -39,7 +39,7 @@ impl Timers {
         self.by_stream.get(&number).copied()
     }
 
-    /// When the next entry is due that can be appended.
+    /// The due time of the earliest scheduled entry that can be appended.
     pub(crate) fn next_due_ms(&self) -> Option<u64> {
         self.running.first().map(|(due_ms, _)| *due_ms)
     }

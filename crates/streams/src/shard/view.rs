@@ -40,8 +40,8 @@ impl State {
 }
 
 impl<'a> View<'a> {
-    /// The view of a step of a transaction or script. It lacks what only the leader knows, so that every
-    /// replica sees the same.
+    /// Returns the view for a step of a transaction or script. That view omits what only the leader
+    /// knows, so that the step gives the same result on every replica.
     pub(crate) fn of_step(self) -> Self {
         Self { is_of_step: true, ..self }
     }
@@ -72,7 +72,9 @@ impl<'a> View<'a> {
         self.ahead_ms
     }
 
-    /// The shard clock if it is far ahead, or else what it was when it was lowered, until that time comes.
+    /// The time that a wrongly advanced shard clock has reached: the clock itself while it is far
+    /// ahead, or else its value before it was lowered, while that value is still in the future.
+    /// Otherwise `None`.
     pub(crate) fn wrong_ms(&self) -> Option<u64> {
         let lowered_ms = self.state.lowering.map(|it| it.from_ms).filter(|ms| *ms > self.now_ms);
         self.ahead_ms.map(|_| self.now_ms).or(lowered_ms)
@@ -98,7 +100,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// A key, whose stream may be evicted.
+    /// Looks up a key, whether its stream is in memory or evicted.
     pub(crate) fn listed(&self, key: &[u8]) -> Option<Listed<'a>> {
         self.state.listed(key).filter(|listed| !listed.is_expired(self.now_ms))
     }
@@ -149,8 +151,8 @@ impl<'a> View<'a> {
         with_prefix.filter(move |listed| !listed.is_expired(self.now_ms))
     }
 
-    /// Whether a group can't give entries up: its dead-letter key has another type, or is being
-    /// restored.
+    /// Whether a group can't move entries to its dead-letter stream, because that key has another type
+    /// or is being restored.
     pub(crate) fn is_dead_letter_blocked(&self, group: &Group) -> bool {
         let is_awaited = |key: &Bytes| {
             self.state.restoring.contains_key(key) && self.state.listed(key).is_none()

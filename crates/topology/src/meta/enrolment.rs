@@ -6,21 +6,22 @@ use base::NodeId;
 use super::refusal::Refusal;
 use super::{Meta, NodeState};
 
-/// What an empty node at some address is to the cluster.
+/// How the cluster classifies a node without data, judging by the node's address for peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrival {
     /// No member has the address. The node would get this id.
     New(NodeId),
     /// The node has got this id, and has never voted.
     Admitted(NodeId),
-    /// It was this member, and has lost its data.
+    /// The node was the member with this id, and has lost its data.
     Emptied(NodeId),
-    /// It was this member, which is still handing over its replicas.
+    /// The node was the member with this id, which is being removed and is still handing over its
+    /// replicas.
     Leaving(NodeId),
 }
 
 impl Meta {
-    /// What an empty node with this address for peers is.
+    /// Classifies a node without data whose address for peers is `peer`.
     pub fn arrival_at(&self, peer: &str) -> Arrival {
         let there = self.nodes.iter().filter(|(_, node)| node.addresses.peer == peer);
         let mut arrivals = there.filter_map(|(id, node)| match node.state {

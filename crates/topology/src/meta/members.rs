@@ -18,7 +18,7 @@ const SKIPPED_MAX: u64 = NODES_MAX as u64;
 /// The fewest replicas that a cluster wants if it has never chosen their number.
 const REPLICAS_DEFAULT_MIN: usize = 3;
 
-/// Some nodes.
+/// A set of node ids.
 pub type Nodes = BTreeSet<NodeId>;
 
 /// Where the replicas of a shard are.
@@ -31,7 +31,8 @@ pub struct Placement {
     pub wanted: Nodes,
     /// Every node that may be a voter now: those of `voters`, and all that were wanted since.
     pub holders: Nodes,
-    /// Term and index of a committed log entry from which on only the holders count.
+    /// Term and index of a committed log entry of the shard. From that entry on, only the nodes in
+    /// `holders` count towards a quorum.
     pub since: (u64, u64),
 }
 
@@ -42,10 +43,11 @@ impl Placement {
     }
 }
 
-/// A change of nodes or placements. Each may be applied twice.
+/// A change of nodes or placements. Applying the same change twice is harmless.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberChange {
-    /// Admits a node under the next free id. It may take the place of a living one.
+    /// Admits a node under the next free id. With `replaces`, it takes the place of a node that is not
+    /// lost.
     Add {
         node: NodeId,
         addresses: Addresses,
@@ -56,11 +58,11 @@ pub enum MemberChange {
         node: NodeId,
         addresses: Addresses,
     },
-    /// Gives the votes to these nodes. All others become standbys.
+    /// Begins a switch of roles: these nodes become the voters, and all others become standbys.
     Switch(Nodes),
-    /// The switch that gives votes to these former standbys has no move left.
+    /// Ends the switch that made voters of these former standbys: all its moves are finished.
     Switched(Nodes),
-    /// Sets the zone whose nodes lead while they can.
+    /// Sets or clears the zone whose nodes are preferred as leaders.
     LeaderZone(Option<Zone>),
     /// Makes this id the next free one. Those before it stay unused, for example because their
     /// nodes were set up with a wrong address.
@@ -83,7 +85,7 @@ pub enum MemberChange {
         revision: u64,
         wanted: Nodes,
     },
-    /// The shard's committed voters are those that this revision wants.
+    /// Ends a move: the shard has committed the voters that this revision of its placement wants.
     Moved {
         shard: ShardId,
         revision: u64,
@@ -94,8 +96,8 @@ pub enum MemberChange {
         node: NodeId,
         zone: Option<Zone>,
     },
-    /// A node reports the addresses in its configuration. The leader has checked that they lead to
-    /// it, so they may be those that another node has left.
+    /// A node reports the addresses in its configuration. The leader has checked that they reach this
+    /// node, so they may be addresses that another node used before.
     SetAddresses {
         node: NodeId,
         addresses: Addresses,
@@ -103,7 +105,7 @@ pub enum MemberChange {
 }
 
 impl MemberChange {
-    /// What the cluster's format must have before the change may enter the log.
+    /// The feature that the cluster's format must have before the change may enter the log.
     pub fn feature(&self) -> Feature {
         match self {
             Self::AddStandby { .. } | Self::Switch(_) | Self::Switched(_) | Self::LeaderZone(_) => {
@@ -148,7 +150,7 @@ impl Meta {
         present.map(|(id, node)| (*id, node.addresses.peer.clone())).collect()
     }
 
-    /// The replicas that a data shard gets if there are enough nodes.
+    /// The number of replicas that a data shard gets if there are enough nodes.
     pub fn replicas(&self) -> usize {
         let chosen = self.settings.values.get(REPLICAS_SETTING);
         if let Some(chosen) = chosen.and_then(|it| usize::try_from(*it).ok()) {
@@ -179,7 +181,7 @@ impl Meta {
             .is_none_or(|it| it.voters.contains(&node) && it.wanted.contains(&node))
     }
 
-    /// Whether some node is no voter of some shard, or is about to be none.
+    /// Whether some group is being moved, or has fewer voters than the cluster has nodes.
     pub fn is_spread(&self) -> bool {
         let nodes = self.nodes_that(|state| state != NodeState::Gone).len();
         self.placements.values().any(|it| it.is_moving() || it.voters.len() < nodes)

@@ -8,12 +8,12 @@ use crate::defaults::ClusterDefaults;
 use crate::lineage::{FormerCluster, FormerNode};
 use crate::map::ShardMap;
 
-/// A node, and the newest that any of its replicas knows.
+/// The node that is being promoted, with the newest cluster state that any of its replicas knows.
 #[derive(Clone, Debug)]
 pub struct Survivor {
     pub node: NodeId,
     pub map: ShardMap,
-    /// A split that goes on.
+    /// The split that continues after the promotion, if there is one.
     pub split: Option<Split>,
     pub split_number_max: u64,
     pub node_max: NodeId,
@@ -23,7 +23,8 @@ pub struct Survivor {
 }
 
 impl Meta {
-    /// This cluster, whose id is `id`, as the node `promoted` leaves it behind.
+    /// Describes this cluster, whose id is `id`, as the former cluster that the node `promoted` leaves
+    /// by its promotion.
     pub fn as_former(&self, id: ClusterId, promoted: NodeId) -> FormerCluster {
         let voters = self.voters_that(|state| !state.is_lost() && !state.is_new());
         let others = self.peer_addresses().into_iter().filter(|(node, _)| *node != promoted);
@@ -43,7 +44,7 @@ impl Meta {
         lone.voters.first().copied()
     }
 
-    /// The survivor is the only node, and the only voter of every group.
+    /// The state after a promotion: the survivor is the only node, and the only voter of every group.
     #[must_use]
     pub fn promoted(mut self, survivor: Survivor) -> Self {
         for (id, node) in &mut self.nodes {

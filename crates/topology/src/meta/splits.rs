@@ -12,7 +12,8 @@ use crate::map::SHARDS_MAX;
 /// A split that is under way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Split {
-    /// Higher than that of every earlier split, so that late commands of one can't affect another.
+    /// The split's number. It is higher than that of every earlier split, so that late commands of one
+    /// split can't affect another.
     pub number: u64,
     pub shard: ShardId,
     pub new: ShardId,
@@ -32,7 +33,8 @@ pub enum SplitStage {
     Finishing,
 }
 
-/// A step of the split with a number. Each may be applied twice, or late.
+/// One step of a split, which the command names by its number. A step may safely be applied twice, or
+/// late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SplitChange {
     Begin {

@@ -8,7 +8,8 @@ use super::refusal::Refusal;
 use super::{Addresses, Meta, NodeState};
 
 impl Meta {
-    /// Whether a node is to have every shard, and no vote. During a switch it may still have votes.
+    /// Whether a node is a standby: it is meant to have a replica of every shard, and no vote. During
+    /// a switch of roles it may still have votes.
     pub fn is_standby(&self, node: NodeId) -> bool {
         self.standbys.contains(&node)
     }
@@ -25,7 +26,8 @@ impl Meta {
         all.filter(|node| self.state_of(*node) == Some(NodeState::Active)).collect()
     }
 
-    /// The former standbys of a switch that is not over. Its moves will need their replicas.
+    /// The former standbys that an unfinished switch of roles is making voters. The switch's moves
+    /// will need their replicas.
     pub fn switching(&self) -> &Nodes {
         &self.switching
     }

@@ -10,7 +10,7 @@ use crate::write_off::WriteOff;
 const WRITE_OFFS_MAX: usize = 32;
 
 impl Meta {
-    /// Whether any shard has one.
+    /// Whether any shard has a write-off.
     pub fn has_write_offs(&self) -> bool {
         !self.write_offs.is_empty()
     }

@@ -15,12 +15,13 @@ impl Meta {
         self.zones.get(&node)
     }
 
-    /// The zone whose nodes lead while they can.
+    /// The zone whose nodes are preferred as leaders, if one is set.
     pub fn leader_zone(&self) -> Option<&Zone> {
         self.leader_zone.as_ref()
     }
 
-    /// Whether no other zone than that of this node is preferred for leaders.
+    /// Whether a node is in the zone that is preferred for leaders. True for every node if no zone is
+    /// preferred.
     pub fn is_preferred_leader(&self, node: NodeId) -> bool {
         self.leader_zone().is_none_or(|zone| self.zone_of(node) == Some(zone))
     }
@@ -46,7 +47,7 @@ impl Meta {
         counts
     }
 
-    /// A zone without which these voters have no majority.
+    /// A zone whose loss would leave these voters without a majority, if there is one.
     pub fn indispensable_zone(&self, voters: &[NodeId]) -> Option<&Zone> {
         let mut counts = self.count_by_zone(voters).into_iter();
         counts.find(|(_, count)| count * 2 >= voters.len()).map(|(zone, _)| zone)

@@ -15,7 +15,8 @@ use crate::error::DialError;
 use crate::frames::{cluster_bytes, cluster_of};
 use crate::link::Affiliation;
 
-/// As [`Link::affiliation_of`](crate::Link::affiliation_of), for a program that has no link.
+/// Asks the node `peer` at `address` which cluster it belongs to, like
+/// [`Link::affiliation_of`](crate::Link::affiliation_of), but for a program that has no link.
 ///
 /// # Errors
 /// That node has given no valid answer in time.

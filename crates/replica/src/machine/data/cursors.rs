@@ -47,7 +47,7 @@ const RANGE_ENDS_MAX: usize = 64;
 /// then does it show whether their groups lag. Streams that are smaller than a window are left out.
 const LOADED_AHEAD_MAX: usize = 64;
 
-/// Names a cursor.
+/// Identifies a read-ahead cursor: its stream, and the group, trim or replay that moves it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CursorName {
     stream: StreamNumber,
@@ -83,7 +83,7 @@ struct RangeEnd {
     number: u64,
 }
 
-/// The next window of a cursor.
+/// A cursor's next read-ahead window: the entry id at which it begins, and its size in bytes.
 #[derive(Clone, Debug)]
 pub(crate) struct Renewal {
     name: CursorName,

@@ -1,4 +1,5 @@
-//! The part of a data shard's machine through which others fetch for it, without its lock.
+//! The methods with which other tasks find out what a data shard's machine needs from the store, so
+//! that they can fetch it without holding the replica's lock.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,15 +20,16 @@ use crate::machine::Broken;
 /// With one query, up to this many that follow it are fetched for.
 const FOLLOWING_MAX: usize = 64;
 
-/// No further query is fetched for once the forecast has this size.
+/// The size limit of a forecast, the list of values that queries will need. Once a forecast has this
+/// many bytes, no further query is added to it.
 pub(crate) const FORECAST_BYTES: u64 = 4 << 20;
 
-/// What must be fetched, each with about its size.
+/// The values that must be fetched from the store, each with its approximate size in bytes.
 pub(crate) type Missing = BTreeMap<Need, u64>;
 
 impl Data {
-    /// Runs an operation that doesn't change what replicas share, and lets it read nothing from the
-    /// store. Fails with the first value that it has lacked for that reason.
+    /// Runs an operation without letting it read from the store. If it needed values that are not in
+    /// memory, the error names the first. The operation must not change replicated state.
     pub fn without_store<T>(&mut self, run: impl FnOnce(&mut Self) -> T) -> Result<T, Need> {
         self.blocks.may_block = false;
         let done = run(self);
@@ -35,8 +37,8 @@ impl Data {
         self.blocks.lacked.take().map_or(Ok(done), Err)
     }
 
-    /// Runs an operation with what was fetched for it, as far as that still counts. The next fetch
-    /// for `held` must be decided within such an operation.
+    /// Runs an operation with access to the fetched values in `held` that are still valid. The next
+    /// fetch for `held` must be decided inside an operation that this method runs.
     pub(crate) fn holding<T>(&mut self, held: &mut Held, run: impl FnOnce(&mut Self) -> T) -> T {
         held.enter(self.blocks.epoch);
         std::mem::swap(&mut self.blocks.held, held);
@@ -61,7 +63,7 @@ impl Data {
         self.blocks.blocking_reads.get()
     }
 
-    /// What the first query lacks, and some of those that follow it.
+    /// The values to fetch for the first query, and for a limited number of the queries after it.
     pub(crate) fn missing_for(&self, queries: &[Query]) -> Missing {
         let pages = PagesInMemory(&self.blocks);
         let mut forecast = Forecast::new(&pages);
@@ -78,7 +80,7 @@ impl Data {
         needs.into_iter().filter(|(need, _)| self.blocks.must_fetch(*need)).collect()
     }
 
-    /// Notified when there is something to read ahead.
+    /// A signal that is notified when there is something to read ahead.
     pub(crate) fn cursors_due(&self) -> Arc<Notify> {
         self.cursors.wake.clone()
     }
@@ -88,7 +90,7 @@ impl Data {
         self.cursors.take_streams_to_load()
     }
 
-    /// Loads an evicted stream, and makes the cursors of its lagging groups due.
+    /// Loads an evicted stream, and schedules read-ahead for its consumer groups that lag behind.
     pub(crate) fn load_ahead(&mut self, key: &[u8]) -> Result<(), Broken> {
         self.blocks.open(|blocks| self.state.load_key(blocks, key))?;
         self.cursors.stream_loaded(&self.state, key);
@@ -105,7 +107,7 @@ impl Data {
         self.cursors.begin_renewal(&self.state, &self.blocks, name, read_bytes)
     }
 
-    /// What the next window of a cursor lacks.
+    /// The values of a cursor's next read-ahead window that must still be fetched.
     pub(crate) fn missing_in(&self, renewal: &Renewal) -> Missing {
         let forecast = renewal.forecast(&self.state, &self.blocks);
         self.missing_among(forecast.map(|(_, needs)| needs).unwrap_or_default())

@@ -14,17 +14,17 @@ use crate::machine::Broken;
 /// The log entry that a leader is about to propose.
 pub struct Proposing<'a> {
     pub stamp: Stamp,
-    /// What the log entries in flight do.
+    /// The effects of the earlier log entries that are proposed but not yet applied.
     pub earlier: &'a Unapplied,
-    /// What the commands that were checked so far do.
+    /// The effects of this log entry's commands that were checked so far.
     pub own: Unapplied,
     /// The streams that are known to have lost blocks.
     pub damaged: BTreeSet<StreamNumber>,
 }
 
 impl Data {
-    /// Whether the blocks that a command will read can be read. It blocks on the store, as applying
-    /// the command would, and leaves them in the cache for that.
+    /// Whether all blocks that a command will need are readable. Blocks on the store, as applying the
+    /// command would, and leaves the blocks in the cache for when the command is applied.
     pub fn can_read_for(
         &mut self,
         proposing: &mut Proposing<'_>,
@@ -66,8 +66,8 @@ impl Data {
         })
     }
 
-    /// Removes blocks between two log entries, and returns their entries. Every replica must do so at
-    /// the same place in the log.
+    /// Removes lost blocks from the state between two log entries, and returns the stream entries that
+    /// they held. Every replica must do so at the same place in the log.
     pub fn write_off(&mut self, all: &[LostBlocks]) -> Result<Vec<LostEntries>, Broken> {
         let entries = self.lost_entries(all)?;
         let command = Command::WriteOff(all.to_vec());

@@ -17,8 +17,9 @@ use crate::parts::stored_parts;
 /// Approximate memory that a cached value uses beside its bytes.
 const OVERHEAD_BYTES: usize = 192;
 
-/// Cache for the blocks, the pages of indexes and the scheduled entries of all shards of a node. Their
-/// keys name the same value for ever. That of an evicted stream doesn't, so it is never cached.
+/// The cache for the blocks, index pages and scheduled entries of all shards of a node. The key of
+/// each always names the same value. The key of an evicted stream doesn't, so evicted streams are
+/// never cached.
 pub type BlockCache = Cache<Need, Fetched>;
 
 /// The value that a [`Need`] names.
@@ -43,7 +44,7 @@ impl Fetched {
     }
 }
 
-/// The checkpoint of one shard that its state in memory builds on.
+/// Reads values from the checkpoint on which one shard's state in memory is based.
 #[derive(Clone)]
 pub struct Source {
     pub(super) shard: ShardId,
@@ -57,8 +58,8 @@ impl Source {
         Self { shard, store, pinned: Arc::default() }
     }
 
-    /// Has all fetches read the present checkpoint until another state is loaded, whatever the store
-    /// switches to. Waits for those that are under way.
+    /// Makes all fetches read the current checkpoint until another state is loaded, even if the store
+    /// switches to another checkpoint. Waits for running fetches to end.
     pub fn pin(&self) -> Result<(), Broken> {
         *self.pinned.write() = self.store.pin(self.shard)?;
         Ok(())
@@ -68,7 +69,8 @@ impl Source {
         *self.pinned.write() = None;
     }
 
-    /// Blocks on the disk. An error is damage only if the state has needed the value all along.
+    /// Reads and decodes one value from the store, blocking on the disk. An error means damage only if
+    /// the state has needed the value during the whole fetch.
     pub fn fetch(&self, need: Need) -> Result<Fetched, Broken> {
         match need {
             Need::Block(key) => self.block(key),

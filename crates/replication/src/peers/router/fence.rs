@@ -1,5 +1,6 @@
-//! The lineage of this node's cluster, where every part that proposes can ask whether it may. The crate
-//! `shards` finds out about fences, and keeps them on disk.
+//! Holds the lineage of this node's cluster. If the lineage names a successor, the cluster is *fenced*,
+//! and must accept no writes. All code that proposes can check that here. The crate `shards` detects
+//! fences, and stores them on disk.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

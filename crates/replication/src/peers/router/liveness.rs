@@ -84,7 +84,8 @@ impl Router {
         peer.silent(now).min(now.saturating_sub(peer.greeted_at))
     }
 
-    /// Whether a peer has been connected for so long that any other running peer would be, too.
+    /// Whether a peer has been connected long enough that, after a network outage, every other running
+    /// peer would have reconnected too.
     pub(crate) fn is_steady(&self, peer: NodeId) -> bool {
         let peer = self.peer(peer);
         peer.connected && self.clock.monotonic().saturating_sub(peer.connected_at) >= STEADY_AFTER

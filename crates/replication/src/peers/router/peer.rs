@@ -14,12 +14,12 @@ pub(crate) const CLOCK_KEPT: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Peer {
     pub connected: bool,
-    /// When its last connection opened.
+    /// When the peer's last connection opened, on this node's monotonic clock.
     pub(crate) connected_at: Duration,
     /// When its last greeting arrived.
     pub(super) greeted_at: Duration,
-    /// Its connection has closed, and it has neither taken nor sent a greeting since. Its process
-    /// has probably ended.
+    /// Whether the peer's process has probably ended: its connection has closed, and it has neither
+    /// accepted nor sent a greeting since.
     pub(crate) is_gone: bool,
     /// The peer's wall clock minus this node's monotonic clock, in milliseconds, from the fastest
     /// frame. Jumps of this node's wall clock don't affect it.
@@ -28,7 +28,9 @@ pub struct Peer {
     clock_read: Duration,
     /// When the last frame arrived.
     last_frame: Duration,
-    /// Converted so that this node's own `disk_free_min` tells whether the peer's disk is full.
+    /// Free bytes on the peer's disk, adjusted by the difference between the two nodes'
+    /// `disk_free_min`. Comparing the value with this node's own `disk_free_min` tells whether the
+    /// peer's disk is full.
     pub disk_free: Option<u64>,
     /// The peer accepts no log entries until its checkpoints have caught up.
     pub pressed: bool,

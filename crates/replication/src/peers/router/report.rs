@@ -26,9 +26,10 @@ pub struct Report {
     pub wants_events: bool,
     /// No read at this node relies on a lease, so it may be replaced as a leader at any moment.
     pub reads_by_quorum: bool,
-    /// A standby has every write that was acknowledged before this time of its own clock.
+    /// Set only by a standby: it has every write that was acknowledged before this time of its own
+    /// clock.
     pub complete_ms: Option<u64>,
-    /// The shards whose groups run there, with the term if the node leads.
+    /// The shards whose groups run on the reporting node, each with the term if that node leads it.
     pub replicas: BTreeMap<ShardId, Option<u64>>,
 }
 

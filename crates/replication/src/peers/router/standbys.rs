@@ -8,7 +8,7 @@ use topology::Nodes;
 use super::Router;
 
 impl Router {
-    /// Sets the standbys on whose vote no group counts.
+    /// Sets the standby nodes whose votes no Raft group relies on.
     pub fn set_standbys(&self, standbys: Nodes) {
         *self.standbys.write() = standbys;
     }
@@ -17,7 +17,8 @@ impl Router {
         self.standbys.read().contains(&node)
     }
 
-    /// A standby's lag by its last report and its own clock, so the lag grows while it is silent.
+    /// How far a standby is behind, computed from its last report and its own clock. The lag therefore
+    /// grows while the standby is silent.
     pub fn reported_lag(&self, standby: NodeId) -> Option<Duration> {
         let complete_ms = self.reports.borrow().get(&standby)?.complete_ms?;
         let now_ms = self.peer(standby).clock_ms(self.clock.monotonic())?;

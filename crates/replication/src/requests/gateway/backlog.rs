@@ -1,7 +1,8 @@
 //! Limits a gateway's pending commands to as many as its shard answers in time. Memory alone would
 //! admit more than a slow shard can answer, and those would get `UNKNOWN` instead of `BUSY`.
 //!
-//! Only replies measure the shard. A shard without a leader sends none, so a failover refuses nothing.
+//! The shard's speed is measured only from its replies. A shard without a leader sends no replies, so a
+//! failover causes no command to be refused.
 
 use std::time::Duration;
 

@@ -29,8 +29,9 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(4);
 /// over a slow line. A new leader or a lost connection ends the wait at once.
 const ENTRIES_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Sends a run of about `bytes` bytes to the leader, and returns its outcome. A leader that is `here`
-/// gets it at once.
+/// Sends a run (consecutively numbered commands) of about `bytes` bytes to the leader, and returns its
+/// outcome. `here` is the local shard if this node is the leader: the run is then queued at once,
+/// before the future is polled.
 pub(crate) fn send_run(
     here: Option<&Arc<Shard>>,
     router: &Arc<Router>,

@@ -106,7 +106,7 @@ pub(crate) fn encode_follower_read(follower: &Follower, queries: &Queries) -> By
     out.freeze()
 }
 
-/// Decodes a read that `node` has sent.
+/// Decodes a read request from the follower `node`: the state of its replica, and the queries.
 pub fn decode_follower_read(node: NodeId, bytes: &Bytes) -> Result<(Follower, Queries), Malformed> {
     let mut fields = Fields::new(bytes, Malformed);
     let term = fields.u64()?;

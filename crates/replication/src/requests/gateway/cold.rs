@@ -1,6 +1,6 @@
-//! Reads that wait for the store of this node. Each caller's have a task of their own, so the
-//! gateway's next call doesn't wait for them. They have passed the leader's barrier, so a change of
-//! leaders doesn't concern them.
+//! Answers *cold* reads: those that must wait for data from this node's store. Each caller's cold reads
+//! run in a separate task, so the gateway's next call doesn't wait for them. They have already passed
+//! the leader's read barrier, so a change of leaders doesn't affect them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;

@@ -19,7 +19,8 @@ pub enum Request {
 }
 
 impl Request {
-    /// A command of the node itself, and the receiver of its reply.
+    /// Creates the write request for a command that the node issues itself, not a client. Also returns
+    /// the receiver of the reply.
     pub fn own(command: Command) -> (Self, oneshot::Receiver<Outcome>) {
         let (answer, answered) = oneshot::channel();
         (
@@ -33,7 +34,7 @@ impl Request {
         )
     }
 
-    /// Answers in the place of a shard.
+    /// Completes the request with `outcome`, without sending it to a shard.
     pub fn answer(self, outcome: Outcome) {
         match self {
             Self::Write { answer, turn, .. } => {
@@ -77,7 +78,8 @@ pub struct NextMap {
 /// connections: 1,404 bytes, the command included.
 pub const PENDING_OVERHEAD_BYTES: usize = 1_300;
 
-/// Joined appends count as they would one by one, so that the limits mean the same for them.
+/// The memory charged for a pending command in addition to its own bytes. A command that joins several
+/// appends is charged once for each, so that the limits mean the same as for single appends.
 pub fn overhead_bytes(command: &Command) -> usize {
     command.requests_count() * PENDING_OVERHEAD_BYTES
 }
@@ -86,7 +88,8 @@ pub fn overhead_bytes(command: &Command) -> usize {
 /// it may have in flight, and are fewer than its backlog ever refuses.
 const CROWDED_BYTES: usize = 5 << 20;
 
-/// Limits the bytes of commands pending in all gateways of a node, and counts those of one.
+/// Limits the bytes of commands pending in all gateways of a node. Each gateway has its own `Budget`,
+/// which also counts that gateway's part of the total.
 pub struct Budget {
     used: Arc<AtomicUsize>,
     used_here: AtomicUsize,
@@ -98,7 +101,7 @@ impl Budget {
         Arc::new(Self { used: Arc::default(), used_here: AtomicUsize::new(0), bytes_max })
     }
 
-    /// The same budget, for a further gateway.
+    /// Creates the budget of another gateway. It shares the node's total and limit with this budget.
     pub fn share(&self) -> Arc<Self> {
         Arc::new(Self {
             used: self.used.clone(),

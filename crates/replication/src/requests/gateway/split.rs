@@ -1,7 +1,7 @@
-//! What a gateway does when its shard is split. After the cut, the shard refuses every request that
-//! was routed by the old map. The gateway then sends nothing new, waits until it knows the fate of
-//! each command that it has sent, and hands the rest to the gateways of the new map, in order. Only
-//! then do the node's clients route by that map.
+//! How a gateway follows a split of its shard. Once split, the shard refuses every request that was
+//! routed by the old map. The gateway then sends nothing new, and waits until it knows the outcome of
+//! each command that it has sent. It passes the unexecuted requests to the gateways of the new map, in
+//! order. Only then are the requests of the node's clients routed by the new map.
 
 use base::ShardId;
 use streams::command::Command;

@@ -1,5 +1,6 @@
-//! The leader's half of the waits: which node has which, and what to tell it. Pure. What a reader
-//! receives is not decided here.
+//! The leader's half of the state machine for blocked readers: tracks the waits of each node, and
+//! decides what to send to that node. It does no I/O, and does not decide which entries a reader
+//! receives.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

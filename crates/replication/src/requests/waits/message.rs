@@ -46,7 +46,7 @@ pub enum Message {
 /// Changes to a node's waits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Update {
-    /// The leader forgets waits that were sent under another epoch.
+    /// The epoch of the sender's waits. The leader forgets waits that were sent under another epoch.
     pub(crate) epoch: u64,
     /// Whether this is the first message of its epoch.
     pub first: bool,
@@ -62,9 +62,9 @@ pub struct Update {
 /// The readers to wake.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Woken {
-    /// The waits that get a hint.
+    /// The ids of the waits whose clients should repeat their read.
     pub(crate) hinted: Vec<u64>,
-    /// Each standing read is listed once, unless its epoch ends before.
+    /// The results of standing reads. Each read is reported once, unless its epoch ends first.
     pub reads: Vec<(Ticket, ReadResult)>,
 }
 
@@ -77,18 +77,19 @@ impl Woken {
 /// What became of a standing read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReadResult {
-    /// Any reply but [`Reply::Nil`] has ended the wait at the leader.
+    /// The read was applied, with this reply. Any reply but [`Reply::Nil`] has ended the wait at the
+    /// leader.
     Applied(Reply<Entry>),
-    /// It was not proposed, and this leader has forgotten it.
+    /// The read was not proposed, and this leader has forgotten it.
     NotProposed,
-    /// The leader doesn't know, or has no room for the reply.
+    /// The leader doesn't know the read's outcome, or the read's reply doesn't fit into the message.
     Unknown,
 }
 
 /// The leader's reply to a [`Message`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WaitReply {
-    /// To a poll: the readers to wake. To changes: empty, as a confirmation.
+    /// In reply to a poll, the readers to wake. In reply to an update, an empty acknowledgement.
     Woken(Woken),
     /// The leader doesn't know this epoch, or has dropped it: all waits must be sent again.
     Unknown,

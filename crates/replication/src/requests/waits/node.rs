@@ -1,4 +1,5 @@
-//! A node's half of the waits on one shard: what to send to the leader, and when to wake a client. Pure.
+//! A node's half of the state machine for readers that are blocked on one shard: decides what to send
+//! to the leader, and when to wake a client. It does no I/O.
 //!
 //! One message with changes is in flight at a time, so that changes arrive in order. In addition
 //! there is one poll, which the leader answers when there are readers to wake.

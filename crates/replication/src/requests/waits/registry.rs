@@ -144,7 +144,8 @@ impl Registry {
         &self.absent
     }
 
-    /// Passes over the readers of just these nodes. What was promised to them goes to others.
+    /// Replaces the set of nodes that may be dead. Their group readers are skipped, and the entries
+    /// that were promised to those readers go to other readers.
     pub(crate) fn set_absent(&mut self, state: &State, absent: BTreeSet<NodeId>) {
         self.absent = absent;
         self.wake_ready(state, &Vec::from_iter(self.queues.keys().cloned()));
@@ -169,8 +170,9 @@ impl Registry {
         self.wake_ready(state, &self.queues_of_key(key));
     }
 
-    /// Wakes the first readers of each group for `count` entries that are about to be appended. Only
-    /// a reader whose read `stands` can follow the append into the log, and none overtakes another.
+    /// Wakes the first readers of each consumer group for `count` entries that are about to be
+    /// appended. `stands` tells whether a wait has a standing read: only such a read can follow the
+    /// append into the log. No reader overtakes another.
     ///
     /// The entries are shared evenly. Returns the readers that must take no more than their share.
     pub(crate) fn expect_entries(
@@ -207,8 +209,9 @@ impl Registry {
         names.take_while(|(of, _)| of == key).cloned().collect()
     }
 
-    /// Wakes readers for which an entry has been pending for long enough by now: by their CLAIM, or
-    /// by the policy of their group. Also those of a group whose pause is over.
+    /// Wakes the readers that may now take a pending entry, because it has been pending long enough for
+    /// their CLAIM option or their group's policy. Also wakes the readers of a group whose pause is
+    /// over.
     pub(crate) fn time_passed(&mut self, state: &State, now_ms: u64) {
         if state.has_upkeep() {
             let is_due = |((key, group), queue): &(&QueueName, &Queue)| {
@@ -226,7 +229,8 @@ impl Registry {
         }
     }
 
-    /// When the rate of a group with readers next allows entries that it holds back.
+    /// The earliest time at which the RATE limit of a consumer group with waiting readers releases
+    /// entries that it holds back.
     pub(crate) fn next_alarm_ms(&self) -> Option<u64> {
         self.alarms.first().map(|(ms, _)| *ms)
     }

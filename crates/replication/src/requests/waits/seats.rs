@@ -1,4 +1,5 @@
-//! The seats of one node in one shard: which standing read has which sequence number. Pure.
+//! Assigns sequence numbers to one node's standing reads on one shard. A *seat* is a session of the
+//! shard that carries one standing read at a time. This module does no I/O.
 //!
 //! A seat is taken from the moment at which its number is handed to a leader until the node knows what
 //! became of it. Either that leader says so, or the node *voids* the number: it sends a command that
@@ -12,7 +13,7 @@ use streams::{CommandRun, SEQUENCE_FIRST, Seat};
 /// Each seat is a session of the shard, with one kept reply. Further readers get hints.
 const SEATS_MAX: usize = 256;
 
-/// One sequence number of a seat.
+/// Identifies a standing read: its seat (a session of the shard), and its sequence number in that seat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ticket {
     pub seat: Seat,
@@ -20,7 +21,7 @@ pub struct Ticket {
 }
 
 impl Ticket {
-    /// The ticket of a run, if that is from a seat.
+    /// The ticket of a run that holds a standing read; `None` for a run without a seat.
     pub(crate) fn of(run: &CommandRun) -> Option<Self> {
         Some(Self { seat: run.origin.seat?, number: run.first })
     }

@@ -62,7 +62,7 @@ pub struct WaitRequest {
     pub answer: ReplyTo,
 }
 
-/// Keeps the waits on a shard while this node leads it.
+/// Keeps the waits of all readers that are blocked on a shard, while this node leads the shard.
 pub struct WaitServer {
     waits: LeaderWaits<ReplyTo>,
     group: DataGroup,
@@ -126,7 +126,8 @@ impl WaitServer {
         })
     }
 
-    /// The standing reads for which these runs append entries. They must be proposed behind the runs.
+    /// Returns the standing reads that wait for the stream entries which `runs` append. The reads must
+    /// be proposed after the runs.
     pub(crate) fn reads_behind(&mut self, runs: &[QueuedRun]) -> Vec<QueuedRun> {
         if !self.waits.has_standing_reads() {
             return Vec::new();

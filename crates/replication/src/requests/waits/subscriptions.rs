@@ -30,7 +30,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct SubscriptionsSetup {
     pub shard: ShardId,
     pub origin: Origin,
-    /// How long a withdrawal may take.
+    /// How long a client that stops waiting may wait for the outcome of its standing read.
     pub timeout: Duration,
     pub route: Route,
     pub router: Arc<Router>,

@@ -1,5 +1,5 @@
-//! Counts the bytes of all live parts, in steps. Checkpoints go on meanwhile, so the result is no
-//! exact figure of any moment.
+//! Counts the bytes of all live parts, in steps. Checkpoints go on meanwhile, so the result is an
+//! estimate.
 
 use std::collections::BTreeMap;
 

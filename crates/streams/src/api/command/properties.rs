@@ -1,5 +1,5 @@
-//! What the rest of the program may ask about a command. The answers are in `table.rs`: no other
-//! code lists all commands, except to encode and to apply them.
+//! The properties of a command: its keys, size, routing, required feature and permissions. `table.rs`
+//! has the values: no other code lists all commands, except to encode and to apply them.
 
 use base::{EntryId, Feature};
 use bytes::Bytes;
@@ -16,11 +16,12 @@ use super::{Command, Step};
 /// How a client's command finds its shards.
 #[derive(Clone, Copy, Debug)]
 pub enum Routing {
-    /// The request has one key, or whoever builds it takes keys of one shard.
+    /// The command goes to one shard: it has one key, or its builder uses only keys of one shard.
     OneShard,
-    /// It is atomic, so it is refused if its keys are in several shards.
+    /// The command is atomic, so it is refused if its keys are in several shards.
     KeysTogether,
-    /// Each shard gets the command that this makes of its own keys. The replies are added up.
+    /// The command is split by shard: the function builds each shard's command from that shard's keys.
+    /// The replies are added up.
     ByKey(fn(Vec<Bytes>) -> Command),
     AllShards,
 }
@@ -29,13 +30,13 @@ pub enum Routing {
 #[derive(Clone, Copy, Debug)]
 pub enum Reach<'a> {
     OwnKeys,
-    /// It acknowledges entries of this stream.
+    /// The command acknowledges entries of this stream.
     Acknowledges(&'a Bytes),
-    /// It gives a group of this stream a policy, which may name a dead-letter stream.
+    /// The command sets a policy for a group of this stream. The policy may name a dead-letter stream.
     Policy(&'a Bytes, &'a Policy),
-    /// It restores groups, whose policies may name any stream.
+    /// The command restores groups from a backup. Their policies may name any stream.
     Piece(&'a Piece),
-    /// It returns dead letters to this stream, or to whichever streams they name.
+    /// The command returns dead letters to this stream, or with `None` to whichever streams they name.
     Origin(Option<&'a Bytes>),
 }
 
@@ -156,7 +157,8 @@ impl Command {
         }
     }
 
-    /// Calls `count` with the stream and the entries of each append, but not of steps or scripts.
+    /// Calls `count` with the stream's key and the number of entries of each append in the command.
+    /// Appends inside transactions and scripts are not counted.
     pub fn count_appends<'a>(&'a self, mut count: impl FnMut(&'a Bytes, u64)) {
         if let Self::AddEach(appends) = self {
             appends.iter().for_each(|(key, _)| count(key, 1));
@@ -165,7 +167,7 @@ impl Command {
         }
     }
 
-    /// The requests of clients that the command stands for.
+    /// The number of client requests in the command: one for each batched append, otherwise 1.
     pub fn requests_count(&self) -> usize {
         if let Self::AddEach(appends) = self { appends.count() } else { 1 }
     }
@@ -175,7 +177,7 @@ impl Command {
         self.properties().keys.iter()
     }
 
-    /// What the cluster's format must have before the command may enter a log.
+    /// The feature that the cluster's format must have before the command may enter a log.
     pub fn feature(&self) -> Feature {
         let properties = self.properties();
         if let Reach::Piece(piece) = properties.reach {
@@ -211,7 +213,7 @@ impl Command {
         OVERHEAD + keys_bytes(keys) + bytes + list.map_or(0, List::list_bytes)
     }
 
-    /// The fields of each entry that the command itself brings, without those of its steps.
+    /// The fields of each new entry that the command carries. The steps of a transaction are left out.
     pub fn new_entries(&self) -> &[Texts] {
         self.properties().new_entries
     }

@@ -1,5 +1,5 @@
-//! The table of a policy's options: their names, ranges and formats. It defines [`Policy`], and every
-//! port checks and prints options by it. The ports word the errors.
+//! The table of a policy's options: their names, ranges and formats. The table defines [`Policy`], and
+//! every client protocol uses it to check and print options, but words its own error messages.
 
 use std::ops::RangeInclusive;
 
@@ -108,19 +108,20 @@ options! {
         MaxBacklog, "MAXBACKLOG", "max-backlog", Range::Count(PENDING_LIMIT_MAX), Quotas;
 }
 
-/// What the table says of an option.
+/// The description of one policy option: its names, its allowed values and its requirements.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
-    /// Its name over gRPC and HTTP, in the console's form and in audit lines.
+    /// The option's name over gRPC and HTTP, in the console's form and in audit lines.
     pub name: &'static str,
-    /// The word before its value over RESP. Options with the same keyword share one mention of it.
+    /// The RESP keyword before the option's value. A keyword that several options share is written
+    /// once.
     pub keyword: &'static str,
-    /// Its name in the reply to XGROUP GETPOLICY.
+    /// The option's name in the reply to XGROUP GETPOLICY.
     pub reply_name: &'static str,
     pub range: Range,
-    /// What the cluster's format must have before a policy may have the option.
+    /// The feature that the cluster's format must have before a policy may have the option.
     pub feature: Feature,
-    /// The options that a policy must have beside it.
+    /// The other options that a policy with this option must also have.
     pub needs: &'static [PolicyOption],
 }
 
@@ -131,7 +132,7 @@ pub enum Range {
     Flag,
     /// A number from 1 up to this one.
     Count(u64),
-    /// A share. 0 is the same as none.
+    /// A percentage. 0 is the same as leaving the option unset.
     Percent,
     /// A time in milliseconds.
     Millis,
@@ -139,7 +140,7 @@ pub enum Range {
     Steps,
     /// The name of a field of entries.
     Field,
-    /// A key. The shard checks it against that of the group's stream.
+    /// The key of a stream. The shard checks it against the key of the group's own stream.
     Key,
 }
 

@@ -6,7 +6,8 @@ use base::Feature;
 
 use super::{Policy, PolicyOption, Value};
 
-/// Names some options. It clears or sets those, and keeps all others. The default keeps everything.
+/// A partial update of a policy: clears or sets the options that it names, and keeps all other options.
+/// The default patch changes nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PolicyPatch {
     named: BTreeSet<PolicyOption>,
@@ -39,7 +40,7 @@ impl ReleasedPatch {
 }
 
 impl PolicyPatch {
-    /// The patch that makes the chosen options as they are in `policy`.
+    /// The patch that gives each option selected by `is_named` the value that it has in `policy`.
     pub fn of(policy: &Policy, is_named: impl Fn(PolicyOption) -> bool) -> Self {
         let named = PolicyOption::ALL.iter().copied().filter(|option| is_named(*option));
         named.map(|option| (option, policy.get(option))).collect()
@@ -54,7 +55,7 @@ impl PolicyPatch {
         self.named.iter().map(|option| (*option, self.values.get(*option)))
     }
 
-    /// The options that it sets.
+    /// The options that the patch sets, with their new values.
     pub fn values(&self) -> &Policy {
         &self.values
     }
@@ -79,7 +80,7 @@ impl PolicyPatch {
             .find(is_equal)
     }
 
-    /// What a command with this patch needs.
+    /// The feature that the cluster's format must have for a command with this patch.
     pub fn feature(&self) -> Feature {
         self.values.feature(match self.as_released() {
             Some(ReleasedPatch::Basic) => Feature::Controls,

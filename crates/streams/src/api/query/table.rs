@@ -1,5 +1,5 @@
-//! One row for each query, with what the rest of the program may ask about it. The match has no
-//! default, so a new query doesn't compile without a row.
+//! The table of query properties, with one row for each query. The match has no default, so a new query
+//! doesn't compile without a row.
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use base::Feature::{
@@ -86,7 +86,8 @@ impl Query {
         self.properties().keys.iter()
     }
 
-    /// What the cluster's format must have before the query may go to a peer or into a transaction.
+    /// The feature that the cluster's format must have before the query may be sent to a peer or be
+    /// part of a transaction.
     pub fn feature(&self) -> Feature {
         self.properties().feature
     }
@@ -110,13 +111,13 @@ impl Query {
         self.properties().needs_streams
     }
 
-    /// Whether the stub of an evicted stream always has the answer.
+    /// Whether the query can always be answered from the stub of an evicted stream, without loading it.
     pub(crate) fn is_in_stub(&self) -> bool {
         self.properties().is_in_stub
     }
 
-    /// Whether the reply may be long. That decides when a transaction has read too much, so the
-    /// answer for an existing query must not change.
+    /// Whether the reply may be long. This decides when a transaction has read too much, so the result
+    /// of this method must not change for an existing query.
     pub(crate) fn returns_data(&self) -> bool {
         self.properties().returns_data
     }

@@ -1,5 +1,5 @@
-//! Trims with DELREF or ACKED. They go block by block, past those of which something stays, and read
-//! only the blocks about which the index and the groups don't tell enough.
+//! Trims with DELREF or ACKED. Such a trim goes block by block, and continues past blocks in which
+//! some entries stay. It reads a block only if the index and the groups don't tell enough about it.
 
 use base::EntryId;
 

@@ -35,7 +35,7 @@ pub(crate) struct Summary {
     pub(crate) part: PartRef,
 }
 
-/// One of the two maps of a timetable.
+/// An ordered map whose items are stored in pages. A timetable has two: its entries and their names.
 #[derive(Clone, Debug)]
 pub(crate) struct PagedMap {
     kind: Kind,

@@ -16,7 +16,7 @@ use crate::api::schedule::TimetableKey;
 use crate::data::block::Blocks;
 use crate::encoding::primitives::{Put, Reader};
 
-/// Names a part and its content.
+/// A reference to a part of a timetable: its number, and the checksum and size of its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PartRef {
     pub(crate) number: u64,
@@ -39,14 +39,15 @@ impl PartRef {
         Ok(Self { number: from.number()?, bytes: from.u32()? as usize, checksum: from.u64_le()? })
     }
 
-    /// A term for sums over parts.
+    /// A hash of the part's number, checksum and size. The hash of a map is the sum of those of its
+    /// pages.
     pub(crate) fn hash(self) -> u64 {
         let content = [self.checksum.to_le_bytes(), (self.bytes as u64).to_le_bytes()];
         xxh3_64_with_seed(content.as_flattened(), self.number)
     }
 }
 
-/// What the next checkpoint has to do for a timetable. Replicas differ in this.
+/// The changes of a timetable that the next checkpoint must write. They differ between replicas.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Unsaved {
     pub(crate) added: BTreeMap<u64, Bytes>,
@@ -107,7 +108,8 @@ impl Parts {
         part
     }
 
-    /// Keeps a part in memory for the next checkpoint, without counting it.
+    /// Keeps a part in memory for the next checkpoint, without adding to `bytes` or advancing
+    /// `number_next`.
     pub(crate) fn hold(&mut self, number: u64, value: Bytes) {
         self.unsaved.added_bytes += value.len();
         self.unsaved.added.insert(number, value);

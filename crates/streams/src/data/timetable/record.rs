@@ -36,14 +36,14 @@ const MADE_PREFIX: &str = "at-";
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
     pub(crate) position: EntryId,
-    /// `None` if the shard has made the name.
+    /// The name that the client gave the entry; `None` if the shard generated the name.
     pub(crate) given_name: Option<Bytes>,
     pub(crate) fields: Fields,
     pub(crate) repeat: Option<Repeat>,
     pub(crate) guard: Guard,
 }
 
-/// What keeps an entry from being appended too often.
+/// The condition that keeps a scheduled entry from being appended to the stream too often.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Guard {
     None,
@@ -60,7 +60,8 @@ pub(crate) enum Guard {
 #[derive(Clone, Debug)]
 pub(crate) enum Fields {
     Inline(Texts),
-    /// In a part of their own, so that a change of the page doesn't write them again.
+    /// The fields are in a part of their own, so that a change of the entry's page doesn't write them
+    /// again.
     Apart(PartRef),
 }
 
@@ -121,7 +122,7 @@ impl Record {
         to
     }
 
-    /// The name, given or made.
+    /// The entry's name: the one that the client gave, or else the one generated from its position.
     pub(crate) fn name(&self) -> Bytes {
         self.given_name.clone().unwrap_or_else(|| made_name(self.position))
     }
@@ -170,7 +171,7 @@ pub(crate) fn decode_fields(part: &Bytes) -> Result<Texts, Fault> {
     })
 }
 
-/// What a cluster needs for a part of a timetable.
+/// The feature that a cluster must support to hold this part of a timetable.
 pub(crate) fn feature_of(part: &Bytes) -> Feature {
     if Kind::of(part) != Some(Kind::Entries) {
         return Feature::Schedules;

@@ -10,7 +10,7 @@ use crate::defaults::{ClusterDefaults, PrefixLimits};
 use crate::meta::Malformed;
 
 impl PrefixLimits {
-    /// Encodes the limits alone, behind a version: a backup has them so.
+    /// Encodes only the limits, after a version number. Backups store them in this form.
     pub fn encode(self) -> Vec<u8> {
         let mut out = Writer::default();
         out.limits(self);
