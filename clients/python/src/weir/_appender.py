@@ -110,7 +110,7 @@ class Appender:
                 batch = appends[first : first + _BATCH_APPENDS]
                 try:
                     self._send_batch(batch)
-                except Exception:
+                except Exception:  # noqa: BLE001
                     # The callers wait for this thread. Each sends its append again, and gets its own error.
                     log.exception("a batch of appends has failed unexpectedly")
                     for append in batch:
