@@ -108,7 +108,7 @@ class Nodes:
         self._is_closed = False
         login = base64.b64encode(f"{user or 'default'}:{password or ''}".encode()).decode()
         self._login: Metadata = (("authorization", f"Basic {login}"),) if user or password else ()
-        self.metadata = self._login
+        self.metadata: Metadata = self._login
         self._cluster: str | None = None
 
     def note_cluster(self, response_metadata: Metadata | None) -> None:
