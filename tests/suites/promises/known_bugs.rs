@@ -1,5 +1,5 @@
 //! Bugs of consumer groups that other servers had after a failover or a restart. Those that show on one node are in
-//! `crates/resp-port/tests/resp/known_bugs.rs`, with a list of all.
+//! `crates/ports/resp-port/tests/resp/known_bugs.rs`, with a list of all.
 
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};

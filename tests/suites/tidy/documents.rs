@@ -166,6 +166,7 @@ fn is_package(name: &str, root: &Path) -> bool {
     name.chars().all(char::is_uppercase)
         || ["tests", "examples"].contains(&name)
         || ["crates", "tests/crates"].iter().any(|folder| root.join(folder).join(name).exists())
+        || source::PARTS.iter().any(|part| root.join("crates").join(part).join(name).exists())
 }
 
 /// Whether there is a test program, an example or a benchmark of this name.

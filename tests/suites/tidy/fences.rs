@@ -7,16 +7,19 @@ use super::source::File;
 
 /// A library's name and the folders or files that may say it.
 const LIBRARIES: &[(&str, &[&str])] = &[
-    ("sled", &["crates/store/"]),
-    ("openraft", &["crates/replica/", "crates/replication/", "crates/shards/"]),
-    ("openraft_rt", &["crates/replica/", "crates/replication/"]),
+    ("sled", &["crates/storage/store/"]),
+    (
+        "openraft",
+        &["crates/cluster/replica/", "crates/cluster/replication/", "crates/cluster/shards/"],
+    ),
+    ("openraft_rt", &["crates/cluster/replica/", "crates/cluster/replication/"]),
     (
         "tonic",
         &[
-            "crates/peer-proto/",
-            "crates/transport/",
-            "crates/grpc-port/src",
-            "crates/port-common/src/grpc",
+            "crates/cluster/peer-proto/",
+            "crates/cluster/transport/",
+            "crates/ports/grpc-port/src",
+            "crates/ports/port-common/src/grpc",
             "crates/weir-client/",
             "crates/weir-proto/",
             "tests/crates/sim/src/connection.rs",
@@ -25,21 +28,21 @@ const LIBRARIES: &[(&str, &[&str])] = &[
     (
         "prost",
         &[
-            "crates/peer-proto/",
-            "crates/replication/src/peers/router/fuzz.rs",
-            "crates/grpc-port/src",
+            "crates/cluster/peer-proto/",
+            "crates/cluster/replication/src/peers/router/fuzz.rs",
+            "crates/ports/grpc-port/src",
             "crates/weir-client/",
             "crates/weir-proto/",
         ],
     ),
-    ("rand", &["crates/base/"]),
-    ("getrandom", &["crates/base/"]),
-    ("fastrand", &["crates/base/"]),
+    ("rand", &["crates/core/base/"]),
+    ("getrandom", &["crates/core/base/"]),
+    ("fastrand", &["crates/core/base/"]),
 ];
 
 const COMMANDS: &[&str] = &[
-    "crates/dialect/src/",
-    "crates/resp-port/src/",
+    "crates/core/dialect/src/",
+    "crates/ports/resp-port/src/",
     "crates/weir/src/bench",
     "crates/weir/src/import/",
     "tests/crates/sim/src/clients",
@@ -137,7 +140,7 @@ impl<'ast> Visit<'ast> for Found<'_> {
             .windows(2)
             .any(|pair| pair[1] == "now" && CLOCKS.iter().any(|clock| pair[0] == clock));
         let tokio = self.tokio_instant || idents[0] == "tokio";
-        if clock && !tokio && !self.path.starts_with("crates/base/") {
+        if clock && !tokio && !self.path.starts_with("crates/core/base/") {
             self.report(idents[0].span(), "time is handed in: use base::Clock");
         }
         visit::visit_path(self, path);

@@ -71,7 +71,7 @@ pub(crate) fn broken(files: &[File]) -> Vec<String> {
     let folders: BTreeSet<&str> = files.iter().filter_map(File::crate_folder).collect();
     let broken_by = |folder: &str| {
         let it = Crate::of(folder, files);
-        let name = folder.trim_start_matches("crates/");
+        let name = folder.rsplit('/').next().unwrap_or(folder);
         let mut broken = it.cycles();
         if let Some((_, order)) = ORDERS.iter().find(|(crate_name, _)| *crate_name == name) {
             broken.extend(it.upward(order));
@@ -103,7 +103,7 @@ struct Module {
 }
 
 impl Crate {
-    /// The crate in `folder` (`crates/shards`), of `files` from the whole project.
+    /// The crate in `folder` (`crates/cluster/shards`), of `files` from the whole project.
     pub(crate) fn of(folder: &str, files: &[File]) -> Self {
         let source = format!("{folder}/src/");
         let mut modules = BTreeMap::new();

@@ -48,8 +48,8 @@ fn a_crate_of_the_tests_in_the_product_is_found() {
         let metadata = serde_json::json!({"workspace_root": "/w", "packages": [package]});
         arrows::broken(&arrows::of_metadata(&metadata))
     };
-    assert_eq!(check("crates/server", None), ["server may use fuzz only in its tests"]);
-    assert_eq!(check("crates/server", Some("dev")), [""; 0]);
+    assert_eq!(check("crates/node/server", None), ["server may use fuzz only in its tests"]);
+    assert_eq!(check("crates/node/server", Some("dev")), [""; 0]);
     assert_eq!(check("tests/crates/sim", None), [""; 0]);
 }
 
@@ -106,41 +106,48 @@ fn two_bindings_in_one_line_are_found() {
 #[test]
 fn a_string_as_error_in_the_product_is_found() {
     let count = |path: &str, text: &str| errors::broken(&source::File::parse(path, text)).len();
-    let product = "crates/shards/src/a.rs";
+    let product = "crates/cluster/shards/src/a.rs";
     assert_eq!(count(product, "fn f() -> Result<(), String> {}"), 1);
     assert_eq!(count(product, "struct A(Sender<Result<Vec<u8>, String>>);"), 1);
     assert_eq!(count(product, "fn f() { Ok::<_, String>(1); }"), 1);
     assert_eq!(count(product, "fn f() -> Result<Map<u8, String>, Error> {}"), 0);
     assert_eq!(count(product, "#[cfg(test)] fn f() -> Result<(), String> {}"), 0);
-    assert_eq!(count("crates/shards/tests/a.rs", "fn f() -> Result<(), String> {}"), 0);
+    assert_eq!(count("crates/cluster/shards/tests/a.rs", "fn f() -> Result<(), String> {}"), 0);
 }
 
 #[test]
 fn a_word_outside_its_fence_is_found() {
     let check = |path: &str, text: &str| fences::broken(&source::File::parse(path, text));
     let word = |path: &str, text: &str| assert_eq!(check(path, text).len(), 1, "{path}: {text}");
-    word("crates/shards/src/replica/state.rs", "fn f() { sled::open(); }");
-    word("crates/web-port/src/lib.rs", "use openraft::Raft;");
-    word("crates/web-port/src/lib.rs", "const NAME: &str = \"XADD\";");
-    word("crates/server/src/node.rs", "use tonic::Status;");
-    word("crates/streams/src/state.rs", "fn f() { std::time::SystemTime::now(); }");
-    word("crates/shards/src/group/shard.rs", "use std::time::Instant; fn f() { Instant::now(); }");
-    word("crates/shards/src/group/shard.rs", "fn f() { rand::random::<u64>(); }");
+    word("crates/cluster/shards/src/replica/state.rs", "fn f() { sled::open(); }");
+    word("crates/ports/web-port/src/lib.rs", "use openraft::Raft;");
+    word("crates/ports/web-port/src/lib.rs", "const NAME: &str = \"XADD\";");
+    word("crates/node/server/src/node.rs", "use tonic::Status;");
+    word("crates/core/streams/src/state.rs", "fn f() { std::time::SystemTime::now(); }");
+    word(
+        "crates/cluster/shards/src/group/shard.rs",
+        "use std::time::Instant; fn f() { Instant::now(); }",
+    );
+    word("crates/cluster/shards/src/group/shard.rs", "fn f() { rand::random::<u64>(); }");
     assert_eq!(
-        check("crates/resp-port/src/commands/xadd.rs", "const N: &str = \"XADD\";"),
+        check("crates/ports/resp-port/src/commands/xadd.rs", "const N: &str = \"XADD\";"),
         [""; 0]
     );
-    assert_eq!(check("crates/transport/src/grpc.rs", "use tonic::Status;"), [""; 0]);
+    assert_eq!(check("crates/cluster/transport/src/grpc.rs", "use tonic::Status;"), [""; 0]);
     assert_eq!(
-        check("crates/shards/src/group/shard.rs", "/// Never `sled`, nor \"XADD\".\nfn f() {}"),
+        check(
+            "crates/cluster/shards/src/group/shard.rs",
+            "/// Never `sled`, nor \"XADD\".\nfn f() {}"
+        ),
         [""; 0]
     );
 }
 
 #[test]
 fn an_import_that_points_upward_and_a_cycle_of_four_files_are_found() {
-    let file =
-        |path: &str, text: &str| source::File::parse(&format!("crates/shards/src/{path}.rs"), text);
+    let file = |path: &str, text: &str| {
+        source::File::parse(&format!("crates/cluster/shards/src/{path}.rs"), text)
+    };
     let files = [
         file("lib", "mod api; mod node; pub use node::Node;"),
         file("api", "mod a; mod b; mod c; use a::A;"),
@@ -149,25 +156,32 @@ fn an_import_that_points_upward_and_a_cycle_of_four_files_are_found() {
         file("api/c", "use super::X; pub struct C;"),
         file("node", "use crate::api; pub struct Node;"),
     ];
-    let tangled = imports::Crate::of("crates/shards", &files);
+    let tangled = imports::Crate::of("crates/cluster/shards", &files);
     assert_eq!(tangled.upward(&["api", "node"]), [""; 0]);
     assert_eq!(tangled.cycles().len(), 1);
     let upward = tangled.upward(&["node", "api"]);
-    assert_eq!(upward, ["crates/shards/src/node.rs must not use crates/shards/src/api.rs: api"]);
+    assert_eq!(
+        upward,
+        ["crates/cluster/shards/src/node.rs must not use crates/cluster/shards/src/api.rs: api"]
+    );
     let through_root = file("api/c", "use crate::Node; pub struct C;");
     let node = file("node", "pub struct Node;");
     let [root, api, a, b, _, _] = files;
-    let fixed = imports::Crate::of("crates/shards", &[root, api, a, b, through_root, node]);
+    let fixed = imports::Crate::of("crates/cluster/shards", &[root, api, a, b, through_root, node]);
     assert_eq!(fixed.cycles(), [""; 0]);
     let upward = fixed.upward(&["api", "node"]);
-    assert_eq!(upward, ["crates/shards/src/api/c.rs must not use crates/shards/src/node.rs: Node"]);
+    assert_eq!(
+        upward,
+        ["crates/cluster/shards/src/api/c.rs must not use crates/cluster/shards/src/node.rs: Node"]
+    );
 }
 
 #[test]
 fn a_long_function_is_found() {
     let long = |lines: usize| format!("//! x\nfn f() {{\n{}}}\n", "    g();\n".repeat(lines - 2));
-    let check =
-        |lines| lengths::broken(&source::File::parse("crates/shards/src/a.rs", &long(lines)));
+    let check = |lines| {
+        lengths::broken(&source::File::parse("crates/cluster/shards/src/a.rs", &long(lines)))
+    };
     assert_eq!(check(70), [""; 0]);
     assert_eq!(check(71).len(), 1);
 }
@@ -193,7 +207,7 @@ fn the_image_is_built_from_every_member_of_the_workspace() {
     for member in manifest["workspace"]["members"].as_array().unwrap() {
         let folder = member.as_str().unwrap().trim_end_matches("/*");
         let own_manifest = format!("{folder}/Cargo.toml");
-        let is_copied = copied.contains(&folder) || copied.contains(&own_manifest.as_str());
+        let is_copied = copied.iter().any(|it| std::path::Path::new(&own_manifest).starts_with(it));
         assert!(is_copied, ".dockerignore hides {folder}");
     }
 }

@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 /// Crates of the tests that keep the same rules of structure as those of the product.
 const STRUCTURED: [&str; 3] = ["tests/crates/checker", "tests/crates/fuzz", "tests/crates/sim"];
 
+/// The folders below `crates` that each hold the crates of one part of the design.
+pub(crate) const PARTS: [&str; 5] = ["core", "storage", "cluster", "ports", "node"];
+
 /// A source file.
 pub(crate) struct File {
     /// From the top of the project, with forward slashes.
@@ -31,11 +34,17 @@ impl File {
         self.crate_folder().is_none() || parts.iter().any(|part| self.path.contains(part))
     }
 
-    /// The folder of its crate, such as `crates/shards`, if the rules of structure apply to that crate.
+    /// The folder of its crate, such as `crates/cluster/shards`, if the rules of structure apply to that crate.
     pub(crate) fn crate_folder(&self) -> Option<&str> {
         let of_tests = STRUCTURED.into_iter().find(|folder| self.path.starts_with(folder));
-        let (second_slash, _) = self.path.match_indices('/').nth(1)?;
-        of_tests.or(self.path.starts_with("crates/").then(|| &self.path[..second_slash]))
+        let below_crates = self.path.strip_prefix("crates/");
+        let of_product = below_crates.and_then(|path| {
+            let is_in_part = PARTS.iter().any(|part| path.starts_with(&format!("{part}/")));
+            let depth = if is_in_part { 2 } else { 1 };
+            let (end, _) = self.path.match_indices('/').nth(depth)?;
+            Some(&self.path[..end])
+        });
+        of_tests.or(of_product)
     }
 }
 

@@ -49,7 +49,7 @@ pub(crate) fn broken_figures(root: &Path) -> Vec<String> {
 /// and `sim` know of a feature for it, and nobody but a script builds with it.
 pub(crate) fn broken_planted(root: &Path) -> Vec<String> {
     let may = [
-        "crates/base/",
+        "crates/core/base/",
         "tests/crates/sim/",
         "scripts/planted",
         "tests/runner/steps.sh",

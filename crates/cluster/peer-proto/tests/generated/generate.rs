@@ -14,7 +14,8 @@ use protox::prost::Message;
 use crate::page;
 
 /// The page with the reference of the public API.
-pub(crate) const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/grpc-reference.md");
+pub(crate) const PAGE: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/grpc-reference.md");
 
 /// The line of the page below which the reference is written.
 pub(crate) const MARK: &str =
@@ -24,17 +25,17 @@ pub(crate) const MARK: &str =
 pub(crate) const FILES: [(&str, &str); 3] = [
     ("weir.v1.rs", "weir-proto"),
     ("weir.v1.descriptors", "weir-proto"),
-    ("weir.peer.v1.rs", "peer-proto"),
+    ("weir.peer.v1.rs", "cluster/peer-proto"),
 ];
 
-/// Returns the path of a generated file in the crate `owner`.
+/// Returns the path of a generated file in the crate whose folder below `crates` is `owner`.
 pub(crate) fn committed(name: &str, owner: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(owner).join("src/generated").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(owner).join("src/generated").join(name)
 }
 
 /// Returns the reference of the public API.
 pub(crate) fn reference() -> Result<String, Box<dyn Error>> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../proto");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../proto");
     let mut files = Vec::new();
     collect(&root.join("weir/v1"), &mut files)?;
     let mut files = protox::compile(&files, [&root])?.file;
@@ -45,7 +46,7 @@ pub(crate) fn reference() -> Result<String, Box<dyn Error>> {
 
 /// Writes the generated files into an existing folder.
 pub(crate) fn write(folder: &Path) -> Result<(), Box<dyn Error>> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../proto");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../proto");
     let mut files = Vec::new();
     collect(&root, &mut files)?;
     files.sort();

@@ -80,8 +80,8 @@ fn data_from_another_domain_is_refused_unless_the_cluster_has_moved_from_there()
 
 #[test]
 fn the_example_for_compose_is_valid() {
-    let cluster = include_str!("../../../../cluster-config/by-name/cluster.toml");
-    let node = include_str!("../../../../cluster-config/by-name/node.toml");
+    let cluster = include_str!("../../../../../cluster-config/by-name/cluster.toml");
+    let node = include_str!("../../../../../cluster-config/by-name/node.toml");
     let config = load_with(cluster, node, &[("WEIR_NODE__NAME", "weir-3")]).unwrap();
     assert_eq!(config.advertised().peer, "weir-3:6382");
 }

@@ -15,7 +15,7 @@ fn every_reference_is_what_its_table_says() {
         ("metrics.md", port_common::metrics::page()),
     ];
     for (name, reference) in references {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(name);
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs").join(name);
         let page = fs::read_to_string(&path).unwrap();
         let (head, written) = page.split_once(MARK).expect("the page has its mark");
         if test_size::updates_files() {

@@ -131,7 +131,8 @@ mod tests {
     #[test]
     fn every_method_but_status_and_diagnose_needs_the_permission_for_a_command() {
         let protos =
-            std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/weir/v1")).unwrap();
+            std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../proto/weir/v1"))
+                .unwrap();
         let text: String =
             protos.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
         let mut service = "";
