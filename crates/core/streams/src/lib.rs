@@ -58,10 +58,10 @@ pub use checkpoint::outline::{Outline, ValueOutline};
 pub use checkpoint::salvage::Salvage;
 pub use checkpoint::write::{CheckpointParts, Released};
 pub use commands::story::ReadStory;
-pub use data::block::{Block, Blocks, NoBlocks};
+pub use data::blocks::block::{Block, Blocks, NoBlocks};
+pub use data::blocks::index_page::IndexPage;
+pub use data::groups::offer::Offer;
 pub use data::idempotence::id_of_fields;
-pub use data::index_page::IndexPage;
-pub use data::offer::Offer;
 pub use data::part_key::{
     block_of_part, block_part_key, is_block_part, last_block_key, last_fetched_key, lost_with_part,
     page_of_part, page_part_key, stream_prefix, timetable_part_key,

@@ -12,9 +12,9 @@ use super::write::CheckpointParts;
 use crate::api::collection::CollectionType;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
-use crate::data::collection::{Collection, Content, Element};
-use crate::data::list;
 use crate::data::part_key::PartKey;
+use crate::data::values::collection::{Collection, Content, Element};
+use crate::data::values::list;
 use crate::encoding::collections::{put_score, read_score};
 use crate::encoding::primitives::{Put, Reader};
 

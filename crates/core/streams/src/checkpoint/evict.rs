@@ -12,7 +12,7 @@ use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
-use crate::data::block::Blocks;
+use crate::data::blocks::block::Blocks;
 use crate::data::stream::Stream;
 use crate::shard::state::State;
 use crate::shard::stub::Stub;

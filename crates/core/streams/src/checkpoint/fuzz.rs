@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-use crate::data::index_page::IndexPage;
+use crate::data::blocks::index_page::IndexPage;
 use crate::data::part_key::page_of_part;
 use crate::encoding::fuzz::unhex;
 use crate::shard::state::State;

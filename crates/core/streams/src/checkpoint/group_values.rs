@@ -27,11 +27,11 @@ use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::api::read::CallId;
-use crate::data::calls::STALLED_MAX;
-use crate::data::claim_order::{Promise, Turn};
-use crate::data::grace::{Grace, OUTAGES_MAX};
-use crate::data::group::{Consumer, Group, GroupNumber};
-use crate::data::pending::{ConsumerNumber, Marks, Owner, Pending};
+use crate::data::groups::calls::STALLED_MAX;
+use crate::data::groups::claim_order::{Promise, Turn};
+use crate::data::groups::grace::{Grace, OUTAGES_MAX};
+use crate::data::groups::group::{Consumer, Group, GroupNumber};
+use crate::data::groups::pending::{ConsumerNumber, Marks, Owner, Pending};
 use crate::encoding::primitives::{Put, Reader};
 use crate::encoding::{put_policy, read_policy};
 

@@ -16,14 +16,14 @@ use super::restore_values;
 use crate::api::id::{BlockNumber, PageNumber};
 use crate::api::limits::ELEMENT_BYTES_MAX;
 use crate::api::restore::Piece;
-use crate::data::block::{Block, NoBlocks};
-use crate::data::collection::Collection;
-use crate::data::group::Group;
-use crate::data::index_entry::IndexEntry;
-use crate::data::index_page::IndexPage;
+use crate::data::blocks::block::{Block, NoBlocks};
+use crate::data::blocks::index_entry::IndexEntry;
+use crate::data::blocks::index_page::IndexPage;
+use crate::data::blocks::section::{Section, are_in_order};
+use crate::data::groups::group::Group;
 use crate::data::part_key::{PartKey, TimetablePart};
-use crate::data::section::{Section, are_in_order};
 use crate::data::stream::{Resident, Stream};
+use crate::data::values::collection::Collection;
 use crate::shard::restoring::Restoring;
 
 /// No real counter gets here, and one below it cannot overflow.

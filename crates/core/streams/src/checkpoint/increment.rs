@@ -12,7 +12,7 @@ use crate::api::error::Fault;
 use crate::api::id::{BlockKey, BlockNumber, PageNumber, StreamNumber};
 use crate::api::limits::PIECE_BYTES;
 use crate::api::restore::{Fingerprint, Item};
-use crate::data::index_page::IndexPage;
+use crate::data::blocks::index_page::IndexPage;
 use crate::data::part_key::{
     PartKey, block_part_key, last_block_key, page_part_key, stream_prefix,
 };

@@ -1,5 +1,5 @@
 //! The values of the parts that hold a stream's block index, apart from its pages. Numbers are
-//! LEB128 unless noted otherwise. `data::index_entry` has the bytes of an entry.
+//! LEB128 unless noted otherwise. `data::blocks::index_entry` has the bytes of an entry.
 //!
 //! ```text
 //! index chunk     1 | count | entry ...
@@ -15,8 +15,8 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::id::{BlockNumber, PageNumber};
 use crate::api::limits::PAGE_BLOCKS;
-use crate::data::index_entry::{BlockMeta, DeletionsByBlock, IndexEntry};
-use crate::data::index_page::{Folded, PageSummary};
+use crate::data::blocks::index_entry::{BlockMeta, DeletionsByBlock, IndexEntry};
+use crate::data::blocks::index_page::{Folded, PageSummary};
 use crate::encoding::primitives::{Put, Reader};
 
 const VERSION: u8 = 1;

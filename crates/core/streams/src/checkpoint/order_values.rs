@@ -10,7 +10,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::Fault;
-use crate::data::order::Key;
+use crate::data::by_key::order::Key;
 use crate::encoding::primitives::{Put, Reader};
 
 const VERSION: u8 = 1;

@@ -11,8 +11,8 @@ use super::{index_values, values};
 use crate::api::id::BlockNumber;
 use crate::api::lost::LostEntries;
 use crate::api::restore::Piece;
-use crate::data::index_entry::IndexEntry;
-use crate::data::index_page::IndexPage;
+use crate::data::blocks::index_entry::IndexEntry;
+use crate::data::blocks::index_page::IndexPage;
 use crate::data::part_key::PartKey;
 
 /// What is left of one key. Give it all pieces by [`Salvage::survey`], and then by [`Salvage::mend`].

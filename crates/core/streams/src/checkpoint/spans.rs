@@ -15,8 +15,8 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::api::id::{BlockNumber, PageNumber};
 use crate::api::limits::{PAGE_BLOCKS, SHORT_SPAN_BLOCKS, SPAN_BYTES_MAX};
 use crate::api::restore::Fingerprint;
-use crate::data::index_entry::IndexEntry;
-use crate::data::index_page::PageSummary;
+use crate::data::blocks::index_entry::IndexEntry;
+use crate::data::blocks::index_page::PageSummary;
 
 const WHOLE_PAGE: u64 = 1;
 const INDEX_PAGE: u64 = 2;

@@ -9,9 +9,9 @@ use bytes::Bytes;
 
 use crate::api::id::{BlockKey, PageKey};
 use crate::api::schedule::TimetableKey;
-use crate::data::block::Block;
-use crate::data::chunks::ChunkMap;
-use crate::data::index_page::IndexPage;
+use crate::data::blocks::block::Block;
+use crate::data::blocks::index_page::IndexPage;
+use crate::data::containers::chunks::ChunkMap;
 use crate::data::part_key::PartKey;
 use crate::data::stream::Stream;
 use crate::shard::dirty::Dirty;

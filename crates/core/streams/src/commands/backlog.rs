@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::api::command::{Command, Stamp, Step};
 use crate::api::error::Refusal;
 use crate::api::scripting::Effect;
-use crate::data::pending::Mark;
+use crate::data::groups::pending::Mark;
 use crate::data::stream::Stream;
 use crate::shard::state::State;
 

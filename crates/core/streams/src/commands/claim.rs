@@ -15,11 +15,11 @@ use crate::api::limits::{AUTO_CLAIM_SCAN_FACTOR, READ_ENTRIES_MAX};
 use crate::api::policy::Fate;
 use crate::api::reply::{Claimed, Reply};
 use crate::api::rules::Rules;
-use crate::data::block::Blocks;
-use crate::data::budget::BlockBudget;
-use crate::data::group::Group;
-use crate::data::losses::Losses;
-use crate::data::pending::{ConsumerNumber, Pending};
+use crate::data::blocks::block::Blocks;
+use crate::data::groups::group::Group;
+use crate::data::groups::losses::Losses;
+use crate::data::groups::pending::{ConsumerNumber, Pending};
+use crate::data::reading::budget::BlockBudget;
 use crate::data::stream::Stream;
 use crate::shard::dirty;
 

@@ -14,10 +14,10 @@ use crate::api::error::{Refusal, Stop};
 use crate::api::event::Event;
 use crate::api::limits::{ELEMENT_BYTES_MAX, NAME_BYTES_MAX};
 use crate::api::reply::{EntryRef, Reply};
-use crate::data::collection::{Collection, Content, size};
-use crate::data::key_value::Charges;
-use crate::data::listing::{listing, one};
-use crate::data::string::integer;
+use crate::data::values::collection::{Collection, Content, size};
+use crate::data::values::key_value::Charges;
+use crate::data::values::listing::{listing, one};
+use crate::data::values::string::integer;
 
 use super::context::{ApplyContext, Outcome};
 use super::list;

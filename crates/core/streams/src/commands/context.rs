@@ -6,8 +6,8 @@ use crate::api::command::Stamp;
 use crate::api::error::Stop;
 use crate::api::event::Event;
 use crate::api::reply::{EntryRef, Reply};
-use crate::data::block::Blocks;
-use crate::data::losses::Losses;
+use crate::data::blocks::block::Blocks;
+use crate::data::groups::losses::Losses;
 use crate::shard::state::State;
 
 /// The result of a command or query.

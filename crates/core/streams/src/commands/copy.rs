@@ -11,7 +11,7 @@ use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
 use crate::api::policy::Retention;
 use crate::api::reply::Reply;
-use crate::data::block::Blocks;
+use crate::data::blocks::block::Blocks;
 use crate::data::stream::{Changed, Resident, Stream};
 
 use super::context::{ApplyContext, Outcome};

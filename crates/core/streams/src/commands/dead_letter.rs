@@ -12,8 +12,8 @@ use crate::api::limits::DELIVERIES_MAX;
 use crate::api::reply::Reply;
 use crate::api::rules::Rules;
 use crate::api::texts::Texts;
-use crate::data::block::Blocks;
-use crate::data::group::Group;
+use crate::data::blocks::block::Blocks;
+use crate::data::groups::group::Group;
 use crate::data::stream::Stream;
 
 use super::context::ApplyContext;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::event::Event;
 use crate::api::reply::Reply;
-use crate::data::block::Blocks;
-use crate::data::losses::Losses;
+use crate::data::blocks::block::Blocks;
+use crate::data::groups::losses::Losses;
 use crate::data::stream::Stream;
 use crate::shard::dirty;
 

@@ -13,9 +13,9 @@ use crate::api::limits::DELIVERIES_MAX;
 use crate::api::read::{CallId, ReadFrom, Receiver};
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::Rules;
-use crate::data::budget::ReadBudget;
-use crate::data::group::Group;
-use crate::data::pending::{Owner, Pending};
+use crate::data::groups::group::Group;
+use crate::data::groups::pending::{Owner, Pending};
+use crate::data::reading::budget::ReadBudget;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};

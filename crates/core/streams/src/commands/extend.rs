@@ -4,7 +4,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::reply::Reply;
-use crate::data::pending::Owner;
+use crate::data::groups::pending::Owner;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};

@@ -8,7 +8,7 @@ use crate::api::error::{Refusal, Stop};
 use crate::api::event::Event;
 use crate::api::limits::UPKEEP_ENTRIES_MAX;
 use crate::api::reply::Reply;
-use crate::data::group::Group;
+use crate::data::groups::group::Group;
 use crate::data::stream::Stream;
 use crate::shard::dirty;
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::api::error::Refusal;
 use crate::api::event::Event;
 use crate::api::reply::Reply;
-use crate::data::group::Group;
+use crate::data::groups::group::Group;
 use crate::data::stream::Stream;
 
 use super::context::{ApplyContext, Outcome};

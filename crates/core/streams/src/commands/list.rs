@@ -8,9 +8,9 @@ use crate::api::collection::{
 use crate::api::error::{Refusal, Stop};
 use crate::api::list::{ListChange, MoveItem};
 use crate::api::reply::Reply;
-use crate::data::collection::{Collection, Content, size};
-use crate::data::list::Item;
-use crate::data::listing::{listing, one};
+use crate::data::values::collection::{Collection, Content, size};
+use crate::data::values::list::Item;
+use crate::data::values::listing::{listing, one};
 
 use super::collection::{Edit, Plan, Puts, removal};
 use super::context::{ApplyContext, Outcome};

@@ -11,8 +11,8 @@ use crate::api::limits::{NAME_BYTES_MAX, ORDER_FIELD_BYTES_MAX, UPKEEP_ENTRIES_M
 use crate::api::policy::{Fate, Policy, PolicyPatch, ReleasedPatch, Value};
 use crate::api::reply::Reply;
 use crate::api::rules::Rules;
-use crate::data::budget::BlockBudget;
-use crate::data::losses::Losses;
+use crate::data::groups::losses::Losses;
+use crate::data::reading::budget::BlockBudget;
 use crate::shard::dirty;
 
 use super::claim::admits_entry;

@@ -12,10 +12,10 @@ use crate::api::error::Refusal;
 use crate::api::limits::{CLAIM_DELETED_MAX, ORDER_SCAN_MAX};
 use crate::api::policy::Fate;
 use crate::api::rules::Rules;
-use crate::data::claim_order::{ClaimPosition, Turn};
-use crate::data::deadlines::{Choice, Claiming, is_retry};
-use crate::data::group::Group;
-use crate::data::pending::ConsumerNumber;
+use crate::data::groups::claim_order::{ClaimPosition, Turn};
+use crate::data::groups::deadlines::{Choice, Claiming, is_retry};
+use crate::data::groups::group::Group;
+use crate::data::groups::pending::ConsumerNumber;
 use crate::data::stream::Stream;
 use crate::shard::view::View;
 

@@ -13,10 +13,10 @@ use crate::api::limits::REDRIVE_ENTRIES_MAX;
 use crate::api::policy::{RedriveRange, Redriven};
 use crate::api::reply::{Deleted, Reply};
 use crate::api::rules::Rules;
-use crate::data::budget::ReadBudget;
-use crate::data::group::Group;
-use crate::data::order::{Key, Stage};
-use crate::data::range::RangeRead;
+use crate::data::by_key::order::{Key, Stage};
+use crate::data::groups::group::Group;
+use crate::data::reading::budget::ReadBudget;
+use crate::data::reading::range::RangeRead;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};

@@ -9,9 +9,9 @@ use crate::api::command::References;
 use crate::api::error::Fault;
 use crate::api::event::Event;
 use crate::api::reply::{Deleted, Reply};
-use crate::data::block::Blocks;
-use crate::data::group::Group;
-use crate::data::losses::Losses;
+use crate::data::blocks::block::Blocks;
+use crate::data::groups::group::Group;
+use crate::data::groups::losses::Losses;
 use crate::data::stream::Stream;
 use crate::shard::dirty;
 

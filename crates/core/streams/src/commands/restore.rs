@@ -11,10 +11,10 @@ use crate::api::reply::Reply;
 use crate::api::restore::Piece;
 use crate::api::rules::Rules;
 use crate::data::clamp::Clamp;
-use crate::data::group::Group;
-use crate::data::key_value::Charges;
+use crate::data::groups::group::Group;
 use crate::data::part_key::pieces_prefix;
 use crate::data::stream::Stream;
+use crate::data::values::key_value::Charges;
 use crate::shard::restoring::{RestoredSoFar, Restoring};
 
 impl ApplyContext<'_> {

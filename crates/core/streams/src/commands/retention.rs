@@ -10,10 +10,10 @@ use crate::api::event::Event;
 use crate::api::policy::Retention;
 use crate::api::reply::Reply;
 use crate::api::rules::Rules;
-use crate::data::block::Blocks;
-use crate::data::losses::Losses;
+use crate::data::blocks::block::Blocks;
+use crate::data::blocks::section::{Section, Span};
+use crate::data::groups::losses::Losses;
 use crate::data::retention::{StepLimit, times_around};
-use crate::data::section::{Section, Span};
 use crate::data::stream::Stream;
 use crate::shard::dirty;
 

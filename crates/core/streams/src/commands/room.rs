@@ -2,8 +2,8 @@
 
 use crate::api::collection::CollectionRefusal;
 use crate::api::error::{Refusal, Stop, StringRefusal};
-use crate::data::key_value::Charges;
 use crate::data::stream::Stream;
+use crate::data::values::key_value::Charges;
 use crate::shard::state::State;
 
 use super::context::ApplyContext;

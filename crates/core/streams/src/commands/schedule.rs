@@ -16,7 +16,7 @@ use crate::api::limits::{
 };
 use crate::api::reply::Reply;
 use crate::api::schedule::{Cron, CronTime, Naming, Repeat, Schedule, When};
-use crate::data::block::Blocks;
+use crate::data::blocks::block::Blocks;
 use crate::data::timetable::Timetable;
 use crate::data::timetable::record::{Guard, Record, made_name};
 use crate::shard::dirty::{self, Dirty};

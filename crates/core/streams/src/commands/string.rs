@@ -11,8 +11,8 @@ use crate::api::key::{ExpireCondition, ExpireTime};
 use crate::api::limits::{NAME_BYTES_MAX, STRING_BYTES_MAX};
 use crate::api::reply::Reply;
 use crate::api::string::{Condition, Expiry, Extension, SetReply, StringCommand};
-use crate::data::key_value::Charges;
-use crate::data::string::integer;
+use crate::data::values::key_value::Charges;
+use crate::data::values::string::integer;
 
 use super::context::{ApplyContext, Outcome};
 

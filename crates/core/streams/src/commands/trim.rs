@@ -12,9 +12,9 @@ use crate::api::limits::TRIM_BLOCKS_MAX_DEFAULT;
 use crate::api::reply::Reply;
 use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
-use crate::data::block::Blocks;
-use crate::data::losses::Losses;
-use crate::data::section::{Section, Span};
+use crate::data::blocks::block::Blocks;
+use crate::data::blocks::section::{Section, Span};
+use crate::data::groups::losses::Losses;
 use crate::data::stream::Stream;
 use crate::shard::dirty;
 

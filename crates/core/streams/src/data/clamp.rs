@@ -7,9 +7,9 @@ use bytes::Bytes;
 use crate::api::id::StreamNumber;
 use crate::api::limits::{CLOCK_AHEAD_MS_MAX, POLICY_MS_MAX};
 
-use super::claim_order::Kind;
-use super::group::Group;
-use super::pending::{ConsumerNumber, Owner, Pending};
+use super::groups::claim_order::Kind;
+use super::groups::group::Group;
+use super::groups::pending::{ConsumerNumber, Owner, Pending};
 use super::stream::Stream;
 
 /// Records the last time that the shard clock was set back.

@@ -16,7 +16,7 @@ use crate::api::limits::{IDEMPOTENCE_BYTES_MAX, IDEMPOTENCE_IDS_MAX, IDEMPOTENCE
 use crate::api::reply::IdempotenceInfo;
 use crate::api::settings::ShardSettings;
 
-use super::chunks::ChunkMap;
+use super::containers::chunks::ChunkMap;
 
 /// Additions in a chunk, which a checkpoint writes as a whole.
 pub(crate) const IDEMPOTENCE_CHUNK_ITEMS: usize = 64;

@@ -41,7 +41,7 @@ use crate::api::lost::LostBlocks;
 use crate::api::schedule::TimetableKey;
 use crate::api::session::{Seat, SessionId};
 
-use super::group::GroupNumber;
+use super::groups::group::GroupNumber;
 
 const STREAM: u8 = b's';
 const SESSION: u8 = b'x';

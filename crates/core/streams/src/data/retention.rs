@@ -11,9 +11,9 @@ use crate::api::id::PageNumber;
 use crate::api::policy::Retention;
 use crate::api::rules::Rules;
 
-use super::block::Blocks;
-use super::group::Group;
-use super::section::Section;
+use super::blocks::block::Blocks;
+use super::blocks::section::Section;
+use super::groups::group::Group;
 use super::stream::Stream;
 
 /// The most blocks that one step removes: less than a millisecond of work.

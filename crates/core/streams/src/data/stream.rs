@@ -24,18 +24,18 @@ use crate::api::reply::EntryRef;
 use crate::api::settings::ShardSettings;
 use crate::api::texts::Texts;
 
-use super::block::{Block, Blocks, RawEntry};
-use super::deletions::Deletions;
-use super::dormant::Bounds;
-use super::group::{Group, GroupNumber};
+use super::blocks::block::{Block, Blocks, RawEntry};
+use super::blocks::deletions::Deletions;
+use super::blocks::index::Index;
+use super::blocks::index_entry::IndexEntry;
+use super::blocks::section::Span;
+use super::blocks::tail::Tail;
+use super::groups::dormant::Bounds;
+use super::groups::group::{Group, GroupNumber};
 use super::idempotence::Idempotence;
-use super::index::Index;
-use super::index_entry::IndexEntry;
-use super::key_value::KeyValue;
 use super::part_key;
-use super::section::Span;
-use super::tail::Tail;
 use super::timetable::Timetable;
+use super::values::key_value::KeyValue;
 
 /// A sealed block that is kept in memory until it can be fetched from the store.
 #[derive(Clone, Debug)]
@@ -115,7 +115,7 @@ pub(crate) struct Stream {
     /// The scheduled entries; `None` until the first is scheduled.
     pub(crate) timetable: Option<Box<Timetable>>,
     /// The string or collection that the key holds; `None` if the key is a stream. See
-    /// [`super::key_value`].
+    /// [`super::values::key_value`].
     pub(crate) value: Option<KeyValue>,
     pub(crate) changed: Changed,
 }

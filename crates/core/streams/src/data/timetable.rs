@@ -23,7 +23,7 @@ use crate::api::limits::SCHEDULED_INLINE_BYTES_MAX;
 use crate::api::schedule::Repeat;
 use crate::api::texts::Texts;
 
-use super::block::Blocks;
+use super::blocks::block::Blocks;
 use map::{PagedMap, Summary};
 use page::{Item, Kind};
 use parts::{Parts, damaged};

@@ -13,7 +13,7 @@ use crate::api::limits::NAME_BYTES_MAX;
 use crate::api::reply::Reply;
 use crate::api::texts::Texts;
 use crate::commands::add::next_id;
-use crate::data::block::Blocks;
+use crate::data::blocks::block::Blocks;
 use crate::shard::dirty;
 use crate::shard::state::State;
 

@@ -8,8 +8,8 @@ use crate::api::query::Query;
 use crate::api::reply::{Entry, EntryRef, Reply};
 use crate::api::rules::Rules;
 use crate::commands::prospect;
-use crate::data::block::Blocks;
-use crate::data::key_value::Charges;
+use crate::data::blocks::block::Blocks;
+use crate::data::values::key_value::Charges;
 use crate::shard::state::State;
 
 use super::compound::Compound;

@@ -11,9 +11,9 @@ use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::reply_size::ITEM_BYTES;
 use crate::api::string::StringCommand;
-use crate::data::collection::size;
-use crate::data::range::entries_max;
+use crate::data::reading::range::entries_max;
 use crate::data::stream::Stream;
+use crate::data::values::collection::size;
 use crate::queries::info::NODES_BLOCKS_PAGED_MAX;
 use crate::shard::state::State;
 

@@ -20,8 +20,8 @@ use crate::api::id::StreamNumber;
 use crate::api::limits::{SAVED_ITEMS_FEW, SAVED_ITEMS_MAX};
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::Rules;
-use crate::data::block::Blocks;
-use crate::data::key_value::Charges;
+use crate::data::blocks::block::Blocks;
+use crate::data::values::key_value::Charges;
 use crate::shard::state::State;
 
 use super::step::Applied;

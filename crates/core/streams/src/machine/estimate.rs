@@ -16,11 +16,11 @@ use crate::api::query::{After, Query};
 use crate::api::reply_size::ITEM_BYTES;
 use crate::api::scripting::Script;
 use crate::api::string::StringCommand;
-use crate::data::block::Blocks;
-use crate::data::collection::Collection;
-use crate::data::key_value::Charges;
-use crate::data::range::{RangeRead, entries_max};
+use crate::data::blocks::block::Blocks;
+use crate::data::reading::range::{RangeRead, entries_max};
 use crate::data::stream::Stream;
+use crate::data::values::collection::Collection;
+use crate::data::values::key_value::Charges;
 use crate::shard::state::State;
 
 const ITEM: u64 = ITEM_BYTES as u64;

@@ -8,8 +8,8 @@ use base::EntryId;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::reply::{Entry, EntryRef};
-use crate::data::block::{Block, Blocks, OpenBlock, Search};
-use crate::data::section::Span;
+use crate::data::blocks::block::{Block, Blocks, OpenBlock, Search};
+use crate::data::blocks::section::Span;
 use crate::shard::state::State;
 
 /// Finds entries in all streams of a shard.

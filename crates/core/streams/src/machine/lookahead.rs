@@ -18,11 +18,11 @@ use crate::api::limits::{
 };
 use crate::commands::prospect::{history, redeliveries, scans_max};
 use crate::commands::story::ReadStory;
-use crate::data::block::Blocks;
-use crate::data::budget::ReadBudget;
-use crate::data::group::{Group, GroupNumber};
-use crate::data::range::{RangeRead, entries_max};
-use crate::data::section::Section;
+use crate::data::blocks::block::Blocks;
+use crate::data::blocks::section::Section;
+use crate::data::groups::group::{Group, GroupNumber};
+use crate::data::reading::budget::ReadBudget;
+use crate::data::reading::range::{RangeRead, entries_max};
 use crate::data::stream::Stream;
 use crate::shard::state::State;
 

@@ -9,7 +9,7 @@ use crate::api::defaults::{Defaults, PrefixDefaults};
 use crate::api::error::Fault;
 use crate::api::rules::Rules;
 use crate::api::split::{SplitProgress, SplitStep};
-use crate::data::block::Blocks;
+use crate::data::blocks::block::Blocks;
 use crate::shard::state::State;
 
 /// More tokens than the old cluster can have handed out since: a million a second for twelve days.

@@ -7,11 +7,11 @@ use crate::api::command::ReadGroup;
 use crate::api::policy::Fate;
 use crate::api::query::{After, Query};
 use crate::commands::prospect::would_deliver;
-use crate::data::claim_order::ClaimPosition;
-use crate::data::deadlines::is_retry;
-use crate::data::offer::Offer;
-use crate::data::rate::Allowance;
-use crate::data::section::Section;
+use crate::data::blocks::section::Section;
+use crate::data::groups::claim_order::ClaimPosition;
+use crate::data::groups::deadlines::is_retry;
+use crate::data::groups::offer::Offer;
+use crate::data::groups::rate::Allowance;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
 

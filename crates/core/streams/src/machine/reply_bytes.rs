@@ -8,8 +8,8 @@ use crate::api::limits::{ELEMENT_SCAN_BYTES, LISTING_BYTES_MAX};
 use crate::api::list::ListChange;
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
-use crate::data::block::Blocks;
-use crate::data::section::Span;
+use crate::data::blocks::block::Blocks;
+use crate::data::blocks::section::Span;
 use crate::shard::state::State;
 
 impl State {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crate::api::delivery::Fetched;
 use crate::api::error::Fault;
 use crate::api::reply::{Claimed, Delivery, Entry, EntryRef, Reply, StreamFullInfo, StreamInfo};
-use crate::data::block::Blocks;
+use crate::data::blocks::block::Blocks;
 use crate::shard::state::State;
 
 use super::finder::Finder;

@@ -8,7 +8,7 @@ use crate::api::command::{Command, Stamp};
 use crate::api::id::StreamNumber;
 use crate::api::limits::{SCHEDULED_LIST_ENTRIES_MAX, SCHEDULED_STEP_ENTRIES_MAX};
 use crate::commands::schedule::reached_ms;
-use crate::data::block::Blocks;
+use crate::data::blocks::block::Blocks;
 use crate::data::timetable::Timetable;
 use crate::data::timetable::parts::PartRef;
 use crate::data::timetable::record::Fields;

@@ -16,7 +16,7 @@ use crate::api::limits::{
 use crate::api::reply::{Entry, EntryRef, Reply};
 use crate::api::rules::Rules;
 use crate::api::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
-use crate::data::collection::size;
+use crate::data::values::collection::size;
 use crate::shard::state::State;
 
 use super::compound::{Compound, Halt};

@@ -6,7 +6,7 @@ use crate::api::error::{Fault, Refusal};
 use crate::api::limits::{SPLIT_END_KEYS_MAX, SPLIT_KEPT_BYTES_MAX};
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::split::{SplitProgress, SplitStep};
-use crate::data::block::Blocks;
+use crate::data::blocks::block::Blocks;
 use crate::shard::slots::{Departed, Ownership};
 use crate::shard::state::State;
 

@@ -6,7 +6,7 @@ use crate::api::event::Event;
 use crate::api::query::Query;
 use crate::api::reply::{Deleted, EntryRef, Reply};
 use crate::commands::context::ApplyContext;
-use crate::data::block::Blocks;
+use crate::data::blocks::block::Blocks;
 use crate::queries;
 use crate::queries::found::Found;
 use crate::shard::dirty;

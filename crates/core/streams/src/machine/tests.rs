@@ -13,7 +13,7 @@ use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::Rules;
 use crate::api::texts::Texts;
-use crate::data::block::NoBlocks;
+use crate::data::blocks::block::NoBlocks;
 use crate::data::steps;
 use crate::shard::state::State;
 

@@ -8,8 +8,8 @@ use crate::api::error::{Fault, Refusal};
 use crate::api::limits::SAVED_ITEMS_MAX;
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::Rules;
-use crate::data::key_value::Charges;
 use crate::data::steps;
+use crate::data::values::key_value::Charges;
 use crate::shard::state::State;
 
 use super::compound::{Compound, Halt};

@@ -4,7 +4,7 @@
 use crate::api::clock::{AheadPage, TimeAhead};
 use crate::api::controls::Pause;
 use crate::api::limits::CLOCK_AHEAD_MS_MAX;
-use crate::data::group::Group;
+use crate::data::groups::group::Group;
 use crate::shard::listed::Listed;
 use crate::shard::view::View;
 

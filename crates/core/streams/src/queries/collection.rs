@@ -8,8 +8,8 @@ use crate::api::collection::{
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::Rules;
 use crate::commands::context::Outcome;
-use crate::data::collection::{Collection, Content, Element, size};
-use crate::data::listing::{listing, one};
+use crate::data::values::collection::{Collection, Content, Element, size};
+use crate::data::values::listing::{listing, one};
 use crate::shard::view::View;
 
 use super::element_scan::{Scanned, scan};

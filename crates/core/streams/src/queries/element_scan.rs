@@ -17,7 +17,7 @@ use crate::api::limits::{
     ELEMENT_SCAN_MIN, OVERSHOOT_BYTES_MAX,
 };
 use crate::api::rules::Rules;
-use crate::data::collection::{Collection, Element, size};
+use crate::data::values::collection::{Collection, Element, size};
 
 /// Above every number of an element. Cursors still fit a double, in which some clients keep them.
 const COUNTING: u64 = 1 << 45;

@@ -5,7 +5,7 @@ use base::EntryId;
 
 use crate::api::error::Fault;
 use crate::api::reply::{Entry, EntryRef, Reply};
-use crate::data::block::{Blocks, RawEntry};
+use crate::data::blocks::block::{Blocks, RawEntry};
 use crate::data::stream::Stream;
 
 /// An entry that a query has found.

@@ -9,10 +9,10 @@ use crate::api::limits::{HOLDS_KEYS_MAX, HOLDS_VALUE_BYTES_MAX};
 use crate::api::quotas::QuotaUsage;
 use crate::api::reply::Reply;
 use crate::api::rules::Rules;
-use crate::data::block::{Blocks, RawEntry};
-use crate::data::budget::BlockBudget;
-use crate::data::group::Group;
-use crate::data::order::{Blocking, KeySize};
+use crate::data::blocks::block::{Blocks, RawEntry};
+use crate::data::by_key::order::{Blocking, KeySize};
+use crate::data::groups::group::Group;
+use crate::data::reading::budget::BlockBudget;
 use crate::data::stream::Stream;
 use crate::shard::view::View;
 

@@ -10,9 +10,9 @@ use crate::api::reply::{
 };
 use crate::api::rules::Rules;
 use crate::commands::context::Outcome;
-use crate::data::block::Blocks;
-use crate::data::group::{Consumer, Group};
-use crate::data::range::RangeRead;
+use crate::data::blocks::block::Blocks;
+use crate::data::groups::group::{Consumer, Group};
+use crate::data::reading::range::RangeRead;
 use crate::data::stream::Stream;
 use crate::shard::view::View;
 

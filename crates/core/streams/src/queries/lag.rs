@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use base::EntryId;
 
 use crate::api::error::Fault;
-use crate::data::block::Blocks;
-use crate::data::budget::BlockBudget;
-use crate::data::group::Group;
-use crate::data::section::Section;
+use crate::data::blocks::block::Blocks;
+use crate::data::blocks::section::Section;
+use crate::data::groups::group::Group;
+use crate::data::reading::budget::BlockBudget;
 use crate::data::stream::Stream;
 
 /// The last delivered ids of the groups whose lag has to be counted.

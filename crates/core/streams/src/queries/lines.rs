@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::api::error::Refusal;
 use crate::api::rules::Rules;
-use crate::data::collection::size;
+use crate::data::values::collection::size;
 use crate::shard::view::View;
 
 /// What all lists of one reply may still have.

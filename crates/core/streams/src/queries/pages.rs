@@ -7,7 +7,7 @@ use crate::api::key::KeyType;
 use crate::api::limits::PAGE_NAMES_BYTES;
 use crate::api::reply::{EntryRef, GroupStatus, Page, Reply, StreamStatus};
 use crate::commands::context::Outcome;
-use crate::data::block::Blocks;
+use crate::data::blocks::block::Blocks;
 use crate::shard::stub::Outline;
 use crate::shard::view::View;
 

@@ -10,11 +10,11 @@ use crate::api::limits::{PAGE_NAMES_BYTES, READ_ENTRIES_MAX};
 use crate::api::policy::Due;
 use crate::api::reply::{EntryRef, PendingEntry, PendingStatus, PendingSummary, Reply};
 use crate::commands::context::Outcome;
-use crate::data::block::Blocks;
-use crate::data::budget::ReadBudget;
-use crate::data::group::Group;
-use crate::data::pending::{ConsumerNumber, Owner};
-use crate::data::range::RangeRead;
+use crate::data::blocks::block::Blocks;
+use crate::data::groups::group::Group;
+use crate::data::groups::pending::{ConsumerNumber, Owner};
+use crate::data::reading::budget::ReadBudget;
+use crate::data::reading::range::RangeRead;
 use crate::shard::view::View;
 
 use super::lines::LineBudget;

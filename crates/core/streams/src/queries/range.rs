@@ -6,10 +6,10 @@ use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::long_range::RangeRest;
 use crate::api::reply::Reply;
 use crate::api::rules::Rules;
-use crate::data::block::Blocks;
-use crate::data::budget::ReadBudget;
-use crate::data::range::{Collected, RangeRead};
-use crate::data::section::Section;
+use crate::data::blocks::block::Blocks;
+use crate::data::blocks::section::Section;
+use crate::data::reading::budget::ReadBudget;
+use crate::data::reading::range::{Collected, RangeRead};
 use crate::data::stream::Stream;
 use crate::shard::view::View;
 

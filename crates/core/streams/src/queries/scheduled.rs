@@ -9,7 +9,7 @@ use crate::api::error::{Fault, Stop};
 use crate::api::limits::{SCHEDULED_LIST_BYTES, SCHEDULED_LIST_ENTRIES_MAX};
 use crate::api::reply::Reply;
 use crate::api::schedule::{Scheduled, ScheduledPage};
-use crate::data::block::Blocks;
+use crate::data::blocks::block::Blocks;
 use crate::data::timetable::record::Guard;
 use crate::data::timetable::{Listing, Timetable};
 use crate::shard::view::View;

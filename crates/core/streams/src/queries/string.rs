@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::api::error::Refusal;
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::string::StringAttribute;
-use crate::data::string::digest;
+use crate::data::values::string::digest;
 use crate::shard::view::View;
 
 pub(super) fn one(

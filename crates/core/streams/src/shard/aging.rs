@@ -9,8 +9,8 @@
 use base::EntryId;
 
 use crate::api::policy::Retention;
+use crate::data::blocks::section::Section;
 use crate::data::retention::{overdue_ms, times_around};
-use crate::data::section::Section;
 use crate::data::stream::Stream;
 use crate::encoding::primitives::Put;
 

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use super::dirty;
 use super::state::State;
 use crate::api::collection::CollectionType;
-use crate::data::collection::Collection;
-use crate::data::key_value::KeyValue;
 use crate::data::stream::Stream;
+use crate::data::values::collection::Collection;
+use crate::data::values::key_value::KeyValue;
 
 impl State {
     /// Replaces the value of a string by what `change` makes of it. A missing key begins empty.

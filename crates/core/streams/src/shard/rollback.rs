@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::api::id::StreamNumber;
-use crate::data::key_value::KeyValue;
 use crate::data::part_key;
 use crate::data::stream::Stream;
+use crate::data::values::key_value::KeyValue;
 
 use super::savepoint::Savepoint;
 use super::state::State;

@@ -7,8 +7,8 @@ use crate::api::activity::Activity;
 use crate::api::id::StreamNumber;
 use crate::api::limits::PAGE_BLOCKS;
 use crate::api::schedule::ExpiredScheduled;
-use crate::data::collection::Former;
 use crate::data::stream::Stream;
+use crate::data::values::collection::Former;
 
 use super::dirty::Dirty;
 

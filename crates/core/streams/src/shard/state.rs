@@ -23,9 +23,9 @@ use crate::api::rules::Rules;
 use crate::api::schedule::ExpiredScheduled;
 use crate::api::settings::ShardSettings;
 use crate::data::clamp::Lowering;
-use crate::data::key_value::Charges;
 use crate::data::part_key;
 use crate::data::stream::Stream;
+use crate::data::values::key_value::Charges;
 
 use super::savepoint::Savepoint;
 use super::scan_index::ScanIndex;

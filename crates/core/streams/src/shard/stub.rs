@@ -15,7 +15,7 @@ use base::EntryId;
 use crate::api::id::StreamNumber;
 use crate::api::number::read_number;
 use crate::api::rules::Rules;
-use crate::data::pending::ConsumerNumber;
+use crate::data::groups::pending::ConsumerNumber;
 use crate::data::stream::Stream;
 use crate::encoding::primitives::Put;
 

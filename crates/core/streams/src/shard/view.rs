@@ -10,9 +10,9 @@ use crate::api::error::Refusal;
 use crate::api::policy::Retention;
 use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
-use crate::data::collection::Collection;
-use crate::data::group::{Consumer, Group};
+use crate::data::groups::group::{Consumer, Group};
 use crate::data::stream::Stream;
+use crate::data::values::collection::Collection;
 
 use super::listed::Listed;
 use super::state::State;

@@ -9,11 +9,11 @@ use base::EntryId;
 use crate::api::command::ReadGroup;
 use crate::api::error::Fault;
 use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX};
-use crate::data::block::RawEntry;
-use crate::data::budget::BlockBudget;
-use crate::data::claim_order::Turn;
-use crate::data::order::Stage;
-use crate::data::pending::Pending;
+use crate::data::blocks::block::RawEntry;
+use crate::data::by_key::order::Stage;
+use crate::data::groups::claim_order::Turn;
+use crate::data::groups::pending::Pending;
+use crate::data::reading::budget::BlockBudget;
 
 use super::super::claim::admits_entry;
 use super::retries::Retried;

@@ -7,11 +7,11 @@ use crate::api::command::ReadGroup;
 use crate::api::error::Fault;
 use crate::api::policy::Fate;
 use crate::api::reply::PreviousDelivery;
-use crate::data::budget::BlockBudget;
-use crate::data::losses::Losses;
-use crate::data::pending::{Mark, Pending};
-use crate::data::range::entries_max;
-use crate::data::resp_size;
+use crate::data::groups::losses::Losses;
+use crate::data::groups::pending::{Mark, Pending};
+use crate::data::reading::budget::BlockBudget;
+use crate::data::reading::range::entries_max;
+use crate::data::reading::resp_size;
 
 use super::super::claim::admits_entry;
 use super::super::prospect::{

@@ -7,11 +7,11 @@ use crate::api::command::{References, Trim};
 use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::rules::Rules;
 use crate::commands::context::ApplyContext;
-use crate::data::block::Blocks;
-use crate::data::budget::BlockBudget;
-use crate::data::group::Group;
-use crate::data::losses::Losses;
-use crate::data::section::{Section, Span};
+use crate::data::blocks::block::Blocks;
+use crate::data::blocks::section::{Section, Span};
+use crate::data::groups::group::Group;
+use crate::data::groups::losses::Losses;
+use crate::data::reading::budget::BlockBudget;
 use crate::data::stream::Stream;
 
 use super::Head;

@@ -14,8 +14,8 @@ use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::api::limits::SCHEDULED_PAGE_BYTES_MAX;
-use crate::data::block::Blocks;
-use crate::data::chunks::ChunkMap;
+use crate::data::blocks::block::Blocks;
+use crate::data::containers::chunks::ChunkMap;
 
 use super::page::{self, Item, Kind};
 use super::parts::{PartRef, Parts, damaged};

@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::schedule::TimetableKey;
-use crate::data::block::Blocks;
+use crate::data::blocks::block::Blocks;
 use crate::encoding::primitives::{Put, Reader};
 
 /// A reference to a part of a timetable: its number, and the checksum and size of its content.

@@ -10,23 +10,23 @@ pub(crate) type NumberQueue = ChunkMap<u64, u64, CHUNK_ITEMS>;
 
 impl NumberQueue {
     /// Returns the number's place.
-    pub(super) fn push_back(&mut self, number: u64) -> u64 {
+    pub(in crate::data) fn push_back(&mut self, number: u64) -> u64 {
         let place = self.last().map_or(0, |(last, _)| last + 1);
         self.insert(place, number);
         place
     }
 
-    pub(super) fn pop_front(&mut self) -> Option<u64> {
+    pub(in crate::data) fn pop_front(&mut self) -> Option<u64> {
         let place = *self.first()?.0;
         self.remove(&place)
     }
 
-    pub(super) fn numbers(&self) -> impl Iterator<Item = u64> {
+    pub(in crate::data) fn numbers(&self) -> impl Iterator<Item = u64> {
         self.iter().map(|(_, number)| *number)
     }
 
     /// Keeps at most the last `count` numbers.
-    pub(super) fn keep_last(&mut self, count: u64) {
+    pub(in crate::data) fn keep_last(&mut self, count: u64) {
         while self.len() as u64 > count {
             self.pop_front();
         }

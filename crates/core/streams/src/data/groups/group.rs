@@ -15,15 +15,15 @@ use crate::api::read::CallId;
 use crate::api::rules::Rules;
 
 use super::calls::Calls;
-use super::chunks::ChunkMap;
 use super::claim_order::{ClaimOrder, DeliveryCount};
 use super::deadlines::Deadlines;
 use super::dormant::Dormant;
 use super::grace::Grace;
-use super::number_queue::NumberQueue;
-use super::order::Order;
 use super::pending::{ConsumerNumber, Mark, Owner, Pending};
 use super::reasons::Reasons;
+use crate::data::by_key::order::Order;
+use crate::data::containers::chunks::ChunkMap;
+use crate::data::containers::number_queue::NumberQueue;
 
 /// The most pending entries in one chunk. A checkpoint writes a chunk as a whole.
 pub(crate) const PENDING_CHUNK_ITEMS: usize = 128;
@@ -79,7 +79,7 @@ pub(crate) struct Group {
     /// With RATE, the times of the last deliveries, the oldest first. `None` is the same as none.
     pub(crate) delivery_times: Option<Box<NumberQueue>>,
     /// With MAXBACKLOG, the number of entries after `last_id`; otherwise 0. While the group is dormant it
-    /// lacks the latest appends, which [`Stream::ahead_count`](super::stream::Stream::ahead_count) adds.
+    /// lacks the latest appends, which [`Stream::ahead_count`](crate::data::stream::Stream::ahead_count) adds.
     pub(crate) ahead_count: u64,
     pub(crate) dormant: Option<Dormant>,
     /// Why pending entries were last given back. `None` is the same as no reasons.

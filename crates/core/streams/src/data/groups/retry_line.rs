@@ -11,8 +11,8 @@ use crate::api::rules::Rules;
 
 use super::claim_order::{ClaimPosition, Turn};
 use super::group::Group;
-use super::order::Key;
 use super::pending::{Mark, Pending};
+use crate::data::by_key::order::Key;
 
 /// After this many deliveries, each retry of an entry yields to a new one.
 const YIELDS_AFTER: u64 = 2;

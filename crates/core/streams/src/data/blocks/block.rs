@@ -25,7 +25,8 @@ use crate::api::texts::{Texts, each_text, value_of};
 use crate::encoding::primitives::Put;
 
 use super::index_page::IndexPage;
-use super::{resp_size, steps};
+use crate::data::reading::resp_size;
+use crate::data::steps;
 
 /// Fetches what is no longer in memory: sealed blocks, pages of indexes, scheduled entries and
 /// streams.

@@ -16,10 +16,10 @@ use base::EntryId;
 
 use crate::api::id::PageNumber;
 
-use super::chunks::ChunkMap;
 use super::index_entry::{BlockMeta, DeletionsByBlock, IndexEntry};
 use super::index_page::{Folded, IndexPage, PageSummary};
 use super::section::{Section, are_in_order};
+use crate::data::containers::chunks::ChunkMap;
 
 /// Loose entries, or summaries, in a chunk of the index.
 const CHUNK_ITEMS: usize = 64;

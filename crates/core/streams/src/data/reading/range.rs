@@ -7,11 +7,11 @@ use crate::api::error::Fault;
 use crate::api::limits::{RANGE_REST_BYTES, READ_BYTES_MAX, READ_ENTRIES_MAX};
 use crate::api::long_range::RangeRest;
 
-use super::block::{Blocks, RawEntry};
 use super::budget::{ReadBudget, blocks_bytes_max};
-use super::section::Section;
-use super::stream::Stream;
 use super::walk::Walk;
+use crate::data::blocks::block::{Blocks, RawEntry};
+use crate::data::blocks::section::Section;
+use crate::data::stream::Stream;
 
 /// A range of ids, both ends included, and how much of it to read.
 #[derive(Clone, Copy, Debug)]

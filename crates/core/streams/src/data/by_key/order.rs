@@ -18,9 +18,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use base::EntryId;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::chunks::ChunkMap;
 use super::key_queue::{KeyQueue, Standing};
 use super::turns::Turns;
+use crate::data::containers::chunks::ChunkMap;
 
 /// Keys in a chunk, which a checkpoint writes as a whole.
 const KEY_CHUNK_ITEMS: usize = 128;
@@ -246,7 +246,7 @@ impl Order {
     }
 
     /// Changes PERKEY. Keys that stay ready keep their places in the line.
-    pub(super) fn set_discipline(&mut self, discipline: Discipline) {
+    pub(in crate::data) fn set_discipline(&mut self, discipline: Discipline) {
         let before = std::mem::replace(&mut self.discipline, discipline);
         if before == discipline {
             return;

@@ -14,14 +14,14 @@ use crate::api::error::Fault;
 use crate::api::lost::LostEntries;
 use crate::api::rules::Rules;
 
-use super::block::Blocks;
 use super::claim_order::Turn;
 use super::group::Group;
-use super::index_page::{Folded, PageSummary};
-use super::order::Stage;
 use super::pending::{Mark, Pending};
-use super::section::Span;
-use super::stream::Stream;
+use crate::data::blocks::block::Blocks;
+use crate::data::blocks::index_page::{Folded, PageSummary};
+use crate::data::blocks::section::Span;
+use crate::data::by_key::order::Stage;
+use crate::data::stream::Stream;
 
 /// Whether the groups with a policy count what a command removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,9 +8,9 @@ use crate::api::id::{BlockNumber, PageNumber};
 use super::block::Blocks;
 use super::index::Index;
 use super::index_page::Folded;
-use super::part_key::{page_blocks_prefix, page_part_key};
 use super::section::Section;
-use super::stream::Stream;
+use crate::data::part_key::{page_blocks_prefix, page_part_key};
+use crate::data::stream::Stream;
 
 impl Stream {
     /// The number that the next sealed block has at least.

@@ -5,8 +5,8 @@ use bytes::Bytes;
 
 use crate::api::limits::GROUP_REASONS_BYTES_MAX;
 
-use super::chunks::ChunkMap;
 use super::group::Group;
+use crate::data::containers::chunks::ChunkMap;
 
 /// Reasons in a chunk, which a checkpoint writes as a whole. Few, since each may be long.
 const CHUNK_ITEMS: usize = 16;

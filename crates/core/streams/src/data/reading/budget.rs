@@ -8,7 +8,7 @@ use crate::api::read::ReadLimits;
 use crate::api::reply::Entry;
 
 use super::resp_size;
-use super::section::Span;
+use crate::data::blocks::section::Span;
 
 /// The most bytes of blocks to read of each stream, if one command reads `streams` streams.
 pub(crate) fn blocks_bytes_max(streams: usize) -> u64 {

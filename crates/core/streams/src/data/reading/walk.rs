@@ -9,10 +9,10 @@ use base::EntryId;
 use crate::api::error::Fault;
 use crate::api::id::PageKey;
 
-use super::block::Blocks;
-use super::index_page::{Folded, IndexPage};
-use super::section::{Section, Span};
-use super::stream::Stream;
+use crate::data::blocks::block::Blocks;
+use crate::data::blocks::index_page::{Folded, IndexPage};
+use crate::data::blocks::section::{Section, Span};
+use crate::data::stream::Stream;
 
 /// The sections of a stream in one direction. The caller decides which pages to open.
 pub(crate) struct Walk<'a, I> {

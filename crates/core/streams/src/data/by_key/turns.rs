@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::number_queue::NumberQueue;
+use crate::data::containers::number_queue::NumberQueue;
 
 /// The keys that may have an entry delivered, the next one first.
 #[derive(Clone, Debug, Default)]

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use super::steps;
+use crate::data::steps;
 
 /// A change moves up to a chunk of items, and a rank adds up the lengths of all chunks.
 const CHUNK_ITEMS_MAX: usize = 512;

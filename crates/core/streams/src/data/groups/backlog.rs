@@ -9,11 +9,11 @@ use bytes::Bytes;
 
 use crate::api::error::Fault;
 
-use super::block::Blocks;
 use super::dormant::{Bounds, Dormant};
 use super::group::Group;
-use super::section::Section;
-use super::stream::Stream;
+use crate::data::blocks::block::Blocks;
+use crate::data::blocks::section::Section;
+use crate::data::stream::Stream;
 
 impl Bounds {
     /// Brings the count of a dormant group up to date, and leaves it dormant.
@@ -26,7 +26,7 @@ impl Bounds {
     }
 
     /// Must be called before anything changes a group.
-    pub(super) fn wake(&mut self, name: &Bytes, group: &mut Group) {
+    pub(in crate::data) fn wake(&mut self, name: &Bytes, group: &mut Group) {
         self.catch_up(group);
         if let Some(dormant) = group.dormant.take() {
             self.dormant.remove(&(dormant.full_at, name.clone()));
@@ -86,7 +86,7 @@ impl Stream {
     }
 
     /// Counts an entry that is about to be appended.
-    pub(super) fn raise_ahead_counts(&mut self, id: EntryId) {
+    pub(in crate::data) fn raise_ahead_counts(&mut self, id: EntryId) {
         let Some(mut bounds) = self.bounds.take() else { return };
         bounds.appends += 1;
         let last_live_id = self.last_live_id();

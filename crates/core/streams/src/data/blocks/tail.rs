@@ -22,7 +22,7 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    pub(super) fn with_first(
+    pub(in crate::data) fn with_first(
         number: BlockNumber,
         id: EntryId,
         fields: &Texts<impl AsRef<[u8]>>,
@@ -41,7 +41,7 @@ impl Tail {
 
     /// Whether the next entry begins a new block: by Redis's rule, and if its id wouldn't ascend in
     /// this block because XSETID moved the stream back over deleted ids.
-    pub(super) fn is_full_for(
+    pub(in crate::data) fn is_full_for(
         &self,
         id: EntryId,
         fields: &Texts<impl AsRef<[u8]>>,
@@ -52,7 +52,7 @@ impl Tail {
             || id <= self.open.last()
     }
 
-    pub(super) fn push(&mut self, id: EntryId, fields: &Texts<impl AsRef<[u8]>>) {
+    pub(in crate::data) fn push(&mut self, id: EntryId, fields: &Texts<impl AsRef<[u8]>>) {
         let same = self.open.has_names(fields);
         let bytes = listpack::entry_bytes(fields, same, self.open.base(), id);
         self.listpack_bytes = self.listpack_bytes.saturating_add(bytes);

@@ -9,7 +9,7 @@ use crate::api::key::KeyType;
 use crate::api::limits::{COLLECTION_OVERHEAD_BYTES, STRING_OVERHEAD_BYTES};
 
 use super::collection::Collection;
-use super::stream::Stream;
+use crate::data::stream::Stream;
 
 /// What a key has in the place of entries and groups.
 #[derive(Clone, Debug)]

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::steps;
+use crate::data::steps;
 
 /// A map from `K` to `V` in chunks of at most `MAX` items.
 #[derive(Clone, Debug)]

@@ -14,7 +14,7 @@ use crate::api::collection::{CollectionType, Edge, End, MemberRange, Score, Valu
 use crate::api::limits::ELEMENT_OVERHEAD_BYTES;
 
 use super::list;
-use super::ranked::Ranked;
+use crate::data::containers::ranked::Ranked;
 
 /// How many consecutive numbers share a part.
 const PART_NUMBERS: u64 = 32;

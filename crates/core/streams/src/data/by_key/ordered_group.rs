@@ -13,13 +13,13 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::limits::ORDER_BLOCKED_MAX;
 
-use super::block::{Blocks, RawEntry};
-use super::budget::BlockBudget;
-use super::claim_order::Turn;
-use super::group::Group;
 use super::order::{Discipline, Key, Order, Stage};
-use super::pending::{Mark, Pending};
-use super::stream::Stream;
+use crate::data::blocks::block::{Blocks, RawEntry};
+use crate::data::groups::claim_order::Turn;
+use crate::data::groups::group::Group;
+use crate::data::groups::pending::{Mark, Pending};
+use crate::data::reading::budget::BlockBudget;
+use crate::data::stream::Stream;
 
 impl Group {
     /// The field of ORDERBY or FAIRBY.
@@ -27,7 +27,7 @@ impl Group {
         self.policy.as_ref()?.key_field()
     }
 
-    pub(super) fn discipline(&self) -> Discipline {
+    pub(in crate::data) fn discipline(&self) -> Discipline {
         match self.policy.as_ref().filter(|policy| policy.fair_by.is_some()) {
             Some(policy) => Discipline::InTurns { per_key: policy.per_key.unwrap_or(u64::MAX) },
             None => Discipline::OldestFirst,
@@ -135,7 +135,7 @@ impl Group {
     }
 
     /// Notes that an entry has joined the pending list.
-    pub(super) fn order_pending(&mut self, id: EntryId) {
+    pub(in crate::data) fn order_pending(&mut self, id: EntryId) {
         if !self.is_ordered() || id > self.last_id {
             return;
         }
@@ -145,7 +145,7 @@ impl Group {
     }
 
     /// Keeps the order in step with a change of a pending entry.
-    pub(super) fn follow_in_order(
+    pub(in crate::data) fn follow_in_order(
         &mut self,
         id: EntryId,
         before: Option<&Pending>,
@@ -164,14 +164,14 @@ impl Group {
     }
 
     /// Notes that an entry has left the pending list, which frees its key.
-    pub(super) fn free_key(&mut self, id: EntryId) {
+    pub(in crate::data) fn free_key(&mut self, id: EntryId) {
         if let Some(order) = &mut self.order {
             order.remove(id, Stage::Pending);
         }
     }
 
     /// Forgets all keys, after ORDERBY or FAIRBY was set, changed or removed. Blocked entries stay.
-    pub(super) fn reorder(&mut self) {
+    pub(in crate::data) fn reorder(&mut self) {
         for id in self.pending_with(|pending| pending.turn != Turn::None) {
             self.set_turn(id, Turn::None);
         }
@@ -213,7 +213,7 @@ impl Group {
 
     /// Derives the queues from the keys of a checkpoint. Returns `false` if a key contradicts the
     /// group.
-    pub(super) fn link_order(&mut self) -> bool {
+    pub(in crate::data) fn link_order(&mut self) -> bool {
         let retries = self.pending_with(|pending| pending.turn == Turn::Awaited);
         let Some(order) = &self.order else { return retries.is_empty() };
         let entries =
