@@ -111,7 +111,7 @@ impl Crate {
             let Some(path) = file.path.strip_prefix(&source).and_then(module_path) else {
                 continue;
             };
-            let module = Reader::read(file, &path);
+            let module = PathCollector::read(file, &path);
             modules.insert(path, module);
         }
         let mut it = Self { folder: folder.to_owned(), modules };
@@ -264,12 +264,12 @@ fn module_path(file: &str) -> Option<Path> {
 }
 
 /// Reads one file's declarations and the paths that it uses.
-struct Reader<'a> {
+struct PathCollector<'a> {
     own: &'a Path,
     module: Module,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> PathCollector<'a> {
     fn read(file: &File, own: &'a Path) -> Module {
         let module = Module {
             file: file.path.clone(),
@@ -362,7 +362,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-impl<'ast> Visit<'ast> for Reader<'_> {
+impl<'ast> Visit<'ast> for PathCollector<'_> {
     fn visit_item_use(&mut self, item: &'ast syn::ItemUse) {
         self.import(&item.tree, Path::new());
     }

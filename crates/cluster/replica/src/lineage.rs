@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use base::sum::crc32c;
 use bytes::{BufMut, BytesMut};
 
-use crate::runtime::types::{DecodeError, LogId, Reader, encode_log_id, log_id};
+use crate::runtime::types::{DecodeError, FieldReader, LogId, encode_log_id, log_id};
 
 /// Each checkpoint has them. A history that has ended more elections ago is not recognised.
 const TERMS_MAX: u8 = 32;
@@ -99,7 +99,7 @@ impl Lineage {
         }
     }
 
-    pub fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+    pub fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let mut lineage = Self::at(reader.log_id()?);
         for _ in 0..reader.u8()? {
             let first = log_id(reader.u64()?, reader.u64()?);
@@ -132,7 +132,7 @@ mod tests {
         }
         let mut bytes = BytesMut::new();
         lineage.encode(&mut bytes);
-        Lineage::decode(&mut Reader::new("lineage", &bytes)).unwrap()
+        Lineage::decode(&mut FieldReader::new("lineage", &bytes)).unwrap()
     }
 
     /// Adds up to `count_max` entries. The first begins a term if `is_elected`.

@@ -10,7 +10,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::lineage::Lineage;
 use crate::machine::Broken;
 use crate::runtime::types::{
-    Reader, SnapshotMeta, StoredMembership, encode_log_id, encode_stored_membership,
+    FieldReader, SnapshotMeta, StoredMembership, encode_log_id, encode_stored_membership,
 };
 
 const VERSION: u8 = 1;
@@ -43,7 +43,7 @@ impl RootMeta {
     }
 
     pub fn decode(bytes: &Bytes) -> Result<Self, Broken> {
-        let mut reader = Reader::new("checkpoint", bytes);
+        let mut reader = FieldReader::new("checkpoint", bytes);
         let lineage = match reader.u8()? {
             VERSION => Lineage::at(reader.log_id()?),
             VERSION_LINEAGE => Lineage::decode(&mut reader)?,

@@ -42,7 +42,7 @@ const DECODERS: [Decode; 28] = [
     |bytes| wire::decode_transferred(bytes).is_ok(),
     |bytes| wire::decode_snapshot(bytes).is_ok(),
     |bytes| types::decode_vote(bytes).is_ok(),
-    |bytes| types::Reader::new("membership", bytes).stored_membership().is_ok(),
+    |bytes| types::FieldReader::new("membership", bytes).stored_membership().is_ok(),
     |bytes| codec::decode_outcome(bytes.clone()).is_ok(),
     |bytes| codec::decode_queries(bytes.clone()).is_ok(),
     |bytes| waits::decode_message(bytes).is_ok(),

@@ -67,11 +67,11 @@ pub use data::part_key::{
     page_of_part, page_part_key, stream_prefix, timetable_part_key,
 };
 pub use encoding::batch::{Batch, CommandRun};
+pub use machine::blocked_reads::{Deliverable, Undelivered};
+pub use machine::command_reads::{CommandOutlook, Unapplied};
 pub use machine::defaults::DefaultsDue;
-pub use machine::forecast::{Forecast, Need, Stretch};
-pub use machine::lookahead::{Lookahead, Unapplied};
+pub use machine::fetch_forecast::{FetchForecast, Need, Stretch};
 pub use machine::promotion::{PromotedSlots, Standing};
-pub use machine::readiness::{Deliverable, Undelivered};
 pub use machine::step::Applied;
 pub use machine::upkeep::{PartlySearched, UpkeepPosition};
 pub use shard::dirty::Dirty;

@@ -2,23 +2,23 @@
 
 mod add_each;
 mod apply;
+pub(crate) mod blocked_reads;
 mod call_steps;
+pub(crate) mod command_reads;
 mod compound;
 pub(crate) mod defaults;
-mod estimate;
 mod exactly_once;
+pub(crate) mod fetch_forecast;
 mod finder;
-pub(crate) mod forecast;
-pub(crate) mod lookahead;
 mod outage;
 pub(crate) mod promotion;
-pub(crate) mod readiness;
 mod reply_bytes;
 mod resolve;
 mod scheduled;
 mod scripting;
 mod split;
 pub(crate) mod step;
+mod step_sizes;
 mod transaction;
 pub(crate) mod upkeep;
 

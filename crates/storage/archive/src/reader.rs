@@ -45,7 +45,7 @@ pub(crate) enum ReadError {
     Refused(io::Error),
 }
 
-pub(crate) struct Reader {
+pub(crate) struct StripeReader {
     files: Arc<Files>,
     tables: Recent<Place, Arc<Table>>,
     frames: Recent<Place, Arc<Vec<u8>>>,
@@ -61,7 +61,7 @@ struct StripeBytes<'a> {
     whole: Option<Bytes>,
 }
 
-impl Reader {
+impl StripeReader {
     pub(crate) fn new(files: Arc<Files>, tables_bytes: usize) -> Self {
         Self {
             files,

@@ -25,7 +25,7 @@ mod record;
 mod tests;
 mod write;
 
-pub use read::{Damage, Error, Reader, Section};
+pub use read::{Damage, Error, Section, SectionReader};
 pub use record::Manifest;
 pub use streams::limits::{COLLECTIONS_BYTES_MAX, ELEMENT_OVERHEAD_BYTES};
 pub use streams::restore::Piece;

@@ -64,7 +64,7 @@ pub enum Damage {
 }
 
 /// Reads all sections from one input.
-pub struct Reader<R> {
+pub struct SectionReader<R> {
     input: R,
     manifest: Manifest,
     /// The shard whose section was begun last.
@@ -73,7 +73,7 @@ pub struct Reader<R> {
     sum: Option<u32>,
 }
 
-impl<R: Read> Reader<R> {
+impl<R: Read> SectionReader<R> {
     /// Reads the manifest.
     pub fn open(input: R) -> Result<Self, Error> {
         let mut reader = Self { input, manifest: Manifest::default(), shard: None, sum: None };

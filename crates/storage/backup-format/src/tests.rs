@@ -31,7 +31,7 @@ fn sections(id: u64) -> [Vec<u8>; 3] {
 }
 
 fn read(bytes: &[u8]) -> Result<(Manifest, Vec<(u32, Piece)>), Error> {
-    let mut reader = Reader::open(bytes)?;
+    let mut reader = SectionReader::open(bytes)?;
     Ok((
         reader.manifest().clone(),
         std::iter::from_fn(|| reader.next_piece().transpose()).collect::<Result<_, _>>()?,

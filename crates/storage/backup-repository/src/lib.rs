@@ -43,7 +43,7 @@ pub use location::{Location, LocationError};
 pub use loss::Loss;
 pub use manifest::{Backup, Source, Totals};
 pub use prune::Swept;
-pub use read::{Reader, Spans};
+pub use read::{BackupReader, Spans};
 pub use repository::{Listing, Repository};
 pub use retention::Retention;
 pub use streams::restore::{Fingerprint, Item};

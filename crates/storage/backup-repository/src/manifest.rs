@@ -159,7 +159,7 @@ impl Backup {
         };
         let number = from.u64()?;
         let totals = Totals { keys: from.u64()?, bytes: from.u64()?, uploaded_bytes: from.u64()? };
-        let manifest = match backup_format::Reader::open(from.bytes()?) {
+        let manifest = match backup_format::SectionReader::open(from.bytes()?) {
             Ok(reader) => reader.manifest().clone(),
             Err(backup_format::Error::Newer(version)) => return Err(Damage::Newer(version)),
             Err(_) => return Err(Damage::Malformed),

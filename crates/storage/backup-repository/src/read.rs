@@ -24,7 +24,7 @@ const BATCH_BYTES: u64 = 32 << 20;
 
 type Parts = Vec<(Bytes, Bytes)>;
 
-/// Which spans a [`Reader`] returns.
+/// Which spans a [`BackupReader`] returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spans {
     /// A key is lost with any of its spans.
@@ -36,7 +36,7 @@ pub enum Spans {
 }
 
 /// Reads one shard after the other.
-pub struct Reader {
+pub struct BackupReader {
     /// May be changed before the first piece.
     pub spans: Spans,
     repository: Repository,
@@ -67,8 +67,8 @@ struct Pieces {
 
 impl Repository {
     /// Reads these keys of a backup, or all if none are named.
-    pub async fn read(&self, backup: Backup, only: BTreeSet<Bytes>) -> Result<Reader, Error> {
-        Ok(Reader {
+    pub async fn read(&self, backup: Backup, only: BTreeSet<Bytes>) -> Result<BackupReader, Error> {
+        Ok(BackupReader {
             spans: Spans::All,
             repository: self.clone(),
             walk: Walk::new(self.clone(), backup),
@@ -84,7 +84,7 @@ impl Repository {
     }
 }
 
-impl Reader {
+impl BackupReader {
     pub fn backup(&self) -> &Backup {
         self.walk.backup()
     }

@@ -8,7 +8,7 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use backup_format::{Manifest, Piece, Reader};
+use backup_format::{Manifest, Piece, SectionReader};
 use backup_repository::{Item, Repository};
 use bytes::Bytes;
 use bytesize::ByteSize;
@@ -40,7 +40,7 @@ pub(super) fn time(ms: u64) -> impl fmt::Display {
 /// A backup that is being read.
 pub(super) struct Source {
     path: PathBuf,
-    reader: Reader<BufReader<Box<dyn Read>>>,
+    reader: SectionReader<BufReader<Box<dyn Read>>>,
 }
 
 /// The error for a repository that is named as a plain directory.
@@ -69,7 +69,8 @@ impl Source {
         };
         Ok(Self {
             path: path.to_owned(),
-            reader: Reader::open(BufReader::new(input)).map_err(|error| failed(path, &error))?,
+            reader: SectionReader::open(BufReader::new(input))
+                .map_err(|error| failed(path, &error))?,
         })
     }
 

@@ -136,7 +136,7 @@ pub fn decode_entry(term: u64, index: u64, kind: u8, payload: Bytes) -> Result<E
         }
         KIND_PROPOSAL => EntryPayload::Normal(Proposal(payload)),
         KIND_MEMBERSHIP => {
-            let mut reader = Reader::new("membership", &payload);
+            let mut reader = FieldReader::new("membership", &payload);
             let membership = reader.membership()?;
             reader.end()?;
             EntryPayload::Membership(membership)
@@ -158,7 +158,7 @@ pub fn encode_vote(vote: &Vote) -> Bytes {
 
 /// Decodes a vote that [`encode_vote`] encoded.
 pub fn decode_vote(bytes: &[u8]) -> Result<Vote, DecodeError> {
-    let mut reader = Reader::new("vote", bytes);
+    let mut reader = FieldReader::new("vote", bytes);
     reader.version()?;
     let leader_id = LeaderId { term: reader.u64()?, voted_for: reader.u64()? };
     let committed = match reader.u8()? {
@@ -203,7 +203,7 @@ pub fn encode_log_id(log_id: Option<&LogId>, out: &mut BytesMut) {
 /// Decodes a membership that [`encode_stored_membership`] encoded.
 #[cfg(test)]
 pub(crate) fn decode_stored_membership(bytes: &[u8]) -> Result<StoredMembership, DecodeError> {
-    let mut reader = Reader::new("membership", bytes);
+    let mut reader = FieldReader::new("membership", bytes);
     let stored = reader.stored_membership()?;
     reader.end()?;
     Ok(stored)
@@ -214,9 +214,9 @@ fn put_count(out: &mut BytesMut, count: usize) {
 }
 
 /// Reads the fields of one value in turn. Every error names the value.
-pub struct Reader<'a>(Fields<'a, DecodeError>);
+pub struct FieldReader<'a>(Fields<'a, DecodeError>);
 
-impl<'a> Deref for Reader<'a> {
+impl<'a> Deref for FieldReader<'a> {
     type Target = Fields<'a, DecodeError>;
 
     fn deref(&self) -> &Self::Target {
@@ -224,13 +224,13 @@ impl<'a> Deref for Reader<'a> {
     }
 }
 
-impl DerefMut for Reader<'_> {
+impl DerefMut for FieldReader<'_> {
     fn deref_mut(&mut self) -> &mut Self::Target {
         &mut self.0
     }
 }
 
-impl<'a> Reader<'a> {
+impl<'a> FieldReader<'a> {
     pub fn new(what: &'static str, bytes: &'a [u8]) -> Self {
         Self(Fields::new(bytes, DecodeError { what, detail: "it is cut short" }))
     }

@@ -12,7 +12,7 @@ use super::inbox::Inbox;
 use super::ranges::{BlockRange, BlockRanges};
 use super::*;
 use crate::runtime::offload::Offload;
-use crate::runtime::types::{Reader, log_id};
+use crate::runtime::types::{FieldReader, log_id};
 
 const SHARD: ShardId = ShardId(3);
 /// Separator between chunks.
@@ -40,7 +40,7 @@ fn correct_checksums(chunks: &mut [Vec<u8>]) {
     for chunk in chunks {
         match chunk.get(..2) {
             Some([1, TAG_PARTS]) => {
-                let mut reader = Reader::new("chunk", &chunk[2..]);
+                let mut reader = FieldReader::new("chunk", &chunk[2..]);
                 for _ in 0..reader.u32().unwrap_or(0) {
                     let mut next = || -> Result<(), DecodeError> {
                         let bytes = reader.u16()?;

@@ -13,7 +13,7 @@ use store::{CheckpointNumber, Error, PUT_PARTS_MAX, Part, Store, Switch};
 
 use super::ranges::{BlockRange, BlockRanges, RANGES_MAX};
 use super::walk::list_blocks;
-use crate::runtime::types::Reader;
+use crate::runtime::types::FieldReader;
 
 const VERSION: u8 = 1;
 
@@ -154,7 +154,7 @@ impl Inbox {
     /// inbox for the shard. Does not read the disk.
     pub fn needed_until(&self, store: &dyn Store) -> Option<u64> {
         let decode = |meta: &[u8]| {
-            let mut reader = Reader::new("inbox", meta);
+            let mut reader = FieldReader::new("inbox", meta);
             reader.version().and_then(|()| reader.u64())
         };
         match store.root(self.id) {

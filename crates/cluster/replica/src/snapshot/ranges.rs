@@ -11,7 +11,7 @@ use bytes::{BufMut, Bytes};
 use streams::id::{BlockKey, BlockNumber, StreamNumber};
 use streams::{block_of_part, block_part_key};
 
-use crate::runtime::types::{DecodeError, Reader};
+use crate::runtime::types::{DecodeError, FieldReader};
 
 /// The most ranges that a receiver names of its checkpoint, and again of its inbox. Both lists
 /// together fit into one message of 12 MB. Other blocks are sent again.
@@ -68,7 +68,7 @@ impl BlockRange {
         bytes
     }
 
-    pub(super) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+    pub(super) fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
         let stream = StreamNumber(reader.u64()?);
         let first = reader.u64()?;
         let last = reader.u64()?;
@@ -153,7 +153,7 @@ impl BlockRanges {
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new("ranges of blocks", bytes);
+        let mut reader = FieldReader::new("ranges of blocks", bytes);
         if bytes.len() > RANGES_BYTES_MAX {
             return Err(reader.error("there are too many"));
         }

@@ -23,7 +23,7 @@ use super::walk::list_blocks;
 use super::{KEEP, SnapshotError, Staged, TAG_END, TAG_PARTS, checked};
 use crate::root_meta::RootMeta;
 use crate::runtime::offload::Offload;
-use crate::runtime::types::Reader;
+use crate::runtime::types::FieldReader;
 use crate::state::Replica;
 
 /// Large parts are written at this many bytes, however few they are: about as many as a full put of
@@ -202,7 +202,7 @@ impl SnapshotWriter {
             return Err(SnapshotError::Order("a chunk after the last"));
         }
         let body = checked(chunk)?;
-        let mut reader = Reader::new("chunk", body);
+        let mut reader = FieldReader::new("chunk", body);
         reader.version()?;
         match reader.u8()? {
             TAG_PARTS => self.accept_items(chunk, &mut reader),
@@ -214,7 +214,7 @@ impl SnapshotWriter {
     fn accept_items(
         &mut self,
         chunk: &Bytes,
-        reader: &mut Reader<'_>,
+        reader: &mut FieldReader<'_>,
     ) -> Result<(), SnapshotError> {
         for _ in 0..reader.u32()? {
             self.count += 1;
@@ -283,7 +283,11 @@ impl SnapshotWriter {
         }
     }
 
-    fn accept_end(&mut self, chunk: &Bytes, reader: &mut Reader<'_>) -> Result<(), SnapshotError> {
+    fn accept_end(
+        &mut self,
+        chunk: &Bytes,
+        reader: &mut FieldReader<'_>,
+    ) -> Result<(), SnapshotError> {
         if (reader.u64()?, reader.u32()?) != (self.count, self.sum) {
             return Err(reader.error("parts are missing").into());
         }

@@ -19,7 +19,7 @@ use base::{Feature, NodeId};
 use bytes::{BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 use replica::lineage::Lineage;
-use replica::runtime::types::{DecodeError, LogId, Reader, Vote};
+use replica::runtime::types::{DecodeError, FieldReader, LogId, Vote};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
@@ -215,7 +215,7 @@ impl History {
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new("history", bytes);
+        let mut reader = FieldReader::new("history", bytes);
         let leading_term = Some(reader.u64()?).filter(|term| *term > 0);
         let last_index = reader.u64()?;
         let lineage = Lineage::decode(&mut reader)?;

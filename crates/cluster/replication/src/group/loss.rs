@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use base::{NodeId, ShardId};
 use bytes::{BufMut, Bytes, BytesMut};
-use replica::runtime::types::{DecodeError, LogId, Reader, encode_log_id};
+use replica::runtime::types::{DecodeError, FieldReader, LogId, encode_log_id};
 
 /// How a follower has lost its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl Account {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new("account of a follower", bytes);
+        let mut reader = FieldReader::new("account of a follower", bytes);
         let loss = match reader.u8()? {
             0 => None,
             1 => Some(Loss::Silent),

@@ -19,7 +19,7 @@ use base::{NodeId, ShardId};
 use bytes::{BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 use replica::machine::Broken;
-use replica::runtime::types::{DecodeError, Reader};
+use replica::runtime::types::{DecodeError, FieldReader};
 use replica::snapshot::pin_checkpoint;
 use replica::snapshot::ranges::BlockRanges;
 use replica::snapshot::reader::SnapshotReader;
@@ -76,7 +76,7 @@ impl RefillRequest {
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut head = Reader::new("refill request", bytes);
+        let mut head = FieldReader::new("refill request", bytes);
         match head.u8()? {
             ONE_CHUNK => Ok(Self::OneChunk { number: head.u64()?, at_least: head.u64()? }),
             CHUNKS => {

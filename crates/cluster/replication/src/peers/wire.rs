@@ -20,7 +20,7 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use replica::runtime::types::{
-    DecodeError, LogId, Reader, SnapshotMeta, TypeConfig, VOTE_BYTES, Vote, decode_entry,
+    DecodeError, FieldReader, LogId, SnapshotMeta, TypeConfig, VOTE_BYTES, Vote, decode_entry,
     decode_vote, encode_log_id, encode_payload, encode_stored_membership, encode_vote,
 };
 
@@ -45,7 +45,7 @@ pub(crate) fn encode_append(append: &Append) -> (Bytes, Vec<Bytes>) {
 }
 
 pub(crate) fn decode_append(head: &[u8], body: Vec<Bytes>) -> Result<Append, DecodeError> {
-    let mut reader = Reader::new("append", head);
+    let mut reader = FieldReader::new("append", head);
     let vote = vote(&mut reader)?;
     let prev_log_id = reader.log_id()?;
     let leader_commit = reader.log_id()?;
@@ -84,7 +84,7 @@ pub(crate) fn encode_appended(appended: &Appended) -> Bytes {
 }
 
 pub(crate) fn decode_appended(bytes: &[u8]) -> Result<Appended, DecodeError> {
-    let mut reader = Reader::new("append reply", bytes);
+    let mut reader = FieldReader::new("append reply", bytes);
     let appended = match reader.u8()? {
         1 => Ok(reader.log_id()?),
         2 => Err(StreamAppendError::Conflict(some_log_id(&mut reader)?)),
@@ -104,7 +104,7 @@ pub(crate) fn encode_vote_request(request: &VoteRequest<TypeConfig>) -> Bytes {
 }
 
 pub(crate) fn decode_vote_request(bytes: &[u8]) -> Result<VoteRequest<TypeConfig>, DecodeError> {
-    let mut reader = Reader::new("vote request", bytes);
+    let mut reader = FieldReader::new("vote request", bytes);
     let mut request = VoteRequest::new(vote(&mut reader)?, reader.log_id()?);
     request.leadership_transfer = reader.u8()? != 0;
     reader.end()?;
@@ -120,7 +120,7 @@ pub(crate) fn encode_vote_response(response: &VoteResponse<TypeConfig>) -> Bytes
 }
 
 pub(crate) fn decode_vote_response(bytes: &[u8]) -> Result<VoteResponse<TypeConfig>, DecodeError> {
-    let mut reader = Reader::new("vote reply", bytes);
+    let mut reader = FieldReader::new("vote reply", bytes);
     let vote = vote(&mut reader)?;
     let granted = reader.u8()? != 0;
     let response = VoteResponse::new(vote, reader.log_id()?, granted);
@@ -139,7 +139,7 @@ pub(crate) fn encode_transfer(request: &TransferLeaderRequest<TypeConfig>) -> By
 pub(crate) fn decode_transfer(
     bytes: &[u8],
 ) -> Result<TransferLeaderRequest<TypeConfig>, DecodeError> {
-    let mut reader = Reader::new("transfer", bytes);
+    let mut reader = FieldReader::new("transfer", bytes);
     let from = vote(&mut reader)?;
     let to = reader.u64()?;
     let request = TransferLeaderRequest::new(from, to, reader.log_id()?);
@@ -168,7 +168,7 @@ pub(crate) fn encode_transferred(response: &TransferLeaderResponse<TypeConfig>) 
 pub(crate) fn decode_transferred(
     bytes: &[u8],
 ) -> Result<TransferLeaderResponse<TypeConfig>, DecodeError> {
-    let mut reader = Reader::new("transfer reply", bytes);
+    let mut reader = FieldReader::new("transfer reply", bytes);
     let response = match reader.u8()? {
         0 => Ok(()),
         1 => Err(TransferLeaderError::VoteChanged {
@@ -194,7 +194,7 @@ pub(crate) fn encode_snapshot(vote: &Vote, meta: &SnapshotMeta) -> Bytes {
 }
 
 pub(crate) fn decode_snapshot(bytes: &[u8]) -> Result<(Vote, SnapshotMeta), DecodeError> {
-    let mut reader = Reader::new("snapshot", bytes);
+    let mut reader = FieldReader::new("snapshot", bytes);
     let vote = vote(&mut reader)?;
     let last_log_id = reader.log_id()?;
     let last_membership = reader.stored_membership()?;
@@ -202,11 +202,11 @@ pub(crate) fn decode_snapshot(bytes: &[u8]) -> Result<(Vote, SnapshotMeta), Deco
     Ok((vote, SnapshotMeta { last_log_id, last_membership }))
 }
 
-pub(crate) fn vote(reader: &mut Reader<'_>) -> Result<Vote, DecodeError> {
+pub(crate) fn vote(reader: &mut FieldReader<'_>) -> Result<Vote, DecodeError> {
     decode_vote(reader.take(VOTE_BYTES)?)
 }
 
-fn some_log_id(reader: &mut Reader<'_>) -> Result<LogId, DecodeError> {
+fn some_log_id(reader: &mut FieldReader<'_>) -> Result<LogId, DecodeError> {
     reader.log_id()?.ok_or_else(|| reader.error("a log id is missing"))
 }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use base::{Feature, NodeId, ShardId};
 use bytes::{BufMut, Bytes};
 use futures::future::join_all;
-use replica::runtime::types::{DecodeError, Reader};
+use replica::runtime::types::{DecodeError, FieldReader};
 use shard_api::Unreached;
 use shard_api::problem::is_loopback;
 use topology::{Addresses, Meta};
@@ -290,7 +290,7 @@ fn encode_request(prober: NodeId, targets: &[Target]) -> Bytes {
 }
 
 fn decode_request(bytes: &[u8]) -> Result<(NodeId, Vec<Target>), DecodeError> {
-    let mut reader = Reader::new("request for probes", bytes);
+    let mut reader = FieldReader::new("request for probes", bytes);
     reader.version()?;
     let prober = NodeId(reader.u64()?);
     let mut targets = Vec::new();

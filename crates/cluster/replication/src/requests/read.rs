@@ -24,17 +24,17 @@ pub async fn serve(
     clock: Arc<LeaderClock>,
     requests: mpsc::UnboundedReceiver<ReadRequest>,
 ) {
-    let reader = Reader { barrier, clock };
+    let reader = ReadServer { barrier, clock };
     let (unconfirmed, for_rounds) = mpsc::unbounded_channel();
     tokio::join!(biased; reader.receive(requests, unconfirmed), reader.run_rounds(for_rounds));
 }
 
-struct Reader {
+struct ReadServer {
     barrier: Arc<Barrier>,
     clock: Arc<LeaderClock>,
 }
 
-impl Reader {
+impl ReadServer {
     /// Answers the requests that need no round, and passes the others to `unconfirmed`.
     async fn receive(
         &self,

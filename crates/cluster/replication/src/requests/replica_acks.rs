@@ -15,7 +15,7 @@ use std::time::Duration;
 use base::ShardId;
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::async_runtime::watch::WatchReceiver;
-use replica::runtime::types::{DecodeError, Reader};
+use replica::runtime::types::{DecodeError, FieldReader};
 use shard_api::Unavailable;
 use tokio::time::Instant;
 
@@ -149,7 +149,7 @@ pub fn encode_request(wanted: usize, timeout: Duration) -> Bytes {
 }
 
 pub fn decode_request(bytes: &[u8]) -> Result<(usize, Duration), DecodeError> {
-    let mut reader = Reader::new("request for synced followers", bytes);
+    let mut reader = FieldReader::new("request for synced followers", bytes);
     let wanted = reader.u32()?;
     let timeout_ms = reader.u32()?;
     reader.end()?;
@@ -164,7 +164,7 @@ fn encode_reply(acks: Acks) -> Bytes {
 }
 
 pub fn decode_reply(bytes: &[u8]) -> Result<Acks, DecodeError> {
-    let mut reader = Reader::new("reply about synced followers", bytes);
+    let mut reader = FieldReader::new("reply about synced followers", bytes);
     let followers = reader.u32()? as usize;
     let index = reader.u64()?;
     reader.end()?;

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use base::{Feature, NodeId, ShardId, majority_of};
 use bytes::{BufMut, Bytes, BytesMut};
-use replica::runtime::types::{DecodeError, Reader};
+use replica::runtime::types::{DecodeError, FieldReader};
 use replica::state::ranges_of;
 use replication::peers::router::Router;
 use replication::peers::router::call::{IncomingCall, Method};
@@ -182,7 +182,7 @@ impl Position {
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new("position of a replica", bytes);
+        let mut reader = FieldReader::new("position of a replica", bytes);
         reader.version()?;
         let position = match (reader.u8()?, reader.u64()?) {
             (0, _) => Self::NoReplica,

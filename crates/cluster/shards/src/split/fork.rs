@@ -18,7 +18,7 @@ use replica::repair;
 use replica::repair::RefillError;
 use replica::root_meta::RootMeta;
 use replica::runtime::types::{
-    DecodeError, LogId, Membership, Reader, SnapshotMeta, StoredMembership, log_id,
+    DecodeError, FieldReader, LogId, Membership, SnapshotMeta, StoredMembership, log_id,
 };
 use replication::group::typed::DataGroup;
 use replication::peers::router::Router;
@@ -96,7 +96,7 @@ fn encode_request(number: u64, new: ShardId) -> Bytes {
 }
 
 fn decode_request(bytes: &[u8]) -> Result<(u64, ShardId), DecodeError> {
-    let mut reader = Reader::new("request for a fork's stage", bytes);
+    let mut reader = FieldReader::new("request for a fork's stage", bytes);
     reader.version()?;
     let number = reader.u64()?;
     let new = ShardId(reader.u16()?);

@@ -100,14 +100,14 @@ impl Program {
         if bytes.len() > PROGRAM_BYTES_MAX {
             return Err(Damaged::TooLarge);
         }
-        let mut reader = Reader { bytes, fields: Fields::new(bytes, Damaged::Length) };
+        let mut reader = ProgramDecoder { bytes, fields: Fields::new(bytes, Damaged::Length) };
         let version = reader.fields.u8()?;
         if !(Version::First as u8..=Version::Third as u8).contains(&version) {
             return Err(Damaged::Version(version));
         }
         let access = reader.tag(Access::of_number)?;
-        let calls = reader.list(Reader::call_site)?;
-        let instructions = reader.list(Reader::instruction)?;
+        let calls = reader.list(ProgramDecoder::call_site)?;
+        let instructions = reader.list(ProgramDecoder::instruction)?;
         if !reader.fields.rest().is_empty() {
             return Err(Damaged::Length);
         }
@@ -203,12 +203,12 @@ fn put_op(out: &mut Vec<u8>, op: &Op) {
     }
 }
 
-struct Reader<'a> {
+struct ProgramDecoder<'a> {
     bytes: &'a Bytes,
     fields: Fields<'a, Damaged>,
 }
 
-impl Reader<'_> {
+impl ProgramDecoder<'_> {
     fn tag<T>(&mut self, of_number: fn(u8) -> Option<T>) -> Result<T, Damaged> {
         let number = self.fields.u8()?;
         of_number(number).ok_or(Damaged::Tag(number))

@@ -24,7 +24,7 @@ mod table;
 
 pub use super::appends::Appends;
 pub use super::key::{ExpireCondition, ExpireTime};
-pub use super::read::{CallId, Prospect, ReadFrom, ReadGroup, ReadLimits, Receiver};
+pub use super::read::{CallId, GroupReadEffect, ReadFrom, ReadGroup, ReadLimits, Receiver};
 
 /// A change, ordered by the log. Whoever builds a command checks the rules that need no state:
 /// arity, `LIMIT` without `~`, a malformed id.

@@ -98,7 +98,7 @@ pub enum Query {
     Object { key: Bytes, attribute: KeyAttribute },
     /// Whether a group read would deliver an entry or create its consumer. If it would do neither,
     /// the leader answers it without a log entry. The reply is a
-    /// [`Prospect`](super::read::Prospect) as a count, or a refusal.
+    /// [`GroupReadEffect`](super::read::GroupReadEffect) as a count, or a refusal.
     WouldDeliver(ReadGroup),
 }
 

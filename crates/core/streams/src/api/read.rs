@@ -72,7 +72,7 @@ impl CallId {
 /// What a group read would do: the answer to
 /// [`Query::WouldDeliver`](super::query::Query::WouldDeliver), as a count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Prospect {
+pub enum GroupReadEffect {
     /// It would change nothing.
     Nothing = 0,
     /// It would deliver entries, give some up, or create its consumer.
@@ -81,8 +81,8 @@ pub enum Prospect {
     LastDelivery = 2,
 }
 
-impl Prospect {
-    /// The prospect that a reply's count stands for.
+impl GroupReadEffect {
+    /// The effect that a reply's count stands for.
     pub fn of(count: u64) -> Self {
         match count {
             0 => Self::Nothing,

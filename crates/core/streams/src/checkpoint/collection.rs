@@ -16,7 +16,7 @@ use crate::data::part_key::PartKey;
 use crate::data::values::collection::{Collection, Content, Element};
 use crate::data::values::list;
 use crate::encoding::collections::{put_score, read_score};
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 
 const VERSION: u8 = 1;
 
@@ -75,7 +75,7 @@ pub(super) fn read_elements(
     of_type: CollectionType,
     value: &Bytes,
 ) -> Result<Vec<(Bytes, Element)>, Fault> {
-    let read_element = |from: &mut Reader| {
+    let read_element = |from: &mut Decoder| {
         let number = from.number()?;
         if number >= NUMBER_END {
             return Err(from.damaged("number of an element"));
@@ -91,12 +91,12 @@ pub(super) fn read_elements(
         };
         Ok((name, Element { number, content }))
     };
-    Reader::decode(value, "elements", VERSION, |from| {
+    Decoder::decode(value, "elements", VERSION, |from| {
         let elements = from.list(read_element)?;
         if elements.is_empty() { Err(from.damaged("no elements")) } else { Ok(elements) }
     })
 }
 
-fn read_copy(from: &mut Reader) -> Result<Bytes, Fault> {
+fn read_copy(from: &mut Decoder) -> Result<Bytes, Fault> {
     Ok(Bytes::copy_from_slice(&from.bytes()?))
 }

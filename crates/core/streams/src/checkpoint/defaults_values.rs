@@ -8,7 +8,7 @@
 use bytes::Bytes;
 
 use crate::api::error::Fault;
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 use crate::encoding::{put_retention, read_retention};
 use crate::shard::defaults::{Covering, IdleLimit, ShardDefaults};
 
@@ -25,13 +25,13 @@ pub(super) fn put_defaults(to: &mut Vec<u8>, defaults: &ShardDefaults) {
     }
 }
 
-pub(super) fn read_defaults(from: &mut Reader) -> Result<ShardDefaults, Fault> {
+pub(super) fn read_defaults(from: &mut Decoder) -> Result<ShardDefaults, Fault> {
     let revision = from.number()?;
     let by_prefix = from.list(read_prefix)?.into_iter().collect();
     Ok(ShardDefaults { revision, by_prefix })
 }
 
-fn read_prefix(from: &mut Reader) -> Result<(Bytes, Covering), Fault> {
+fn read_prefix(from: &mut Decoder) -> Result<(Bytes, Covering), Fault> {
     let prefix = Bytes::copy_from_slice(&from.bytes()?);
     let retention = read_retention(from)?;
     let idle =

@@ -32,7 +32,7 @@ use crate::data::groups::claim_order::{Promise, Turn};
 use crate::data::groups::grace::{Grace, OUTAGES_MAX};
 use crate::data::groups::group::{Consumer, Group, GroupNumber};
 use crate::data::groups::pending::{ConsumerNumber, Marks, Owner, Pending};
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 use crate::encoding::{put_policy, read_policy};
 
 use super::order_values::{put_id_after, read_id_after};
@@ -107,12 +107,12 @@ pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
 
 pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, Group), Fault> {
     let version = version_of(value, VERSION_CALLS);
-    Reader::decode(value, "group", version, |from| {
+    Decoder::decode(value, "group", version, |from| {
         let name = Bytes::copy_from_slice(&from.bytes()?);
         let mut group = Group {
             number,
             last_id: from.id()?,
-            entries_read: from.option(Reader::number)?,
+            entries_read: from.option(Decoder::number)?,
             consumer_next: from.number()?,
             stored: true,
             ..Group::default()
@@ -126,11 +126,11 @@ pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, G
             group.lost_count = from.number()?;
         }
         if version >= VERSION_BACKLOG {
-            group.paused_until_ms = from.option(Reader::number)?;
+            group.paused_until_ms = from.option(Decoder::number)?;
             group.last_dead_letter = from.option(read_dead_letter)?;
             group.ahead_count = from.number()?;
         } else if version == VERSION_DEAD_LETTER {
-            group.paused_until_ms = from.option(Reader::number)?;
+            group.paused_until_ms = from.option(Decoder::number)?;
             group.last_dead_letter = Some(read_dead_letter(from)?);
         } else if version == VERSION_PAUSE {
             group.paused_until_ms = Some(from.number()?);
@@ -165,13 +165,13 @@ pub(super) fn put_calls_and_grace(to: &mut Vec<u8>, group: &Group) {
     });
 }
 
-fn read_calls_and_grace(from: &mut Reader, group: &mut Group) -> Result<(), Fault> {
+fn read_calls_and_grace(from: &mut Decoder, group: &mut Group) -> Result<(), Fault> {
     let calls = group.calls.get_or_insert_default();
     calls.stalled =
         from.list(|from| CallId::of(from.number()?).ok_or_else(|| from.damaged("call")))?;
     calls.worked_ms = from.number()?;
     let grace = from.option(|from| {
-        Ok(Grace { outages_from_ms: from.list(Reader::number)?, until_ms: from.number()? })
+        Ok(Grace { outages_from_ms: from.list(Decoder::number)?, until_ms: from.number()? })
     })?;
     let outages_count = grace.as_ref().map_or(0, |grace| grace.outages_from_ms.len());
     if calls.stalled.len() > STALLED_MAX || outages_count > OUTAGES_MAX {
@@ -186,7 +186,7 @@ fn put_dead_letter(to: &mut Vec<u8>, (key, id): &(Bytes, EntryId)) {
     to.put_id(*id);
 }
 
-fn read_dead_letter(from: &mut Reader) -> Result<Box<(Bytes, EntryId)>, Fault> {
+fn read_dead_letter(from: &mut Decoder) -> Result<Box<(Bytes, EntryId)>, Fault> {
     Ok(Box::new((Bytes::copy_from_slice(&from.bytes()?), from.id()?)))
 }
 
@@ -202,15 +202,15 @@ pub(crate) fn put_consumer_chunk(chunk: &[(ConsumerNumber, Consumer)]) -> Bytes 
 }
 
 pub(crate) fn read_consumer_chunk(value: &Bytes) -> Result<Vec<(ConsumerNumber, Consumer)>, Fault> {
-    Reader::decode(value, "consumer chunk", VERSION, |from| from.list(read_consumer))
+    Decoder::decode(value, "consumer chunk", VERSION, |from| from.list(read_consumer))
 }
 
-fn read_consumer(from: &mut Reader) -> Result<(ConsumerNumber, Consumer), Fault> {
+fn read_consumer(from: &mut Decoder) -> Result<(ConsumerNumber, Consumer), Fault> {
     let number = ConsumerNumber(from.number()?);
     let consumer = Consumer {
         name: Bytes::copy_from_slice(&from.bytes()?),
         seen_ms: from.number()?,
-        active_ms: from.option(Reader::number)?,
+        active_ms: from.option(Decoder::number)?,
         ..Consumer::default()
     };
     Ok((number, consumer))
@@ -259,7 +259,7 @@ pub(crate) fn put_pending_chunk(chunk: &[(EntryId, Pending)]) -> Bytes {
 
 pub(crate) fn read_pending_chunk(value: &Bytes) -> Result<Vec<(EntryId, Pending)>, Fault> {
     let version = version_of(value, VERSION_MARKS);
-    Reader::decode(value, "pending chunk", version, |from| {
+    Decoder::decode(value, "pending chunk", version, |from| {
         let mut previous = EntryId::MIN;
         let items = from.list(|from| {
             previous = read_id_after(from, previous)?;
@@ -298,7 +298,7 @@ pub(super) fn put_marks(to: &mut Vec<u8>, pending: &Pending) {
     to.put_number(pending.promise.0.into());
 }
 
-fn read_marks(from: &mut Reader, pending: &mut Pending) -> Result<(), Fault> {
+fn read_marks(from: &mut Decoder, pending: &mut Pending) -> Result<(), Fault> {
     pending.call = CallId::of(from.number()?);
     pending.marks = Marks::from_bits(from.u8()?).ok_or_else(|| from.damaged("marks"))?;
     pending.turn = from.choice(&Turn::ALL)?;

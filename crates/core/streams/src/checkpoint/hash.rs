@@ -16,7 +16,7 @@ use crate::data::idempotence::Idempotence;
 use crate::data::stream::Stream;
 use crate::data::values::key_value::KeyValue;
 use crate::encoding::collections::COLLECTION_TYPES;
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 use crate::encoding::reply::put_reply;
 use crate::encoding::{put_policy, put_retention};
 use crate::shard::listed::Listed;
@@ -295,7 +295,7 @@ impl Hasher {
 
     /// Adds a stream that was evicted before rules V11, as if it had been under them.
     fn sum_listed_blocks(&mut self, hash_input: &[u8]) -> Result<(), Fault> {
-        let mut from = Reader::new(Bytes::copy_from_slice(hash_input), "stub");
+        let mut from = Decoder::new(Bytes::copy_from_slice(hash_input), "stub");
         for _ in 0..COUNTERS {
             self.buffer.put_number(from.number()?);
         }

@@ -23,7 +23,7 @@ use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
 use crate::api::split::SplitProgress;
 use crate::data::clamp::Lowering;
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 use crate::encoding::read_settings;
 use crate::encoding::split::read_slot;
 use crate::shard::defaults::ShardDefaults;
@@ -134,7 +134,7 @@ pub(crate) fn put_header(header: &Header) -> Bytes {
 
 pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
     let version = version_of(value, VERSION_LOWERED);
-    let read_counters = |from: &mut Reader| {
+    let read_counters = |from: &mut Decoder| {
         let clock_ms = from.number()?;
         let stream_next = from.number()?;
         let settings = match version {
@@ -147,8 +147,8 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
         let lowering = if version >= VERSION_LOWERED { from.option(read_lowering)? } else { None };
         Ok(Counters { clock_ms, lowering, stream_next, settings, rules, defaults })
     };
-    let read_range = |from: &mut Reader| Ok(read_slot(from)?..=read_slot(from)?);
-    Reader::decode(value, "header", version, |from| {
+    let read_range = |from: &mut Decoder| Ok(read_slot(from)?..=read_slot(from)?);
+    Decoder::decode(value, "header", version, |from| {
         let counters = read_counters(from)?;
         if version < VERSION_SLOTS {
             return Ok(Header { counters, slots: Ownership::default(), at_cut: None });
@@ -169,7 +169,7 @@ pub(crate) fn put_lowering(to: &mut Vec<u8>, lowering: Lowering) {
     to.put_option(lowering.unclamped, |to, number| to.put_number(number.0));
 }
 
-fn read_lowering(from: &mut Reader) -> Result<Lowering, Fault> {
+fn read_lowering(from: &mut Decoder) -> Result<Lowering, Fault> {
     let from_ms = from.number()?;
-    Ok(Lowering { from_ms, unclamped: from.option(Reader::number)?.map(StreamNumber) })
+    Ok(Lowering { from_ms, unclamped: from.option(Decoder::number)?.map(StreamNumber) })
 }

@@ -17,7 +17,7 @@ use crate::api::id::{BlockNumber, PageNumber};
 use crate::api::limits::PAGE_BLOCKS;
 use crate::data::blocks::index_entry::{BlockMeta, DeletionsByBlock, IndexEntry};
 use crate::data::blocks::index_page::{Folded, PageSummary};
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 
 const VERSION: u8 = 1;
 
@@ -39,7 +39,7 @@ pub(super) fn put_index_entries(entries: &[IndexEntry]) -> Bytes {
 }
 
 pub(super) fn read_index_chunk(value: &Bytes) -> Result<Vec<IndexEntry>, Fault> {
-    Reader::decode(value, "index chunk", VERSION, |from| from.list(IndexEntry::read))
+    Decoder::decode(value, "index chunk", VERSION, |from| from.list(IndexEntry::read))
 }
 
 pub(super) fn put_summary_chunk(chunk: &[(EntryId, PageSummary)]) -> Bytes {
@@ -59,10 +59,10 @@ pub(super) fn put_summary_chunk(chunk: &[(EntryId, PageSummary)]) -> Bytes {
 }
 
 pub(super) fn read_summary_chunk(value: &Bytes) -> Result<Vec<Folded>, Fault> {
-    Reader::decode(value, "summary chunk", VERSION, |from| from.list(read_summary))
+    Decoder::decode(value, "summary chunk", VERSION, |from| from.list(read_summary))
 }
 
-fn read_summary(from: &mut Reader) -> Result<Folded, Fault> {
+fn read_summary(from: &mut Decoder) -> Result<Folded, Fault> {
     let base = from.id()?;
     let behind_base = |id: EntryId| EntryId::new(id.ms.wrapping_add(base.ms), id.seq);
     let summary = PageSummary {

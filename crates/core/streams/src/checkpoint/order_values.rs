@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::data::by_key::order::Key;
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 
 const VERSION: u8 = 1;
 
@@ -31,7 +31,7 @@ pub(super) fn put_key_chunk(chunk: &[(EntryId, Key)]) -> Bytes {
 }
 
 pub(super) fn read_key_chunk(value: &Bytes) -> Result<Vec<(EntryId, Key)>, Fault> {
-    Reader::decode(value, "key chunk", VERSION, |from| {
+    Decoder::decode(value, "key chunk", VERSION, |from| {
         let mut previous = EntryId::MIN;
         from.list(|from| {
             previous = read_id_after(from, previous)?;
@@ -51,7 +51,7 @@ pub(super) fn put_key(to: &mut Vec<u8>, key: Key) {
     }
 }
 
-fn read_key(from: &mut Reader) -> Result<Key, Fault> {
+fn read_key(from: &mut Decoder) -> Result<Key, Fault> {
     match from.u8()? {
         UNKNOWN => Ok(Key::Unknown),
         MISSING => Ok(Key::Missing),
@@ -67,7 +67,7 @@ pub(super) fn put_id_after(to: &mut Vec<u8>, previous: EntryId, id: EntryId) {
     to.put_number(if ms == 0 { id.seq - previous.seq } else { id.seq });
 }
 
-pub(super) fn read_id_after(from: &mut Reader, previous: EntryId) -> Result<EntryId, Fault> {
+pub(super) fn read_id_after(from: &mut Decoder, previous: EntryId) -> Result<EntryId, Fault> {
     let ms = from.number()?;
     let seq = from.number()?;
     let base = if ms == 0 { previous.seq } else { 0 };

@@ -10,7 +10,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::Fault;
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 use crate::encoding::{put_reasons, read_reasons};
 
 const VERSION: u8 = 1;
@@ -28,7 +28,7 @@ pub(super) fn put_number_chunk(chunk: &[(u64, u64)]) -> Bytes {
 }
 
 pub(super) fn read_number_chunk(value: &Bytes) -> Result<Vec<(u64, u64)>, Fault> {
-    Reader::decode(value, "chunk of a queue", VERSION, |from| {
+    Decoder::decode(value, "chunk of a queue", VERSION, |from| {
         from.list(|from| match from.number()? {
             place @ ..=PLACE_MAX => Ok((place, from.number()?)),
             _ => Err(from.damaged("place")),
@@ -43,5 +43,5 @@ pub(super) fn put_reason_chunk(chunk: &[(EntryId, Bytes)]) -> Bytes {
 }
 
 pub(super) fn read_reason_chunk(value: &Bytes) -> Result<Vec<(EntryId, Bytes)>, Fault> {
-    Reader::decode(value, "reason chunk", VERSION, read_reasons)
+    Decoder::decode(value, "reason chunk", VERSION, read_reasons)
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::api::restore::Piece;
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 use crate::encoding::restore::{put_piece, read_piece};
 use crate::shard::restoring::{RestoredSoFar, Restoring};
 
@@ -23,7 +23,7 @@ pub(super) fn put_restored(now_ms: u64, attempt: u64, piece: &Piece) -> Bytes {
 }
 
 pub(super) fn read_restored(value: &Bytes) -> Result<(u64, u64, Piece), Fault> {
-    Reader::decode(value, "restored piece", VERSION, |from| {
+    Decoder::decode(value, "restored piece", VERSION, |from| {
         let now_ms = from.number()?;
         read_piece(from).map(|(attempt, piece)| (now_ms, attempt, piece))
     })
@@ -43,7 +43,7 @@ pub(super) fn put_progress(key: &[u8], restoring: &Restoring, progress: &Restore
 
 /// The key that is being restored, and its restore without pieces and blocks.
 pub(super) fn read_progress(value: &Bytes) -> Result<(Bytes, Restoring), Fault> {
-    Reader::decode(value, "restore", VERSION, |from| {
+    Decoder::decode(value, "restore", VERSION, |from| {
         let key = Bytes::copy_from_slice(&from.bytes()?);
         let attempt = from.number()?;
         let touched_ms = from.number()?;

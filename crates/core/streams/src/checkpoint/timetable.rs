@@ -16,7 +16,7 @@ use crate::data::stream::Stream;
 use crate::data::timetable::Timetable;
 use crate::data::timetable::map::{PagedMap, Summary};
 use crate::data::timetable::parts::PartRef;
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 
 use super::write::{CheckpointParts, Released};
 
@@ -127,7 +127,7 @@ fn put_counters(timetable: &Timetable) -> Bytes {
 }
 
 fn read_counters(stream: StreamNumber, value: &Bytes) -> Result<TimetableLoader, Fault> {
-    Reader::decode(value, "timetable", VERSION, |from| {
+    Decoder::decode(value, "timetable", VERSION, |from| {
         let mut timetable = Timetable::new(stream);
         timetable.parts.number_next = from.number()?;
         timetable.parts.bytes = from.number()?;
@@ -154,13 +154,13 @@ pub(super) fn put_summary(to: &mut Vec<u8>, summary: &Summary) {
     summary.part.put(to);
 }
 
-pub(super) fn read_summary(from: &mut Reader) -> Result<Summary, Fault> {
+pub(super) fn read_summary(from: &mut Decoder) -> Result<Summary, Fault> {
     let first = from.bytes()?[..].into();
     Ok(Summary { first, count: from.u16()?.into(), part: PartRef::read(from)? })
 }
 
 fn read_summaries(value: &Bytes) -> Result<Vec<(u64, Summary)>, Fault> {
-    Reader::decode(value, "summaries of a timetable", VERSION, |from| {
+    Decoder::decode(value, "summaries of a timetable", VERSION, |from| {
         from.list(|from| Ok((from.number()?, read_summary(from)?)))
     })
 }

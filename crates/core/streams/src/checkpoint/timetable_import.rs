@@ -22,7 +22,7 @@ use crate::data::timetable::map::Summary;
 use crate::data::timetable::page::{self, Item, Kind};
 use crate::data::timetable::parts::PartRef;
 use crate::data::timetable::record::{self, Fields, Record, position_of};
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 use crate::shard::restoring::Restoring;
 
 use super::import::COUNTER_MAX;
@@ -159,7 +159,7 @@ impl Digest {
     }
 
     fn decode(value: &Bytes) -> Result<Self, Fault> {
-        Reader::decode(value, "digest of a page", VERSION, |from| {
+        Decoder::decode(value, "digest of a page", VERSION, |from| {
             Ok(Self {
                 kind: from.choice(&PAGE_KINDS)?,
                 summary: read_summary(from)?,

@@ -32,7 +32,7 @@ use crate::data::stream::{Changed, Stream};
 use crate::data::values::collection::Collection;
 use crate::data::values::key_value::KeyValue;
 use crate::encoding::collections::COLLECTION_TYPES;
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 use crate::encoding::reply::{put_reply, read_reply};
 use crate::encoding::{put_retention, read_retention};
 use crate::shard::session::Session;
@@ -101,7 +101,7 @@ fn put_key_value(key: &Bytes, value: &KeyValue) -> Bytes {
 
 pub(crate) fn read_stream(number: StreamNumber, value: &Bytes) -> Result<Stream, Fault> {
     let version = version_of(value, VERSION_COLLECTION);
-    Reader::decode(value, "stream", version, |from| {
+    Decoder::decode(value, "stream", version, |from| {
         let key = Bytes::copy_from_slice(&from.bytes()?);
         let changed = Changed { stored: true, ..Changed::default() };
         if version >= VERSION_STRING {
@@ -134,10 +134,10 @@ pub(crate) fn read_stream(number: StreamNumber, value: &Bytes) -> Result<Stream,
     })
 }
 
-fn read_idempotence(from: &mut Reader) -> Result<Idempotence, Fault> {
+fn read_idempotence(from: &mut Decoder) -> Result<Idempotence, Fault> {
     let mut idempotence = Idempotence::default();
-    idempotence.duration_ms = from.option(Reader::number)?;
-    idempotence.ids_max = from.option(Reader::number)?;
+    idempotence.duration_ms = from.option(Decoder::number)?;
+    idempotence.ids_max = from.option(Decoder::number)?;
     idempotence.number_next = from.number()?;
     idempotence.added = from.number()?;
     idempotence.duplicates = from.number()?;
@@ -158,7 +158,7 @@ pub(crate) fn put_producer_chunk(chunk: &[(u64, Addition)]) -> Bytes {
 }
 
 pub(crate) fn read_producer_chunk(value: &Bytes) -> Result<Vec<(u64, Addition)>, Fault> {
-    Reader::decode(value, "producer chunk", VERSION, |from| {
+    Decoder::decode(value, "producer chunk", VERSION, |from| {
         from.list(|from| {
             let number = from.number()?;
             let addition = Addition {
@@ -182,7 +182,7 @@ pub(crate) fn put_tail(tail: &mut Tail) -> Bytes {
 }
 
 pub(crate) fn read_tail(value: &Bytes) -> Result<Tail, Fault> {
-    Reader::decode(value, "open block", VERSION, |from| {
+    Decoder::decode(value, "open block", VERSION, |from| {
         let number = BlockNumber(from.number()?);
         let listpack_bytes = from.u32()?;
         // The deletions can only be checked against the block, which follows them.
@@ -203,7 +203,7 @@ pub(crate) fn put_lone_number(number: u64) -> Bytes {
 }
 
 pub(crate) fn read_lone_number(value: &Bytes, what: &'static str) -> Result<u64, Fault> {
-    Reader::decode(value, what, VERSION, Reader::number)
+    Decoder::decode(value, what, VERSION, Decoder::number)
 }
 
 pub(crate) fn put_session(session: &Session) -> Bytes {
@@ -219,7 +219,7 @@ pub(crate) fn put_session(session: &Session) -> Bytes {
 }
 
 pub(crate) fn read_session(value: &Bytes) -> Result<Session, Fault> {
-    Reader::decode(value, "session", VERSION, |from| {
+    Decoder::decode(value, "session", VERSION, |from| {
         let incarnation = Incarnation { count: from.number()?, random: from.u64_le()? };
         let mut session =
             Session { incarnation, last_applied: from.number()?, ..Session::default() };

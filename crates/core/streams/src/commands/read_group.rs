@@ -28,7 +28,7 @@ use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
 use super::dead_letter::GivenUp;
-use super::prospect::{check_groups, stream_with_last};
+use super::delivery_preview::{check_groups, stream_with_last};
 
 /// An entry to deliver, and with CLAIM its previous delivery.
 type Delivered = (EntryId, Option<PreviousDelivery>);
@@ -95,7 +95,7 @@ impl ApplyContext<'_> {
         let Some(mut group) = stream.take_group(&read.group) else { return Ok(Portion::default()) };
         let (consumer, created) = group.consumer_or_new(&read.consumer, now_ms);
         group.see(consumer, now_ms);
-        let mut reader = Reader {
+        let mut reader = ReadingConsumer {
             offer: group.offer(rules, read.receiver, now_ms),
             free_places: 0,
             stream,
@@ -116,7 +116,7 @@ impl ApplyContext<'_> {
             ReadFrom::New => reader.deliver_new(read)?,
             ReadFrom::History(after) => reader.deliver_history(read, after)?,
         };
-        let Reader { exhausted, has_last, redelivered, keys_read, .. } = reader;
+        let ReadingConsumer { exhausted, has_last, redelivered, keys_read, .. } = reader;
         let uncounted = if is_planted(Bug::RateIgnoresRetries) { redelivered } else { 0 };
         group.charge_rate(now_ms, entries.len() - uncounted);
         // The read may have dropped a pending entry, which frees its key and its room.
@@ -148,7 +148,7 @@ fn first_delivery(read: &ReadGroup, id: EntryId) -> Delivered {
 }
 
 /// A consumer that reads one stream.
-struct Reader<'a> {
+struct ReadingConsumer<'a> {
     stream: &'a Stream,
     /// Taken out of the stream.
     group: &'a mut Group,
@@ -173,7 +173,7 @@ struct Reader<'a> {
     keys_read: usize,
 }
 
-impl Reader<'_> {
+impl ReadingConsumer<'_> {
     fn deliver_new(&mut self, read: &ReadGroup) -> Result<Vec<Delivered>, Fault> {
         let wanted = entries_max(read.count, self.streams).min(self.offer.entries_max);
         let entries_max = self.limit_to(wanted);

@@ -11,7 +11,7 @@ use crate::api::error::Fault;
 use crate::api::settings::ShardSettings;
 use crate::api::texts::Texts;
 
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use super::tags::CommandTag as Tag;
 
 /// The form of an automatic id with a producer's id (IDMP).
@@ -33,7 +33,7 @@ fn put_producer(to: &mut Vec<u8>, producer: &Producer, [plain, renamed]: [u8; 2]
     }
 }
 
-fn read_producer(from: &mut Reader, is_renamed: bool) -> Result<Producer, Fault> {
+fn read_producer(from: &mut Decoder, is_renamed: bool) -> Result<Producer, Fault> {
     Ok(Producer {
         name: from.bytes()?,
         id: from.bytes()?,
@@ -63,7 +63,7 @@ pub(super) fn put_add(to: &mut Vec<u8>, add: &Add) {
     to.put_option(add.trim.as_ref(), put_trim);
 }
 
-pub(super) fn read_add(from: &mut Reader) -> Result<Add, Fault> {
+pub(super) fn read_add(from: &mut Decoder) -> Result<Add, Fault> {
     let key = from.bytes()?;
     let mut producer = None;
     let id = match from.u8()? {
@@ -83,7 +83,7 @@ pub(super) fn read_add(from: &mut Reader) -> Result<Add, Fault> {
 }
 
 /// The names and values of a new entry.
-pub(crate) fn read_fields(from: &mut Reader) -> Result<Texts, Fault> {
+pub(crate) fn read_fields(from: &mut Decoder) -> Result<Texts, Fault> {
     let fields = from.texts()?;
     if fields.count() == 0 || fields.count() % 2 != 0 {
         return Err(from.damaged("fields that are not pairs"));
@@ -101,10 +101,10 @@ pub(super) fn put_add_all(to: &mut Vec<u8>, add: &AddAll) {
     to.put_list(&add.entries, Put::put_texts);
 }
 
-pub(super) fn read_add_all(from: &mut Reader) -> Result<AddAll, Fault> {
+pub(super) fn read_add_all(from: &mut Decoder) -> Result<AddAll, Fault> {
     Ok(AddAll {
         key: from.bytes()?,
-        last_id: from.option(Reader::id)?,
+        last_id: from.option(Decoder::id)?,
         producer: match from.u8()? {
             ALL_WITHOUT_PRODUCER => None,
             form @ (ALL_IDEMPOTENT | ALL_RENAMED) => {
@@ -124,7 +124,7 @@ pub(super) fn put_references(to: &mut Vec<u8>, references: References) {
     });
 }
 
-pub(super) fn read_references(from: &mut Reader) -> Result<References, Fault> {
+pub(super) fn read_references(from: &mut Decoder) -> Result<References, Fault> {
     match from.u8()? {
         1 => Ok(References::Keep),
         2 => Ok(References::Delete),
@@ -158,7 +158,7 @@ pub(super) fn put_trim(to: &mut Vec<u8>, trim: &Trim) {
     to.put_option(trim.limit, Put::put_number);
 }
 
-pub(super) fn read_trim(from: &mut Reader) -> Result<Trim, Fault> {
+pub(super) fn read_trim(from: &mut Decoder) -> Result<Trim, Fault> {
     let mut first = from.u8()?;
     let mut references = References::Keep;
     if first == TRIM_REFERENCES {
@@ -172,7 +172,7 @@ pub(super) fn read_trim(from: &mut Reader) -> Result<Trim, Fault> {
         TRIM_FROM => Keep::From(from.id()?),
         _ => return Err(from.damaged("unknown trim")),
     };
-    Ok(Trim { keep, approximate: from.bool()?, limit: from.option(Reader::number)?, references })
+    Ok(Trim { keep, approximate: from.bool()?, limit: from.option(Decoder::number)?, references })
 }
 
 pub(super) fn put_nack(to: &mut Vec<u8>, nack: &Nack, delay_ms: Option<u64>) {
@@ -194,7 +194,7 @@ pub(super) fn put_nack(to: &mut Vec<u8>, nack: &Nack, delay_ms: Option<u64>) {
     to.put_bool(nack.force);
 }
 
-pub(super) fn read_nack(from: &mut Reader) -> Result<Nack, Fault> {
+pub(super) fn read_nack(from: &mut Decoder) -> Result<Nack, Fault> {
     Ok(Nack {
         key: from.bytes()?,
         group: from.bytes()?,
@@ -204,8 +204,8 @@ pub(super) fn read_nack(from: &mut Reader) -> Result<Nack, Fault> {
             3 => NackMode::Fatal,
             _ => return Err(from.damaged("unknown mode of release")),
         },
-        ids: from.list(Reader::id)?,
-        deliveries: from.option(Reader::number)?,
+        ids: from.list(Decoder::id)?,
+        deliveries: from.option(Decoder::number)?,
         force: from.bool()?,
         reason: Bytes::new(),
     })
@@ -232,23 +232,23 @@ pub(super) fn put_claim(to: &mut Vec<u8>, claim: &Claim) {
     to.put_option(claim.last_id, Put::put_id);
 }
 
-pub(super) fn read_claim(from: &mut Reader) -> Result<Claim, Fault> {
+pub(super) fn read_claim(from: &mut Decoder) -> Result<Claim, Fault> {
     Ok(Claim {
         key: from.bytes()?,
         group: from.bytes()?,
         consumer: from.bytes()?,
         min_idle_ms: from.number()?,
-        ids: from.list(Reader::id)?,
+        ids: from.list(Decoder::id)?,
         delivered: match from.u8()? {
             0 => None,
             1 => Some(Delivered::IdleMs(from.number()?)),
             2 => Some(Delivered::AtMs(from.number()?)),
             _ => return Err(from.damaged("unknown delivery time")),
         },
-        deliveries: from.option(Reader::number)?,
+        deliveries: from.option(Decoder::number)?,
         force: from.bool()?,
         just_id: from.bool()?,
-        last_id: from.option(Reader::id)?,
+        last_id: from.option(Decoder::id)?,
     })
 }
 
@@ -275,15 +275,15 @@ pub(super) fn put_settlement(to: &mut Vec<u8>, (token, action): &(Token, Action)
     }
 }
 
-pub(super) fn read_settlement(from: &mut Reader) -> Result<(Token, Action), Fault> {
+pub(super) fn read_settlement(from: &mut Decoder) -> Result<(Token, Action), Fault> {
     let token = Token { id: from.id()?, number: from.number()? };
     let action = match from.u8()? {
         1 => Action::Ack,
-        2 => Action::Retry { delay_ms: from.option(Reader::number)?, reason: Bytes::new() },
+        2 => Action::Retry { delay_ms: from.option(Decoder::number)?, reason: Bytes::new() },
         3 => Action::RELEASE,
         4 => Action::Extend,
         5 => Action::DeadLetter { reason: from.bytes()? },
-        6 => Action::Retry { reason: from.bytes()?, delay_ms: from.option(Reader::number)? },
+        6 => Action::Retry { reason: from.bytes()?, delay_ms: from.option(Decoder::number)? },
         7 => Action::Release { reason: from.bytes()?, delay_ms: from.number()? },
         _ => return Err(from.damaged("unknown settlement")),
     };
@@ -299,7 +299,7 @@ pub(super) fn put_time(to: &mut Vec<u8>, time: ExpireTime) {
     to.put_signed(ms);
 }
 
-pub(super) fn read_time(from: &mut Reader) -> Result<ExpireTime, Fault> {
+pub(super) fn read_time(from: &mut Decoder) -> Result<ExpireTime, Fault> {
     match from.u8()? {
         1 => from.signed().map(ExpireTime::InMs),
         2 => from.signed().map(ExpireTime::AtMs),
@@ -318,7 +318,7 @@ pub(super) fn condition_tag(condition: ExpireCondition) -> u8 {
     }
 }
 
-pub(super) fn read_condition(from: &mut Reader) -> Result<ExpireCondition, Fault> {
+pub(super) fn read_condition(from: &mut Decoder) -> Result<ExpireCondition, Fault> {
     Ok(match from.u8()? {
         0 => ExpireCondition::Always,
         1 => ExpireCondition::WithoutExpiry,
@@ -330,7 +330,7 @@ pub(super) fn read_condition(from: &mut Reader) -> Result<ExpireCondition, Fault
     })
 }
 
-pub(crate) fn read_settings(from: &mut Reader) -> Result<ShardSettings, Fault> {
+pub(crate) fn read_settings(from: &mut Decoder) -> Result<ShardSettings, Fault> {
     let mut numbers = [0; 5];
     for number in &mut numbers {
         *number = from.number()?;

@@ -22,7 +22,7 @@ use crate::api::rules::Rules;
 use crate::api::session::{Origin, Seat};
 
 use super::command::{put_command, read_command};
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 
 const VERSION: u8 = 1;
 /// The version of a batch in which a run skips sequence numbers.
@@ -114,7 +114,7 @@ impl Batch {
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {
         let version = bytes.first().copied().filter(|it| (VERSION..=VERSION_OUTAGE).contains(it));
         let version = version.unwrap_or(VERSION);
-        Reader::decode(bytes, "batch", version, |from| {
+        Decoder::decode(bytes, "batch", version, |from| {
             let stamp = Stamp { now_ms: from.number()? };
             let rules = match version {
                 VERSION_SEATS | VERSION_OUTAGE => from.choice(&Rules::ALL)?,
@@ -168,14 +168,14 @@ fn put_run(buffer: &mut Vec<u8>, run: &CommandRun, version: u8) {
     buffer.put_list(&run.commands, put_command);
 }
 
-fn read_run(reader: &mut Reader, version: u8) -> Result<CommandRun, Fault> {
+fn read_run(reader: &mut Decoder, version: u8) -> Result<CommandRun, Fault> {
     let node = NodeId(reader.number()?);
     let incarnation = Incarnation { count: reader.number()?, random: reader.u64_le()? };
     let first = reader.number()?;
     let lowest_unanswered = reader.number()?;
     let skips = version >= VERSION_SKIPS && reader.bool()?;
     let splits = if version >= VERSION_SPLITS { reader.u16()? } else { 0 };
-    let seat = if version >= VERSION_SEATS { reader.option(Reader::u16)? } else { None };
+    let seat = if version >= VERSION_SEATS { reader.option(Decoder::u16)? } else { None };
     let origin = Origin { node, seat: seat.map(Seat), incarnation };
     let commands = reader.list(read_command)?;
     let run = CommandRun { origin, first, lowest_unanswered, skips, splits, commands };

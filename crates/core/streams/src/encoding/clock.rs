@@ -3,7 +3,7 @@
 use crate::api::clock::{AheadPage, TimeAhead};
 use crate::api::error::Fault;
 
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 
 pub(super) fn put_ahead_page(to: &mut impl Put, page: &AheadPage) {
     to.put_number(page.ahead_ms);
@@ -15,7 +15,7 @@ pub(super) fn put_ahead_page(to: &mut impl Put, page: &AheadPage) {
     to.put_number(page.next);
 }
 
-pub(super) fn read_ahead_page(from: &mut Reader) -> Result<AheadPage, Fault> {
+pub(super) fn read_ahead_page(from: &mut Decoder) -> Result<AheadPage, Fault> {
     Ok(AheadPage {
         ahead_ms: from.number()?,
         wrong_ms: from.number()?,

@@ -11,7 +11,7 @@ use crate::api::decimal::Decimal;
 use crate::api::error::Fault;
 
 use super::lists::{put_list_change, read_list_change};
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use super::tags::{ChangeTag, ReadingTag};
 
 pub(crate) const COLLECTION_TYPES: [CollectionType; 4] =
@@ -96,7 +96,7 @@ pub(super) fn put_change(to: &mut Vec<u8>, change: &Change) {
     }
 }
 
-pub(super) fn read_change(from: &mut Reader) -> Result<Change, Fault> {
+pub(super) fn read_change(from: &mut Decoder) -> Result<Change, Fault> {
     Ok(match ChangeTag::read(from)? {
         ChangeTag::SetFields => Change::SetFields {
             fields: from.list(|from| Ok((from.bytes()?, from.bytes()?)))?,
@@ -105,7 +105,7 @@ pub(super) fn read_change(from: &mut Reader) -> Result<Change, Fault> {
         ChangeTag::IncrementField => {
             Change::IncrementField { field: from.bytes()?, by: from.signed()? }
         }
-        ChangeTag::AddMembers => Change::AddMembers { members: from.list(Reader::bytes)? },
+        ChangeTag::AddMembers => Change::AddMembers { members: from.list(Decoder::bytes)? },
         ChangeTag::SetScores => Change::SetScores {
             members: from.list(|from| Ok((from.bytes()?, read_score(from)?)))?,
             condition: read_condition(from)?,
@@ -118,13 +118,13 @@ pub(super) fn read_change(from: &mut Reader) -> Result<Change, Fault> {
         },
         ChangeTag::Remove => Change::Remove {
             of_type: from.choice(&COLLECTION_TYPES)?,
-            names: from.list(Reader::bytes)?,
+            names: from.list(Decoder::bytes)?,
         },
         ChangeTag::RemoveRange => Change::RemoveRange(read_range(from)?),
         ChangeTag::Pop => {
-            Change::Pop { end: from.choice(&ENDS)?, count: from.option(Reader::number)? }
+            Change::Pop { end: from.choice(&ENDS)?, count: from.option(Decoder::number)? }
         }
-        ChangeTag::PopAny => Change::PopAny { count: from.option(Reader::number)? },
+        ChangeTag::PopAny => Change::PopAny { count: from.option(Decoder::number)? },
         ChangeTag::IncrementDecimal => {
             Change::IncrementDecimal { field: from.bytes()?, by: read_decimal(from)? }
         }
@@ -190,15 +190,16 @@ pub(super) fn put_reading(to: &mut Vec<u8>, reading: &Reading) {
     }
 }
 
-pub(super) fn read_reading(from: &mut Reader) -> Result<Reading, Fault> {
+pub(super) fn read_reading(from: &mut Decoder) -> Result<Reading, Fault> {
     Ok(match ReadingTag::read(from)? {
         ReadingTag::Length => Reading::Length,
         ReadingTag::One => {
             Reading::One { name: from.bytes()?, attribute: from.choice(&ATTRIBUTES)? }
         }
-        ReadingTag::Many => {
-            Reading::Many { names: from.list(Reader::bytes)?, attribute: from.choice(&ATTRIBUTES)? }
-        }
+        ReadingTag::Many => Reading::Many {
+            names: from.list(Decoder::bytes)?,
+            attribute: from.choice(&ATTRIBUTES)?,
+        },
         ReadingTag::All => Reading::All { shown: from.choice(&SHOWN)? },
         ReadingTag::Range => Reading::Range {
             range: read_range(from)?,
@@ -216,12 +217,12 @@ pub(super) fn read_reading(from: &mut Reader) -> Result<Reading, Fault> {
         ReadingTag::Scan => Reading::Scan {
             position: from.number()?,
             count: from.number()?,
-            pattern: from.option(Reader::bytes)?,
+            pattern: from.option(Decoder::bytes)?,
             shown: from.choice(&SHOWN)?,
         },
         ReadingTag::Sample => Reading::Sample {
             seed: from.number()?,
-            count: from.option(Reader::signed)?,
+            count: from.option(Decoder::signed)?,
             shown: from.choice(&SHOWN)?,
         },
         ReadingTag::Item => Reading::Item { index: from.signed()? },
@@ -255,7 +256,7 @@ pub(super) fn put_listing(to: &mut impl Put, listing: &Listing) {
     });
 }
 
-pub(super) fn read_listing(from: &mut Reader) -> Result<Listing, Fault> {
+pub(super) fn read_listing(from: &mut Decoder) -> Result<Listing, Fault> {
     let shape = match from.u8()? {
         0 => Shape::One,
         1 => Shape::List,
@@ -284,13 +285,13 @@ pub(crate) fn put_score(to: &mut impl Put, score: Score) {
     to.put_u64_le(score.get().to_bits());
 }
 
-pub(crate) fn read_score(from: &mut Reader) -> Result<Score, Fault> {
+pub(crate) fn read_score(from: &mut Decoder) -> Result<Score, Fault> {
     let bits = from.u64_le()?;
     let score = Score::new(f64::from_bits(bits)).filter(|score| score.get().to_bits() == bits);
     score.ok_or_else(|| from.damaged("score"))
 }
 
-fn read_decimal(from: &mut Reader) -> Result<Decimal, Fault> {
+fn read_decimal(from: &mut Decoder) -> Result<Decimal, Fault> {
     let units = from.bytes()?[..].try_into().map(i128::from_le_bytes);
     units.map(|units| Decimal { units }).map_err(|_| from.damaged("decimal number"))
 }
@@ -304,7 +305,7 @@ fn put_condition(to: &mut Vec<u8>, condition: ScoreCondition) {
     to.put_choice(&UPDATES, &condition.updates);
 }
 
-fn read_condition(from: &mut Reader) -> Result<ScoreCondition, Fault> {
+fn read_condition(from: &mut Decoder) -> Result<ScoreCondition, Fault> {
     Ok(ScoreCondition { adds: from.bool()?, updates: from.choice(&UPDATES)? })
 }
 
@@ -330,7 +331,7 @@ fn put_range(to: &mut Vec<u8>, range: &MemberRange) {
     }
 }
 
-fn read_range(from: &mut Reader) -> Result<MemberRange, Fault> {
+fn read_range(from: &mut Decoder) -> Result<MemberRange, Fault> {
     Ok(match from.u8()? {
         0 => MemberRange::Ranks { first: from.signed()?, last: from.signed()? },
         1 => MemberRange::Scores {
@@ -338,8 +339,8 @@ fn read_range(from: &mut Reader) -> Result<MemberRange, Fault> {
             max: read_edge(from, read_score)?,
         },
         2 => MemberRange::Names {
-            min: read_edge(from, Reader::bytes)?,
-            max: read_edge(from, Reader::bytes)?,
+            min: read_edge(from, Decoder::bytes)?,
+            max: read_edge(from, Decoder::bytes)?,
         },
         _ => return Err(from.damaged("unknown range")),
     })
@@ -363,8 +364,8 @@ fn put_edge<T>(to: &mut Vec<u8>, edge: &Edge<T>, put: impl FnOnce(&mut Vec<u8>, 
 }
 
 fn read_edge<T>(
-    from: &mut Reader,
-    read: impl FnOnce(&mut Reader) -> Result<T, Fault>,
+    from: &mut Decoder,
+    read: impl FnOnce(&mut Decoder) -> Result<T, Fault>,
 ) -> Result<Edge<T>, Fault> {
     match from.u8()? {
         0 => from.choice(&ENDS).map(Edge::Beyond),

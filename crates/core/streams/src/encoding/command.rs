@@ -21,7 +21,7 @@ use super::lost::{put_lost_blocks, read_lost_blocks};
 use super::policy_values::{
     put_patch, put_policy, put_retention, read_patch, read_policy, read_retention,
 };
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use super::query::{put_query, read_query};
 use super::reads::{
     ReadTags, put_fetch, put_start, put_tagged_read, read_call, read_deferring_group_read,
@@ -53,7 +53,7 @@ impl Command {
 
     /// Decodes the result of [`Command::encode`]; any other bytes are a [`Fault`].
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {
-        Reader::decode(bytes, "command", VERSION, read_command)
+        Decoder::decode(bytes, "command", VERSION, read_command)
     }
 }
 
@@ -285,31 +285,31 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
 }
 
 #[expect(clippy::too_many_lines, reason = "a table with one arm for each command")]
-pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
+pub(super) fn read_command(from: &mut Decoder) -> Result<Command, Fault> {
     Ok(match Tag::read(from)? {
         Tag::Add => Command::Add(read_add(from)?),
         Tag::Trim => Command::Trim { key: from.bytes()?, trim: read_trim(from)? },
         Tag::DeleteEntries => {
-            Command::DeleteEntries { key: from.bytes()?, ids: from.list(Reader::id)? }
+            Command::DeleteEntries { key: from.bytes()?, ids: from.list(Decoder::id)? }
         }
         Tag::SetId => Command::SetId {
             key: from.bytes()?,
             last_id: from.id()?,
-            entries_added: from.option(Reader::number)?,
-            max_deleted_id: from.option(Reader::id)?,
+            entries_added: from.option(Decoder::number)?,
+            max_deleted_id: from.option(Decoder::id)?,
         },
         Tag::GroupCreate => Command::GroupCreate {
             key: from.bytes()?,
             group: from.bytes()?,
             start: read_start(from)?,
             make_stream: from.bool()?,
-            entries_read: from.option(Reader::number)?,
+            entries_read: from.option(Decoder::number)?,
         },
         Tag::GroupSetId => Command::GroupSetId {
             key: from.bytes()?,
             group: from.bytes()?,
             start: read_start(from)?,
-            entries_read: from.option(Reader::number)?,
+            entries_read: from.option(Decoder::number)?,
         },
         Tag::GroupDestroy => Command::GroupDestroy { key: from.bytes()?, group: from.bytes()? },
         Tag::ConsumerCreate => Command::ConsumerCreate {
@@ -324,7 +324,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         },
         Tag::ReadGroup => Command::ReadGroup(read_group_read(from)?),
         Tag::Ack => {
-            Command::Ack { key: from.bytes()?, group: from.bytes()?, ids: from.list(Reader::id)? }
+            Command::Ack { key: from.bytes()?, group: from.bytes()?, ids: from.list(Decoder::id)? }
         }
         Tag::Claim => Command::Claim(read_claim(from)?),
         Tag::AutoClaim => Command::AutoClaim(AutoClaim {
@@ -336,24 +336,24 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             count: from.number()?,
             just_id: from.bool()?,
         }),
-        Tag::DeleteKeys => Command::DeleteKeys { keys: from.list(Reader::bytes)? },
+        Tag::DeleteKeys => Command::DeleteKeys { keys: from.list(Decoder::bytes)? },
         Tag::Void => Command::Void,
         Tag::Misplaced => Command::Misplaced,
         Tag::DeleteEntriesWith => Command::DeleteEntriesWith {
             key: from.bytes()?,
-            ids: from.list(Reader::id)?,
+            ids: from.list(Decoder::id)?,
             references: read_references(from)?,
         },
         Tag::AckDelete => Command::AckDelete {
             key: from.bytes()?,
             group: from.bytes()?,
-            ids: from.list(Reader::id)?,
+            ids: from.list(Decoder::id)?,
             references: read_references(from)?,
         },
         Tag::ConfigureProducers => Command::ConfigureProducers {
             key: from.bytes()?,
-            duration_ms: from.option(Reader::number)?,
-            ids_max: from.option(Reader::number)?,
+            duration_ms: from.option(Decoder::number)?,
+            ids_max: from.option(Decoder::number)?,
         },
         Tag::Nack => Command::Nack(read_nack(from)?),
         Tag::ReadGroupLimited => Command::ReadGroup(read_limited_group_read(from)?),
@@ -383,7 +383,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         }
         Tag::Copy => Command::Copy { key: from.bytes()?, to: from.bytes()?, replace: from.bool()? },
         Tag::Flush => Command::Flush,
-        Tag::Watch => Command::Watch { keys: from.list(Reader::bytes)? },
+        Tag::Watch => Command::Watch { keys: from.list(Decoder::bytes)? },
         Tag::SetSettings => Command::SetSettings(read_settings(from)?),
         Tag::AddIfLast => {
             let last_id = from.id()?;
@@ -393,12 +393,12 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         Tag::SetRetention => Command::SetRetention {
             key: from.bytes()?,
             changes: read_retention(from)?,
-            duration_ms: from.option(Reader::number)?,
-            ids_max: from.option(Reader::number)?,
+            duration_ms: from.option(Decoder::number)?,
+            ids_max: from.option(Decoder::number)?,
         },
         Tag::NackWithReason => {
             let reason = from.bytes()?;
-            let delay_ms = from.option(Reader::number)?;
+            let delay_ms = from.option(Decoder::number)?;
             from.expect_tag(Tag::Nack)?;
             Nack { reason, ..read_nack(from)? }.with_delay(delay_ms)
         }
@@ -414,13 +414,13 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         },
         Tag::Redrive => Command::Redrive {
             key: from.bytes()?,
-            ids: from.list(Reader::id)?,
+            ids: from.list(Decoder::id)?,
             add_missing: from.bool()?,
         },
         Tag::GroupDue => Command::GroupDue {
             key: from.bytes()?,
             group: from.bytes()?,
-            ids: from.list(Reader::id)?,
+            ids: from.list(Decoder::id)?,
         },
         Tag::Retain => Command::Retain {
             key: from.bytes()?,
@@ -475,7 +475,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             key: from.bytes()?,
             group: from.bytes()?,
             consumer: from.bytes()?,
-            ids: from.list(Reader::id)?,
+            ids: from.list(Decoder::id)?,
         },
         Tag::LowerClock => Command::LowerClock,
         Tag::ClampTimes => Command::ClampTimes,
@@ -502,14 +502,14 @@ fn put_transaction(to: &mut Vec<u8>, transaction: &Transaction) {
     });
 }
 
-fn read_transaction(from: &mut Reader) -> Result<Transaction, Fault> {
+fn read_transaction(from: &mut Decoder) -> Result<Transaction, Fault> {
     Ok(Transaction {
-        watched: from.list(|from| Ok((from.bytes()?, from.option(Reader::number)?)))?,
+        watched: from.list(|from| Ok((from.bytes()?, from.option(Decoder::number)?)))?,
         steps: from.list(read_step)?,
     })
 }
 
-fn read_step(from: &mut Reader) -> Result<Step, Fault> {
+fn read_step(from: &mut Decoder) -> Result<Step, Fault> {
     match from.u8()? {
         // Checked before it is read: the input must not decide how deep the recursion goes.
         1 if from.peek() == Some(Tag::Transaction.into()) => {
@@ -533,7 +533,7 @@ fn put_policy_update(to: &mut Vec<u8>, key: &Bytes, group: &Bytes, patch: &Polic
     if tag == Tag::PatchPolicy { put_patch(to, patch) } else { put_policy(to, patch.values()) }
 }
 
-fn read_released_update(from: &mut Reader, form: ReleasedPatch) -> Result<Command, Fault> {
+fn read_released_update(from: &mut Decoder, form: ReleasedPatch) -> Result<Command, Fault> {
     let key = from.bytes()?;
     let group = from.bytes()?;
     let values = read_policy(from)?;

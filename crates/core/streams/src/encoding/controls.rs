@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crate::api::controls::{BlockingKey, Holds, KeyBacklog, Pause};
 use crate::api::error::Fault;
 
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use super::quotas::{put_usage, read_usage};
 use super::tags::ReplyTag;
 
@@ -25,7 +25,7 @@ pub(super) fn put_pause(to: &mut impl Put, pause: Pause) {
     }
 }
 
-pub(super) fn read_pause(from: &mut Reader) -> Result<Pause, Fault> {
+pub(super) fn read_pause(from: &mut Decoder) -> Result<Pause, Fault> {
     match from.u8()? {
         RUNNING => Ok(Pause::None),
         FOR_MS => Ok(Pause::ForMs(from.number()?)),
@@ -73,8 +73,8 @@ pub(super) fn put_holds(to: &mut impl Put, holds: &Holds) {
     }
 }
 
-pub(super) fn read_holds(from: &mut Reader) -> Result<Holds, Fault> {
-    let key = |from: &mut Reader| {
+pub(super) fn read_holds(from: &mut Decoder) -> Result<Holds, Fault> {
+    let key = |from: &mut Decoder| {
         Ok(BlockingKey { value: from.bytes()?, pending: from.id()?, blocked_count: from.number()? })
     };
     Ok(Holds {
@@ -85,13 +85,13 @@ pub(super) fn read_holds(from: &mut Reader) -> Result<Holds, Fault> {
     })
 }
 
-fn read_up_to_reasons(from: &mut Reader) -> Result<Holds, Fault> {
+fn read_up_to_reasons(from: &mut Decoder) -> Result<Holds, Fault> {
     let holds = read_holds(from)?;
     Ok(Holds { quotas: from.option(read_usage)?, reasons_count: from.number()?, ..holds })
 }
 
-pub(super) fn read_holds_of_14(from: &mut Reader) -> Result<Holds, Fault> {
-    let key = |from: &mut Reader| {
+pub(super) fn read_holds_of_14(from: &mut Decoder) -> Result<Holds, Fault> {
+    let key = |from: &mut Decoder| {
         Ok(KeyBacklog {
             value: from.bytes()?,
             blocked_count: from.number()?,
@@ -100,7 +100,7 @@ pub(super) fn read_holds_of_14(from: &mut Reader) -> Result<Holds, Fault> {
     };
     let holds = read_up_to_reasons(from)?;
     let largest = from.option(|from| from.list(key))?;
-    let holds = Holds { largest, is_pending_full: from.option(Reader::bool)?, ..holds };
+    let holds = Holds { largest, is_pending_full: from.option(Decoder::bool)?, ..holds };
     if has_fields_of_14(&holds) {
         Ok(holds)
     } else {
@@ -108,7 +108,7 @@ pub(super) fn read_holds_of_14(from: &mut Reader) -> Result<Holds, Fault> {
     }
 }
 
-pub(super) fn read_holds_with_quotas(from: &mut Reader) -> Result<Holds, Fault> {
+pub(super) fn read_holds_with_quotas(from: &mut Decoder) -> Result<Holds, Fault> {
     let holds = read_up_to_reasons(from)?;
     if needs_later_tag(&holds) {
         Ok(holds)
@@ -125,6 +125,6 @@ pub(crate) fn put_reasons(to: &mut impl Put, reasons: &[(EntryId, Bytes)]) {
 }
 
 /// The reasons are copies, so that none keeps the whole input in memory.
-pub(crate) fn read_reasons(from: &mut Reader) -> Result<Vec<(EntryId, Bytes)>, Fault> {
+pub(crate) fn read_reasons(from: &mut Decoder) -> Result<Vec<(EntryId, Bytes)>, Fault> {
     from.list(|from| Ok((from.id()?, Bytes::copy_from_slice(&from.bytes()?))))
 }

@@ -4,7 +4,7 @@ use crate::api::defaults::{Defaults, PrefixDefaults};
 use crate::api::error::Fault;
 
 use super::policy_values::{put_retention, read_retention};
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 
 pub(super) fn put_defaults(to: &mut impl Put, defaults: &Defaults) {
     to.put_number(defaults.revision);
@@ -15,12 +15,12 @@ pub(super) fn put_defaults(to: &mut impl Put, defaults: &Defaults) {
     });
 }
 
-pub(super) fn read_defaults(from: &mut Reader) -> Result<Defaults, Fault> {
-    let of_prefix = |from: &mut Reader| {
+pub(super) fn read_defaults(from: &mut Decoder) -> Result<Defaults, Fault> {
+    let of_prefix = |from: &mut Decoder| {
         Ok(PrefixDefaults {
             prefix: from.bytes()?,
             retention: read_retention(from)?,
-            idle_ms: from.option(Reader::number)?,
+            idle_ms: from.option(Decoder::number)?,
         })
     };
     Ok(Defaults { revision: from.number()?, prefixes: from.list(of_prefix)? })

@@ -8,12 +8,12 @@ use crate::api::reply::{
 };
 
 use super::policy_values::{put_policy, put_retention, read_policy, read_retention};
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use super::tags::ReplyTag as Tag;
 
 pub(super) fn read_pending(
-    from: &mut Reader,
-    idle_ms: impl FnOnce(&mut Reader) -> Result<Option<u64>, Fault>,
+    from: &mut Decoder,
+    idle_ms: impl FnOnce(&mut Decoder) -> Result<Option<u64>, Fault>,
 ) -> Result<PendingEntry, Fault> {
     Ok(PendingEntry {
         id: from.id()?,
@@ -23,12 +23,12 @@ pub(super) fn read_pending(
     })
 }
 
-pub(super) fn read_consumer(from: &mut Reader) -> Result<ConsumerInfo, Fault> {
+pub(super) fn read_consumer(from: &mut Decoder) -> Result<ConsumerInfo, Fault> {
     Ok(ConsumerInfo {
         name: from.bytes()?,
         pending_count: from.number()?,
         idle_ms: from.number()?,
-        inactive_ms: from.option(Reader::number)?,
+        inactive_ms: from.option(Decoder::number)?,
     })
 }
 
@@ -49,7 +49,7 @@ pub(super) fn put_summary(to: &mut impl Put, [plain, extended]: [Tag; 2], summar
     }
 }
 
-pub(super) fn read_summary(from: &mut Reader, extended: bool) -> Result<StreamSummary, Fault> {
+pub(super) fn read_summary(from: &mut Decoder, extended: bool) -> Result<StreamSummary, Fault> {
     Ok(StreamSummary {
         length: from.number()?,
         blocks_count: from.number()?,
@@ -62,7 +62,7 @@ pub(super) fn read_summary(from: &mut Reader, extended: bool) -> Result<StreamSu
     })
 }
 
-fn read_idempotence(from: &mut Reader) -> Result<IdempotenceInfo, Fault> {
+fn read_idempotence(from: &mut Decoder) -> Result<IdempotenceInfo, Fault> {
     Ok(IdempotenceInfo {
         duration_ms: from.number()?,
         ids_max: from.number()?,
@@ -87,15 +87,15 @@ pub(super) fn put_group(to: &mut impl Put, group: &GroupInfo, extended: bool) {
     }
 }
 
-pub(super) fn read_group(from: &mut Reader, extended: bool) -> Result<GroupInfo, Fault> {
+pub(super) fn read_group(from: &mut Decoder, extended: bool) -> Result<GroupInfo, Fault> {
     Ok(GroupInfo {
         name: from.bytes()?,
         consumers_count: from.number()?,
         pending_count: from.number()?,
         last_delivered_id: from.id()?,
-        entries_read: from.option(Reader::number)?,
-        lag: from.option(Reader::number)?,
-        unread: if extended { from.option(Reader::number)? } else { None },
+        entries_read: from.option(Decoder::number)?,
+        lag: from.option(Decoder::number)?,
+        unread: if extended { from.option(Decoder::number)? } else { None },
         nacked_count: if extended { Some(from.number()?) } else { None },
     })
 }
@@ -112,7 +112,7 @@ pub(super) fn put_group_full(to: &mut impl Put, group: &GroupFullInfo, extended:
     });
 }
 
-pub(super) fn read_group_full(from: &mut Reader, extended: bool) -> Result<GroupFullInfo, Fault> {
+pub(super) fn read_group_full(from: &mut Decoder, extended: bool) -> Result<GroupFullInfo, Fault> {
     Ok(GroupFullInfo {
         info: read_group(from, extended)?,
         pending: from.list(read_detail)?,
@@ -120,7 +120,7 @@ pub(super) fn read_group_full(from: &mut Reader, extended: bool) -> Result<Group
             Ok(ConsumerFullInfo {
                 name: from.bytes()?,
                 seen_ms: from.number()?,
-                active_ms: from.option(Reader::number)?,
+                active_ms: from.option(Decoder::number)?,
                 pending_count: from.number()?,
                 pending: from.list(read_detail)?,
             })
@@ -135,7 +135,7 @@ fn put_detail(to: &mut impl Put, detail: &PendingDetail) {
     to.put_number(detail.deliveries);
 }
 
-fn read_detail(from: &mut Reader) -> Result<PendingDetail, Fault> {
+fn read_detail(from: &mut Decoder) -> Result<PendingDetail, Fault> {
     Ok(PendingDetail {
         id: from.id()?,
         consumer: from.bytes()?,
@@ -153,7 +153,7 @@ pub(super) fn put_stream_status(to: &mut impl Put, stream: &StreamStatus) {
     put_retention(to, stream.retention);
 }
 
-pub(super) fn read_stream_status(from: &mut Reader) -> Result<StreamStatus, Fault> {
+pub(super) fn read_stream_status(from: &mut Decoder) -> Result<StreamStatus, Fault> {
     Ok(StreamStatus {
         key: from.bytes()?,
         length: from.number()?,
@@ -175,7 +175,7 @@ pub(super) fn put_group_page(to: &mut impl Put, page: &Page<GroupStatus>) {
     });
 }
 
-pub(super) fn read_group_page_with_losses(from: &mut Reader) -> Result<Page<GroupStatus>, Fault> {
+pub(super) fn read_group_page_with_losses(from: &mut Decoder) -> Result<Page<GroupStatus>, Fault> {
     let page = read_page(from, |from| {
         let status = read_group_status(from)?;
         Ok(GroupStatus { lost_count: from.number()?, ..status })
@@ -198,7 +198,7 @@ fn put_group_status(to: &mut impl Put, group: &GroupStatus) {
     to.put_bool(group.is_dead_letter_blocked);
 }
 
-pub(super) fn read_group_status(from: &mut Reader) -> Result<GroupStatus, Fault> {
+pub(super) fn read_group_status(from: &mut Decoder) -> Result<GroupStatus, Fault> {
     Ok(GroupStatus {
         info: read_group(from, true)?,
         policy: from.option(read_policy)?,
@@ -220,10 +220,10 @@ pub(super) fn put_page<T, P: Put>(
 }
 
 pub(super) fn read_page<T>(
-    from: &mut Reader,
-    read: impl FnMut(&mut Reader) -> Result<T, Fault>,
+    from: &mut Decoder,
+    read: impl FnMut(&mut Decoder) -> Result<T, Fault>,
 ) -> Result<Page<T>, Fault> {
-    Ok(Page { items: from.list(read)?, next: from.option(Reader::bytes)? })
+    Ok(Page { items: from.list(read)?, next: from.option(Decoder::bytes)? })
 }
 
 const FATES: [Fate; 3] = [Fate::DeliverAgain, Fate::DeliverLast, Fate::GiveUp];
@@ -239,11 +239,11 @@ pub(super) fn put_pending_status(to: &mut impl Put, status: &PendingStatus) {
     });
 }
 
-pub(super) fn read_pending_status(from: &mut Reader) -> Result<PendingStatus, Fault> {
+pub(super) fn read_pending_status(from: &mut Decoder) -> Result<PendingStatus, Fault> {
     Ok(PendingStatus {
         id: from.id()?,
         consumer: from.bytes()?,
-        idle_ms: from.option(Reader::number)?,
+        idle_ms: from.option(Decoder::number)?,
         deliveries: from.number()?,
         due: from.option(|from| Ok(Due { in_ms: from.number()?, fate: from.choice(&FATES)? }))?,
     })

@@ -5,7 +5,7 @@ use crate::api::error::Fault;
 use crate::api::list::{ListChange, MoveItem};
 
 use super::collections::{ENDS, put_names};
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use super::tags::ListChangeTag as Tag;
 
 pub(super) fn put_list_change(to: &mut Vec<u8>, change: &ListChange) {
@@ -38,15 +38,15 @@ pub(super) fn put_list_change(to: &mut Vec<u8>, change: &ListChange) {
     }
 }
 
-pub(super) fn read_list_change(from: &mut Reader) -> Result<ListChange, Fault> {
+pub(super) fn read_list_change(from: &mut Decoder) -> Result<ListChange, Fault> {
     Ok(match Tag::read(from)? {
         Tag::Push => ListChange::Push {
             end: from.choice(&ENDS)?,
-            items: from.list(Reader::bytes)?,
+            items: from.list(Decoder::bytes)?,
             creates_list: from.bool()?,
         },
         Tag::Pop => {
-            ListChange::Pop { end: from.choice(&ENDS)?, count: from.option(Reader::number)? }
+            ListChange::Pop { end: from.choice(&ENDS)?, count: from.option(Decoder::number)? }
         }
         Tag::Set => ListChange::Set { index: from.signed()?, item: from.bytes()? },
         Tag::Remove => ListChange::Remove { item: from.bytes()?, count: from.signed()? },
@@ -61,7 +61,7 @@ pub(super) fn put_move(to: &mut Vec<u8>, request: &MoveItem) {
     to.put_choice(&ENDS, &request.target_end);
 }
 
-pub(super) fn read_move(from: &mut Reader) -> Result<MoveItem, Fault> {
+pub(super) fn read_move(from: &mut Decoder) -> Result<MoveItem, Fault> {
     Ok(MoveItem {
         source: from.bytes()?,
         source_end: from.choice(&ENDS)?,

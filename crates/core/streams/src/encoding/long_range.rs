@@ -4,7 +4,7 @@ use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::long_range::RangeRest;
 
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 
 pub(super) fn put_range_rest(to: &mut impl Put, rest: &RangeRest) {
     to.put_bytes(&rest.key);
@@ -15,7 +15,7 @@ pub(super) fn put_range_rest(to: &mut impl Put, rest: &RangeRest) {
     to.put_number(rest.count);
 }
 
-pub(super) fn read_range_rest(from: &mut Reader) -> Result<RangeRest, Fault> {
+pub(super) fn read_range_rest(from: &mut Decoder) -> Result<RangeRest, Fault> {
     Ok(RangeRest {
         key: from.bytes()?,
         stream: StreamNumber(from.number()?),

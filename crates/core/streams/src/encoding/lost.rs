@@ -4,7 +4,7 @@ use crate::api::error::Fault;
 use crate::api::id::{BlockNumber, StreamNumber};
 use crate::api::lost::LostBlocks;
 
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 
 pub(super) fn put_lost_blocks(to: &mut Vec<u8>, lost: &LostBlocks) {
     to.put_number(lost.stream.0);
@@ -12,7 +12,7 @@ pub(super) fn put_lost_blocks(to: &mut Vec<u8>, lost: &LostBlocks) {
     to.put_number(lost.last.0);
 }
 
-pub(super) fn read_lost_blocks(from: &mut Reader) -> Result<LostBlocks, Fault> {
+pub(super) fn read_lost_blocks(from: &mut Decoder) -> Result<LostBlocks, Fault> {
     Ok(LostBlocks {
         stream: StreamNumber(from.number()?),
         first: BlockNumber(from.number()?),

@@ -17,7 +17,7 @@ use crate::api::error::Fault;
 use crate::api::limits::POLICY_STEPS_MAX;
 use crate::api::policy::{Policy, PolicyOption, PolicyPatch, Range, Retention, Value};
 
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use super::quotas::positive;
 
 /// The flags in a policy. Before controls, their byte was the truth value of PROTECT.
@@ -77,10 +77,10 @@ pub(crate) fn put_policy(to: &mut impl Put, policy: &Policy) {
     }
 }
 
-pub(crate) fn read_policy(from: &mut Reader) -> Result<Policy, Fault> {
+pub(crate) fn read_policy(from: &mut Decoder) -> Result<Policy, Fault> {
     let mut policy = Policy {
-        ack_wait_ms: from.option(Reader::number)?,
-        backoff_ms: from.list(Reader::number)?,
+        ack_wait_ms: from.option(Decoder::number)?,
+        backoff_ms: from.list(Decoder::number)?,
         ..Policy::default()
     };
     if policy.backoff_ms.len() > POLICY_STEPS_MAX {
@@ -107,15 +107,15 @@ pub(crate) fn read_policy(from: &mut Reader) -> Result<Policy, Fault> {
     if flags == flags_of(&policy) { Ok(policy) } else { Err(from.damaged("flags of a policy")) }
 }
 
-fn read_controls(from: &mut Reader, policy: &mut Policy) -> Result<(), Fault> {
-    policy.order_by = from.option(Reader::bytes)?;
-    policy.pending_max = from.option(Reader::number)?;
+fn read_controls(from: &mut Decoder, policy: &mut Policy) -> Result<(), Fault> {
+    policy.order_by = from.option(Decoder::bytes)?;
+    policy.pending_max = from.option(Decoder::number)?;
     let jitter = Value::Number(from.u8()?.into());
     policy.set(PolicyOption::Jitter, Some(in_range(from, PolicyOption::Jitter, jitter)?));
     Ok(())
 }
 
-fn read_quotas(from: &mut Reader, policy: &mut Policy) -> Result<(), Fault> {
+fn read_quotas(from: &mut Decoder, policy: &mut Policy) -> Result<(), Fault> {
     if from.bool()? {
         policy.fair_by = Some(from.bytes()?);
         policy.per_key = from.option(positive)?;
@@ -129,7 +129,7 @@ fn read_quotas(from: &mut Reader, policy: &mut Policy) -> Result<(), Fault> {
     Ok(())
 }
 
-fn read_further(from: &mut Reader, policy: &mut Policy) -> Result<(), Fault> {
+fn read_further(from: &mut Decoder, policy: &mut Policy) -> Result<(), Fault> {
     let further = from.list(|from| {
         let option = from.choice(PolicyOption::ALL)?;
         Ok((option, read_value(from, option)?))
@@ -149,7 +149,7 @@ pub(super) fn put_patch(to: &mut impl Put, patch: &PolicyPatch) {
     });
 }
 
-pub(super) fn read_patch(from: &mut Reader) -> Result<PolicyPatch, Fault> {
+pub(super) fn read_patch(from: &mut Decoder) -> Result<PolicyPatch, Fault> {
     let changes = from.list(|from| {
         let option = from.choice(PolicyOption::ALL)?;
         Ok((option, from.option(|from| read_value(from, option))?))
@@ -171,17 +171,17 @@ fn put_value(to: &mut impl Put, value: &Value) {
     }
 }
 
-fn read_value(from: &mut Reader, option: PolicyOption) -> Result<Value, Fault> {
+fn read_value(from: &mut Decoder, option: PolicyOption) -> Result<Value, Fault> {
     let value = match option.row().range {
         Range::Flag => Value::Flag,
         Range::Count(_) | Range::Percent | Range::Millis => Value::Number(from.number()?),
-        Range::Steps => Value::Steps(from.list(Reader::number)?),
+        Range::Steps => Value::Steps(from.list(Decoder::number)?),
         Range::Field | Range::Key => Value::Name(from.bytes()?),
     };
     in_range(from, option, value)
 }
 
-fn in_range(from: &Reader, option: PolicyOption, value: Value) -> Result<Value, Fault> {
+fn in_range(from: &Decoder, option: PolicyOption, value: Value) -> Result<Value, Fault> {
     let row = option.row();
     row.range.check(&value).map(|()| value).map_err(|_| from.damaged(row.name))
 }
@@ -192,7 +192,7 @@ pub(crate) fn put_retention(to: &mut impl Put, retention: Retention) {
     }
 }
 
-pub(crate) fn read_retention(from: &mut Reader) -> Result<Retention, Fault> {
-    let mut limit = || from.option(Reader::number);
+pub(crate) fn read_retention(from: &mut Decoder) -> Result<Retention, Fault> {
+    let mut limit = || from.option(Decoder::number);
     Ok(Retention { age_ms: limit()?, bytes: limit()?, entries: limit()? })
 }

@@ -98,13 +98,13 @@ impl Put for Vec<u8> {
 
 /// Reads primitives from a shared buffer. Byte strings are slices of it, not copies.
 #[derive(Clone, Debug)]
-pub(crate) struct Reader {
+pub(crate) struct Decoder {
     bytes: Bytes,
     at: usize,
     what: &'static str,
 }
 
-impl Reader {
+impl Decoder {
     /// A reader at the start of `bytes`. Faults name `what`.
     pub(crate) fn new(bytes: Bytes, what: &'static str) -> Self {
         Self { bytes, at: 0, what }
@@ -281,7 +281,7 @@ mod tests {
     fn a_damaged_count_allocates_nothing() {
         let mut buffer = Vec::new();
         buffer.put_number(u64::MAX);
-        let mut reader = Reader::new(Bytes::from(buffer), "list");
-        assert!(reader.list(Reader::u8).is_err());
+        let mut reader = Decoder::new(Bytes::from(buffer), "list");
+        assert!(reader.list(Decoder::u8).is_err());
     }
 }

@@ -11,7 +11,7 @@ use crate::api::string::StringAttribute;
 
 use super::collections::{COLLECTION_TYPES, put_reading, read_reading};
 use super::long_range::{put_range_rest, read_range_rest};
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use super::reads::{
     ReadTags, put_read_limits, put_tagged_read, read_deferring_group_read, read_group_read,
     read_group_read_in_call, read_limited_group_read, read_read_limits,
@@ -40,7 +40,7 @@ impl Query {
 
     /// Decodes the result of [`Query::encode`]; any other bytes are a [`Fault`].
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {
-        Reader::decode(bytes, "query", VERSION, read_query)
+        Decoder::decode(bytes, "query", VERSION, read_query)
     }
 }
 
@@ -181,14 +181,14 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
 }
 
 #[expect(clippy::too_many_lines, reason = "a table with one arm for each query")]
-pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
+pub(super) fn read_query(from: &mut Decoder) -> Result<Query, Fault> {
     Ok(match Tag::read(from)? {
         Tag::Length => Query::Length { key: from.bytes()? },
         Tag::Range => Query::Range {
             key: from.bytes()?,
             start: from.id()?,
             end: from.id()?,
-            count: from.option(Reader::number)?,
+            count: from.option(Decoder::number)?,
             reverse: from.bool()?,
         },
         Tag::RangeRest => Query::RangeRest(read_range_rest(from)?),
@@ -214,13 +214,13 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
             start: from.id()?,
             end: from.id()?,
             count: from.number()?,
-            consumer: from.option(Reader::bytes)?,
+            consumer: from.option(Decoder::bytes)?,
         },
         Tag::Stream => Query::Stream { key: from.bytes()? },
         Tag::StreamFull => Query::StreamFull { key: from.bytes()?, count: from.number()? },
         Tag::Groups => Query::Groups { key: from.bytes()? },
         Tag::Consumers => Query::Consumers { key: from.bytes()?, group: from.bytes()? },
-        Tag::Exists => Query::Exists { keys: from.list(Reader::bytes)? },
+        Tag::Exists => Query::Exists { keys: from.list(Decoder::bytes)? },
         Tag::Type => Query::Type { key: from.bytes()? },
         Tag::Reasons => Query::Reasons {
             key: from.bytes()?,
@@ -231,7 +231,7 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
         Tag::Blocker => Query::Blocker { key: from.bytes()?, group: from.bytes()?, id: from.id()? },
         Tag::KeysAhead => Query::KeysAhead { position: from.number()? },
         Tag::KeysCount => Query::KeysCount,
-        Tag::LastIds => Query::LastIds { keys: from.list(Reader::bytes)? },
+        Tag::LastIds => Query::LastIds { keys: from.list(Decoder::bytes)? },
         Tag::WouldDeliver => Query::WouldDeliver(read_group_read(from)?),
         Tag::WouldDeliverLimited => Query::WouldDeliver(read_limited_group_read(from)?),
         Tag::WouldDeliverInCall => Query::WouldDeliver(read_group_read_in_call(from)?),
@@ -239,7 +239,7 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
         Tag::String => {
             Query::String { key: from.bytes()?, attribute: from.choice(&STRING_ATTRIBUTES)? }
         }
-        Tag::Strings => Query::Strings { keys: from.list(Reader::bytes)? },
+        Tag::Strings => Query::Strings { keys: from.list(Decoder::bytes)? },
         Tag::StreamPage => {
             Query::StreamPage { prefix: from.bytes()?, from: from.bytes()?, count: from.number()? }
         }
@@ -254,7 +254,7 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
         Tag::HoldsWithLargest => read_holds(from, true)?,
         Tag::Scheduled => Query::Scheduled {
             key: from.bytes()?,
-            after: from.option(Reader::id)?,
+            after: from.option(Decoder::id)?,
             count: from.number()?,
         },
         Tag::Policy => Query::Policy { key: from.bytes()?, group: from.bytes()? },
@@ -284,7 +284,7 @@ fn put_keys(to: &mut Vec<u8>, tag: Tag, keys: &[Bytes]) {
     to.put_list(keys, |to, key| to.put_bytes(key));
 }
 
-fn read_streams(from: &mut Reader) -> Result<Vec<(Bytes, After)>, Fault> {
+fn read_streams(from: &mut Decoder) -> Result<Vec<(Bytes, After)>, Fault> {
     from.list(|from| Ok((from.bytes()?, read_after(from)?)))
 }
 
@@ -299,7 +299,7 @@ fn put_after(to: &mut Vec<u8>, after: After) {
     }
 }
 
-fn read_after(from: &mut Reader) -> Result<After, Fault> {
+fn read_after(from: &mut Decoder) -> Result<After, Fault> {
     match from.u8()? {
         1 => Ok(After::Id(from.id()?)),
         2 => Ok(After::Last),
@@ -308,7 +308,7 @@ fn read_after(from: &mut Reader) -> Result<After, Fault> {
     }
 }
 
-fn read_pending_page(from: &mut Reader) -> Result<Query, Fault> {
+fn read_pending_page(from: &mut Decoder) -> Result<Query, Fault> {
     Ok(Query::PendingPage {
         key: from.bytes()?,
         group: from.bytes()?,
@@ -317,16 +317,16 @@ fn read_pending_page(from: &mut Reader) -> Result<Query, Fault> {
     })
 }
 
-fn read_holds(from: &mut Reader, lists_largest: bool) -> Result<Query, Fault> {
+fn read_holds(from: &mut Decoder, lists_largest: bool) -> Result<Query, Fault> {
     let key = from.bytes()?;
     let group = from.bytes()?;
     Ok(Query::Holds { key, group, keys_max: from.number()?, lists_largest })
 }
 
-fn read_scan(from: &mut Reader, only: Option<KeyType>) -> Result<Query, Fault> {
+fn read_scan(from: &mut Decoder, only: Option<KeyType>) -> Result<Query, Fault> {
     let position = from.number()?;
     let count = from.number()?;
-    Ok(Query::Scan { position, count, pattern: from.option(Reader::bytes)?, only })
+    Ok(Query::Scan { position, count, pattern: from.option(Decoder::bytes)?, only })
 }
 
 fn attribute_tag(attribute: KeyAttribute) -> u8 {
@@ -339,7 +339,7 @@ fn attribute_tag(attribute: KeyAttribute) -> u8 {
     }
 }
 
-fn read_attribute(from: &mut Reader) -> Result<KeyAttribute, Fault> {
+fn read_attribute(from: &mut Decoder) -> Result<KeyAttribute, Fault> {
     Ok(match from.u8()? {
         1 => KeyAttribute::Encoding,
         2 => KeyAttribute::References,

@@ -3,9 +3,9 @@
 use crate::api::error::Fault;
 use crate::api::quotas::QuotaUsage;
 
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 
-pub(super) fn positive(from: &mut Reader) -> Result<u64, Fault> {
+pub(super) fn positive(from: &mut Decoder) -> Result<u64, Fault> {
     match from.number()? {
         0 => Err(from.damaged("0 in place of a positive number")),
         number => Ok(number),
@@ -19,11 +19,11 @@ pub(super) fn put_usage(to: &mut impl Put, usage: QuotaUsage) {
     to.put_bool(usage.is_full);
 }
 
-pub(super) fn read_usage(from: &mut Reader) -> Result<QuotaUsage, Fault> {
+pub(super) fn read_usage(from: &mut Decoder) -> Result<QuotaUsage, Fault> {
     Ok(QuotaUsage {
         keys_in_line: from.number()?,
         rate_wait_ms: from.number()?,
-        backlog: from.option(Reader::number)?,
+        backlog: from.option(Decoder::number)?,
         is_full: from.bool()?,
     })
 }

@@ -5,7 +5,7 @@ use crate::api::delivery::Fetch;
 use crate::api::error::Fault;
 use crate::api::read::{CallId, ReadFrom, ReadGroup, ReadLimits, Receiver};
 
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use super::tags::CommandTag;
 
 /// The tags of a group read's forms.
@@ -49,8 +49,8 @@ pub(super) fn put_fetch(to: &mut Vec<u8>, fetch: &Fetch) {
 }
 
 pub(super) fn read_fetch(
-    from: &mut Reader,
-    read_receiver: fn(&mut Reader) -> Result<Receiver, Fault>,
+    from: &mut Decoder,
+    read_receiver: fn(&mut Decoder) -> Result<Receiver, Fault>,
 ) -> Result<Fetch, Fault> {
     Ok(Fetch {
         key: from.bytes()?,
@@ -69,11 +69,11 @@ fn put_call(to: &mut Vec<u8>, receiver: Receiver) {
     }
 }
 
-pub(super) fn read_call(from: &mut Reader) -> Result<Receiver, Fault> {
+pub(super) fn read_call(from: &mut Decoder) -> Result<Receiver, Fault> {
     Ok(Receiver::Call(CallId::of(from.number()?)))
 }
 
-pub(super) fn read_group_read_in_call(from: &mut Reader) -> Result<ReadGroup, Fault> {
+pub(super) fn read_group_read_in_call(from: &mut Decoder) -> Result<ReadGroup, Fault> {
     let read = read_with_limits(from)?;
     Ok(ReadGroup { receiver: read_call(from)?, ..read })
 }
@@ -82,19 +82,19 @@ fn has_limits(read: &ReadGroup) -> bool {
     read.limits != ReadLimits::default() || read.claim_idle_ms.is_some()
 }
 
-pub(super) fn read_limited_group_read(from: &mut Reader) -> Result<ReadGroup, Fault> {
+pub(super) fn read_limited_group_read(from: &mut Decoder) -> Result<ReadGroup, Fault> {
     let read = read_with_limits(from)?;
     if has_limits(&read) { Ok(read) } else { Err(from.damaged("a limited read without limits")) }
 }
 
-pub(super) fn read_deferring_group_read(from: &mut Reader) -> Result<ReadGroup, Fault> {
+pub(super) fn read_deferring_group_read(from: &mut Decoder) -> Result<ReadGroup, Fault> {
     Ok(ReadGroup { receiver: Receiver::SharedReply, ..read_with_limits(from)? })
 }
 
-fn read_with_limits(from: &mut Reader) -> Result<ReadGroup, Fault> {
+fn read_with_limits(from: &mut Decoder) -> Result<ReadGroup, Fault> {
     let read = read_group_read(from)?;
     let limits = read_read_limits(from)?;
-    let claim_idle_ms = from.option(Reader::number)?;
+    let claim_idle_ms = from.option(Decoder::number)?;
     Ok(ReadGroup { limits, claim_idle_ms, ..read })
 }
 
@@ -103,8 +103,8 @@ pub(super) fn put_read_limits(to: &mut Vec<u8>, limits: ReadLimits) {
     to.put_option(limits.bytes, Put::put_number);
 }
 
-pub(super) fn read_read_limits(from: &mut Reader) -> Result<ReadLimits, Fault> {
-    Ok(ReadLimits { entries: from.option(Reader::number)?, bytes: from.option(Reader::number)? })
+pub(super) fn read_read_limits(from: &mut Decoder) -> Result<ReadLimits, Fault> {
+    Ok(ReadLimits { entries: from.option(Decoder::number)?, bytes: from.option(Decoder::number)? })
 }
 
 fn put_group_read(to: &mut Vec<u8>, read: &ReadGroup) {
@@ -124,7 +124,7 @@ fn put_group_read(to: &mut Vec<u8>, read: &ReadGroup) {
     });
 }
 
-pub(super) fn read_group_read(from: &mut Reader) -> Result<ReadGroup, Fault> {
+pub(super) fn read_group_read(from: &mut Decoder) -> Result<ReadGroup, Fault> {
     Ok(ReadGroup {
         group: from.bytes()?,
         consumer: from.bytes()?,
@@ -156,7 +156,7 @@ pub(super) fn put_start(to: &mut Vec<u8>, start: GroupStart) {
     }
 }
 
-pub(super) fn read_start(from: &mut Reader) -> Result<GroupStart, Fault> {
+pub(super) fn read_start(from: &mut Decoder) -> Result<GroupStart, Fault> {
     match from.u8()? {
         1 => Ok(GroupStart::Last),
         2 => Ok(GroupStart::After(from.id()?)),

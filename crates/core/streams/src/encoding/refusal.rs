@@ -5,7 +5,7 @@ use crate::api::error::{Fault, Refusal, StringRefusal};
 use crate::api::policy::PolicyOption;
 
 use super::collections;
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use super::scripting::{put_script_refusal, read_script_refusal};
 use super::tags::{RefusalTag as Tag, StringRefusalTag};
 
@@ -84,7 +84,7 @@ fn put_one_of<T: PartialEq>(to: &mut impl Put, tag: Tag, choices: &[T], choice: 
     to.put_choice(choices, choice);
 }
 
-pub(super) fn read_refusal(from: &mut Reader) -> Result<Refusal, Fault> {
+pub(super) fn read_refusal(from: &mut Decoder) -> Result<Refusal, Fault> {
     Ok(match Tag::read(from)? {
         Tag::IdNotAbove => Refusal::IdNotAbove,
         Tag::IdsExhausted => Refusal::IdsExhausted,
@@ -148,7 +148,7 @@ fn string_tag(refusal: StringRefusal) -> StringRefusalTag {
     }
 }
 
-fn read_string_refusal(from: &mut Reader) -> Result<StringRefusal, Fault> {
+fn read_string_refusal(from: &mut Decoder) -> Result<StringRefusal, Fault> {
     Ok(match StringRefusalTag::read(from)? {
         StringRefusalTag::NotInteger => StringRefusal::NotInteger,
         StringRefusalTag::Overflow => StringRefusal::Overflow,

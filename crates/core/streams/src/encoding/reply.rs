@@ -28,7 +28,7 @@ use super::descriptions::{
 };
 use super::long_range::{put_range_rest, read_range_rest};
 use super::policy_values::{put_policy, read_policy};
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use super::refusal::{put_refusal, read_refusal};
 use super::schedule::{
     put_cron, put_scheduled_page, read_cron, read_page_with_repeats, read_page_with_skips,
@@ -53,7 +53,7 @@ const KEY_TYPES: [Option<KeyType>; 7] = [
 /// An entry inside a reply: its name, or the entry with its fields.
 pub(crate) trait EncodedEntry: Sized {
     fn put(&self, to: &mut impl Put);
-    fn read(from: &mut Reader) -> Result<Self, Fault>;
+    fn read(from: &mut Decoder) -> Result<Self, Fault>;
 }
 
 impl EncodedEntry for EntryRef {
@@ -62,7 +62,7 @@ impl EncodedEntry for EntryRef {
         to.put_id(self.id);
     }
 
-    fn read(from: &mut Reader) -> Result<Self, Fault> {
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
         Ok(Self { stream: StreamNumber(from.number()?), id: from.id()? })
     }
 }
@@ -73,8 +73,8 @@ impl EncodedEntry for Entry {
         to.put_option(self.fields.as_ref(), Put::put_texts);
     }
 
-    fn read(from: &mut Reader) -> Result<Self, Fault> {
-        Ok(Self { id: from.id()?, fields: from.option(Reader::texts)? })
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
+        Ok(Self { id: from.id()?, fields: from.option(Decoder::texts)? })
     }
 }
 
@@ -111,7 +111,7 @@ fn encode<E: EncodedEntry>(reply: &Reply<E>) -> Bytes {
 }
 
 fn decode<E: EncodedEntry>(bytes: &Bytes) -> Result<Reply<E>, Fault> {
-    Reader::decode(bytes, "reply", VERSION, read_reply)
+    Decoder::decode(bytes, "reply", VERSION, read_reply)
 }
 
 fn put_entries<E: EncodedEntry>(to: &mut impl Put, entries: &[E]) {
@@ -338,7 +338,7 @@ pub(crate) fn put_reply<E: EncodedEntry>(to: &mut impl Put, reply: &Reply<E>) {
 }
 
 #[expect(clippy::too_many_lines, reason = "a table with one arm for each reply")]
-pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>, Fault> {
+pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Decoder) -> Result<Reply<E>, Fault> {
     Ok(match Tag::read(from)? {
         Tag::Ok => Reply::Ok,
         Tag::Nil => Reply::Nil,
@@ -349,7 +349,7 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
             entries: from.list(E::read)?,
             rest: Box::new(read_range_rest(from)?),
         },
-        Tag::Ids => Reply::Ids(from.list(Reader::id)?),
+        Tag::Ids => Reply::Ids(from.list(Decoder::id)?),
         Tag::Streams => Reply::Streams(from.list(|from| Ok((from.bytes()?, from.list(E::read)?)))?),
         Tag::Deleted => Reply::Deleted(from.list(|from| match from.u8()? {
             1 => Ok(Deleted::Missing),
@@ -362,11 +362,11 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
         }
         Tag::AutoClaimedEntries => {
             let claimed = Claimed::Entries(from.list(E::read)?);
-            Reply::AutoClaimed { claimed, next: from.id()?, deleted: from.list(Reader::id)? }
+            Reply::AutoClaimed { claimed, next: from.id()?, deleted: from.list(Decoder::id)? }
         }
         Tag::AutoClaimedIds => {
-            let claimed = Claimed::Ids(from.list(Reader::id)?);
-            Reply::AutoClaimed { claimed, next: from.id()?, deleted: from.list(Reader::id)? }
+            let claimed = Claimed::Ids(from.list(Decoder::id)?);
+            Reply::AutoClaimed { claimed, next: from.id()?, deleted: from.list(Decoder::id)? }
         }
         Tag::PendingSummary => Reply::PendingSummary(PendingSummary {
             total: from.number()?,
@@ -377,7 +377,7 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
             Reply::Pending(from.list(|from| read_pending(from, |from| from.number().map(Some)))?)
         }
         Tag::PendingReleased => {
-            let idle = |from: &mut Reader| from.option(Reader::number);
+            let idle = |from: &mut Decoder| from.option(Decoder::number);
             let pending = from.list(|from| read_pending(from, idle))?;
             if pending.iter().all(|entry| entry.idle_ms.is_some()) {
                 return Err(from.damaged("pending entries tagged as released, and none is"));
@@ -424,7 +424,7 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
                     deliveries: from.number()?,
                 })
             })?,
-            ack_wait_ms: from.option(Reader::number)?,
+            ack_wait_ms: from.option(Decoder::number)?,
             is_last: tag == Tag::FetchedLast,
         },
         Tag::Settled => Reply::Settled(from.list(|from| from.choice(&SETTLED))?),
@@ -452,18 +452,18 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
         Tag::Listing => Reply::Listing(read_listing(from)?),
         Tag::Script => Reply::Script(read_items(from)?),
         Tag::NoKey => Reply::NoKey,
-        Tag::Watched => Reply::Watched(from.list(|from| from.option(Reader::number))?),
+        Tag::Watched => Reply::Watched(from.list(|from| from.option(Decoder::number))?),
         Tag::Signed => Reply::Signed(from.signed()?),
         Tag::Text => Reply::Text(from.bytes()?),
-        Tag::Strings => Reply::Strings(from.list(|from| from.option(Reader::bytes))?),
-        Tag::Keys => Reply::Keys(from.list(Reader::bytes)?),
-        Tag::Scanned => Reply::Scanned { next: from.number()?, keys: from.list(Reader::bytes)? },
+        Tag::Strings => Reply::Strings(from.list(|from| from.option(Decoder::bytes))?),
+        Tag::Keys => Reply::Keys(from.list(Decoder::bytes)?),
+        Tag::Scanned => Reply::Scanned { next: from.number()?, keys: from.list(Decoder::bytes)? },
     })
 }
 
 /// A reply inside another one. It must not have one of the tags `nested`: the input must not decide
 /// how deep the recursion goes.
-fn read_inner<E: EncodedEntry>(from: &mut Reader, nested: &[Tag]) -> Result<Reply<E>, Fault> {
+fn read_inner<E: EncodedEntry>(from: &mut Decoder, nested: &[Tag]) -> Result<Reply<E>, Fault> {
     if nested.iter().any(|tag| from.peek() == Some((*tag).into())) {
         return Err(from.damaged("reply in a reply"));
     }
@@ -478,7 +478,7 @@ fn put_delivery<E: EncodedEntry>(to: &mut impl Put, delivery: &Delivery<E>) {
     });
 }
 
-fn read_delivery<E: EncodedEntry>(from: &mut Reader) -> Result<Delivery<E>, Fault> {
+fn read_delivery<E: EncodedEntry>(from: &mut Decoder) -> Result<Delivery<E>, Fault> {
     let entry = E::read(from)?;
     let previous = from.option(|from| {
         Ok(PreviousDelivery { idle_ms: from.number()?, deliveries: from.number()? })

@@ -4,7 +4,7 @@
 //! attempt, key, number, is last, list of parts: name, value
 //! ```
 
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use crate::api::command::Command;
 use crate::api::error::Fault;
 use crate::api::restore::Piece;
@@ -20,7 +20,7 @@ pub(crate) fn put_piece(to: &mut Vec<u8>, attempt: u64, piece: &Piece) {
     });
 }
 
-pub(crate) fn read_piece(from: &mut Reader) -> Result<(u64, Piece), Fault> {
+pub(crate) fn read_piece(from: &mut Decoder) -> Result<(u64, Piece), Fault> {
     let attempt = from.number()?;
     let key = from.bytes()?;
     let number = from.number()?;
@@ -36,6 +36,6 @@ pub(crate) fn read_piece(from: &mut Reader) -> Result<(u64, Piece), Fault> {
     ))
 }
 
-pub(super) fn read_restore(from: &mut Reader) -> Result<Command, Fault> {
+pub(super) fn read_restore(from: &mut Decoder) -> Result<Command, Fault> {
     read_piece(from).map(|(attempt, piece)| Command::Restore { attempt, piece })
 }

@@ -7,7 +7,7 @@ use crate::api::schedule::{
 };
 
 use super::arguments::read_fields;
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use super::quotas::positive;
 use super::tags::ReplyTag;
 
@@ -46,7 +46,7 @@ pub(super) fn put_schedule(to: &mut Vec<u8>, schedule: &Schedule) {
     to.put_texts(&schedule.fields);
 }
 
-pub(super) fn read_schedule(from: &mut Reader) -> Result<Schedule, Fault> {
+pub(super) fn read_schedule(from: &mut Decoder) -> Result<Schedule, Fault> {
     let key = from.bytes()?;
     let when = match from.u8()? {
         IN => When::InMs(from.number()?),
@@ -95,8 +95,8 @@ fn has_skips(page: &ScheduledPage) -> bool {
     page.entries.iter().any(|entry| entry.repeat.is_some() && entry.skipped_count.is_some())
 }
 
-pub(super) fn read_scheduled_page(from: &mut Reader) -> Result<ScheduledPage, Fault> {
-    let entry = |from: &mut Reader| {
+pub(super) fn read_scheduled_page(from: &mut Decoder) -> Result<ScheduledPage, Fault> {
+    let entry = |from: &mut Decoder| {
         Ok(Scheduled {
             position: from.id()?,
             name: from.bytes()?,
@@ -107,12 +107,12 @@ pub(super) fn read_scheduled_page(from: &mut Reader) -> Result<ScheduledPage, Fa
     };
     Ok(ScheduledPage {
         entries: from.list(entry)?,
-        next: from.option(Reader::id)?,
+        next: from.option(Decoder::id)?,
         total: from.number()?,
     })
 }
 
-pub(super) fn read_page_with_repeats(from: &mut Reader) -> Result<ScheduledPage, Fault> {
+pub(super) fn read_page_with_repeats(from: &mut Decoder) -> Result<ScheduledPage, Fault> {
     let mut page = read_scheduled_page(from)?;
     for entry in &mut page.entries {
         entry.repeat = from.option(read_repeat)?;
@@ -121,10 +121,10 @@ pub(super) fn read_page_with_repeats(from: &mut Reader) -> Result<ScheduledPage,
     if has_repeats { Ok(page) } else { Err(from.damaged("a page without repeats")) }
 }
 
-pub(super) fn read_page_with_skips(from: &mut Reader) -> Result<ScheduledPage, Fault> {
+pub(super) fn read_page_with_skips(from: &mut Decoder) -> Result<ScheduledPage, Fault> {
     let mut page = read_page_with_repeats(from)?;
     for entry in &mut page.entries {
-        entry.skipped_count = from.option(Reader::number)?;
+        entry.skipped_count = from.option(Decoder::number)?;
     }
     if has_skips(&page) { Ok(page) } else { Err(from.damaged("a page without NOOVERLAP")) }
 }
@@ -144,7 +144,7 @@ pub(crate) fn put_repeat(to: &mut impl Put, repeat: &Repeat) {
     }
 }
 
-pub(crate) fn read_repeat(from: &mut Reader) -> Result<Repeat, Fault> {
+pub(crate) fn read_repeat(from: &mut Decoder) -> Result<Repeat, Fault> {
     match from.u8()? {
         EVERY => positive(from).map(Repeat::EveryMs),
         CRON => read_cron(from).map(Repeat::Cron),
@@ -157,7 +157,7 @@ pub(super) fn put_cron(to: &mut impl Put, cron: &Cron) {
     to.put_bytes(cron.zone.as_bytes());
 }
 
-pub(super) fn read_cron(from: &mut Reader) -> Result<Cron, Fault> {
+pub(super) fn read_cron(from: &mut Decoder) -> Result<Cron, Fault> {
     let mut text =
         || String::from_utf8(from.bytes()?.into()).map_err(|_| from.damaged("text of CRON"));
     let cron = Cron { expression: text()?, zone: text()? };
@@ -169,6 +169,6 @@ pub(super) fn put_cron_time(to: &mut impl Put, time: &CronTime) {
     to.put_option(time.next_ms, Put::put_number);
 }
 
-pub(super) fn read_cron_time(from: &mut Reader) -> Result<CronTime, Fault> {
-    Ok(CronTime { cron: read_cron(from)?, next_ms: from.option(Reader::number)? })
+pub(super) fn read_cron_time(from: &mut Decoder) -> Result<CronTime, Fault> {
+    Ok(CronTime { cron: read_cron(from)?, next_ms: from.option(Decoder::number)? })
 }

@@ -3,7 +3,7 @@
 use crate::api::error::Fault;
 use crate::api::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
 
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 use super::tags::CommandTag as Tag;
 
 const EFFECTS: [Effect; 3] = [Effect::Reads, Effect::Changes, Effect::Grows];
@@ -41,18 +41,18 @@ pub(super) fn put_script(to: &mut Vec<u8>, script: &Script) {
     }
 }
 
-pub(super) fn read_script(from: &mut Reader, edition: Edition) -> Result<Script, Fault> {
+pub(super) fn read_script(from: &mut Decoder, edition: Edition) -> Result<Script, Fault> {
     Ok(Script {
         program: from.bytes()?,
-        keys: from.list(Reader::bytes)?,
-        args: from.list(Reader::bytes)?,
+        keys: from.list(Decoder::bytes)?,
+        args: from.list(Decoder::bytes)?,
         effect: from.choice(&EFFECTS)?,
         entry_bytes_max: from.number()?,
         edition,
         channels: match edition {
             Edition::First => None,
             Edition::Second | Edition::Third | Edition::Fourth => {
-                from.option(|from| from.list(Reader::bytes))?
+                from.option(|from| from.list(Decoder::bytes))?
             }
         },
     })
@@ -64,7 +64,7 @@ pub(super) fn put_message(to: &mut impl Put, message: &Message) {
     to.put_bytes(&message.payload);
 }
 
-pub(super) fn read_message(from: &mut Reader) -> Result<Message, Fault> {
+pub(super) fn read_message(from: &mut Decoder) -> Result<Message, Fault> {
     Ok(Message { is_sharded: from.bool()?, channel: from.bytes()?, payload: from.bytes()? })
 }
 
@@ -88,7 +88,7 @@ pub(super) fn put_items(to: &mut impl Put, items: &[Item]) {
     }
 }
 
-pub(super) fn read_items(from: &mut Reader) -> Result<Vec<Item>, Fault> {
+pub(super) fn read_items(from: &mut Decoder) -> Result<Vec<Item>, Fault> {
     let mut items = Vec::new();
     let mut missing: u64 = 1;
     while missing > 0 {
@@ -102,7 +102,7 @@ pub(super) fn read_items(from: &mut Reader) -> Result<Vec<Item>, Fault> {
     Ok(items)
 }
 
-fn read_item(from: &mut Reader) -> Result<Item, Fault> {
+fn read_item(from: &mut Decoder) -> Result<Item, Fault> {
     Ok(match from.u8()? {
         NIL => Item::Nil,
         INTEGER => Item::Integer(from.signed()?),
@@ -125,7 +125,7 @@ pub(super) fn put_script_refusal(to: &mut impl Put, refusal: &ScriptRefusal) {
     }
 }
 
-pub(super) fn read_script_refusal(from: &mut Reader) -> Result<ScriptRefusal, Fault> {
+pub(super) fn read_script_refusal(from: &mut Decoder) -> Result<ScriptRefusal, Fault> {
     Ok(match from.u8()? {
         UNDECLARED_KEY => ScriptRefusal::UndeclaredKey(from.bytes()?),
         READ_ONLY => ScriptRefusal::ReadOnly,

@@ -10,7 +10,7 @@ use crate::api::command::Command;
 use crate::api::error::Fault;
 use crate::api::split::SplitStep;
 
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 
 pub(super) fn put_split(to: &mut Vec<u8>, number: u64, step: SplitStep) {
     to.put_number(number);
@@ -25,7 +25,7 @@ pub(super) fn put_split(to: &mut Vec<u8>, number: u64, step: SplitStep) {
     }
 }
 
-pub(super) fn read_split(from: &mut Reader) -> Result<Command, Fault> {
+pub(super) fn read_split(from: &mut Decoder) -> Result<Command, Fault> {
     let number = from.number()?;
     let step = match from.u8()? {
         1 => SplitStep::Begin {
@@ -41,7 +41,7 @@ pub(super) fn read_split(from: &mut Reader) -> Result<Command, Fault> {
     Ok(Command::Split { number, step })
 }
 
-pub(crate) fn read_slot(from: &mut Reader) -> Result<SlotId, Fault> {
+pub(crate) fn read_slot(from: &mut Decoder) -> Result<SlotId, Fault> {
     let slot = from.u16()?;
     if slot < SLOTS_COUNT { Ok(SlotId(slot)) } else { Err(from.damaged("slot")) }
 }

@@ -5,7 +5,7 @@ use crate::api::error::Fault;
 use crate::api::string::{Condition, Expiry, Extension, SetReply, StringCommand};
 
 use super::arguments::{put_time, read_time};
-use super::primitives::{Put, Reader};
+use super::primitives::{Decoder, Put};
 
 /// A number is never reused.
 mod tag {
@@ -67,7 +67,7 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &StringCommand) {
     }
 }
 
-pub(super) fn read_command(from: &mut Reader) -> Result<StringCommand, Fault> {
+pub(super) fn read_command(from: &mut Decoder) -> Result<StringCommand, Fault> {
     Ok(match from.u8()? {
         tag::SET => StringCommand::Set {
             pairs: from.list(|from| Ok((from.bytes()?, from.bytes()?)))?,
@@ -85,7 +85,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<StringCommand, Fault> {
             StringCommand::DeleteIf { key: from.bytes()?, condition: read_condition(from)? }
         }
         tag::UNLOCK => {
-            StringCommand::Unlock { keys: from.list(Reader::bytes)?, owner: from.bytes()? }
+            StringCommand::Unlock { keys: from.list(Decoder::bytes)?, owner: from.bytes()? }
         }
         tag::EXTEND_LOCK => StringCommand::ExtendLock {
             key: from.bytes()?,
@@ -112,7 +112,7 @@ fn put_condition(to: &mut Vec<u8>, condition: &Condition) {
     }
 }
 
-fn read_condition(from: &mut Reader) -> Result<Condition, Fault> {
+fn read_condition(from: &mut Decoder) -> Result<Condition, Fault> {
     Ok(match from.u8()? {
         0 => Condition::Always,
         1 => Condition::Missing,
@@ -136,7 +136,7 @@ fn put_expiry(to: &mut Vec<u8>, expiry: Expiry) {
     }
 }
 
-fn read_expiry(from: &mut Reader) -> Result<Expiry, Fault> {
+fn read_expiry(from: &mut Decoder) -> Result<Expiry, Fault> {
     match from.u8()? {
         0 => Ok(Expiry::Keep),
         1 => Ok(Expiry::Remove),

@@ -2,7 +2,7 @@
 
 use crate::api::error::Fault;
 
-use super::primitives::Reader;
+use super::primitives::Decoder;
 
 /// Defines an enum of tags. Decoders match on it, so a tag without a decoder doesn't compile, and
 /// neither does a number that is given twice.
@@ -19,7 +19,7 @@ macro_rules! tags {
             #[cfg(test)]
             const ALL: &[Self] = &[$(Self::$tag,)*];
 
-            pub(super) fn read(from: &mut Reader) -> Result<Self, Fault> {
+            pub(super) fn read(from: &mut Decoder) -> Result<Self, Fault> {
                 match from.u8()? {
                     $($number => Ok(Self::$tag),)*
                     _ => Err(from.damaged($unknown)),

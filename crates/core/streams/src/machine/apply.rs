@@ -7,7 +7,7 @@ use crate::api::limits::SAVED_ITEM_BYTES;
 use crate::api::query::Query;
 use crate::api::reply::{Entry, EntryRef, Reply};
 use crate::api::rules::Rules;
-use crate::commands::prospect;
+use crate::commands::delivery_preview;
 use crate::data::blocks::block::Blocks;
 use crate::data::values::key_value::Charges;
 use crate::shard::state::State;
@@ -137,6 +137,6 @@ impl State {
         if self.names_evicted(read) {
             return Some(0);
         }
-        prospect::claimable_ms(self.at(self.clock.now_ms.max(now_ms)), read)
+        delivery_preview::claimable_ms(self.at(self.clock.now_ms.max(now_ms)), read)
     }
 }

@@ -8,7 +8,7 @@ use crate::api::query::{After, Query};
 use crate::api::read::ReadLimits;
 use crate::api::reply::Reply;
 use crate::commands::context::Outcome;
-use crate::commands::prospect::prospect;
+use crate::commands::delivery_preview::effect_of;
 use crate::data::blocks::block::Blocks;
 use crate::data::reading::budget::ReadBudget;
 use crate::data::reading::range::RangeRead;
@@ -93,7 +93,7 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
                 |key: &Bytes| view.listed(key).map_or(EntryId::MIN, |it| it.outline().last_id);
             Reply::Ids(keys.iter().map(last).collect())
         }
-        Query::WouldDeliver(read) => Reply::Count(prospect(view, read)? as u64),
+        Query::WouldDeliver(read) => Reply::Count(effect_of(view, read)? as u64),
         Query::Scan { position, count, pattern, only } => {
             keys::scan(view, *position, *count, pattern.as_deref(), *only)?
         }

@@ -17,7 +17,7 @@ use streams::restore::Piece;
 use streams::schedule::{Naming, Schedule, ScheduledPage, When};
 use streams::split::SplitStep;
 use streams::string::StringCommand;
-use streams::{Forecast, Need, NoBlocks, Rules, State, Texts};
+use streams::{FetchForecast, Need, NoBlocks, Rules, State, Texts};
 
 use crate::paging::{bytes_of, start};
 use crate::script::command;
@@ -229,7 +229,7 @@ fn a_forecast_names_every_part_that_a_list_reads() {
     fill(&mut shard, "s", 600, 300);
     shard.evict();
     let query = list("s", 200);
-    let mut forecast = Forecast::new(&shard);
+    let mut forecast = FetchForecast::new(&shard);
     forecast.add_query(&shard.state, &query);
     let key_of = |(need, _): &(Need, u64)| match need {
         Need::Timetable(key) => streams::timetable_part_key(*key),

@@ -57,7 +57,7 @@ mod write_offs;
 mod zones;
 
 use fields::{
-    Reader, VERSION, Writer, finish, open, read_all, read_bytes, read_node, read_optional,
+    MetaFields, VERSION, Writer, finish, open, read_all, read_bytes, read_node, read_optional,
     read_text,
 };
 
@@ -183,11 +183,11 @@ impl Writer {
     }
 }
 
-fn read_settings(from: &mut Reader<'_>) -> Result<BTreeMap<String, u64>, Malformed> {
+fn read_settings(from: &mut MetaFields<'_>) -> Result<BTreeMap<String, u64>, Malformed> {
     read_all(from, |from| Ok((read_text(from)?, from.u64()?)))
 }
 
-fn read_users(from: &mut Reader<'_>) -> Result<Users, Malformed> {
+fn read_users(from: &mut MetaFields<'_>) -> Result<Users, Malformed> {
     let revision = from.u64()?;
     let by_name = read_all(from, |from| {
         Ok((read_bytes(from)?, StoredUser { created: from.u64()?, rules: read_bytes(from)? }))
@@ -195,7 +195,7 @@ fn read_users(from: &mut Reader<'_>) -> Result<Users, Malformed> {
     Ok(Users { revision, by_name })
 }
 
-fn read_addresses(from: &mut Reader<'_>) -> Result<Addresses, Malformed> {
+fn read_addresses(from: &mut MetaFields<'_>) -> Result<Addresses, Malformed> {
     Ok(Addresses {
         peer: read_text(from)?,
         resp: read_text(from)?,
@@ -204,11 +204,11 @@ fn read_addresses(from: &mut Reader<'_>) -> Result<Addresses, Malformed> {
     })
 }
 
-fn read_node_or_none(from: &mut Reader<'_>) -> Result<Option<NodeId>, Malformed> {
+fn read_node_or_none(from: &mut MetaFields<'_>) -> Result<Option<NodeId>, Malformed> {
     Ok(Some(read_node(from)?).filter(|node| node.0 != 0))
 }
 
-fn read_placement(from: &mut Reader<'_>) -> Result<Placement, Malformed> {
+fn read_placement(from: &mut MetaFields<'_>) -> Result<Placement, Malformed> {
     Ok(Placement {
         revision: from.u64()?,
         voters: read_all(from, read_node)?,
@@ -218,7 +218,7 @@ fn read_placement(from: &mut Reader<'_>) -> Result<Placement, Malformed> {
     })
 }
 
-fn read_member_change(tag: u8, from: &mut Reader<'_>) -> Result<MemberChange, Malformed> {
+fn read_member_change(tag: u8, from: &mut MetaFields<'_>) -> Result<MemberChange, Malformed> {
     Ok(match tag {
         6 => MemberChange::Add {
             node: read_node(from)?,
@@ -258,7 +258,7 @@ fn read_member_change(tag: u8, from: &mut Reader<'_>) -> Result<MemberChange, Ma
     })
 }
 
-fn read_node_state(from: &mut Reader<'_>) -> Result<NodeState, Malformed> {
+fn read_node_state(from: &mut MetaFields<'_>) -> Result<NodeState, Malformed> {
     match from.u8()? {
         1 => Ok(NodeState::Active),
         2 => Ok(NodeState::Joining { replaces: NodeId(from.u64()?) }),

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 
 use base::{Feature, ShardId};
 use shard_api::{Outcome, ProposeError, Shards};
-use streams::command::{Prospect, ReadGroup, ReadLimits, Receiver};
+use streams::command::{GroupReadEffect, ReadGroup, ReadLimits, Receiver};
 use streams::query::Query;
 use streams::reply::Reply;
 
@@ -41,7 +41,7 @@ impl GroupReadProbe {
             if may_have_entries(*shard) {
                 ShardAnswer::Pending(shards.read(*shard, Query::WouldDeliver(read.clone())))
             } else {
-                ShardAnswer::Done(Ok(Reply::Count(Prospect::Nothing as u64)))
+                ShardAnswer::Done(Ok(Reply::Count(GroupReadEffect::Nothing as u64)))
             }
         };
         let answers = reads.iter().map(ask).collect();
@@ -51,10 +51,10 @@ impl GroupReadProbe {
     /// The second stage, or the final outcome if nothing may be proposed.
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<FanOut, Outcome>> {
         let outcomes = ready!(poll_all(&mut self.answers, context));
-        let mut prospects = Vec::with_capacity(outcomes.len());
+        let mut effects = Vec::with_capacity(outcomes.len());
         for outcome in outcomes {
             match outcome {
-                Ok(Reply::Count(count)) => prospects.push(Prospect::of(count)),
+                Ok(Reply::Count(count)) => effects.push(GroupReadEffect::of(count)),
                 Ok(refused) => return Poll::Ready(Err(Ok(refused))),
                 // The probe changes nothing, so the read certainly didn't happen.
                 Err(error) if may_have_happened(&error) => {
@@ -63,7 +63,7 @@ impl GroupReadProbe {
                 Err(error) => return Poll::Ready(Err(Err(error))),
             }
         }
-        let has_entries = shards_to_read(&prospects);
+        let has_entries = shards_to_read(&effects);
         let shares_count = has_entries.iter().filter(|has| **has).count() as u64;
         let is_shared = shares_count > 1 && self.shards.format().has(Feature::RulesV10);
         let receiver = if is_shared { Receiver::SharedReply } else { Receiver::OwnReply };
@@ -84,11 +84,11 @@ impl GroupReadProbe {
 }
 
 /// Whether to read each shard.
-fn shards_to_read(prospects: &[Prospect]) -> Vec<bool> {
-    let last = prospects.iter().position(|prospect| *prospect == Prospect::LastDelivery);
-    let is_read = |(at, prospect): (usize, &Prospect)| match last {
+fn shards_to_read(effects: &[GroupReadEffect]) -> Vec<bool> {
+    let last = effects.iter().position(|effect| *effect == GroupReadEffect::LastDelivery);
+    let is_read = |(at, effect): (usize, &GroupReadEffect)| match last {
         Some(last) => at == last,
-        None => *prospect != Prospect::Nothing,
+        None => *effect != GroupReadEffect::Nothing,
     };
-    prospects.iter().enumerate().map(is_read).collect()
+    effects.iter().enumerate().map(is_read).collect()
 }

@@ -4,7 +4,7 @@ use base::{EntryId, Format};
 use fake_shards::{FakeShards, Request};
 use shard_api::{ClusterView, ProposeError};
 use streams::SCAN_POSITION_BITS;
-use streams::command::{Prospect, ReadFrom, ReadLimits};
+use streams::command::{GroupReadEffect, ReadFrom, ReadLimits};
 use streams::error::Refusal;
 use streams::query::After;
 use streams::reply::{Delivery, PreviousDelivery};
@@ -177,7 +177,7 @@ fn a_group_read_is_proposed_only_to_shards_with_something_to_deliver() {
 #[test]
 fn a_last_delivery_shares_its_reply_with_no_other_shard() {
     let (script, shards) = scripted_in(Format::NEWEST);
-    let probe = |first: Prospect, second: Prospect| {
+    let probe = |first: GroupReadEffect, second: GroupReadEffect| {
         let read = group_read(&[("a1", ReadFrom::New), ("b1", ReadFrom::New)]);
         let mut answer = PendingAnswer::read_group(&shards, read);
         script.answer("a", Ok(Reply::Count(first as u64)));
@@ -185,11 +185,11 @@ fn a_last_delivery_shares_its_reply_with_no_other_shard() {
         assert!(poll(&mut answer).is_pending());
         answer
     };
-    let _answer = probe(Prospect::Change, Prospect::LastDelivery);
+    let _answer = probe(GroupReadEffect::Change, GroupReadEffect::LastDelivery);
     assert!(script.answer("b", Ok(Reply::Nil)).contains("OwnReply"));
     assert!(script.is_idle());
     // One may fall due between the probe and the read.
-    let _answer = probe(Prospect::Change, Prospect::Change);
+    let _answer = probe(GroupReadEffect::Change, GroupReadEffect::Change);
     for key in ["a", "b"] {
         assert!(script.answer(key, Ok(Reply::Nil)).contains("SharedReply"));
     }

@@ -17,7 +17,7 @@ use crate::files::Files;
 use crate::inventory::Inventory;
 use crate::layout::FileId;
 use crate::options::Options;
-use crate::reader::Reader;
+use crate::reader::StripeReader;
 use crate::recent::Recent;
 use crate::series::IsInSeries;
 
@@ -101,7 +101,7 @@ impl Archive {
     fn new(setup: Setup) -> Self {
         let files = Arc::new(Files::new(setup.disk, &setup.dir));
         let shared = Shared {
-            reader: Reader::new(files.clone(), setup.options.cache_bytes),
+            reader: StripeReader::new(files.clone(), setup.options.cache_bytes),
             files,
             inventory: Inventory::default(),
             damage: DamageList::default(),

@@ -19,7 +19,7 @@ use crate::inventory::{Claim, Inventory};
 use crate::layout::FileId;
 use crate::layout::records::{Extent, ScrubPosition};
 use crate::options::Options;
-use crate::reader::Reader;
+use crate::reader::StripeReader;
 use crate::recent::Recent;
 use crate::series::{IsInSeries, Selection, Series};
 use crate::writer::{FileWriter, NewFile};
@@ -55,7 +55,7 @@ pub struct Archive {
 /// What reading takes. Pins share it, and may outlive the archive.
 pub(super) struct Shared {
     pub(super) files: Arc<Files>,
-    pub(super) reader: Reader,
+    pub(super) reader: StripeReader,
     pub(super) inventory: Inventory,
     pub(super) damage: DamageList,
     pub(super) is_in_series: IsInSeries,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use backup_format::{Manifest, Piece};
-use backup_repository::{Backup, Reader, Spans};
+use backup_repository::{Backup, BackupReader, Spans};
 use bytes::Bytes;
 
 use super::choice::{Criteria, choose, may_have};
@@ -32,7 +32,7 @@ pub(super) struct Input {
 
 enum Pieces {
     Files { source: Box<Source>, is_read_once: bool },
-    Repository(Opened, Box<Reader>),
+    Repository(Opened, Box<BackupReader>),
 }
 
 impl Origin {
@@ -229,7 +229,11 @@ impl Input {
     }
 }
 
-async fn read(opened: &Opened, backup: Backup, wanted: &[String]) -> Result<Reader, CommandError> {
+async fn read(
+    opened: &Opened,
+    backup: Backup,
+    wanted: &[String],
+) -> Result<BackupReader, CommandError> {
     let only: BTreeSet<Bytes> = wanted.iter().cloned().map(Bytes::from).collect();
     opened.repository.read(backup, only).await.map_err(|it| opened.failed(it))
 }

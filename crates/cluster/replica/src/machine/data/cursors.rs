@@ -12,7 +12,7 @@ use streams::command::{Add, Command, Step};
 use streams::id::StreamNumber;
 use streams::query::{After, Query};
 use streams::reply::{Entry, Reply};
-use streams::{Forecast, Need, Released, State, Stretch};
+use streams::{FetchForecast, Need, Released, State, Stretch};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -399,7 +399,7 @@ impl Renewal {
         reader: &BlockReader,
     ) -> Option<(Stretch, Vec<(Need, u64)>)> {
         let pages = PagesInMemory(reader);
-        let mut forecast = Forecast::new(&pages);
+        let mut forecast = FetchForecast::new(&pages);
         let stream = self.name.stream;
         let stretch = match self.name.mover {
             Mover::Trim => forecast.add_head_pages(state, stream, HEAD_BLOCKS),

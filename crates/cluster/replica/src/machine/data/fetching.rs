@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use streams::query::Query;
-use streams::{Forecast, Need};
+use streams::{FetchForecast, Need};
 use tokio::sync::Notify;
 
 use super::Data;
@@ -66,7 +66,7 @@ impl Data {
     /// The values to fetch for the first query, and for a limited number of the queries after it.
     pub(crate) fn missing_for(&self, queries: &[Query]) -> Missing {
         let pages = PagesInMemory(&self.blocks);
-        let mut forecast = Forecast::new(&pages);
+        let mut forecast = FetchForecast::new(&pages);
         for query in queries.iter().take(1 + FOLLOWING_MAX) {
             if forecast.bytes >= FORECAST_BYTES {
                 break;

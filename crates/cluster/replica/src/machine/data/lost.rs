@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use streams::command::{Command, Stamp};
 use streams::id::StreamNumber;
 use streams::lost::{LostBlocks, LostEntries};
-use streams::{Forecast, Lookahead, Unapplied};
+use streams::{CommandOutlook, FetchForecast, Unapplied};
 
 use super::Data;
 use crate::machine::Broken;
@@ -36,7 +36,7 @@ impl Data {
         if scripted.filter_map(|key| self.state.loaded_number(key)).any(is_damaged) {
             return Ok(false);
         }
-        let mut ahead = Lookahead {
+        let mut ahead = CommandOutlook {
             state: &self.state,
             stamp: proposing.stamp,
             earlier: proposing.earlier,
@@ -44,7 +44,7 @@ impl Data {
             is_damaged: &is_damaged,
         };
         let needs = self.blocks.open(|blocks| {
-            let mut forecast = Forecast::new(blocks);
+            let mut forecast = FetchForecast::new(blocks);
             forecast.add_command(&mut ahead, command);
             Ok(forecast.needs)
         });

@@ -13,7 +13,7 @@
 
 use base::NodeId;
 use bytes::{BufMut, Bytes, BytesMut};
-use replica::runtime::types::{DecodeError, Reader};
+use replica::runtime::types::{DecodeError, FieldReader};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::{Batch, CommandRun, Seat};
@@ -127,7 +127,7 @@ pub(crate) fn encode_message(message: &Message) -> Bytes {
 }
 
 pub fn decode_message(bytes: &Bytes) -> Result<Message, DecodeError> {
-    let mut reader = Reader::new("wait", bytes);
+    let mut reader = FieldReader::new("wait", bytes);
     reader.version()?;
     let message = match reader.u8()? {
         tag @ (UPDATE | UPDATE_WITH_READS) => {
@@ -151,7 +151,10 @@ pub fn decode_message(bytes: &Bytes) -> Result<Message, DecodeError> {
     Ok(message)
 }
 
-fn standing(reader: &mut Reader<'_>, bytes: &Bytes) -> Result<Vec<(u64, CommandRun)>, DecodeError> {
+fn standing(
+    reader: &mut FieldReader<'_>,
+    bytes: &Bytes,
+) -> Result<Vec<(u64, CommandRun)>, DecodeError> {
     let ids = ids(reader)?;
     let batch = Batch::decode(&bytes.slice_ref(reader.bytes()?));
     let runs = batch.map_err(|_| reader.error("malformed reads"))?.runs;
@@ -189,7 +192,7 @@ pub fn encode_reply(answer: &WaitReply) -> Bytes {
 }
 
 pub fn decode_reply(bytes: &Bytes) -> Result<WaitReply, DecodeError> {
-    let mut reader = Reader::new("reply about waits", bytes);
+    let mut reader = FieldReader::new("reply about waits", bytes);
     reader.version()?;
     let answer = match reader.u8()? {
         WOKEN => WaitReply::Woken(Woken { hinted: ids(&mut reader)?, reads: Vec::new() }),
@@ -220,7 +223,10 @@ fn put_result(out: &mut BytesMut, ticket: Ticket, result: &ReadResult) {
     }
 }
 
-fn result(reader: &mut Reader<'_>, bytes: &Bytes) -> Result<(Ticket, ReadResult), DecodeError> {
+fn result(
+    reader: &mut FieldReader<'_>,
+    bytes: &Bytes,
+) -> Result<(Ticket, ReadResult), DecodeError> {
     let ticket = Ticket { seat: Seat(reader.u16()?), number: reader.u64()? };
     let result = match reader.u8()? {
         APPLIED => {
@@ -248,7 +254,7 @@ fn put_ids(out: &mut BytesMut, ids: &[u64]) {
     ids.iter().for_each(|id| out.put_u64_le(*id));
 }
 
-fn ids(reader: &mut Reader<'_>) -> Result<Vec<u64>, DecodeError> {
+fn ids(reader: &mut FieldReader<'_>) -> Result<Vec<u64>, DecodeError> {
     let count = reader.u32()?;
     (0..count).map(|_| reader.u64()).collect()
 }

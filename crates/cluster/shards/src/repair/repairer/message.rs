@@ -9,7 +9,7 @@
 use base::sum::{crc32c, crc32c_append};
 use bytes::{BufMut, Bytes, BytesMut};
 use replica::parts::is_archivable;
-use replica::runtime::types::{DecodeError, Reader};
+use replica::runtime::types::{DecodeError, FieldReader};
 use replication::peers::router::call::Content;
 
 /// The most keys in a request.
@@ -44,7 +44,7 @@ pub(super) fn encode_request(keys: &[Bytes]) -> Bytes {
 }
 
 pub(super) fn decode_request(request: &[u8]) -> Result<Vec<Bytes>, DecodeError> {
-    let mut reader = Reader::new("request for parts", request);
+    let mut reader = FieldReader::new("request for parts", request);
     reader.version()?;
     let mut keys = Vec::new();
     while reader.end().is_err() {
@@ -79,7 +79,7 @@ pub(super) fn encode_reply(keys: &[Bytes], answers: Vec<Answer>) -> Content {
 
 /// A peer's answers for the first of the keys: at least one.
 pub(super) fn decode_reply(keys: &[Bytes], reply: Content) -> Result<Vec<Answer>, DecodeError> {
-    let mut reader = Reader::new("reply with parts", &reply.head);
+    let mut reader = FieldReader::new("reply with parts", &reply.head);
     reader.version()?;
     let mut values = reply.body.into_iter();
     let mut answers = Vec::new();

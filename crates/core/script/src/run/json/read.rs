@@ -10,7 +10,7 @@ use crate::run::item::{self, Item};
 
 pub(super) fn of_json(text: &Bytes, heap: &mut Heap) -> Outcome<Item> {
     heap.budget.scan(text.len())?;
-    let mut reader = Reader { text, heap, at: 0, token_at: 0 };
+    let mut reader = JsonParser { text, heap, at: 0, token_at: 0 };
     let first = reader.token()?;
     let item = reader.value(first, 0)?;
     match reader.token()? {
@@ -47,7 +47,7 @@ impl Token {
     }
 }
 
-struct Reader<'a> {
+struct JsonParser<'a> {
     text: &'a Bytes,
     heap: &'a mut Heap,
     at: usize,
@@ -55,7 +55,7 @@ struct Reader<'a> {
     token_at: usize,
 }
 
-impl Reader<'_> {
+impl JsonParser<'_> {
     fn unexpected(&self, expected: &'static str, token: &Token) -> Failure {
         Mistake::Json { expected, found: token.name(), position: self.token_at + 1 }.into()
     }

@@ -17,7 +17,7 @@ use crate::data::reading::budget::BlockBudget;
 
 use super::super::claim::admits_entry;
 use super::retries::Retried;
-use super::{Delivered, Reader, first_delivery};
+use super::{Delivered, ReadingConsumer, first_delivery};
 
 /// How far one read of one stream has come.
 struct OrderedRead<'a> {
@@ -29,7 +29,7 @@ struct OrderedRead<'a> {
     blocks: BlockBudget,
 }
 
-impl Reader<'_> {
+impl ReadingConsumer<'_> {
     /// Delivers up to `entries_max` entries, at most one or PERKEY of each key unless the
     /// read has NOACK.
     pub(super) fn deliver_in_order(

@@ -14,10 +14,10 @@ use crate::data::reading::range::entries_max;
 use crate::data::reading::resp_size;
 
 use super::super::claim::admits_entry;
-use super::super::prospect::{
+use super::super::delivery_preview::{
     has_new, history, is_ahead, redeliveries, scans_max, unqueued_retries,
 };
-use super::{Delivered, Reader};
+use super::{Delivered, ReadingConsumer};
 
 /// What a read has done with a pending entry that it came to.
 pub(super) enum Retried {
@@ -28,7 +28,7 @@ pub(super) enum Retried {
     NoRoom,
 }
 
-impl Reader<'_> {
+impl ReadingConsumer<'_> {
     /// Claims pending entries of any consumer for this one.
     pub(super) fn deliver_again(
         &mut self,

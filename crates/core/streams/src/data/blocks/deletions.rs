@@ -4,7 +4,7 @@ use base::EntryId;
 
 use crate::api::error::Fault;
 use crate::api::limits::BLOCK_ENTRIES_MAX;
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 
 const _: () = assert!(BLOCK_ENTRIES_MAX <= 128, "a bitmap of deleted entries is a u128");
 
@@ -32,7 +32,7 @@ pub(crate) fn put_deletions(to: &mut Vec<u8>, deletions: &Deletions) {
 
 /// The deletions of a block with `entries` entries, and how many entries remain live.
 pub(crate) fn read_deletions(
-    from: &mut Reader,
+    from: &mut Decoder,
     entries: u16,
 ) -> Result<(Option<Deletions>, u16), Fault> {
     let deletions = from.option(|from| {

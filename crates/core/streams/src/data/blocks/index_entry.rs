@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::api::error::Fault;
 use crate::api::id::BlockNumber;
 use crate::api::limits::BLOCK_ENTRIES_MAX;
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 
 use super::block::Block;
 use super::deletions::{Deletions, put_deletions, read_deletions};
@@ -97,7 +97,7 @@ impl IndexEntry {
         to.put_option(deletions.as_ref(), put_deletions);
     }
 
-    pub(crate) fn read(from: &mut Reader) -> Result<Self, Fault> {
+    pub(crate) fn read(from: &mut Decoder) -> Result<Self, Fault> {
         let base = from.id()?;
         let last = from.id()?;
         let number = BlockNumber(from.number()?);

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::api::id::PageNumber;
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 
 use super::index_entry::{BlockMeta, DeletionsByBlock, IndexEntry};
 
@@ -83,7 +83,7 @@ impl IndexPage {
 
     /// Decodes the result of [`IndexPage::encode`]; any other bytes are a [`Fault`].
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {
-        Reader::decode(bytes, "index page", VERSION, |from| {
+        Decoder::decode(bytes, "index page", VERSION, |from| {
             let entries = from.list(IndexEntry::read)?;
             Self::of(&entries).ok_or_else(|| from.damaged("order of the blocks"))
         })

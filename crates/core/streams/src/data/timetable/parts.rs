@@ -14,7 +14,7 @@ use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::schedule::TimetableKey;
 use crate::data::blocks::block::Blocks;
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 
 /// A reference to a part of a timetable: its number, and the checksum and size of its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl PartRef {
         to.put_u64_le(self.checksum);
     }
 
-    pub(crate) fn read(from: &mut Reader) -> Result<Self, Fault> {
+    pub(crate) fn read(from: &mut Decoder) -> Result<Self, Fault> {
         Ok(Self { number: from.number()?, bytes: from.u32()? as usize, checksum: from.u64_le()? })
     }
 

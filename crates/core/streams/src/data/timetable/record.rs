@@ -17,7 +17,7 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::schedule::Repeat;
 use crate::api::texts::Texts;
-use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::primitives::{Decoder, Put};
 use crate::encoding::{put_repeat, read_fields, read_repeat};
 
 use super::page::{self, Kind, VERSION};
@@ -68,16 +68,16 @@ pub(crate) enum Fields {
 impl Record {
     /// Decodes an item of the map of entries. The record shares the memory of `value`.
     pub(crate) fn decode(key: &[u8], value: Bytes) -> Result<Self, Fault> {
-        let mut from = Reader::new(value, "scheduled entry");
+        let mut from = Decoder::new(value, "scheduled entry");
         let position = position_of(key).ok_or_else(|| from.damaged("position"))?;
-        let given_name = from.option(Reader::bytes)?;
+        let given_name = from.option(Decoder::bytes)?;
         let (repeat, place) = match from.u8()? {
             REPEATS => (Some(read_repeat(&mut from)?), from.u8()?),
             place => (None, place),
         };
         let (guard, place) = match place {
             NO_OVERLAP => {
-                let last_id = from.option(Reader::id)?;
+                let last_id = from.option(Decoder::id)?;
                 (Guard::NoOverlap { last_id, skipped_count: from.number()? }, from.u8()?)
             }
             REQUEST => (Guard::Request, from.u8()?),
@@ -165,7 +165,7 @@ pub(super) fn encode_fields(fields: &Texts) -> Bytes {
 }
 
 pub(crate) fn decode_fields(part: &Bytes) -> Result<Texts, Fault> {
-    Reader::decode(part, "fields of a scheduled entry", VERSION, |from| {
+    Decoder::decode(part, "fields of a scheduled entry", VERSION, |from| {
         from.expect_tag(Kind::Fields as u8)?;
         read_fields(from)
     })

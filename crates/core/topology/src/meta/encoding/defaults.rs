@@ -5,7 +5,7 @@
 //! limits    age ms, bytes, entries, idle ms; each 0 | 1 and u64
 //! ```
 
-use super::fields::{Reader, Writer, finish, open, read_all, read_bytes, read_optional};
+use super::fields::{MetaFields, Writer, finish, open, read_all, read_bytes, read_optional};
 use crate::defaults::{ClusterDefaults, PrefixLimits};
 use crate::meta::Malformed;
 
@@ -57,7 +57,7 @@ impl Writer {
     }
 }
 
-pub(super) fn read_defaults(from: &mut Reader<'_>) -> Result<ClusterDefaults, Malformed> {
+pub(super) fn read_defaults(from: &mut MetaFields<'_>) -> Result<ClusterDefaults, Malformed> {
     let revision = from.u64()?;
     if revision == 0 {
         return Err(from.end_error());
@@ -66,7 +66,7 @@ pub(super) fn read_defaults(from: &mut Reader<'_>) -> Result<ClusterDefaults, Ma
     Ok(ClusterDefaults { revision, by_prefix })
 }
 
-pub(super) fn read_limits(from: &mut Reader<'_>) -> Result<PrefixLimits, Malformed> {
+pub(super) fn read_limits(from: &mut MetaFields<'_>) -> Result<PrefixLimits, Malformed> {
     let mut limit = || read_optional(from, |from| from.u64());
     Ok(PrefixLimits { age_ms: limit()?, bytes: limit()?, entries: limit()?, idle_ms: limit()? })
 }

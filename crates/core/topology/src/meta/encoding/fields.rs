@@ -46,28 +46,28 @@ impl Writer {
     }
 }
 
-pub(super) type Reader<'a> = Fields<'a, Malformed>;
+pub(super) type MetaFields<'a> = Fields<'a, Malformed>;
 
 /// A reader behind the version of a command or reply; `what` names it in the error.
-pub(super) fn open<'a>(bytes: &'a [u8], what: &'static str) -> Result<Reader<'a>, Malformed> {
+pub(super) fn open<'a>(bytes: &'a [u8], what: &'static str) -> Result<MetaFields<'a>, Malformed> {
     let mut reader = Fields::new(bytes, Malformed(what));
     if reader.u8()? == VERSION { Ok(reader) } else { Err(Malformed(what)) }
 }
 
 /// Fails if bytes are left.
-pub(super) fn finish(from: &Reader<'_>) -> Result<(), Malformed> {
+pub(super) fn finish(from: &MetaFields<'_>) -> Result<(), Malformed> {
     if from.rest().is_empty() { Ok(()) } else { Err(from.end_error()) }
 }
 
 /// Reads a count, and as many items.
 pub(super) fn read_all<T, C: FromIterator<T>>(
-    from: &mut Reader<'_>,
-    item: impl Fn(&mut Reader<'_>) -> Result<T, Malformed>,
+    from: &mut MetaFields<'_>,
+    item: impl Fn(&mut MetaFields<'_>) -> Result<T, Malformed>,
 ) -> Result<C, Malformed> {
     (0..from.u32()?).map(|_| item(from)).collect()
 }
 
-pub(super) fn read_flag(from: &mut Reader<'_>) -> Result<bool, Malformed> {
+pub(super) fn read_flag(from: &mut MetaFields<'_>) -> Result<bool, Malformed> {
     match from.u8()? {
         0 => Ok(false),
         1 => Ok(true),
@@ -76,20 +76,20 @@ pub(super) fn read_flag(from: &mut Reader<'_>) -> Result<bool, Malformed> {
 }
 
 pub(super) fn read_optional<T>(
-    from: &mut Reader<'_>,
-    item: impl Fn(&mut Reader<'_>) -> Result<T, Malformed>,
+    from: &mut MetaFields<'_>,
+    item: impl Fn(&mut MetaFields<'_>) -> Result<T, Malformed>,
 ) -> Result<Option<T>, Malformed> {
     read_flag(from)?.then(|| item(from)).transpose()
 }
 
-pub(super) fn read_bytes(from: &mut Reader<'_>) -> Result<Vec<u8>, Malformed> {
+pub(super) fn read_bytes(from: &mut MetaFields<'_>) -> Result<Vec<u8>, Malformed> {
     from.bytes().map(<[u8]>::to_vec)
 }
 
-pub(super) fn read_text(from: &mut Reader<'_>) -> Result<String, Malformed> {
+pub(super) fn read_text(from: &mut MetaFields<'_>) -> Result<String, Malformed> {
     String::from_utf8(from.bytes()?.to_vec()).map_err(|_| from.end_error())
 }
 
-pub(super) fn read_node(from: &mut Reader<'_>) -> Result<NodeId, Malformed> {
+pub(super) fn read_node(from: &mut MetaFields<'_>) -> Result<NodeId, Malformed> {
     from.u64().map(NodeId)
 }

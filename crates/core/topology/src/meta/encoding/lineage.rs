@@ -9,7 +9,7 @@
 use base::ClusterId;
 
 use super::fields::{
-    Reader, Writer, finish, open, read_all, read_flag, read_node, read_optional, read_text,
+    MetaFields, Writer, finish, open, read_all, read_flag, read_node, read_optional, read_text,
 };
 use crate::lineage::{Fence, FenceId, FormerCluster, FormerNode, KEPT_MAX, Lineage, Successor};
 use crate::meta::Malformed;
@@ -53,8 +53,8 @@ fn put_former(to: &mut Writer, former: &FormerCluster) {
     }
 }
 
-fn read_former(from: &mut Reader<'_>) -> Result<FormerCluster, Malformed> {
-    let node = |from: &mut Reader<'_>| {
+fn read_former(from: &mut MetaFields<'_>) -> Result<FormerCluster, Malformed> {
+    let node = |from: &mut MetaFields<'_>| {
         let id = read_node(from)?;
         Ok((id, FormerNode { peer: read_text(from)?, is_voter: read_flag(from)? }))
     };
@@ -76,7 +76,7 @@ fn put_fence(to: &mut Writer, fence: &Fence) {
     to.text(&fence.successor.grpc);
 }
 
-fn read_fence(from: &mut Reader<'_>) -> Result<Fence, Malformed> {
+fn read_fence(from: &mut MetaFields<'_>) -> Result<Fence, Malformed> {
     Ok(Fence {
         id: FenceId(from.u64()?),
         cluster: read_cluster(from)?,
@@ -94,6 +94,6 @@ fn put_cluster(to: &mut Writer, cluster: ClusterId) {
     to.0.extend_from_slice(&cluster.0.to_le_bytes());
 }
 
-fn read_cluster(from: &mut Reader<'_>) -> Result<ClusterId, Malformed> {
+fn read_cluster(from: &mut MetaFields<'_>) -> Result<ClusterId, Malformed> {
     Ok(ClusterId(u128::from_le_bytes(from.array()?)))
 }

@@ -2,7 +2,7 @@
 
 use base::{ShardId, SlotId};
 
-use super::fields::{Reader, Writer};
+use super::fields::{MetaFields, Writer};
 use crate::map::ShardMap;
 use crate::meta::splits::{Split, SplitChange, SplitStage};
 use crate::meta::{Malformed, Meta};
@@ -41,7 +41,7 @@ impl Writer {
     }
 }
 
-pub(super) fn read_splits(from: &mut Reader<'_>, meta: &mut Meta) -> Result<(), Malformed> {
+pub(super) fn read_splits(from: &mut MetaFields<'_>, meta: &mut Meta) -> Result<(), Malformed> {
     meta.splits_begun = from.u64()?;
     for _ in 0..from.u32()? {
         let cut = SlotId(from.u16()?);
@@ -62,7 +62,7 @@ pub(super) fn read_splits(from: &mut Reader<'_>, meta: &mut Meta) -> Result<(), 
     Ok(())
 }
 
-pub(super) fn read_split_change(from: &mut Reader<'_>) -> Result<SplitChange, Malformed> {
+pub(super) fn read_split_change(from: &mut MetaFields<'_>) -> Result<SplitChange, Malformed> {
     Ok(match from.u8()? {
         1 => SplitChange::Begin { shard: ShardId(from.u16()?), cut: SlotId(from.u16()?) },
         2 => SplitChange::Cancel,

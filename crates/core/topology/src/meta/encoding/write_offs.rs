@@ -2,7 +2,7 @@
 
 use base::ShardId;
 
-use super::fields::{Reader, Writer, read_all};
+use super::fields::{MetaFields, Writer, read_all};
 use crate::meta::Malformed;
 use crate::write_off::{BlockRange, WriteOff};
 
@@ -19,8 +19,8 @@ impl Writer {
     }
 }
 
-pub(super) fn read_write_off(from: &mut Reader<'_>) -> Result<WriteOff, Malformed> {
-    let read_range = |from: &mut Reader<'_>| {
+pub(super) fn read_write_off(from: &mut MetaFields<'_>) -> Result<WriteOff, Malformed> {
+    let read_range = |from: &mut MetaFields<'_>| {
         Ok(BlockRange { stream: from.u64()?, first: from.u64()?, last: from.u64()? })
     };
     Ok(WriteOff {

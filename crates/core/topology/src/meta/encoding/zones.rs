@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base::NodeId;
 
-use super::fields::{Reader, Writer, read_all, read_node, read_text};
+use super::fields::{MetaFields, Writer, read_all, read_node, read_text};
 use crate::meta::Malformed;
 use crate::zone::Zone;
 
@@ -25,10 +25,10 @@ impl Writer {
     }
 }
 
-pub(super) fn read_zones(from: &mut Reader<'_>) -> Result<BTreeMap<NodeId, Zone>, Malformed> {
+pub(super) fn read_zones(from: &mut MetaFields<'_>) -> Result<BTreeMap<NodeId, Zone>, Malformed> {
     read_all(from, |from| Ok((read_node(from)?, read_zone(from)?)))
 }
 
-pub(super) fn read_zone(from: &mut Reader<'_>) -> Result<Zone, Malformed> {
+pub(super) fn read_zone(from: &mut MetaFields<'_>) -> Result<Zone, Malformed> {
     read_text(from)?.parse().map_err(|_| from.end_error())
 }

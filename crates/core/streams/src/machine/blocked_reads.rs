@@ -6,7 +6,7 @@ use base::EntryId;
 use crate::api::command::ReadGroup;
 use crate::api::policy::Fate;
 use crate::api::query::{After, Query};
-use crate::commands::prospect::would_deliver;
+use crate::commands::delivery_preview::would_deliver;
 use crate::data::blocks::section::Section;
 use crate::data::groups::claim_order::ClaimPosition;
 use crate::data::groups::deadlines::is_retry;

@@ -7,7 +7,7 @@ use std::ops::Bound;
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::command::{Prospect, ReadFrom, ReadGroup, Receiver};
+use crate::api::command::{GroupReadEffect, ReadFrom, ReadGroup, Receiver};
 use crate::api::error::Refusal;
 use crate::api::limits::{CLAIM_DELETED_MAX, ORDER_SCAN_MAX};
 use crate::api::policy::Fate;
@@ -172,13 +172,13 @@ pub(super) fn check_groups(view: View<'_>, read: &ReadGroup) -> Result<(), Refus
 
 /// Predicts whether a group read would do nothing, make an entry's last allowed delivery, or make
 /// another change.
-pub(crate) fn prospect(view: View<'_>, read: &ReadGroup) -> Result<Prospect, Refusal> {
+pub(crate) fn effect_of(view: View<'_>, read: &ReadGroup) -> Result<GroupReadEffect, Refusal> {
     Ok(if !would_deliver(view, read)? {
-        Prospect::Nothing
+        GroupReadEffect::Nothing
     } else if stream_with_last(view, read).is_some() {
-        Prospect::LastDelivery
+        GroupReadEffect::LastDelivery
     } else {
-        Prospect::Change
+        GroupReadEffect::Change
     })
 }
 

@@ -1,6 +1,6 @@
 //! Which stored parts a query or a reader that moves through a stream will need, so that the node
 //! can fetch them beforehand. A forecast is a hint: it may name too much or too little, and no
-//! reply depends on it. [`super::lookahead`] has the forecasts for commands.
+//! reply depends on it. [`super::command_reads`] has the forecasts for commands.
 
 use base::EntryId;
 use bytes::Bytes;
@@ -40,7 +40,7 @@ pub enum Need {
 /// A list of the stored parts that will be needed, each with its approximate size. The blocks of an
 /// index page are listed only if `blocks` has the page, so a forecast grows once its pages are
 /// fetched.
-pub struct Forecast<'a> {
+pub struct FetchForecast<'a> {
     pub(super) blocks: &'a dyn Blocks,
     pub needs: Vec<(Need, u64)>,
     /// The size of all `needs`.
@@ -64,7 +64,7 @@ pub(super) struct Passed {
     bytes: u64,
 }
 
-impl<'a> Forecast<'a> {
+impl<'a> FetchForecast<'a> {
     /// An empty forecast. `blocks` is asked only for pages and dead letters, and may lack any.
     pub fn new(blocks: &'a dyn Blocks) -> Self {
         Self { blocks, needs: Vec::new(), bytes: 0 }
@@ -212,7 +212,7 @@ impl<'a> Forecast<'a> {
         }
     }
 
-    /// [`Forecast::add_range`] along a walk in the direction of the read.
+    /// [`FetchForecast::add_range`] along a walk in the direction of the read.
     fn follow(
         &mut self,
         stream: &Stream,

@@ -16,7 +16,7 @@ use crate::api::id::StreamNumber;
 use crate::api::limits::{
     AUTO_CLAIM_SCAN_FACTOR, COPY_BYTES_MAX, ORDER_SCAN_MAX, REDRIVE_ENTRIES_MAX,
 };
-use crate::commands::prospect::{history, redeliveries, scans_max};
+use crate::commands::delivery_preview::{history, redeliveries, scans_max};
 use crate::commands::story::ReadStory;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::Section;
@@ -26,7 +26,7 @@ use crate::data::reading::range::{RangeRead, entries_max};
 use crate::data::stream::Stream;
 use crate::shard::state::State;
 
-use super::forecast::Forecast;
+use super::fetch_forecast::FetchForecast;
 
 /// How far commands that are proposed, and not yet applied, may move the readers of streams.
 #[derive(Clone, Debug, Default)]
@@ -49,7 +49,7 @@ impl Unapplied {
 }
 
 impl Command {
-    /// Whether [`Forecast::add_command`] may add anything for this command. The check needs no state.
+    /// Whether [`FetchForecast::add_command`] may add anything for this command. The check needs no state.
     pub fn may_read_blocks(&self) -> bool {
         match self {
             Self::Add(add) | Self::AddIfLast { add, .. } => add.trim.is_some(),
@@ -112,7 +112,7 @@ impl State {
 }
 
 /// The context for forecasting the commands of one log entry, one after the other in their order.
-pub struct Lookahead<'a> {
+pub struct CommandOutlook<'a> {
     pub state: &'a State,
     pub stamp: Stamp,
     /// The appends and group reads of earlier log entries that are not yet applied.
@@ -124,10 +124,10 @@ pub struct Lookahead<'a> {
     pub is_damaged: &'a dyn Fn(StreamNumber) -> bool,
 }
 
-impl Forecast<'_> {
+impl FetchForecast<'_> {
     /// Adds the stored parts that a command will read from streams that are in memory. Adds nothing
     /// for a script, whose reads are unknown.
-    pub fn add_command(&mut self, ahead: &mut Lookahead<'_>, command: &Command) {
+    pub fn add_command(&mut self, ahead: &mut CommandOutlook<'_>, command: &Command) {
         if let Command::Transaction(transaction) = command {
             return transaction.steps.iter().for_each(|step| match step {
                 Step::Command(command) => self.add_command(ahead, command),
@@ -199,7 +199,7 @@ impl Forecast<'_> {
     /// Adds the entries that dead letters came from. Reads the dead letters to find them.
     fn add_redriven(
         &mut self,
-        ahead: &Lookahead<'_>,
+        ahead: &CommandOutlook<'_>,
         key: &Bytes,
         ids: impl FnOnce(&Stream) -> Vec<EntryId>,
     ) {
@@ -238,7 +238,7 @@ impl Forecast<'_> {
     }
 
     /// `added` entries may be appended before the trim is applied.
-    fn add_trim(&mut self, ahead: &Lookahead<'_>, stream: &Stream, trim: &Trim, added: u64) {
+    fn add_trim(&mut self, ahead: &CommandOutlook<'_>, stream: &Stream, trim: &Trim, added: u64) {
         let trim = trim.with_limit(&ahead.state.settings);
         let end = match stream.keeping_blocked(trim.keep) {
             Keep::From(from) => {
@@ -309,7 +309,7 @@ impl Forecast<'_> {
         end
     }
 
-    fn add_group_read(&mut self, ahead: &mut Lookahead<'_>, read: &ReadGroup) {
+    fn add_group_read(&mut self, ahead: &mut CommandOutlook<'_>, read: &ReadGroup) {
         let count = entries_max(read.count, read.streams.len());
         let count_max = usize::try_from(count).unwrap_or(usize::MAX);
         for (key, from) in &read.streams {
@@ -370,7 +370,7 @@ impl Forecast<'_> {
         self.add_entries(stream, unknown.take(ORDER_SCAN_MAX as usize));
     }
 
-    fn add_auto_claim(&mut self, ahead: &Lookahead<'_>, stream: &Stream, claim: &AutoClaim) {
+    fn add_auto_claim(&mut self, ahead: &CommandOutlook<'_>, stream: &Stream, claim: &AutoClaim) {
         let Some(group) = stream.groups.get(&claim.group) else { return };
         let count = usize::try_from(claim.count).unwrap_or(usize::MAX);
         let scanned_max = count.saturating_mul(AUTO_CLAIM_SCAN_FACTOR as usize);
@@ -381,7 +381,7 @@ impl Forecast<'_> {
     }
 }
 
-impl<'a> Lookahead<'a> {
+impl<'a> CommandOutlook<'a> {
     fn now_ms(&self) -> u64 {
         self.state.clock.max(self.stamp).now_ms
     }
