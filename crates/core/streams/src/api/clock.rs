@@ -8,7 +8,8 @@ use bytes::Bytes;
 pub struct AheadPage {
     /// How far the shard clock is ahead of the leader's; 0 unless it is far ahead.
     pub ahead_ms: u64,
-    /// The shard clock while it was ahead; 0 if it never was, or the time has caught up with it.
+    /// The time that the shard clock reached while it was wrongly ahead; 0 if it never was ahead, or if
+    /// the real time has caught up with that time.
     pub wrong_ms: u64,
     pub keys: Vec<(Bytes, TimeAhead)>,
     /// The SCAN position of the next part; 0 at the end.
@@ -24,7 +25,8 @@ pub enum TimeAhead {
     Expiry,
     /// The end of a group's pause.
     Pause,
-    /// The stream has scheduled entries. Only their pages tell whether one is due that late.
+    /// The stream has scheduled entries, whose due times may come from the clock that was ahead. Only
+    /// reading their stored pages would tell.
     Schedule,
 }
 

@@ -20,7 +20,7 @@ pub enum CollectionType {
 }
 
 impl CollectionType {
-    /// What the cluster's format must have before a request may name this type.
+    /// The feature that the cluster's format must support before a request may name this type.
     pub(crate) fn feature(self) -> Feature {
         match self {
             Self::Hash | Self::Set | Self::SortedSet => Feature::Collections,
@@ -34,7 +34,7 @@ impl CollectionType {
 pub struct Score(f64);
 
 impl Score {
-    /// `None` for NaN.
+    /// Makes a score of a number; `None` for NaN.
     pub fn new(number: f64) -> Option<Self> {
         // The sum of both zeros is the positive one.
         (!number.is_nan()).then_some(Self(number + 0.0))
@@ -104,7 +104,7 @@ impl Change {
         }
     }
 
-    /// What the cluster's format must have before the change may enter a log.
+    /// The feature that the cluster's format must support before the change may enter a Raft log.
     pub(crate) fn feature(&self) -> Feature {
         if matches!(self, Self::IncrementDecimal { .. }) {
             Feature::Decimals
@@ -210,7 +210,7 @@ pub enum End {
 /// Consecutive members of a sorted set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberRange {
-    /// Both included. A negative rank counts from the other end.
+    /// The members between two ranks, both included. A negative rank counts from the other end.
     Ranks {
         first: i64,
         last: i64,
@@ -219,7 +219,7 @@ pub enum MemberRange {
         min: Edge<Score>,
         max: Edge<Score>,
     },
-    /// For a set whose members all have the same score.
+    /// The members between two names, in a sorted set whose members all have the same score.
     Names {
         min: Edge<Bytes>,
         max: Edge<Bytes>,
@@ -281,7 +281,8 @@ pub enum Reading {
 }
 
 impl Reading {
-    /// What the cluster's format must have before a query may apply this reading to this type.
+    /// The feature that the cluster's format must support before a query may read a collection of this
+    /// type in this way.
     pub(crate) fn feature(&self, of_type: CollectionType) -> Feature {
         if matches!(self, Self::Item { .. } | Self::Items { .. }) {
             Feature::Lists

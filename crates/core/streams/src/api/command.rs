@@ -153,9 +153,9 @@ pub enum Command {
     CronsDue { key: Bytes, times: Vec<CronTime> },
     /// WATCH: returns a number for each key. A key keeps its number until the key changes.
     Watch { keys: Vec<Bytes> },
-    /// Takes over the cluster's settings, unless this shard has newer ones.
+    /// Replaces the shard's settings with the cluster's, unless the shard's are newer.
     SetSettings(ShardSettings),
-    /// Takes over the cluster's defaults, unless this shard has newer ones.
+    /// Replaces the shard's defaults by key prefix with the cluster's, unless the shard's are newer.
     SetDefaults(Defaults),
     /// The leader's proposal for a stream with IDLE-MS: deletes it, if it is still idle.
     DeleteIdle { key: Bytes },
@@ -241,7 +241,7 @@ pub enum AddId {
     Auto,
     /// `ms-*`: these milliseconds and the next free sequence number.
     Ms(u64),
-    /// As given.
+    /// The entry gets exactly the id that the client gave.
     Exact(EntryId),
 }
 

@@ -24,7 +24,7 @@ pub struct Holds {
     /// The number of entries that the group has read but not delivered, because they wait behind an
     /// entry with the same key (the value of the ORDERBY or FAIRBY field), or for their key's turn.
     pub blocked_count: u64,
-    /// The keys behind which most entries wait, the worst first.
+    /// The values of the ORDERBY or FAIRBY field for which most entries wait, the longest queue first.
     pub blocking: Vec<BlockingKey>,
     /// How much of its quotas the group uses; `None` if its policy has no quotas.
     pub quotas: Option<QuotaUsage>,

@@ -13,7 +13,7 @@ pub enum KeyType {
 }
 
 impl KeyType {
-    /// What the cluster's format must have before a scan may ask for this type.
+    /// The feature that the cluster's format must support before a scan may ask for this key type.
     pub fn feature(self) -> Feature {
         match self {
             Self::Stream | Self::String => Feature::Strings,

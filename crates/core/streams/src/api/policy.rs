@@ -35,12 +35,12 @@ pub struct Due {
 }
 
 impl Policy {
-    /// The options that are set, in the order of the table.
+    /// The options that the policy sets, with their values, in the order of the table in `options.rs`.
     pub fn options(&self) -> impl Iterator<Item = (PolicyOption, Value)> {
         PolicyOption::ALL.iter().filter_map(|option| Some((*option, self.get(*option)?)))
     }
 
-    /// Whether any option of a feature is set.
+    /// Whether the policy sets any option that belongs to this feature.
     pub fn uses(&self, feature: Feature) -> bool {
         self.options().any(|(option, _)| option.row().feature == feature)
     }

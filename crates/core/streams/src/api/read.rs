@@ -58,7 +58,7 @@ impl Receiver {
 pub struct CallId(pub NonZeroU64);
 
 impl CallId {
-    /// `None` for 0, which no token has.
+    /// The id of the call whose first token has this number; `None` for 0, which no token has.
     pub fn of(number: u64) -> Option<Self> {
         NonZeroU64::new(number).map(Self)
     }
@@ -73,11 +73,11 @@ impl CallId {
 /// [`Query::WouldDeliver`](super::query::Query::WouldDeliver), as a count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupReadEffect {
-    /// It would change nothing.
+    /// The read would change nothing.
     Nothing = 0,
-    /// It would deliver entries, give some up, or create its consumer.
+    /// The read would deliver entries, give some up, or create its consumer.
     Change = 1,
-    /// It would deliver an entry for the last time, and nothing else.
+    /// The read would make an entry's last allowed delivery, and do nothing else.
     LastDelivery = 2,
 }
 

@@ -212,9 +212,9 @@ pub struct PendingEntry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingStatus {
     pub id: EntryId,
-    /// The consumer that it was last delivered to; empty if that isn't known.
+    /// The consumer that the entry was last delivered to; empty if that isn't known.
     pub consumer: Bytes,
-    /// The time since that delivery; `None` if the consumer has given the entry back.
+    /// The time since the entry's last delivery; `None` if the consumer has given the entry back.
     pub idle_ms: Option<u64>,
     pub deliveries: u64,
     /// When the entry falls due, and what happens then. `None` if nothing happens automatically.
@@ -293,7 +293,7 @@ pub struct PendingDetail {
 pub struct ConsumerFullInfo {
     pub name: Bytes,
     pub seen_ms: u64,
-    /// When an entry was last delivered to it, if ever.
+    /// When an entry was last delivered to the consumer, if ever.
     pub active_ms: Option<u64>,
     pub pending_count: u64,
     pub pending: Vec<PendingDetail>,
@@ -322,7 +322,7 @@ pub struct ConsumerInfo {
     pub name: Bytes,
     pub pending_count: u64,
     pub idle_ms: u64,
-    /// The time since an entry was last delivered to it; `None` if none ever was.
+    /// The time since an entry was last delivered to the consumer; `None` if none ever was.
     pub inactive_ms: Option<u64>,
 }
 
@@ -339,7 +339,7 @@ pub struct Page<T> {
 pub struct StreamStatus {
     pub key: Bytes,
     pub length: u64,
-    /// The size of its blocks, which KEEP-BYTES limits.
+    /// The size of the stream's blocks, which KEEP-BYTES limits.
     pub bytes: u64,
     pub last_id: EntryId,
     pub groups_count: u64,

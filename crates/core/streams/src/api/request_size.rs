@@ -14,14 +14,14 @@ use super::restore::Piece;
 use super::scripting::Script;
 use super::texts::Texts;
 
-/// What a request takes besides its arguments.
+/// The bytes charged for each request in addition to its arguments.
 pub(super) const OVERHEAD: usize = 64;
 pub(super) const ID: usize = 16;
 
 /// What a value takes besides its text. Otherwise many empty values would count as nothing.
 const SLICE: usize = size_of::<Bytes>();
 
-/// An argument that has to be walked through to be measured.
+/// A list argument of a request, whose size is found by visiting its elements.
 pub(super) trait List {
     fn list_bytes(&self) -> usize;
 }

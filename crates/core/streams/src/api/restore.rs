@@ -11,7 +11,7 @@ const PART_HEAD_BYTES: usize = 16;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Piece {
     pub key: Bytes,
-    /// Its place among the key's pieces, from 0.
+    /// The index of this piece among the key's pieces, from 0.
     pub number: u64,
     pub is_last: bool,
     /// Parts of a checkpoint: the part's key without the stream's prefix, and its value.
@@ -19,7 +19,7 @@ pub struct Piece {
 }
 
 impl Piece {
-    /// An upper bound of its encoded size.
+    /// An upper bound of the piece's encoded size.
     pub fn bytes(&self) -> usize {
         let parts =
             self.parts.iter().map(|(name, value)| PART_HEAD_BYTES + name.len() + value.len());
@@ -45,7 +45,7 @@ pub enum Item {
 }
 
 impl Item {
-    /// The size of its key, fingerprint, names and values.
+    /// The size of the item's key, fingerprint, names and values.
     pub fn bytes(&self) -> usize {
         match self {
             Self::Key(key) => key.len(),

@@ -166,7 +166,7 @@ impl Schedule {
         }
     }
 
-    /// The size of its key, its name and its fields.
+    /// The size of the command's key, and of the scheduled entry's name and fields.
     pub fn bytes(&self) -> usize {
         self.key.len() + self.naming.name().map_or(0, Bytes::len) + self.fields.encoded_bytes()
     }
@@ -213,6 +213,6 @@ impl TimetableKey {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExpiredScheduled {
     pub count: u64,
-    /// The key that has lost entries last.
+    /// The key whose expiry dropped scheduled entries most recently.
     pub last_key: Bytes,
 }

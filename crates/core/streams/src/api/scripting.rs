@@ -10,13 +10,13 @@ use script::{Program, Version};
 pub struct Script {
     /// The encoded program.
     pub program: Bytes,
-    /// `KEYS`: the only keys that its calls may name. All belong to this shard.
+    /// `KEYS`: the only keys that the script's calls may name. All belong to this shard.
     pub keys: Vec<Bytes>,
     /// `ARGV`.
     pub args: Vec<Bytes>,
     /// The strongest effect that any call of the script may have.
     pub effect: Effect,
-    /// The size limit of the entries that it adds.
+    /// The size limit of the stream entries that the script adds.
     pub entry_bytes_max: u64,
     pub edition: Edition,
     /// The patterns of the channels to which the script's user may publish; `None` if no call

@@ -57,6 +57,6 @@ pub enum NotAdmitted {
     Stale,
     /// A command with an earlier sequence number is missing.
     Gap,
-    /// Too many replies are kept for its gateway. The sequence number remains unused.
+    /// Too many replies are kept for the command's gateway. The sequence number remains unused.
     TooMany,
 }

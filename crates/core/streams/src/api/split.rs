@@ -22,7 +22,7 @@ pub enum SplitStep {
     End,
 }
 
-/// How far a shard is with a split.
+/// How far a shard's split has progressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SplitProgress {
     NotBegun,

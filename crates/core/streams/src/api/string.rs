@@ -61,7 +61,7 @@ impl StringCommand {
         }
     }
 
-    /// What the cluster's format must have before the command may enter a log.
+    /// The feature that the cluster's format must support before the command may enter a Raft log.
     pub(crate) fn feature(&self) -> Feature {
         match self {
             Self::ExtendLock { extension, .. } => match extension {

@@ -31,7 +31,7 @@ impl Texts {
 }
 
 impl<B: AsRef<[u8]>> Texts<B> {
-    /// `encoded` must contain exactly `count` texts.
+    /// Wraps texts that are already encoded. `encoded` must contain exactly `count` texts.
     pub(crate) fn of_encoded(count: usize, encoded: B) -> Self {
         Self { count, encoded }
     }
@@ -76,7 +76,7 @@ impl<B: AsRef<[u8]>> Texts<B> {
     }
 }
 
-/// What [`write_texts`] writes.
+/// The number of bytes that [`write_texts`] writes for these texts.
 pub(super) fn encoded_bytes(texts: impl Iterator<Item: AsRef<[u8]>>) -> usize {
     texts.map(|text| text.as_ref().len()).map(|length| number_len(length as u64) + length).sum()
 }

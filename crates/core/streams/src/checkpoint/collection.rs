@@ -24,7 +24,8 @@ const VERSION: u8 = 1;
 const NUMBER_END: u64 = 1 << 63;
 
 impl Collection {
-    /// Takes the changes since the last call.
+    /// Adds the collection's parts that changed since the last call to the checkpoint `parts`. A stored
+    /// part that has become empty is listed as removed.
     pub(super) fn checkpoint(&mut self, number: StreamNumber, parts: &mut CheckpointParts) {
         for part in std::mem::take(&mut self.changed_parts) {
             let key = PartKey::Elements(number, part).encode();
@@ -70,7 +71,7 @@ fn put_elements(elements: &[(&Bytes, &Element)]) -> Bytes {
     to.into()
 }
 
-/// The elements of a part, with copies of their texts.
+/// Decodes the collection elements in a checkpoint part, and copies their texts.
 pub(super) fn read_elements(
     of_type: CollectionType,
     value: &Bytes,

@@ -113,7 +113,8 @@ impl Piece {
     }
 }
 
-/// Which part a name in a piece stands for. Its stream has no number yet, and gets 0.
+/// Decodes the name of a part in a backup piece. Such a name has no stream number, so the result has the
+/// stream number 0.
 pub(super) fn part_named(name: &[u8]) -> Option<PartKey> {
     PartKey::decode(&part_key(StreamNumber(0), name))
 }

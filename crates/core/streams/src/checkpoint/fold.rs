@@ -44,8 +44,8 @@ impl State {
         self.folding.is_behind && !self.folding.streams.is_empty()
     }
 
-    /// About the number of blocks whose entries wait to be folded; 0 unless the state wants a
-    /// checkpoint for them. Takes time in proportion to the number of their streams.
+    /// The approximate number of blocks whose index entries wait to be folded into pages; 0 unless the
+    /// state wants a checkpoint for that. Takes time in proportion to the number of their streams.
     pub fn blocks_to_fold(&self) -> u64 {
         if !self.wants_checkpoint() {
             return 0;
@@ -54,7 +54,7 @@ impl State {
         streams.map(|stream| stream.index.loose.len() as u64).sum()
     }
 
-    /// Folds pages for the checkpoint that is being made.
+    /// Folds index entries into pages, which can leave memory, for the checkpoint that is being made.
     pub(super) fn fold(&mut self) {
         if self.rules < Rules::V11 {
             return;

@@ -286,7 +286,8 @@ pub(crate) fn read_pending_chunk(value: &Bytes) -> Result<Vec<(EntryId, Pending)
     })
 }
 
-/// Whether a pending chunk has anything of rules V14.
+/// Whether an encoded chunk of pending entries has the version that stores the state of rules V14, such
+/// as marks.
 pub(super) fn has_marks(pending_chunk: &Bytes) -> bool {
     pending_chunk.first() == Some(&VERSION_MARKS)
 }

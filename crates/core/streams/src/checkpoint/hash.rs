@@ -109,8 +109,9 @@ impl State {
 }
 
 impl Stub<'_> {
-    /// The stub of a stream. The hash of the state can't be composed of hashes of streams, so the
-    /// stub keeps the bytes that the stream adds to it.
+    /// Encodes a stream's stub, the record that stays in memory when the stream is evicted. The state's
+    /// hash can't be composed of hashes of streams, so the stub keeps the bytes that the stream adds to
+    /// it.
     pub(super) fn bytes_of(stream: &Stream, rules: Rules) -> Vec<u8> {
         Stub::encode(stream, rules, &hash_input(stream, rules >= Rules::V11))
     }

@@ -54,7 +54,8 @@ pub(crate) struct Header {
     pub(crate) at_cut: Option<Counters>,
 }
 
-/// What a new shard inherits beside its keys.
+/// The shard-wide values, such as the clock and the next stream number, that the new shard of a split
+/// inherits beside its keys.
 #[derive(Clone, Debug)]
 pub(crate) struct Counters {
     pub(crate) clock_ms: u64,

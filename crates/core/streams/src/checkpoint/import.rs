@@ -26,7 +26,8 @@ use crate::data::stream::{Resident, Stream};
 use crate::data::values::collection::Collection;
 use crate::shard::restoring::Restoring;
 
-/// No real counter gets here, and one below it cannot overflow.
+/// The bound on the counters in a restored backup. No real counter reaches it, and a counter below it
+/// cannot overflow.
 pub(super) const COUNTER_MAX: u64 = 1 << 62;
 
 impl Restoring {

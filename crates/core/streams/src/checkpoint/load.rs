@@ -214,7 +214,7 @@ impl Loader {
         checked(stream).map(Some)
     }
 
-    /// [`Loader::finish_stream`] for parts that came without the index.
+    /// As [`Loader::finish_stream`], for a stream whose parts lacked the block index: it gets `index`.
     pub(super) fn finish_stream_with(&mut self, index: Index) -> Result<Option<Stream>, Fault> {
         self.open.take().map(|stream| checked(Stream { index, ..stream })).transpose()
     }

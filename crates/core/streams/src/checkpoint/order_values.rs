@@ -60,7 +60,7 @@ fn read_key(from: &mut Decoder) -> Result<Key, Fault> {
     }
 }
 
-/// An id of an ascending list, as its distance from the one before.
+/// Encodes an id of an ascending list as its distance from the previous id.
 pub(super) fn put_id_after(to: &mut Vec<u8>, previous: EntryId, id: EntryId) {
     let ms = id.ms - previous.ms;
     to.put_number(ms);

@@ -14,7 +14,8 @@ use crate::shard::restoring::{RestoredSoFar, Restoring};
 
 const VERSION: u8 = 1;
 
-/// A piece of a key that is being restored: the version, when it arrived, then as in the log.
+/// Encodes a received piece of a key that is being restored: the version, the time of its arrival, and
+/// then the piece as the Raft log encodes it.
 pub(super) fn put_restored(now_ms: u64, attempt: u64, piece: &Piece) -> Bytes {
     let mut to = vec![VERSION];
     to.put_number(now_ms);
@@ -29,7 +30,7 @@ pub(super) fn read_restored(value: &Bytes) -> Result<(u64, u64, Piece), Fault> {
     })
 }
 
-/// How far a restore under rules V11 is.
+/// Encodes the progress of a key's restore under rules V11, for a checkpoint.
 pub(super) fn put_progress(key: &[u8], restoring: &Restoring, progress: &RestoredSoFar) -> Bytes {
     let mut to = vec![VERSION];
     to.put_bytes(key);
@@ -41,7 +42,8 @@ pub(super) fn put_progress(key: &[u8], restoring: &Restoring, progress: &Restore
     Bytes::from(to)
 }
 
-/// The key that is being restored, and its restore without pieces and blocks.
+/// Decodes the saved progress of a restore. Returns the key that is being restored, and the state of the
+/// restore without its pieces and blocks.
 pub(super) fn read_progress(value: &Bytes) -> Result<(Bytes, Restoring), Fault> {
     Decoder::decode(value, "restore", VERSION, |from| {
         let key = Bytes::copy_from_slice(&from.bytes()?);

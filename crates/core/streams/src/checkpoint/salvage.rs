@@ -115,7 +115,8 @@ impl Salvage {
         self.gaps.iter().map(|(_, gap)| gap)
     }
 
-    /// The piece without what is lost or depends on it; `None` if nothing of it is left.
+    /// The second pass: returns the piece without the lost parts and what depends on them; `None` if
+    /// nothing of the piece is left.
     pub fn mend(&mut self, piece: Piece) -> Option<Piece> {
         let mend =
             |(name, value): (Bytes, Bytes)| Some((name.clone(), self.mend_part(&name, value)?));

@@ -44,7 +44,8 @@ pub(super) struct Span {
     pub(super) blocks: Vec<BlockNumber>,
 }
 
-/// What spans need of an entry of the index.
+/// The number, size and hashes of one sealed block, taken from its index entry. Blocks are cut into the
+/// spans of a backup by these values.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sealed {
     pub(super) number: BlockNumber,
@@ -64,7 +65,8 @@ impl From<IndexEntry> for Sealed {
     }
 }
 
-/// What spans need of a page. It is the same whether the page is loose or folded.
+/// The totals of one index page, from which the fingerprints of its backup spans are computed. They are
+/// the same whether the page's entries are in memory (loose) or folded.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PageTotals {
     number: PageNumber,

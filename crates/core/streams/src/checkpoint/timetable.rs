@@ -43,7 +43,8 @@ impl Stream {
         timetable.parts.frozen.append(&mut unsaved.added);
     }
 
-    /// Hands over the parts of the timetable that the last checkpoint contains.
+    /// Moves the parts with the stream's scheduled entries that the last checkpoint contains out of the
+    /// state and into `released`.
     pub(super) fn release_timetable(&mut self, released: &mut Released) {
         let Some(timetable) = &mut self.timetable else { return };
         for (number, value) in std::mem::take(&mut timetable.parts.frozen) {
@@ -101,7 +102,8 @@ impl TimetableLoader {
         if fits { Ok(()) } else { Err(damaged("parts out of order")) }
     }
 
-    /// Fails if summaries are missing.
+    /// Returns the loaded timetable. Fails if its page summaries don't add up to its saved counts of
+    /// entries and names.
     pub(super) fn finish(self) -> Result<Box<Timetable>, Fault> {
         let Self { timetable, entries_count, names_count } = self;
         if timetable.entries.len() == entries_count && timetable.names.len() == names_count {

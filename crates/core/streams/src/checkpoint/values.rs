@@ -47,8 +47,8 @@ const VERSION_RETENTION: u8 = 3;
 const VERSION_STRING: u8 = 4;
 /// The version of a stream part that describes a collection.
 const VERSION_COLLECTION: u8 = 5;
-/// The version of a value, if it is one up to `newest`; else the first one, with which decoding
-/// fails.
+/// The version byte of an encoded value, if it is a known version up to `newest`. Otherwise returns the
+/// first version, so that decoding the value fails.
 pub(super) fn version_of(value: &Bytes, newest: u8) -> u8 {
     let version = value.first().copied();
     version.filter(|version| (VERSION..=newest).contains(version)).unwrap_or(VERSION)
@@ -195,7 +195,8 @@ pub(crate) fn read_tail(value: &Bytes) -> Result<Tail, Fault> {
     })
 }
 
-/// An expiry, a number for WATCH, or when a stream was touched.
+/// Encodes a value that is a single number: an expiry, a number for WATCH, or the time at which a stream
+/// was last touched.
 pub(crate) fn put_lone_number(number: u64) -> Bytes {
     let mut to = vec![VERSION];
     to.put_number(number);

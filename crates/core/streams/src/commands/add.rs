@@ -13,8 +13,9 @@ use crate::shard::dirty;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    /// Adds an entry only behind the given last id; that of a missing stream is 0-0. An entry that
-    /// its producer added before gets its id again, whatever came after it.
+    /// XADD with IFLAST: adds the entry only if the stream's last id is `expected`; that of a missing
+    /// stream is 0-0. An entry that its producer added before gets its id again, whatever the last id
+    /// is.
     pub(super) fn add_if_last(&mut self, expected: EntryId, add: &Add) -> Outcome {
         let last_id = self.last_id(&add.key);
         if last_id == expected {
@@ -26,12 +27,12 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// 0-0 for a missing stream.
+    /// The last id of the stream under `key`; 0-0 for a missing stream.
     pub(super) fn last_id(&self, key: &[u8]) -> EntryId {
         self.state.stream(key).map_or(EntryId::MIN, |stream| stream.last_id)
     }
 
-    /// The id that the entry got when its producer added it before.
+    /// The id of the entry that this XADD's producer has already added under the same IDMP id, if any.
     pub(super) fn added_before(&mut self, add: &Add) -> Option<EntryId> {
         let settings = self.state.settings;
         self.state.stream_mut(&add.key)?.find_duplicate(add, &settings, self.now_ms)

@@ -13,7 +13,8 @@ use super::add::next_id;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    /// The ids are consecutive, so the stream remembers only the first for a repeated request.
+    /// Applies XADDALL: appends all entries or none. Their ids are consecutive, so the stream remembers
+    /// only the first id to answer a repeated request.
     pub(super) fn add_all(&mut self, all: &AddAll) -> Outcome {
         let Some((first, others)) = all.entries.split_first() else {
             return Ok(Reply::Ids(Vec::new()));
@@ -43,8 +44,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// The request id that is remembered for `count` entries. With another number of entries, the same id
-/// names another request: as a repetition, it would get ids that are not those of its entries.
+/// The producer with `count`, the number of entries, appended to its request id. The same id with
+/// another number of entries is thus a new request: as a duplicate, it would get the wrong entry ids.
 pub(super) fn for_count(producer: &Producer, count: usize) -> Producer {
     let id = [&producer.id[..], format!("\0{count}").as_bytes()].concat();
     Producer { id: Bytes::from(id), ..producer.clone() }

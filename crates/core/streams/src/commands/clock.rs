@@ -19,7 +19,8 @@ const WORK_MAX: usize = 2000;
 const STREAM_WORK: usize = 20;
 
 impl ApplyContext<'_> {
-    /// The reply is the number of milliseconds by which the clock has gone back.
+    /// Sets a shard clock that is far ahead back to the leader's time. The reply is the number of
+    /// milliseconds by which the clock has gone back.
     pub(super) fn lower_clock(&mut self) -> Outcome {
         let state = &mut *self.state;
         let Some(ahead_ms) = state.clock_ahead_ms(self.stamp) else { return Ok(Reply::Count(0)) };
@@ -34,7 +35,8 @@ impl ApplyContext<'_> {
         Ok(Reply::Count(ahead_ms))
     }
 
-    /// The reply is 1 if further steps are needed.
+    /// One bounded step after the shard clock was set back: sets stored times that lie in the future to
+    /// the present. The reply is 1 if further steps are needed.
     pub(super) fn clamp_times(&mut self) -> Outcome {
         let Some(mut lowering) = self.state.lowering else { return Ok(Reply::Count(0)) };
         let mut work = 0;
@@ -73,7 +75,8 @@ impl ApplyContext<'_> {
         Ok(times.len())
     }
 
-    /// Refuses a time that has passed only by a shard clock that is ahead: the key would be gone at once.
+    /// Refuses an expiry time that is in the future by the leader's clock, but has passed by a shard
+    /// clock that is far ahead: the key would be gone at once.
     pub(super) fn check_expiry(&self, at_ms: u64) -> Result<(), Refusal> {
         let is_between = self.stamp.now_ms < at_ms && at_ms <= self.now_ms;
         let is_ahead = self.state.clock_ahead_ms(self.stamp).is_some();

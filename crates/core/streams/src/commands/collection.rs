@@ -22,7 +22,7 @@ use crate::data::values::string::integer;
 use super::context::{ApplyContext, Outcome};
 use super::list;
 
-/// What a command is about to do.
+/// A planned change of a collection: the edit to make, and the event and the reply that result.
 pub(super) struct Plan {
     pub(super) edit: Edit,
     pub(super) event: CollectionEvent,

@@ -26,7 +26,8 @@ pub(crate) struct ApplyContext<'a> {
 }
 
 impl ApplyContext<'_> {
-    /// Counts what a group has done. That is no change which a checkpoint must save.
+    /// Adds `activity` to the counters of a group and of the shard. No checkpoint saves these counters,
+    /// so the group does not count as changed.
     pub(super) fn count(&mut self, key: &[u8], group: &[u8], activity: Activity) {
         if activity == Activity::default() {
             return;

@@ -24,7 +24,7 @@ impl ApplyContext<'_> {
         Ok(Reply::Ok)
     }
 
-    /// Has the leader look for blocked readers of a group that may have more to deliver.
+    /// Tells the leader to look for blocked readers of a group, because it may have more to deliver.
     pub(super) fn wake_readers(&mut self, key: &Bytes, name: &Bytes) {
         self.events.push(Event::Released { key: key.clone(), group: name.clone() });
     }

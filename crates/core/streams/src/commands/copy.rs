@@ -89,8 +89,8 @@ impl Stream {
         Ok(copy)
     }
 
-    /// The stream as if no checkpoint had any of it. The caller sees to the sealed blocks and
-    /// their index.
+    /// Marks the whole stream as not yet saved, so that the next checkpoint writes it. The caller must
+    /// do that for the sealed blocks and their index.
     pub(super) fn unsaved(mut self) -> Self {
         for group in self.groups.values_mut() {
             group.pending = group.pending.copy();

@@ -19,12 +19,12 @@ use crate::data::stream::Stream;
 use super::context::ApplyContext;
 use super::story::Story;
 
-/// Why a group gave up an entry.
+/// Why a group gave up an entry and made it a dead letter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// It was delivered as often as the policy allows.
+    /// The entry was delivered as often as the policy allows.
     Deliveries,
-    /// Its consumer rejected it.
+    /// The entry's consumer rejected it.
     Rejected,
 }
 
@@ -34,12 +34,14 @@ pub(super) struct GivenUp {
     pub(super) id: EntryId,
     pub(super) deliveries: u64,
     pub(super) cause: Cause,
-    /// The reason that the command gives. If it is empty, the entry's last one counts.
+    /// The reason that the command gives for the dead letter. If it is empty, the last reason recorded
+    /// for the entry is used.
     pub(super) reason: Bytes,
 }
 
 impl GivenUp {
-    /// With the cause that the delivery count shows.
+    /// An entry to give up, whose cause follows from its delivery count: the greatest possible count
+    /// means rejected, and any other means delivered too often.
     pub(super) fn by_count(id: EntryId, deliveries: u64) -> Self {
         let cause = if deliveries == DELIVERIES_MAX { Cause::Rejected } else { Cause::Deliveries };
         Self { id, deliveries, cause, reason: Bytes::new() }
@@ -119,8 +121,8 @@ impl ApplyContext<'_> {
 }
 
 impl Group {
-    /// Takes an entry that has had its last delivery from its consumer, to be given up. If the
-    /// dead-letter stream doesn't take it now, the leader gives it up later.
+    /// Releases an entry that has had its last allowed delivery, and returns it for giving up. If the
+    /// dead-letter stream doesn't take the entry now, the leader gives it up later.
     pub(super) fn exhaust(&mut self, id: EntryId, deliveries: u64, now_ms: u64) -> GivenUp {
         self.note_time_out(id);
         self.release_until(now_ms, id, deliveries);

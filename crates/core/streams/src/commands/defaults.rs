@@ -89,8 +89,8 @@ impl State {
         }
     }
 
-    /// The shard clock before which a stream is not idle. It is idle if that is not after `now_ms`.
-    /// `None` if it is never idle as it is.
+    /// The earliest shard clock at which a stream counts as idle under IDLE-MS. A result up to `now_ms`
+    /// means that the stream is idle now. `None` if the stream never becomes idle in its present state.
     pub(crate) fn idle_from_ms(
         &mut self,
         blocks: &dyn Blocks,

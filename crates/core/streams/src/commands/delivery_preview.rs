@@ -25,8 +25,8 @@ pub(crate) fn scans_max(entries_max: u64) -> usize {
     usize::try_from(scans_max).unwrap_or(usize::MAX)
 }
 
-/// The first `count` pending entries that a read with `>` comes to, in its order, apart from those that
-/// wait for the turn of their key.
+/// The first `count` pending entries that a read with `>` would deliver again or give up, in the read's
+/// order. Leaves out entries that wait for the turn of their FAIRBY key.
 pub(crate) fn redeliveries(
     group: &Group,
     rules: Rules,
@@ -51,7 +51,8 @@ pub(crate) fn redeliveries(
     all
 }
 
-/// The due entries that a read with `>` puts into the queues of their keys.
+/// The due retries of a FAIRBY group that are not yet queued for their key's turn, and that a read with
+/// `>` would queue.
 pub(super) fn unqueued_retries(
     group: &Group,
     rules: Rules,

@@ -37,7 +37,7 @@ impl ApplyContext<'_> {
         Ok(Reply::Count(1))
     }
 
-    /// The absolute time; a negative one counts as 0.
+    /// Converts an expiry to a Unix time in milliseconds; a negative time counts as 0.
     pub(super) fn at_ms(&self, time: ExpireTime) -> Result<u64, Refusal> {
         match time {
             ExpireTime::InMs(ms) => Ok(self.now_ms.saturating_add_signed(ms)),

@@ -10,7 +10,8 @@ use crate::shard::dirty;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    /// Counts no delivery, and leaves tokens valid.
+    /// Applies XEXTEND: restarts ACKWAIT for those of `ids` that the consumer owns, and replies with
+    /// their ids. It counts no delivery, and leaves tokens valid.
     pub(super) fn extend(
         &mut self,
         key: &Bytes,

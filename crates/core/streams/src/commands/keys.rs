@@ -49,7 +49,8 @@ impl ApplyContext<'_> {
         Ok(reply(true))
     }
 
-    /// Refuses a collection in the place of a stream, so that no typing error deletes a queue.
+    /// Refuses to replace a stream under the key `to` with a collection, so that a mistyped key can't
+    /// delete a queue.
     pub(super) fn check_replacing(&self, source: &Stream, to: &[u8]) -> Result<(), Refusal> {
         let replaces_stream = self.state.stream(to).is_some_and(|it| it.value.is_none());
         if replaces_stream && source.collection().is_some() {

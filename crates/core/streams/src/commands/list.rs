@@ -16,8 +16,8 @@ use super::collection::{Edit, Plan, Puts, removal};
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    /// The push comes first, because only it can be refused. That order also keeps a list with one item,
-    /// and its expiry, when the item is moved within it.
+    /// Applies LMOVE as a push and a pop. The push comes first, because only it can be refused. That
+    /// order also keeps a list with one item, and its expiry, when the item is moved within the list.
     pub(super) fn move_item(&mut self, request: &MoveItem) -> Outcome {
         let MoveItem { source, source_end, target, target_end } = request;
         let list = self.state.at(self.now_ms).collection(source, CollectionType::List)?;
@@ -32,7 +32,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// An empty `list` stands for a missing key.
+/// Works out the edit, event and reply of a list command, without changing the list. An empty `list`
+/// stands for a missing key.
 pub(super) fn plan(list: &Collection, change: &ListChange) -> Result<Plan, Stop> {
     Ok(match change {
         ListChange::Push { end, creates_list: false, .. } if list.len() == 0 => {

@@ -12,8 +12,8 @@ use super::context::{ApplyContext, Outcome};
 use super::dead_letter::{Cause, GivenUp};
 
 impl ApplyContext<'_> {
-    /// `delay_ms` is how long a group with a policy waits before it delivers the entries again,
-    /// instead of the delay that the policy names.
+    /// Applies XNACK. `delay_ms` is how long a group with a policy waits before it delivers the entries
+    /// again, instead of the delay that the policy names.
     pub(super) fn nack(&mut self, nack: &Nack, delay_ms: Option<u64>) -> Outcome {
         let blocks = self.blocks;
         let now_ms = self.now_ms;

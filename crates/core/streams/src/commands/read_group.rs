@@ -37,7 +37,8 @@ type Delivered = (EntryId, Option<PreviousDelivery>);
 #[derive(Default)]
 pub(super) struct Portion {
     pub(super) entries: Vec<Delivered>,
-    /// Whether the one entry is delivered for the last time, and must be alone.
+    /// Whether `entries` is a single entry on its last allowed delivery, which must be alone in the
+    /// reply.
     pub(super) is_last: bool,
 }
 

@@ -46,14 +46,16 @@ impl Charges {
 }
 
 impl ApplyContext<'_> {
-    /// Refuses a command that would raise a charge above its limit. What it frees is charged now.
+    /// Refuses a command that would raise the memory charged for strings or collections above its limit.
+    /// `added` is the charge for what the command writes, `freed` the present charge for what it
+    /// replaces.
     pub(super) fn check_room(&self, added: Charges, freed: Charges) -> Result<(), Stop> {
         let state = &*self.state;
         let most = state.charges_max().max(state.charges).max(state.charges_granted);
         Ok((state.charges + added - freed).check_within(most)?)
     }
 
-    /// What a key is charged now.
+    /// The bytes that a key now counts against the memory limits for strings and collections.
     pub(super) fn charges_of(&self, key: &[u8]) -> Charges {
         self.state.stream(key).map(Stream::charges).unwrap_or_default()
     }

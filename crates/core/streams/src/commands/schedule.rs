@@ -39,8 +39,9 @@ enum Handling {
     PutOff(u64),
 }
 
-/// The latest due time that a stamp has reached. The shard's clock has no say: once it has run
-/// ahead it stays ahead, and entries would be early until the time has caught up with it.
+/// The time up to which scheduled entries are due: the leader's time in `stamp`. The shard clock is not
+/// used: once it has run ahead it stays ahead, and entries would be appended early until the real time
+/// has caught up with it.
 pub(crate) fn reached_ms(stamp: Stamp) -> u64 {
     if is_planted(Bug::ScheduledEarly) {
         stamp.now_ms.saturating_add(PLANTED_EARLY_MS)

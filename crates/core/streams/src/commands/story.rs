@@ -12,12 +12,13 @@ use crate::api::texts::Texts;
 const NAMES: [&str; 6] =
     ["weir-stream", "weir-id", "weir-group", "weir-consumer", "weir-deliveries", "weir-reason"];
 
-/// What a dead letter says about itself.
+/// The fields that a dead letter gets in addition to the entry's own: where the entry came from, and why
+/// its group gave it up.
 pub(super) struct Story<'a> {
     pub(super) stream: &'a [u8],
     pub(super) id: EntryId,
     pub(super) group: &'a [u8],
-    /// Empty if it isn't known.
+    /// The name of the entry's consumer; empty if it isn't known.
     pub(super) consumer: &'a [u8],
     pub(super) deliveries: u64,
     pub(super) reason: &'a [u8],
@@ -77,7 +78,8 @@ impl ReadStory {
         Self::read(all, Rules::V10)
     }
 
-    /// Reads the fields of a dead letter; `None` if it is none.
+    /// Parses the story (origin and cause) from an entry's fields; `None` if the entry is no dead
+    /// letter.
     pub(super) fn read(all: &Texts, rules: Rules) -> Option<Self> {
         let own = all.count().checked_sub(2 * NAMES.len())?;
         let story = all.iter().skip(own);

@@ -162,8 +162,8 @@ impl ApplyContext<'_> {
         self.expire(key, ExpireTime::InMs(ms), ExpireCondition::Always)
     }
 
-    /// Refuses strings with these keys and lengths if they would exceed a limit. They replace what
-    /// their keys have now.
+    /// Refuses to write strings with these keys and lengths if that would exceed a limit. The present
+    /// values of the keys count as freed, because the strings replace them.
     pub(super) fn check_strings<'a>(
         &self,
         strings: impl IntoIterator<Item = (&'a Bytes, usize)>,

@@ -137,8 +137,8 @@ impl Stream {
         Ok(before - self.length)
     }
 
-    /// Removes a section if it is a folded page whose summary tells what the groups lose. Returns
-    /// whether it did.
+    /// Removes a section without reading it, if it is a folded index page whose summary suffices to
+    /// count the entries that each group loses. Returns whether the section was removed.
     pub(super) fn remove_page(&mut self, section: &Section, losses: Losses) -> bool {
         let Section::Page(page) = section else { return false };
         let is_counted = self.lose_page(page, losses);

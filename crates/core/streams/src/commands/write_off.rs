@@ -18,6 +18,7 @@ use crate::shard::state::State;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
+    /// Removes the lost blocks from their streams, and replies with the number of entries in them.
     /// Changes nothing if the blocks are gone already.
     pub(super) fn write_off(&mut self, all: &[LostBlocks]) -> Outcome {
         let mut count = 0;
@@ -35,7 +36,8 @@ impl ApplyContext<'_> {
 }
 
 impl State {
-    /// The entries in some blocks; `None` if there are none. Loads their stream.
+    /// The id range and number of the entries in the `lost` blocks; `None` if there are none. Loads
+    /// their stream if it is evicted.
     pub fn lost_entries(
         &mut self,
         blocks: &dyn Blocks,

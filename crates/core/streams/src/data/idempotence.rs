@@ -51,7 +51,7 @@ pub(crate) struct Window {
 /// The producers' ids that a stream remembers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Idempotence {
-    /// The bounds that XCFGSET set for this stream.
+    /// How long this stream remembers producers' ids, and (`ids_max`) how many, if XCFGSET has set that.
     pub(crate) duration_ms: Option<u64>,
     pub(crate) ids_max: Option<u64>,
     pub(crate) number_next: u64,

@@ -73,7 +73,7 @@ pub(crate) fn overdue_ms(id_ms: u64, age_ms: u64) -> u64 {
 }
 
 impl Retention {
-    /// The limits without KEEP-MS.
+    /// This retention without its age limit, KEEP-MS.
     pub(crate) fn ageless(self) -> Self {
         Self { age_ms: None, ..self }
     }

@@ -121,7 +121,7 @@ pub(crate) struct Stream {
 }
 
 impl Changed {
-    /// Has the next checkpoint look at a group.
+    /// Adds a group to the stream's list of changed groups, which the next checkpoint examines.
     pub(super) fn list_group(&mut self, name: &Bytes, group: &mut Group) {
         if !group.listed {
             group.listed = true;

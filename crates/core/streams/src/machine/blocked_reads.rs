@@ -90,7 +90,8 @@ impl State {
         })
     }
 
-    /// What a reader may get of a stream at `now_ms`.
+    /// Which kinds of delivery the group would allow the reader of `read` from the stream `key` at
+    /// `now_ms`.
     pub fn offer(&self, key: &[u8], read: &ReadGroup, now_ms: u64) -> Offer {
         let group = self.loaded(key).and_then(|stream| stream.groups.get(&read.group));
         let of_group = group.map(|group| group.offer(self.rules, read.receiver, now_ms));

@@ -41,7 +41,8 @@ const SCHEDULE_STEPS: usize = 250;
 const STRING_BYTES_PER_STEP: usize = 1024;
 
 impl State {
-    /// What is known before the call. A call that is too costly then doesn't even begin.
+    /// The extra steps charged to a script for a call, as far as they are known before the call runs. A
+    /// call that is too costly then doesn't even begin.
     pub(super) fn steps_before(&self, step: &Step) -> usize {
         let of_key = |key, steps: &dyn Fn(&Stream) -> usize| self.loaded(key).map_or(0, steps);
         match step {
@@ -121,7 +122,7 @@ impl State {
         }
     }
 
-    /// What only the result of the call tells.
+    /// The extra steps charged to a script after a call has run, for work that only its reply reveals.
     pub(super) fn steps_after(&self, step: &Step, reply: &Reply<EntryRef>) -> usize {
         let pending_between = |key, group, first, last| {
             let group = self.loaded(key).and_then(|stream| stream.groups.get::<[u8]>(group));

@@ -55,7 +55,7 @@ struct Mark {
     has_changed: bool,
 }
 
-/// Why no further step runs. No script can catch it.
+/// Why a transaction or script runs no further step. No script can catch this error.
 pub(super) enum Halt {
     Limit(Refusal),
     Fault(Fault),
@@ -68,7 +68,8 @@ impl From<Fault> for Halt {
 }
 
 impl<'a> Compound<'a> {
-    /// `events` are those of the command itself: the removal of expired keys.
+    /// Begins to apply a transaction or script. `events` are those that the command has caused already,
+    /// by removing expired keys.
     pub(super) fn new(
         state: &'a mut State,
         dialect: Option<&'a dyn Dialect>,
@@ -106,7 +107,8 @@ impl<'a> Compound<'a> {
         }
     }
 
-    /// Halts at a limit. Before rules V13, it is only the reply to one step.
+    /// Handles a step that has hit a limit: halts the transaction or script. Before rules V13, the
+    /// refusal is only the reply to that step.
     pub(super) fn meet(&self, limit: Refusal) -> Result<Reply<EntryRef>, Halt> {
         if self.state.rules >= Rules::V13 {
             Err(Halt::Limit(limit))
@@ -153,7 +155,8 @@ impl<'a> Compound<'a> {
         Ok(applied.reply)
     }
 
-    /// Notes what a script has got or is about to get, and sets a savepoint if that is much.
+    /// Counts bytes that a script has received or is about to receive, and sets a savepoint once the
+    /// total is large, so that the script can be undone.
     pub(super) fn note_handled(&mut self, bytes: u64) {
         self.handled_bytes = self.handled_bytes.saturating_add(bytes);
         let budgets = &self.state.budgets;
@@ -170,7 +173,8 @@ impl<'a> Compound<'a> {
         self.handled_bytes >= self.state.budgets.large_script_bytes
     }
 
-    /// Makes the following changes undoable, if that takes a copy of at most so many items.
+    /// Sets a savepoint, so that the following changes can be undone if that copies at most `items_max`
+    /// items. If a savepoint exists, only raises its limit.
     pub(super) fn save(&mut self, items_max: u64) {
         if let Some(savepoint) = &mut self.state.savepoint {
             savepoint.items_max = savepoint.items_max.max(items_max);

@@ -57,7 +57,7 @@ pub struct Stretch {
     pub is_short: bool,
 }
 
-/// How much of a stream a walk has passed.
+/// The entries and bytes of a stream that a forecast has walked past so far.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Passed {
     entries: u64,
@@ -247,8 +247,8 @@ impl<'a> FetchForecast<'a> {
         passed
     }
 
-    /// Adds a section that a walk has just returned. Returns whether it is a page whose blocks come
-    /// next.
+    /// Adds the stored block or index page that `walk` has just returned to the forecast. Returns
+    /// whether it is a page that could be opened, so that the walk continues with its blocks.
     pub(super) fn enter(
         &mut self,
         stream: &Stream,

@@ -19,7 +19,7 @@ impl State {
         self.reply_bytes_by(blocks, reply, |_, span| span.bytes)
     }
 
-    /// [`State::reply_bytes`], with the `charge` for each block.
+    /// As [`State::reply_bytes`], but `charge` decides how many bytes each block counts.
     pub(super) fn reply_bytes_by(
         &self,
         blocks: &dyn Blocks,
@@ -46,8 +46,8 @@ impl State {
         fault.map_or(Ok(blocks_bytes + reply.kept_bytes() as u64), Err)
     }
 
-    /// The work of a step that its reply doesn't show. It counts against the limit of its transaction or
-    /// script.
+    /// The bytes charged for work of a step that its reply doesn't show, such as searching a list. They
+    /// count against the limit of the step's transaction or script.
     pub(super) fn discarded_bytes(&self, step: &Step, reply: &Reply<EntryRef>) -> u64 {
         match (step, reply) {
             // The reply was built up to its limit.

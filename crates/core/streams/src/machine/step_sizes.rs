@@ -63,7 +63,8 @@ impl State {
             || command.keys().chain(command.new_names()).any(|name| name.len() > NAME_BYTES_MAX)
     }
 
-    /// About the most that a step adds to the charges of strings and collections; nothing for a script.
+    /// An approximate upper bound of the memory that a step adds to the shard's strings and collections;
+    /// nothing for a script.
     pub(super) fn growth(&self, step: &Step) -> Charges {
         match step {
             Step::Command(Command::String(command)) if command.needs_disk_space() => {
@@ -85,7 +86,7 @@ impl State {
         }
     }
 
-    /// About how much a command returns or copies.
+    /// An estimate of the bytes that a command returns or copies.
     pub(super) fn command_bytes(&self, command: &Command) -> u64 {
         match command {
             Command::ReadGroup(read) => {
@@ -220,7 +221,7 @@ impl State {
         times_mean(count(collection), all_bytes as u64, collection.len() as u64)
     }
 
-    /// What a search through all items of a list counts as having read.
+    /// The bytes that a search through all items of the list under `key` is charged as having read.
     pub(super) fn searched_bytes(&self, key: &[u8]) -> u64 {
         self.of_key(key, |record| record.collection().map_or(0, Collection::elements_charge) as u64)
     }
@@ -235,7 +236,7 @@ impl State {
 }
 
 impl Script {
-    /// The size of `KEYS` and `ARGV`, as if a call had returned them.
+    /// The size of a script's `KEYS` and `ARGV`, counted like the reply to one of its calls.
     pub(super) fn input_bytes(&self) -> u64 {
         ITEM + self.keys.iter().chain(&self.args).map(|word| ITEM + word.len() as u64).sum::<u64>()
     }

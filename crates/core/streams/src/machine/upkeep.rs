@@ -127,7 +127,8 @@ impl State {
     }
 }
 
-/// The work of a [`Command::Retain`]: see [`WORK_MAX`].
+/// The work of a [`Command::Retain`] in the units of [`WORK_MAX`]: one for the command, and one for each
+/// block that it may remove.
 pub(super) fn work_of_retaining(stream: &Stream, from: EntryId) -> usize {
     let sections = stream.walk_from(EntryId::MIN).take_while(|section| section.first() < from);
     let blocks_count: usize = sections.take(BLOCKS_MAX).map(|it| it.blocks_count()).sum();

@@ -8,7 +8,7 @@ use crate::api::reply::{Entry, EntryRef, Reply};
 use crate::data::blocks::block::{Blocks, RawEntry};
 use crate::data::stream::Stream;
 
-/// An entry that a query has found.
+/// The form in which a query returns an entry: a reference to it, or the entry with its fields.
 pub(crate) trait Found: Sized {
     fn of(stream: &Stream, entry: &RawEntry<'_>) -> Self;
 

@@ -7,7 +7,7 @@ use crate::api::rules::Rules;
 use crate::data::values::collection::size;
 use crate::shard::view::View;
 
-/// What all lists of one reply may still have.
+/// Limits the lines, and the bytes of consumer names, in all lists of pending entries of one reply.
 pub(super) struct LineBudget<'a> {
     view: View<'a>,
     lines_left: usize,
@@ -20,8 +20,8 @@ impl<'a> LineBudget<'a> {
         Self { view, lines_left: size(view.budgets().read_entries), names_bytes: 0 }
     }
 
-    /// The first `count` lines. Those beyond the budget cause a refusal, or before rules V13 are
-    /// left out.
+    /// Takes the first `count` lines from `lines`, and charges them to the budget. Lines beyond the
+    /// budget cause a refusal, or before rules V13 are left out.
     pub(super) fn take<T>(
         &mut self,
         lines: impl Iterator<Item = T>,

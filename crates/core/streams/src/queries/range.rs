@@ -20,14 +20,15 @@ pub(super) struct Range<'a> {
     pub(super) view: View<'a>,
     pub(super) blocks: &'a dyn Blocks,
     pub(super) stream: &'a Stream,
-    /// Within the limits of one read.
+    /// The range to read, cut down to the limits of one read.
     pub(super) read: RangeRead,
-    /// COUNT, which may exceed those limits.
+    /// The client's COUNT, which may exceed the limits of one read.
     pub(super) count: Option<u64>,
 }
 
 impl Range<'_> {
-    /// The entries, or the first ones and a description of the rest.
+    /// The reply to XRANGE or XREVRANGE: all entries of the range or, if they exceed the limits of one
+    /// read, the first entries and a description of the rest.
     pub(super) fn reply<E: Found>(&self) -> Result<Reply<E>, Stop> {
         // A later step could change the rest, and an older node could not read its description.
         if self.view.is_of_step() || self.view.rules() < Rules::V13 {
@@ -41,7 +42,7 @@ impl Range<'_> {
         })
     }
 
-    /// The entries, if one read may have them all.
+    /// All entries of the range. Refuses the read if they exceed the limits of one read.
     pub(super) fn all<E: Found>(&self) -> Result<Vec<E>, Stop> {
         let (entries, unread) = self.first(ReadBudget::unbounded())?;
         let Some(RangeRead { start, end, reverse, .. }) = unread else { return Ok(entries) };

@@ -14,7 +14,7 @@ use crate::data::timetable::record::Guard;
 use crate::data::timetable::{Listing, Timetable};
 use crate::shard::view::View;
 
-/// A missing key has no scheduled entries.
+/// Answers XSCHEDULED with one page of a stream's scheduled entries. A missing key has none.
 pub(super) fn page<E>(
     view: View<'_>,
     blocks: &dyn Blocks,

@@ -21,7 +21,7 @@ pub(super) fn one(
     })
 }
 
-/// As in Redis, a key of another type counts as missing.
+/// Answers MGET. As in Redis, a key that is not a string counts as missing.
 pub(super) fn many(view: View<'_>, keys: &[Bytes]) -> Reply<EntryRef> {
     Reply::Strings(keys.iter().map(|key| view.stream(key)?.string().cloned()).collect())
 }

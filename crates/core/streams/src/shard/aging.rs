@@ -21,7 +21,8 @@ const TOUCHED: u64 = 1;
 const SEVERAL_BLOCKS: u64 = 2;
 const HAS_WORK: u64 = 4;
 
-/// What decides, beside the [`Outline`], when defaults remove something from a stream.
+/// The data of an evicted stream that, together with its [`Outline`], tells when the defaults of its key
+/// prefix will trim or delete the stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Aging {
     /// The first part of the first id; that of the last id if the stream is empty.

@@ -11,7 +11,7 @@ use super::stubs::Stubs;
 /// The most numbers in a section. A search looks up six of their stubs.
 const SECTION_NUMBERS_MAX: usize = 64;
 
-/// The stubs of a shard.
+/// The stubs of a shard: the compact records that its evicted streams leave in memory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Evicted {
     stubs: Stubs,

@@ -13,11 +13,12 @@ use crate::data::stream::Stream;
 use super::state::State;
 use super::stub::{Outline, Stub};
 
-/// A key that exists.
+/// An existing key of the shard: its stream in memory, or the stub that stands for an evicted stream.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Listed<'a> {
     Loaded(&'a Stream),
-    /// Never a string, nor a stream with a retention of its own.
+    /// The stub of a stream that is only in the store. A string, or a stream with a retention of its
+    /// own, is never evicted.
     Evicted(Stub<'a>),
 }
 

@@ -50,8 +50,8 @@ impl Savepoint {
 }
 
 impl Stream {
-    /// About how many items a clone copies. It is the same on all replicas, whatever they have folded
-    /// or saved.
+    /// The approximate number of items that a savepoint copies when it clones this stream. It is the
+    /// same on all replicas, whatever they have folded or saved.
     pub(super) fn items_count(&self) -> u64 {
         let groups = self.groups.values().map(|group| {
             RECORD_ITEMS

@@ -57,7 +57,7 @@ impl State {
         self.slots.splits
     }
 
-    /// How far the shard is with the split that has this number.
+    /// How far the shard's split with this number has progressed.
     pub fn split_progress(&self, number: u64) -> SplitProgress {
         match number.cmp(&self.slots.split_number) {
             std::cmp::Ordering::Greater => SplitProgress::NotBegun,

@@ -15,7 +15,7 @@ use super::stub::Stub;
 /// The numbers that share a page. A search reads the page up to its stub, and a change copies it.
 const PAGE_NUMBERS: u64 = 16;
 
-/// Stubs with different numbers.
+/// A set of stubs, the compact records of evicted streams, with at most one for each stream number.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stubs {
     /// The size and the bytes of each stub, in the order of their numbers. No page is empty.

@@ -19,13 +19,13 @@ pub(crate) struct Timer {
     is_stuck: bool,
 }
 
-/// The timers of a shard.
+/// For each stream of a shard that has scheduled entries, the time at which the first one is due.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Timers {
     by_stream: BTreeMap<StreamNumber, Timer>,
     running: BTreeSet<(u64, StreamNumber)>,
     stuck: BTreeSet<(u64, StreamNumber)>,
-    /// The scheduled entries of all streams.
+    /// The number of scheduled entries in all streams.
     count: u64,
 }
 

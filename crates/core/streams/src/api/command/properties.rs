@@ -85,7 +85,7 @@ impl<'a> Properties<'a> {
         Self { needs_disk_space, ..self }
     }
 
-    /// Its keys need not be streams.
+    /// Marks the command as one whose keys need not be streams.
     pub(super) fn on_any_type(self) -> Self {
         Self { needs_streams: false, ..self }
     }
@@ -110,14 +110,14 @@ impl<'a> Properties<'a> {
         Self { new_entries, ..self }
     }
 
-    /// It may create a key, a group or a consumer with this name.
+    /// Records that the command may create a key, a group or a consumer with this name.
     pub(super) fn creating(self, name: &'a Bytes) -> Self {
         let [first, second] = self.new_names;
         debug_assert!(second.is_none(), "a command creates at most two names");
         Self { new_names: [Some(name), first], ..self }
     }
 
-    /// Counts a further argument towards its size.
+    /// Adds the length of a further argument to the command's size.
     pub(super) fn with(self, name: &Bytes) -> Self {
         self.with_bytes(name.len())
     }

@@ -159,7 +159,7 @@ pub enum OutOfRange {
 }
 
 impl Range {
-    /// The range of the number, or of each step.
+    /// The numbers that an option with this range may have; for a list of times, those of each step.
     pub fn numbers(self) -> RangeInclusive<u64> {
         match self {
             Self::Count(most) => 1..=most,

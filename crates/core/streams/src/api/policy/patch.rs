@@ -11,7 +11,7 @@ use super::{Policy, PolicyOption, Value};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PolicyPatch {
     named: BTreeSet<PolicyOption>,
-    /// Has only named options.
+    /// The values that the patch sets. Only options that the patch names have a value here.
     values: Policy,
 }
 

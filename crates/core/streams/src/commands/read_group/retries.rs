@@ -19,17 +19,18 @@ use super::super::delivery_preview::{
 };
 use super::{Delivered, ReadingConsumer};
 
-/// What a read has done with a pending entry that it came to.
+/// The outcome of a read's attempt to deliver a pending entry again.
 pub(super) enum Retried {
     Delivered(Delivered),
     /// The entry is gone, was given up, or comes again as a new one.
     Removed,
-    /// The reply or MAXPENDING has no room for it.
+    /// The reply or MAXPENDING has no room for the entry.
     NoRoom,
 }
 
 impl ReadingConsumer<'_> {
-    /// Claims pending entries of any consumer for this one.
+    /// Delivers up to `entries_max` pending entries of any consumer again, to the reading consumer:
+    /// those that are due, or that the read's CLAIM reaches.
     pub(super) fn deliver_again(
         &mut self,
         read: &ReadGroup,

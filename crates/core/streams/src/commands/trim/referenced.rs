@@ -193,7 +193,7 @@ impl<'a> ReferenceRule<'a> {
 }
 
 impl Stream {
-    /// Returns the number of entries removed.
+    /// Trims the stream with DELREF or ACKED, block by block. Returns the number of entries removed.
     pub(super) fn trim_by_entry(
         &mut self,
         blocks: &dyn Blocks,

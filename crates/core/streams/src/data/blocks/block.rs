@@ -185,7 +185,7 @@ impl Block {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RawEntry<'a> {
     pub(crate) id: EntryId,
-    /// Its position in the block, from 0; deleted entries count.
+    /// The entry's position in the block, from 0; deleted entries count.
     pub(crate) position: u16,
     pub(crate) texts_count: usize,
     texts: &'a [u8],
@@ -194,7 +194,7 @@ pub(crate) struct RawEntry<'a> {
 }
 
 impl RawEntry<'_> {
-    /// Its names and values: a slice of a sealed block, or a copy from an open one.
+    /// The entry's field names and values: a slice of a sealed block, or a copy from an open one.
     pub(crate) fn texts(&self) -> Texts {
         let encoded = match self.sealed {
             Some(block) => block.slice_ref(self.texts),
@@ -203,12 +203,12 @@ impl RawEntry<'_> {
         Texts::of_encoded(self.texts_count, encoded)
     }
 
-    /// The value of its first field with this name.
+    /// The value of the entry's first field with this name.
     pub(crate) fn value(&self, name: &[u8]) -> Option<&[u8]> {
         value_of(self.texts, name)
     }
 
-    /// Its size in a RESP2 reply.
+    /// The entry's size in a RESP2 reply.
     pub(crate) fn resp_bytes(&self) -> u64 {
         let lengths = each_text(self.texts).map(|text| text.len() as u64);
         resp_size::entry(self.id, self.texts_count as u64, lengths)

@@ -30,7 +30,7 @@ pub(crate) struct Totals {
     pub(crate) blocks: u64,
     pub(crate) live: u64,
     pub(crate) bytes: u64,
-    /// The wrapping sum of the hashes of their entries.
+    /// The wrapping sum of the hashes of the blocks' index entries.
     pub(crate) hash: u64,
 }
 

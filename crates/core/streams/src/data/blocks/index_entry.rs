@@ -52,7 +52,7 @@ impl IndexEntry {
         Self { base, meta, deletions: deletions.get(&meta.number).copied() }
     }
 
-    /// The entry of a block from which nothing is deleted.
+    /// The index entry of a block from which nothing is deleted.
     pub(crate) fn of_block(number: BlockNumber, block: &Block) -> Self {
         let (base, last) = block.ids();
         let entries = u16::try_from(block.entries_count()).expect("a block has few entries");
@@ -68,12 +68,12 @@ impl IndexEntry {
         Self { base: self.base, meta, deletions: None }
     }
 
-    /// The first live id.
+    /// The id of the block's first entry that is not deleted.
     pub(crate) fn first(&self) -> EntryId {
         self.deletions.map_or(self.base, |deletions| deletions.first)
     }
 
-    /// The last live id.
+    /// The id of the block's last entry that is not deleted.
     pub(crate) fn last(&self) -> EntryId {
         self.deletions.map_or(self.meta.last, |deletions| deletions.last)
     }

@@ -19,18 +19,19 @@ const VERSION: u8 = 1;
 /// About the memory of one block's deletions in a map.
 const DELETIONS_BYTES: usize = 96;
 
-/// What is known of a page without fetching it. A terabyte has a million or two of these.
+/// The summary of an index page, which stays in memory so that the page need not be fetched. A terabyte
+/// of entries has a million or two of these summaries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PageSummary {
     pub(crate) number: PageNumber,
     /// The first and the last live id.
     pub(crate) first: EntryId,
     pub(crate) last: EntryId,
-    /// The greatest id that any of its blocks ever had.
+    /// The greatest id that any block of the page ever had.
     pub(crate) last_ever: EntryId,
-    /// The wrapping sum of the hashes of its entries.
+    /// The wrapping sum of the hashes of the page's index entries.
     pub(crate) hash: u64,
-    /// The size of its blocks.
+    /// The size of the blocks that the page describes.
     pub(crate) bytes: u64,
     pub(crate) live: u32,
     pub(crate) blocks: u16,
@@ -89,7 +90,7 @@ impl IndexPage {
         })
     }
 
-    /// The value of the page's part.
+    /// Encodes the page as a checkpoint stores it.
     pub fn encode(&self) -> Bytes {
         let mut to = vec![VERSION];
         to.put_size(self.blocks.len());
@@ -103,7 +104,7 @@ impl IndexPage {
         self.folded.summary.hash
     }
 
-    /// About the memory that the page takes.
+    /// The approximate memory that the page takes.
     pub fn memory_bytes(&self) -> usize {
         let deletions_bytes = self.deletions.len() * DELETIONS_BYTES;
         size_of::<Self>() + size_of_val(&self.blocks[..]) + deletions_bytes

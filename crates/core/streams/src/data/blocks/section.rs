@@ -37,12 +37,12 @@ impl From<IndexEntry> for Span {
 }
 
 impl Span {
-    /// The first live id.
+    /// The id of the block's first entry that is not deleted.
     pub(crate) fn first(&self) -> EntryId {
         self.deletions.map_or(self.base, |deletions| deletions.first)
     }
 
-    /// The last live id.
+    /// The id of the block's last entry that is not deleted.
     pub(crate) fn last(&self) -> EntryId {
         self.deletions.map_or(self.last_ever, |deletions| deletions.last)
     }
@@ -86,7 +86,7 @@ impl Section {
         }
     }
 
-    /// The first live id.
+    /// The id of the section's first entry that is not deleted.
     pub(crate) fn first(&self) -> EntryId {
         match self {
             Self::Block(span) => span.first(),
@@ -94,7 +94,7 @@ impl Section {
         }
     }
 
-    /// The last live id.
+    /// The id of the section's last entry that is not deleted.
     pub(crate) fn last(&self) -> EntryId {
         match self {
             Self::Block(span) => span.last(),

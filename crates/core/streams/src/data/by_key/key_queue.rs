@@ -8,18 +8,19 @@ use base::EntryId;
 /// The entries of one key that a group has read past and has not finished.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyQueue {
-    /// At most one or PERKEY, unless they were pending before the order was set, or FORCE added one.
+    /// The key's pending entries: at most one, or PERKEY with FAIRBY. There may be more if they were
+    /// pending before the order was set, or if FORCE added one.
     pub(super) pending: Ids,
     pub(super) blocked: Ids,
     /// The pending entries that wait for the key's turn.
     pub(super) retries: Ids,
 }
 
-/// What the blocked entries of a key wait for.
+/// Whether the blocked entries of one ORDERBY or FAIRBY key can be delivered, or wait for a pending one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Standing {
     NoneBlocked,
-    /// The key has room for `count` of them, from `first` on.
+    /// The key has room to deliver `count` of its blocked entries, beginning with `first`.
     Ready {
         first: EntryId,
         count: u64,

@@ -225,7 +225,8 @@ impl Order {
         }
     }
 
-    /// Derives the rest from the loaded keys and turns. Returns `false` if they contradict each other.
+    /// Rebuilds the queues and the other derived state after the keys and turns were loaded from a
+    /// checkpoint. Returns `false` if they contradict each other.
     pub(super) fn link(&mut self, entries: &[(EntryId, Key, Stage)], retries: &[EntryId]) -> bool {
         let stored_count = self.turns.line.len();
         if !self.turns.link() {

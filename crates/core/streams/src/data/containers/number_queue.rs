@@ -9,7 +9,7 @@ const CHUNK_ITEMS: usize = 128;
 pub(crate) type NumberQueue = ChunkMap<u64, u64, CHUNK_ITEMS>;
 
 impl NumberQueue {
-    /// Returns the number's place.
+    /// Appends a number to the queue, and returns its place: the key under which it is stored.
     pub(in crate::data) fn push_back(&mut self, number: u64) -> u64 {
         let place = self.last().map_or(0, |(last, _)| last + 1);
         self.insert(place, number);

@@ -25,7 +25,8 @@ impl Bounds {
         }
     }
 
-    /// Must be called before anything changes a group.
+    /// Brings a dormant group's count of unread entries up to date, and makes appends count for the
+    /// group directly again. Must be called before anything changes a group.
     pub(in crate::data) fn wake(&mut self, name: &Bytes, group: &mut Group) {
         self.catch_up(group);
         if let Some(dormant) = group.dormant.take() {

@@ -16,8 +16,8 @@ pub(crate) const STALLED_MAX: usize = 256;
 /// The `Consume` calls of a group.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Calls {
-    /// Derived from the pending entries. Those that have timed out are among them until they are taken
-    /// or excused.
+    /// The deliveries that the calls hold, derived from the pending entries. A delivery that has timed
+    /// out stays here until its entry is taken from the call, or is marked `Excused`.
     pub(super) deliveries: BTreeSet<CallDelivery>,
     /// The calls that lost a delivery to a timeout and have settled none since, the oldest first.
     pub(crate) stalled: Vec<CallId>,

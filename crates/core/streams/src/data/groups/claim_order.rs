@@ -57,7 +57,8 @@ pub(crate) enum Kind {
     Delivered,
 }
 
-/// Where a retry stands in a group with FAIRBY: see [`super::retry_line`].
+/// Whether a retry in a group with FAIRBY waits for its key's turn, or has got it: see
+/// [`super::retry_line`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Turn {
     None,

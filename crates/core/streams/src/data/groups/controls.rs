@@ -91,7 +91,8 @@ impl Group {
         self.waits_for_pending() || self.rate().is_some()
     }
 
-    /// The pending entries that count against bounds.
+    /// The number of pending entries that count against the policy's limits: all but those marked as
+    /// removed from the stream.
     pub(super) fn bounded_count(&self) -> u64 {
         self.pending.len() as u64 - self.removed_count
     }

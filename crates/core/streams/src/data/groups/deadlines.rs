@@ -183,7 +183,8 @@ impl<'a> Deadlines<'a> {
         })
     }
 
-    /// `None` if nothing happens by itself: XNACK FATAL in a group without a dead-letter stream.
+    /// What the policy does with a due entry that has this delivery count. `None` if nothing happens
+    /// automatically: after XNACK FATAL in a group without a dead-letter stream.
     pub(super) fn fate(self, count: DeliveryCount) -> Option<Fate> {
         let Some(deliveries_max) = self.policy.deliveries_max else {
             if count.is_fatal() {

@@ -18,7 +18,8 @@ pub(crate) struct Bounds {
 /// Both fields are values of [`Bounds::appends`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Dormant {
-    /// Up to which append the group's own count goes.
+    /// The value of the stream's append counter up to which the group's own count of unread entries
+    /// goes.
     pub(super) counted: u64,
     pub(super) full_at: u64,
 }

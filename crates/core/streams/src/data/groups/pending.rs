@@ -150,12 +150,14 @@ impl Pending {
         self.deliveries.saturating_sub(self.has(Mark::SharedLast).into())
     }
 
-    /// Whether it takes one of the places of MAXPENDING until it times out.
+    /// Whether the entry counts against MAXPENDING until it times out: it has an owner, and is not
+    /// marked as removed from the stream.
     pub(super) fn takes_place(&self) -> bool {
         self.is_owned() && !self.has(Mark::Removed)
     }
 
-    /// The delivery, if its call has yet to answer for it.
+    /// The entry's delivery to a `Consume` call; `None` if no call holds it, or if it is marked
+    /// `Excused`.
     pub(super) fn in_call(&self, id: EntryId) -> Option<CallDelivery> {
         let call = self.call.filter(|_| !self.has(Mark::Excused))?;
         Some(CallDelivery { call, delivered_ms: self.delivered_ms, id })

@@ -42,7 +42,7 @@ pub(crate) struct Item<'a> {
 }
 
 impl Item<'_> {
-    /// Its size in a page.
+    /// The size of the item in a page.
     pub(super) fn bytes(&self) -> usize {
         let with_length = |text: &[u8]| number_len(text.len() as u64) + text.len();
         with_length(self.key) + with_length(self.value)

@@ -92,7 +92,7 @@ impl Record {
         Ok(Self { position, given_name, fields, repeat, guard })
     }
 
-    /// The value of its item.
+    /// Encodes the scheduled entry as the value of an item in a timetable page.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut to = Vec::new();
         to.put_option(self.given_name.as_deref(), Put::put_bytes);

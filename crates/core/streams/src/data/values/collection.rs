@@ -25,13 +25,13 @@ const SHARED_BYTES_MAX: usize = 1024;
 /// The content of a collection's element, apart from its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Content {
-    /// In a set.
+    /// A member of a set, which has only its name.
     Nothing,
-    /// In a hash.
+    /// The value of a hash field.
     Text(Bytes),
-    /// In a sorted set.
+    /// The score of a member of a sorted set.
     Score(Score),
-    /// In a list.
+    /// The value of a list item.
     Item(Bytes),
 }
 
@@ -92,7 +92,8 @@ pub(crate) struct Element {
 }
 
 impl Element {
-    /// The number of the part that has the element: even if it is shared, odd if not.
+    /// The number of the checkpoint part that stores the element. Small elements share parts with even
+    /// numbers; a large element has a part of its own, with an odd number.
     pub(crate) fn part(&self, name: &[u8]) -> u64 {
         if self.content.bytes_with(name) <= SHARED_BYTES_MAX {
             2 * (self.number / PART_NUMBERS)
@@ -106,7 +107,8 @@ impl Element {
     }
 }
 
-/// An element before a change; `None` if it was missing.
+/// The state of an element before a change, kept to undo the change. `element` is `None` if the element
+/// did not exist.
 #[derive(Clone, Debug)]
 pub(crate) struct Former {
     name: Bytes,

@@ -89,12 +89,13 @@ impl Stream {
         Some(collection)
     }
 
-    /// What the key is charged; nothing if it is a stream.
+    /// The bytes that the key counts against the shard's memory limits; nothing if it is a stream.
     pub(crate) fn charges(&self) -> Charges {
         self.charges_as(&self.key)
     }
 
-    /// What the value would be charged under another key.
+    /// The bytes that the value would count against the shard's memory limits if it were stored under
+    /// `key`.
     pub(crate) fn charges_as(&self, key: &[u8]) -> Charges {
         match &self.value {
             None => Charges::default(),

@@ -35,7 +35,7 @@ impl Shown {
         name.into_iter().chain((self != Self::Names).then_some(content))
     }
 
-    /// The shape of a list whose order matters.
+    /// The shape of a reply that lists elements in order: a plain list, or pairs of name and content.
     pub(crate) fn shape(self) -> Shape {
         match self {
             Self::Names | Self::Contents => Shape::List,
