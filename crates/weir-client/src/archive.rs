@@ -1,5 +1,5 @@
-//! A node's archive: checking it, and writing off what no replica has any more. Each method
-//! concerns the node that answers, so call it through [`Client::only`].
+//! Checks a node's archive of old entries, and removes ("writes off") entries that every replica has
+//! lost. Each method concerns the node that answers, so call it through [`Client::only`].
 
 use weir_proto::v1;
 pub use weir_proto::v1::{LostEntries, ScrubCursor, ScrubResponse as Scrubbed};

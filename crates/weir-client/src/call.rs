@@ -67,7 +67,7 @@ impl Client {
         self.call(effect, attempt).await
     }
 
-    /// Sends a write that does no harm twice. It is retried like a read, but if it finds no node, its
+    /// Sends a write that is safe to repeat. It is retried like a read, but if no node answers, its
     /// outcome is unknown.
     pub(crate) async fn idempotent<M: Clone, T, F>(
         &self,
@@ -130,7 +130,7 @@ impl Client {
     }
 }
 
-/// The time and the pauses of one call's attempts.
+/// The deadline of one call, and the timeouts and pauses of its attempts.
 pub(crate) struct Retries {
     /// When the whole call times out.
     pub(crate) deadline: Instant,

@@ -1,4 +1,4 @@
-//! A shard whose clock has run ahead of the nodes' clocks.
+//! Repairs a shard whose clock has run ahead of the nodes' clocks.
 
 use weir_proto::v1;
 pub use weir_proto::v1::{KeyAhead, ListKeysAheadResponse as KeysAhead};

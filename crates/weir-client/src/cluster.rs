@@ -14,21 +14,22 @@ pub use weir_proto::v1::{
     Lag, Node, ReplaceNodeProgress as Progress, Shard, StatusResponse as NodeStatus,
 };
 
-/// The first format whose nodes know conditions of appends, and the methods that remove entries.
+/// The first cluster format version with conditional appends and the methods that remove entries.
 pub(crate) const FORMAT_CONDITIONS: u32 = 7;
 
-/// The first format whose nodes have the service `Groups`, `ListStreams` and `SetRetention`.
+/// The first cluster format version with the service `Groups`, `ListStreams` and `SetRetention`.
 pub(crate) const FORMAT_GROUPS: u32 = 7;
-/// The format that users, changes of members and restores need.
+/// The cluster format version that users, membership changes and restores need.
 pub(crate) const FORMAT_OPERATIONS: u32 = 7;
-/// From this format on, every node lists the groups of all streams.
+/// The first cluster format version in which every node lists the groups of all streams.
 pub(crate) const FORMAT_ALL_GROUPS: u32 = 11;
-/// The format that scheduled entries, controls, pauses, atomic appends and defaults need.
+/// The cluster format version that scheduled entries, a group's controls and pauses, atomic appends and
+/// defaults by key prefix need.
 pub(crate) const FORMAT_QUEUES: u32 = 11;
 
-/// The format that quotas and repeats need.
+/// The cluster format version that a group's quotas and repeating scheduled entries need.
 pub(crate) const FORMAT_QUOTAS: u32 = 13;
-/// The first format with repeats that skip their times.
+/// The first cluster format version in which a repeating entry can skip a run to avoid an overlap.
 pub(crate) const FORMAT_NO_OVERLAP: u32 = 14;
 
 /// A request to replace a lost node by a new one.

@@ -1,4 +1,4 @@
-//! Appends that happen at most once, or only behind a known entry.
+//! Conditional appends: those that happen at most once, or only if the stream has a given last id.
 
 use weir_proto::v1;
 

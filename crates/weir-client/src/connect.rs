@@ -226,8 +226,8 @@ impl Client {
         Builder { addresses: addresses.into_iter().map(A::into).collect(), ..Builder::default() }
     }
 
-    /// Creates a client of a single node, with this client's password and timeout. It keeps away from
-    /// the same clusters as this client does.
+    /// Creates a client of a single node, with this client's password and timeout. It also copies what
+    /// this client knows about which cluster is required and which clusters are fenced.
     ///
     /// # Errors
     ///

@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 
 use crate::{ConsumerGroup, Delivery, Detail, Error};
 
-/// The name and the credit of a [`Consumer`].
+/// The name of a [`Consumer`], and its credit: how much it may hold in unsettled deliveries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerOptions {
     name: String,
@@ -26,7 +26,8 @@ impl Default for ConsumerOptions {
 }
 
 impl ConsumerOptions {
-    /// Sets the name in lists and dead letters, `grpc` by default. Consumers may share one.
+    /// Sets the consumer's name, shown in lists and dead letters; `grpc` by default. It need not be
+    /// unique.
     #[must_use]
     pub fn name(self, name: impl Into<String>) -> Self {
         Self { name: name.into(), ..self }
@@ -52,7 +53,7 @@ impl ConsumerOptions {
 /// Dropping the consumer stops it as [`Consumer::close`] does, for as long as the runtime lives.
 #[derive(Debug)]
 pub struct Consumer {
-    /// Bounded by the credit.
+    /// The deliveries that the application has yet to take. The consumer's credit bounds this queue.
     deliveries: mpsc::UnboundedReceiver<Result<Delivery, Error>>,
     task: JoinHandle<Result<(), Error>>,
 }

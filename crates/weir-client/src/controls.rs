@@ -1,4 +1,5 @@
-//! What holds back the deliveries of a group: the controls of its policy, and a pause.
+//! What holds back a consumer group's deliveries: order by key, a limit on pending entries, jitter, and
+//! a pause.
 
 use std::time::Duration;
 
@@ -11,33 +12,34 @@ use crate::{EntryId, pages};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Controls {
-    /// Of the entries with the same value in this field, their key, one at a time is pending, in the
-    /// order of the stream. Entries without the field are unordered.
+    /// The field whose value is an entry's key. Entries with the same key are delivered one at a time,
+    /// in the order of the stream. Entries without the field are unordered.
     pub order_by: Option<Bytes>,
-    /// With this many pending entries, only those that are due again are delivered.
+    /// The limit on pending entries. At the limit, the group only redelivers entries that are due again.
     pub pending_max: Option<u64>,
     /// Each delay of the backoff is lengthened by up to this share of itself. At most 100.
     pub jitter_percent: u8,
 }
 
-/// What holds a group back at the moment.
+/// The reasons why a consumer group currently delays or withholds deliveries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Holds {
-    /// What is left of its pause; `None` if it runs.
+    /// The remainder of the group's pause; `None` if the group is not paused.
     pub pause: Option<Pause>,
-    /// The number of entries that are blocked behind a pending entry of their key, or wait for its turn.
+    /// The number of entries that wait behind a pending entry with the same key, or for their key's
+    /// turn.
     pub blocked_count: u64,
-    /// The keys that block most, the worst first. Only
+    /// The keys with the most blocked entries, the worst first. Only
     /// [`ConsumerGroup::holds`](crate::ConsumerGroup::holds) returns them.
     pub blocking_keys: Vec<BlockingKey>,
     /// The number of keys that wait for their turn.
     pub keys_in_line: u64,
-    /// The time until the rate allows a delivery; zero if it does.
+    /// The time until the group's rate limit allows the next delivery; zero if it allows one now.
     pub rate_wait: Duration,
     /// The number of unread and pending entries, if the group has a bound on them.
     pub backlog: Option<u64>,
-    /// Whether that bound refuses appends.
+    /// Whether the group's backlog has reached its limit, so that appends to the stream are refused.
     pub backlog_full: bool,
     /// The keys with the most blocked entries in a group whose keys take turns, the largest first. Only
     /// [`ConsumerGroup::holds`](crate::ConsumerGroup::holds) returns them.
@@ -49,22 +51,23 @@ pub struct Holds {
     pub no_worker: bool,
 }
 
-/// A key that takes turns, and its entries that the group has read and not finished.
+/// The backlog of one key in a group whose keys take turns: the entries that the group has read and not
+/// finished.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeyBacklog {
-    /// The value, or the beginning of a long one.
+    /// The key, which is the value of an entry's field. A long one is cut short.
     pub value: Bytes,
-    /// The number of those that wait for their first delivery.
+    /// The number of this key's entries that wait for their first delivery.
     pub blocked_count: u64,
-    /// The number of those that are pending.
+    /// The number of this key's entries that are pending.
     pub pending_count: u64,
 }
 
 /// For how long a group delivers nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pause {
-    /// For this time from now on.
+    /// The group is paused for this long from now.
     For(Duration),
     /// Until [`ConsumerGroup::resume`](crate::ConsumerGroup::resume).
     UntilResumed,
@@ -74,7 +77,7 @@ pub enum Pause {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BlockingKey {
-    /// The value, or the beginning of a long one.
+    /// The key, which is the value of an entry's field. A long one is cut short.
     pub value: Bytes,
     /// The entry that must be acknowledged or given up first.
     pub pending_id: EntryId,

@@ -85,7 +85,7 @@ impl Declaration {
         self.with_control("jitter_percent", |it| it.jitter_percent = percent)
     }
 
-    /// Lets the values of this field take turns.
+    /// Delivers fairly: the entries are grouped by their value in this field, and the values take turns.
     pub fn fair_by(self, field: impl Into<Bytes>) -> Self {
         self.with_quota("fair_by", |it| it.fair_by_bytes = field.into())
     }
@@ -101,7 +101,7 @@ impl Declaration {
             .with_quota("rate_window_ms", |it| it.rate_window_ms = ms(window))
     }
 
-    /// Sets with how many unread and pending entries the stream refuses appends.
+    /// Sets the number of unread and pending entries at which the stream refuses appends.
     pub fn backlog_max(self, count: u64) -> Self {
         self.with_quota("backlog_max", |it| it.backlog_max = count)
     }

@@ -11,13 +11,13 @@ use crate::error::Effect;
 use crate::policy::ms;
 use crate::{Client, Error, Retention, pages};
 
-/// What holds for the streams whose keys have a prefix. The longest prefix of a key counts.
+/// The default settings of the streams whose keys have a prefix. The longest matching prefix applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Defaults {
     /// The beginning of the keys to which the defaults apply.
     pub prefix: Bytes,
-    /// A stream's own retention replaces it.
+    /// The retention of the streams with this prefix, unless a stream has a retention of its own.
     pub retention: Retention,
     /// A stream is deleted after this long without an append.
     pub idle: Option<Duration>,

@@ -34,22 +34,23 @@ pub enum Verdict {
     Release,
     /// The entry moves to the dead-letter stream, with this reason.
     DeadLetter(String),
-    /// A retry that says why. A cluster before format 13 drops the reason.
+    /// The entry is retried, and a reason is recorded. A cluster before format 13 drops the reason.
     RetryBecause {
-        /// It is listed with the pending entry, and the last one goes into the dead letter.
+        /// Why the delivery failed. It is listed with the pending entry, and the last reason goes into
+        /// the dead letter.
         reason: String,
-        /// `None` is the policy's backoff.
+        /// The delay before the next delivery; `None` uses the policy's backoff.
         delay: Option<Duration>,
     },
     /// As [`Verdict::RetryAfter`], but this delivery doesn't count. A cluster before format 13 refuses it.
     ReleaseAfter(Duration),
 }
 
-/// The result of a settlement.
+/// The result of settling a delivery: of acknowledging, retrying, releasing or dead-lettering it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Settled {
-    /// It is on disk on a majority of the replicas.
+    /// The settlement is on disk on a majority of the replicas.
     Done,
     /// The entry was settled or delivered again since. Nothing was changed.
     NotYours,
@@ -70,7 +71,7 @@ pub(crate) struct Receipt {
     /// The credit that the entry uses.
     pub(crate) bytes: u64,
     pub(crate) ack_wait: Option<Duration>,
-    /// `None` from an older node, and for a group without a policy.
+    /// The group's rules for retries. `None` from an older node, and for a group without a policy.
     pub(crate) retry_rules: Option<v1::RetryRules>,
     /// Whether the application has received the delivery.
     pub(crate) is_seen: bool,
@@ -81,9 +82,9 @@ pub(crate) struct Receipt {
 #[derive(Debug)]
 pub(crate) struct Settlement {
     pub(crate) message: v1::Settlement,
-    /// The credit in bytes that it frees; `None` if the delivery goes on.
+    /// The bytes of the consumer's credit that this settlement frees; `None` if the delivery goes on.
     pub(crate) frees: Option<u64>,
-    /// Whether it was sent on a call that failed.
+    /// Whether this settlement was already sent on a call that failed.
     pub(crate) is_repeated: bool,
     result: oneshot::Sender<Result<Settled, Error>>,
 }

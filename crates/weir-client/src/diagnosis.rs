@@ -8,8 +8,8 @@ use crate::error::Effect;
 use crate::{Client, Error};
 
 impl Client {
-    /// Returns one node's problems and copies. For the whole cluster, ask each node through
-    /// [`Client::only`].
+    /// Returns the problems that one node sees, and the copies of shards that it is receiving. For the
+    /// whole cluster, ask each node through [`Client::only`].
     ///
     /// # Errors
     /// [`Error::Unexpected`] from a node of a version without this method; or the call fails.

@@ -61,7 +61,7 @@ pub struct GroupStatus {
     /// The number of entries that were trimmed or deleted before the group acknowledged them. Only a
     /// group with a policy counts them.
     pub lost_count: u64,
-    /// Its pause and the number of its blocked entries.
+    /// What holds back the group's deliveries, such as a pause or blocked entries.
     pub holds: Holds,
 }
 
@@ -71,7 +71,7 @@ pub struct GroupStatus {
 pub struct PendingEntry {
     /// The id of the entry in its stream.
     pub id: EntryId,
-    /// Empty if the entry was given back.
+    /// The consumer that holds the entry; empty if the entry was given back to the group.
     pub consumer: Bytes,
     /// The time since the last delivery; `None` if the entry was given back.
     pub idle: Option<Duration>,
@@ -81,7 +81,7 @@ pub struct PendingEntry {
     pub reason: Option<String>,
 }
 
-/// The result of a redrive, or of one of its steps.
+/// The result of a redrive, which makes dead letters pending again, or of one of its steps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Redriven {
     /// The number of dead letters that were given back to their group.
@@ -337,7 +337,7 @@ impl ConsumerGroup {
         Ok((Redriven { redriven: step.redriven, kept: step.kept }, step.next_page_token))
     }
 
-    /// The client, once the cluster is known to have the service `Groups`.
+    /// Returns the client after checking that the cluster is new enough to have the service `Groups`.
     pub(crate) async fn checked(&self) -> Result<&Client, Error> {
         self.client.require_format(FORMAT_GROUPS).await?;
         Ok(&self.client)

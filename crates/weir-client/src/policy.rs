@@ -22,11 +22,11 @@ pub struct Policy {
     pub dead_letter: Option<(u32, Bytes)>,
     /// Retention keeps the entries that the group has yet to deliver or that are pending.
     pub protect: bool,
-    /// With `None`, a group keeps the controls that it has; [`Controls::default`] removes them. The
-    /// status of a group without controls has `None`.
+    /// The options that hold deliveries back. With `None`, a group keeps the controls that it has;
+    /// [`Controls::default`] removes them. The status of a group without controls has `None`.
     pub controls: Option<Controls>,
-    /// With `None`, a group keeps the quotas that it has; [`Quotas::default`] removes them. The status of
-    /// a group without quotas has `None`.
+    /// The options for fairness, rate and backlog. With `None`, a group keeps the quotas that it has;
+    /// [`Quotas::default`] removes them. The status of a group without quotas has `None`.
     pub quotas: Option<Quotas>,
 }
 

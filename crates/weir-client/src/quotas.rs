@@ -12,11 +12,12 @@ use crate::policy::ms;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Quotas {
-    /// The values of this field, the keys, take turns. Entries without the field share one key.
+    /// The field whose value is an entry's key, such as a tenant. The keys take turns in deliveries.
+    /// Entries without the field share one key.
     pub fair_by: Option<Bytes>,
     /// With `fair_by`, the most pending entries of one key.
     pub per_key: Option<u64>,
-    /// The most deliveries in any such time, retries included.
+    /// A rate limit: the most deliveries in any window of the given length, retries included.
     pub rate: Option<(u64, Duration)>,
     /// With this many unread and pending entries, appends fail with
     /// [`Error::Exhausted`](crate::Error::Exhausted) and the reason `BACKLOG_FULL`.
@@ -24,13 +25,14 @@ pub struct Quotas {
 }
 
 impl Quotas {
-    /// Lets the values of this field take turns. A policy can't also have an order by key.
+    /// Delivers fairly: the entries are grouped by their value in this field, and the values take turns.
+    /// A policy can't also have an order by key.
     #[must_use]
     pub fn fair_by(self, field: impl Into<Bytes>) -> Self {
         Self { fair_by: Some(field.into()), ..self }
     }
 
-    /// Limits the pending entries of each key. With 1, each keeps its order. 0 is no limit.
+    /// Limits the pending entries of each key. With 1, a key's entries keep their order. 0 is no limit.
     #[must_use]
     pub fn per_key(self, entries: u64) -> Self {
         Self { per_key: Some(entries), ..self }

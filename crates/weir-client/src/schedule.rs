@@ -1,4 +1,4 @@
-//! Scheduled entries: each waits beside its stream, and is appended when it is due.
+//! Scheduled entries: the cluster keeps each outside its stream, and appends it when it is due.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, SystemTime};
@@ -29,13 +29,14 @@ pub struct Schedule {
 /// When an entry is due, by the cluster's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// After this time.
+    /// The entry is due after this delay.
     In(Duration),
     /// At this time, or at once if it has passed.
     At(SystemTime),
 }
 
-/// When an entry is appended again: once for each time, and after an outage once for all that were missed.
+/// The rule by which a scheduled entry repeats. After an outage, the entry is appended only once for all
+/// the times that were missed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Repeat {
@@ -63,7 +64,7 @@ enum Naming {
     Replacing(Bytes),
 }
 
-/// An entry that waits beside its stream.
+/// A scheduled entry that the cluster has yet to append to its stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ScheduledEntry {
@@ -75,7 +76,7 @@ pub struct ScheduledEntry {
     pub fields: Vec<(Bytes, Bytes)>,
     /// `None` if the entry is appended only once.
     pub repeat: Option<Repeat>,
-    /// How many times it has skipped; `None` without [`Schedule::no_overlap`].
+    /// How many repetitions were skipped; `None` without [`Schedule::no_overlap`].
     pub skipped_count: Option<u64>,
 }
 
@@ -119,7 +120,7 @@ impl Schedule {
         Self { naming: Naming::Replacing(name.into()), ..self }
     }
 
-    /// Makes a repeating entry skip its times while a group has yet to finish the last one.
+    /// Makes a repeating entry skip a repetition while a group has yet to finish the previous one.
     pub fn no_overlap(self) -> Self {
         Self { no_overlap: true, ..self }
     }

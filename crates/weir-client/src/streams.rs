@@ -12,10 +12,10 @@ use crate::error::Effect;
 use crate::policy::ms;
 use crate::{Client, EntryId, Error, Trim, pages};
 
-/// The cluster removes the oldest entries of a stream once any limit allows it.
+/// A stream's retention limits. The cluster removes the oldest entries once any limit is exceeded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
-    /// The age of an entry by its id.
+    /// The age beyond which entries are removed. An entry's age is taken from the time in its id.
     pub age: Option<Duration>,
     /// The size of the newest entries that stay.
     pub bytes: Option<u64>,

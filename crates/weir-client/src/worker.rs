@@ -36,7 +36,8 @@ impl ConsumerGroup {
 }
 
 impl Worker {
-    /// Sets the name in lists and dead letters, `grpc` by default. Workers may share one.
+    /// Sets the worker's name, shown in lists and dead letters; `grpc` by default. It need not be
+    /// unique.
     pub fn name(self, name: impl Into<String>) -> Self {
         Self { name: name.into(), ..self }
     }

@@ -17,7 +17,7 @@ pub use prost::{Message, length_delimiter_len};
 pub mod v1 {
     include!("generated/weir.v1.rs");
 
-    /// The metadata key with which `Status` leaves out what is expensive.
+    /// The gRPC metadata key that asks the method `Status` to leave out what is expensive to compute.
     pub const BRIEF: &str = "weir-brief";
 
     /// The metadata key with a cluster's id. Each response names the cluster of its node. A request

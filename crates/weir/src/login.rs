@@ -36,7 +36,7 @@ impl Login {
 }
 
 impl Tls {
-    /// `None` without TLS.
+    /// The TLS connector for these certificates; `None` if no authorities are given, so that TLS is off.
     pub(crate) fn connector(&self) -> Result<Option<Connector>, CommandError> {
         let Some(path) = &self.authorities else { return Ok(None) };
         let connector = Connector::new(&read_pem(path)?, self.own()?.as_ref());

@@ -15,7 +15,7 @@ unsafe extern "C" {
     fn __nss_configure_lookup(database: *const c_char, sources: *const c_char) -> c_int;
 }
 
-/// Must be called before the first lookup.
+/// Limits host name lookups to `/etc/hosts` and DNS. Must be called before the first lookup.
 pub(crate) fn use_files_and_dns_only() {
     // SAFETY: both strings are static and end with a zero byte, and no other thread runs yet.
     let result = unsafe { __nss_configure_lookup(c"hosts".as_ptr(), c"files dns".as_ptr()) };

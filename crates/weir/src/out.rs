@@ -15,7 +15,7 @@ pub(crate) fn note(line: impl std::fmt::Display) {
     drop(writeln!(std::io::stderr().lock(), "{line}"));
 }
 
-/// Says so if this is not a release build, whose speed somebody might take for Weir's.
+/// Prints a note if this is not a release build, so that nobody takes its speed for Weir's.
 pub(crate) fn note_slow_build() {
     if cfg!(debug_assertions) {
         note(

@@ -36,7 +36,8 @@ impl StopSignals {
         })
     }
 
-    /// Also SIGHUP, from a terminal that was closed. That would overrule `nohup`, so it is not the default.
+    /// Adds SIGHUP, which a closed terminal sends, to the signals that stop the work. That overrules
+    /// `nohup`, so it is not the default.
     pub(crate) fn with_hangup(self) -> Result<Self, CommandError> {
         Ok(Self { hangup: Some(listen(SignalKind::hangup())?), ..self })
     }

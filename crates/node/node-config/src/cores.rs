@@ -4,8 +4,8 @@
 /// eighth of the work for an append, so more of them would wait for it.
 const DEFAULT_MAX: usize = 8;
 
-/// The number of threads for a machine with this many cores. The other half of the cores is for the
-/// journal, the store, the links and the kernel.
+/// The default number of threads: half of the cores, within bounds. The other half of the cores is for
+/// the journal, the store, the connections to peers and the kernel.
 pub fn default_threads(cores: usize) -> usize {
     (cores / 2).clamp(1, DEFAULT_MAX)
 }

@@ -193,7 +193,7 @@ impl Section<'_> {
         Ok(Found { scalar, place, allowed: spec.allowed })
     }
 
-    /// The value of a key where the environment or the file has it.
+    /// The value of a key from the environment, or else from the file. `None` if neither sets it.
     pub(super) fn given(&self, key: &str) -> Option<Found> {
         let allowed = self.key(key).allowed;
         if let Some((scalar, place)) = self.overridden(key) {
@@ -225,7 +225,7 @@ impl Section<'_> {
 }
 
 impl Found {
-    /// An error about this value.
+    /// An error that refuses this value. It names where the value was set; `allowed` says what is valid.
     pub(super) fn refuse(&self, allowed: impl Into<String>) -> ConfigError {
         ConfigError::new(&self.place, allowed)
     }
@@ -305,7 +305,7 @@ impl Found {
         names.ok_or_else(|| self.refuse(r#"must be names without spaces, such as ["a", "b"]"#))
     }
 
-    /// One of the words that its key allows.
+    /// This value as one of the words that its key allows. Any other value is an error that lists them.
     pub(super) fn choice(&self) -> Result<&'static str, ConfigError> {
         let words = if let Allowed::Choice(words) = self.allowed { words } else { &[] };
         let found = self.text().ok();

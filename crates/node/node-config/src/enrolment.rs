@@ -1,5 +1,5 @@
-//! `[enrolment]` and `[kubernetes]`: a node that is configured by its name and those of its peers, and
-//! learns its id from its data or from its cluster.
+//! The sections `[enrolment]` and `[kubernetes]`. They configure a node by its name and the names of its
+//! peers, not by an id. Such a node learns its id from its data or from its cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -30,10 +30,10 @@ pub struct OtherDomain {
     former_domain: String,
 }
 
-/// `[enrolment]`.
+/// The settings of `[enrolment]`, with which nodes find each other by name and get their ids.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Enrolment {
-    /// Sorted. When they form the cluster, the first gets the id 1, and so on.
+    /// The names of the nodes that form the cluster, sorted. The first gets the id 1, and so on.
     pub peers: Vec<String>,
     pub domain: Option<String>,
     /// The domain from which the whole cluster has moved, or [`NO_DOMAIN`].
@@ -49,7 +49,7 @@ pub enum RecordPlace {
     ConfigMap(String),
 }
 
-/// What `node.toml` says of a node by name.
+/// The settings in `node.toml` of a node that is configured by name instead of by id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ByName {
     pub name: String,
@@ -57,17 +57,17 @@ pub struct ByName {
     pub kubernetes: Option<Kubernetes>,
 }
 
-/// `[kubernetes]`.
+/// The settings of `[kubernetes]`: how a node reaches the Kubernetes API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Kubernetes {
-    /// `HOST:PORT`.
+    /// The address of the Kubernetes API, as `HOST:PORT`.
     pub api: String,
     pub account_dir: PathBuf,
     pub node: Option<String>,
 }
 
 impl Enrolment {
-    /// `None` if the nodes are configured by id.
+    /// Reads the section `[enrolment]`. `None` if the nodes are configured by id instead of by name.
     pub(super) fn read(document: &Document<'_>, base: &Path) -> Result<Option<Self>, ConfigError> {
         let section = document.section(&ENROLMENT)?;
         let Some(found) = section.given("peers") else {
@@ -116,14 +116,14 @@ impl Enrolment {
         }
     }
 
-    /// The address for peers of the node with this name.
+    /// The address at which its peers reach the node with this name.
     pub fn peer_address(&self, name: &str, listen: &Listen) -> String {
         format!("{}:{}", self.host_of(name), listen.peer.port())
     }
 }
 
 impl ByName {
-    /// `None` if the node is configured by id.
+    /// Reads the node's name and its Kubernetes settings. `None` if the node is configured by id.
     pub(super) fn read(
         document: &Document<'_>,
         enrolment: Option<&Enrolment>,
@@ -173,14 +173,16 @@ impl ByName {
 }
 
 impl Config {
-    /// The addresses of a node by name, under the id that it has so far. `None` for a node by id.
+    /// The addresses at which others reach this node, derived from its name, together with its current
+    /// id. `None` if the node is configured by id.
     pub(super) fn advertised_by_name(&self) -> Option<Member> {
         let host = self.cluster.enrolment.as_ref()?.host_of(&self.node.by_name.as_ref()?.name);
         Some(member_at(self.node.id, &host, &self.node.listen))
     }
 
-    /// The addresses for peers that a node by name has stored, with the domain and the port of this
-    /// configuration. So nodes that have all moved at once still find each other.
+    /// Rewrites the stored peer addresses of `members` to use this configuration's domain and port, so
+    /// that nodes configured by name still find each other after they have all moved at once. Fails if
+    /// this node's host has changed and `former_domain` does not name the old domain.
     pub fn follow_move(
         &self,
         id: NodeId,
@@ -206,8 +208,8 @@ impl Config {
         Ok(members.iter().map(|(id, peer)| (*id, moved(peer))).collect())
     }
 
-    /// This configuration as if it had `node.id`, and a `[[node]]` for each of these addresses for
-    /// peers.
+    /// A copy of this configuration with `id` as `node.id`, and with a `[[node]]` for each of the peer
+    /// addresses in `members`.
     pub fn with_id(&self, id: NodeId, members: &BTreeMap<NodeId, String>) -> Self {
         let mut config = self.clone();
         config.node.id = id;

@@ -33,7 +33,8 @@ pub(super) struct FileSpec {
 /// A section of a configuration file.
 pub(crate) struct SectionSpec {
     pub(super) name: &'static str,
-    /// Written `[[name]]`: it may appear several times, and no variable can set its keys.
+    /// Whether the section is written `[[name]]`. Then it may appear several times, and no environment
+    /// variable can set its keys.
     pub(super) is_list: bool,
     pub(super) doc: &'static str,
     pub(super) keys: &'static [KeySpec],
@@ -44,7 +45,7 @@ pub(super) struct KeySpec {
     pub(super) name: &'static str,
     pub(super) allowed: Allowed,
     pub(super) fallback: Fallback,
-    /// Markdown.
+    /// The key's description for docs/configuration.md, in Markdown.
     pub(super) doc: &'static str,
 }
 
@@ -72,12 +73,12 @@ pub(super) enum Allowed {
 /// What applies where a key is absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fallback {
-    /// The file is refused.
+    /// The key has no default: a configuration without it is refused.
     Required,
-    /// This value, written as in an environment variable.
+    /// The key defaults to this value, written as in an environment variable.
     Default(&'static str),
     DefaultNumber(u64),
-    /// Decided by the reader of the configuration. In words.
+    /// The code that reads the configuration computes the default. The text describes it in words.
     Computed(&'static str),
 }
 
@@ -525,7 +526,7 @@ impl Allowed {
 }
 
 impl SectionSpec {
-    /// As it is written in the file.
+    /// The section's heading as it is written in the file: `[name]`, or `[[name]]` for a list.
     pub(super) fn heading(&self) -> String {
         if self.is_list { format!("[[{}]]", self.name) } else { format!("[{}]", self.name) }
     }

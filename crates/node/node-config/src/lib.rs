@@ -35,14 +35,14 @@ pub use page::page;
 pub use passwords::{Password, PasswordFile};
 pub use security::{Security, Tls};
 
-/// Both files of a node.
+/// A node's whole configuration: the shared `cluster.toml` and its own `node-N.toml`.
 #[derive(Clone, Debug)]
 pub struct Config {
     pub cluster: Cluster,
     pub node: Node,
 }
 
-/// `cluster.toml`.
+/// The settings of `cluster.toml`, which is the same on every node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
     /// The path of the file.
@@ -50,7 +50,7 @@ pub struct Cluster {
     pub name: String,
     /// More names by which Sentinel's clients find the cluster.
     pub sentinel_names: Vec<String>,
-    /// Fixed once the cluster has formed.
+    /// The number of shards with which the cluster forms. This setting cannot change afterwards.
     pub shards: u16,
     pub replicas: u64,
     pub heartbeat: Duration,
@@ -82,10 +82,10 @@ pub struct Outside<A> {
     pub grpc: Option<A>,
 }
 
-/// `node-N.toml`.
+/// The settings of `node-N.toml`, which apply to one node only.
 #[derive(Clone, Debug)]
 pub struct Node {
-    /// [`tls::EVERY_NODE`] for a node by name, until it has learnt its id.
+    /// The node's id. A node configured by name has [`tls::EVERY_NODE`] until it learns its id.
     pub id: NodeId,
     pub by_name: Option<ByName>,
     pub zone: Option<Zone>,
@@ -117,7 +117,7 @@ pub struct Listen {
     pub outside: Outside<SocketAddr>,
 }
 
-/// What a node may use.
+/// A node's limits on memory, disk space, entry size, request time and connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Bytes of caches, buffers and queues together.
@@ -137,7 +137,7 @@ pub struct Limits {
 pub struct Journal {
     pub segment_bytes: Option<u64>,
     pub ballast_bytes: Option<u64>,
-    /// Kept for followers that were briefly away.
+    /// Bytes of the journal that are kept so that followers can catch up after a brief absence.
     pub kept_bytes: Option<u64>,
 }
 
@@ -154,7 +154,7 @@ pub enum Reads {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Web {
     pub is_enabled: bool,
-    /// Host names by which they are reached, beside those in `cluster.toml`.
+    /// Host names by which the console and the HTTP API are reached, beside those in `cluster.toml`.
     pub hosts: Vec<String>,
     /// The origins of other sites whose pages may use the API.
     pub origins: Vec<String>,
@@ -289,7 +289,7 @@ impl Cluster {
         self.checksum_with(self.shards.into())
     }
 
-    /// The checksums that this cluster has with any number of shards.
+    /// The checksums that `[cluster]` would have with each possible initial number of shards.
     pub fn related_checksums(&self) -> impl Iterator<Item = u32> {
         (1..=FORMING_SHARDS_MAX).map(|shards| self.checksum_with(shards))
     }

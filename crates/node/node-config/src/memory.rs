@@ -8,7 +8,7 @@ const MIB: u64 = 1 << 20;
 /// The default where nothing limits the process.
 const UNLIMITED_DEFAULT: u64 = 1024 * MIB;
 
-/// The least that a node works with.
+/// The smallest `limits.memory` with which a node works.
 pub(crate) const BYTES_MIN: u64 = 64 * MIB;
 pub(crate) const BYTES_MAX: u64 = 1 << 40;
 
@@ -18,8 +18,8 @@ const OVERHEAD_BYTES: u64 = 384 * MIB;
 /// Version 1 of control groups has no word for "no limit", and shows a number close to 2^63.
 const NO_LIMIT_MIN: u64 = 1 << 60;
 
-/// The default for a process with this limit. The other half is for the overhead, and for the
-/// kernel's socket buffers and page cache, which count towards the limit.
+/// The default of `limits.memory` for this memory limit: half of it, within bounds. The other half is
+/// for overhead, and for the kernel's socket buffers and page cache, which count towards the limit.
 pub(crate) fn default_bytes(limit: Option<u64>) -> u64 {
     let Some(limit) = limit else { return UNLIMITED_DEFAULT };
     (limit / 2).min(limit.saturating_sub(OVERHEAD_BYTES)).clamp(BYTES_MIN, BYTES_MAX)

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::keys::{Allowed, CLUSTER_FILE, Fallback, KeySpec, NODE_FILE};
 
-/// A section of the page for each section of the two files.
+/// Renders the configuration reference as Markdown, with a section for each section of the two files.
 pub fn page() -> String {
     let mut page = String::new();
     for file in [&CLUSTER_FILE, &NODE_FILE] {

@@ -25,8 +25,8 @@ impl Password {
         Self(Arc::new(RwLock::new(vec![bytes.into()])))
     }
 
-    /// Whether `given` is one of them. The time taken depends neither on the bytes that match nor on
-    /// which password does.
+    /// Whether `given` is one of the passwords. The time taken depends neither on the bytes that match
+    /// nor on which password does.
     pub fn matches(&self, given: &[u8]) -> bool {
         use subtle::{Choice, ConstantTimeEq};
         let all = self.0.read();
@@ -55,7 +55,7 @@ impl Password {
         (!all.is_empty()).then(|| Self(Arc::new(RwLock::new(all))))
     }
 
-    /// Whether the file has nothing but lines that would be comments beside a password.
+    /// Whether the passwords look like comments. That happens only if their file has no other lines.
     pub fn is_like_comment(&self) -> bool {
         lines::is_like_comment(&self.bytes())
     }

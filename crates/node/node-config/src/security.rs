@@ -1,5 +1,5 @@
-//! `[security]`: off loopback a node listens only with authentication, or where `insecure = true`
-//! allows everybody.
+//! The section `[security]`: passwords and TLS. A node listens on an address other than loopback only
+//! with authentication, or if `insecure = true` admits everybody.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use super::files::TlsFiles;
 use super::keys::SECURITY;
 use super::passwords::{Password, PasswordFile};
 
-/// `[security]`.
+/// The settings of `[security]`: the clients' passwords, and TLS for clients and for peers.
 #[derive(Clone, Debug)]
 pub struct Security {
     /// Allows listeners off loopback without authentication.
@@ -27,7 +27,7 @@ pub struct Security {
 }
 
 impl Security {
-    /// Whether there are files to read again.
+    /// Whether a password file or TLS files are configured, which a running node can reload.
     pub fn has_files(&self) -> bool {
         self.password_file.is_some() || self.clients.files.is_some() || self.peers.files.is_some()
     }

@@ -10,7 +10,7 @@ pub fn size(text: &str) -> Option<u64> {
     text.trim().parse().ok().map(|ByteSize(bytes)| bytes)
 }
 
-/// As [`size`], but not a bare number: meant as megabytes, it would be a millionth of what was meant.
+/// Parses a size like [`size`], but refuses a bare number: a user who meant megabytes would get bytes.
 pub fn size_with_unit(text: &str) -> Option<u64> {
     size(text).filter(|_| text.contains(char::is_alphabetic))
 }

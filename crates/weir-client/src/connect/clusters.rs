@@ -13,14 +13,14 @@ use tonic::codegen::http::{HeaderMap, HeaderValue, Request, Response};
 use tonic::transport::{Channel, Error};
 use weir_proto::v1;
 
-/// What a client knows of clusters.
+/// The cluster ids that a client tracks in order to keep its calls away from a wrong cluster.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KnownClusters {
     /// The only cluster that may serve this client's calls.
     pub(super) required: Option<HeaderValue>,
     /// The cluster that has answered last.
     pub(super) last: Option<HeaderValue>,
-    /// The clusters that one of those which have answered has fenced.
+    /// The ids of the clusters that an answering cluster has reported as fenced.
     fences: Option<HeaderValue>,
 }
 

@@ -19,13 +19,13 @@ use crate::{Delivery, Entry, EntryId, Settled, Verdict, limits};
 pub(super) struct Runs {
     timeout: Option<Duration>,
     handlers: JoinSet<Verdict>,
-    /// By the task of the handler.
+    /// The running handlers, by the id of each one's task.
     running: HashMap<Id, Run>,
-    /// No extension is due before this.
+    /// The earliest time at which a running handler's delivery may need its ack wait extended.
     extend_at: Option<Instant>,
     /// The delivery count and the time of each success, until its acknowledgement is confirmed.
     unconfirmed: BTreeMap<EntryId, (u64, Instant)>,
-    /// Each gives its entry if the acknowledgement has taken effect.
+    /// The acknowledgements in flight. Each yields its entry's id if it has taken effect.
     acknowledgements: FuturesUnordered<BoxFuture<'static, Option<EntryId>>>,
 }
 

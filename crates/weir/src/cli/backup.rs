@@ -122,7 +122,7 @@ pub(crate) struct Restore {
 }
 
 impl Restore {
-    /// The key under which one of the backup is restored.
+    /// The name under which a key of the backup is restored: the new name if one is given, else its own.
     pub(crate) fn name_for(&self, key: &Bytes) -> Bytes {
         self.rename.clone().map_or_else(|| key.clone(), Bytes::from)
     }

@@ -1,4 +1,4 @@
-//! `weir archive`: checks the nodes' archives, and writes off what no replica has any more.
+//! `weir archive`: checks the nodes' archives, and removes the entries that every replica has lost.
 
 use std::collections::BTreeSet;
 

@@ -27,12 +27,12 @@ pub(super) fn is_pipe(path: &Path) -> bool {
     path == Path::new("-")
 }
 
-/// When a backup began, for people.
+/// Formats the time at which a backup began, for display.
 pub(super) fn began(manifest: &Manifest) -> impl fmt::Display {
     time(manifest.began_ms)
 }
 
-/// Milliseconds since 1970, for people.
+/// Formats milliseconds since 1970 as a time for display.
 pub(super) fn time(ms: u64) -> impl fmt::Display {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms))
 }
@@ -135,7 +135,7 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    /// `wanted` are keys that must turn up.
+    /// Starts counting at zero. `wanted` are the keys that the backup must contain.
     pub(super) fn new(verb: &'static str, wanted: &[String]) -> Self {
         let missing = wanted.iter().cloned().map(Bytes::from).collect();
         Self { keys: 0, missing, meter: Meter::new(verb) }
@@ -175,7 +175,7 @@ impl Tally {
         self.meter.note(line);
     }
 
-    /// The totals, for people.
+    /// Returns the totals as text for display. Fails if a wanted key was not in the backup.
     pub(super) fn finish(self) -> Result<String, CommandError> {
         match self.missing.first() {
             Some(key) => {

@@ -27,7 +27,7 @@ impl Meter {
         Self { bar, lines_count: AtomicU64::new(0) }
     }
 
-    /// Says about how many bytes there will be.
+    /// Sets the approximate total number of bytes, against which the progress is shown.
     pub(super) fn expect(&self, bytes: u64) {
         self.bar.set_length(bytes);
         self.bar.set_style(style("{bytes} of {total_bytes} {msg}, {bytes_per_sec}, {eta}"));

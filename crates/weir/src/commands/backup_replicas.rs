@@ -21,7 +21,7 @@ const ROUND_PAUSE: Duration = Duration::from_secs(2);
 
 /// Why a shard was not copied.
 pub(super) enum Stop {
-    /// Another replica may do better.
+    /// The node that was asked has failed. Another replica of the shard may succeed.
     Node(Error),
     Final(CommandError),
 }

@@ -1,5 +1,5 @@
-//! `weir backup URL`: adds a backup to a repository. The nodes learn which spans it has, and neither
-//! read nor send those.
+//! `weir backup URL`: adds a backup to a repository. The nodes are told which spans of the streams'
+//! history the repository already has, and neither read nor send those.
 
 use std::sync::Arc;
 

@@ -157,7 +157,7 @@ impl Copier<'_> {
     }
 }
 
-/// The sum of the findings, for the last line.
+/// Whether a backup from stopped nodes is whole, doubtful or partial. The report's last line says it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     Whole,

@@ -66,7 +66,7 @@ impl Opened {
         failed(&self.location, error)
     }
 
-    /// Fails if there is no backup, as with a mistyped URL.
+    /// Lists the repository's backups. Fails if there are none, as with a mistyped URL.
     pub(super) async fn list_some(&self) -> Result<Listing, CommandError> {
         let listing =
             self.repository.list_with_damage().await.map_err(|error| self.failed(error))?;
@@ -134,7 +134,8 @@ impl Opened {
         Ok(())
     }
 
-    /// After a backup, only its own series is pruned, and that backup stays.
+    /// Deletes the backups that the rules in `keep` don't retain. If `after` names a backup that was
+    /// just made, only backups of its series are deleted, and never that backup itself.
     pub(super) async fn prune(
         &self,
         keep: &Keep,
@@ -193,7 +194,7 @@ fn failed(location: &Location, error: Error) -> CommandError {
     }
 }
 
-/// A damaged chunk, with all keys that it costs.
+/// Describes a damaged chunk of a repository, and names the keys that the damage affects.
 pub(super) fn text_of(loss: &Loss) -> String {
     let Loss { object, damage, keys, unnamed_in, .. } = loss;
     let names: Vec<String> = keys.iter().map(|key| out::word(key)).collect();

@@ -123,8 +123,8 @@ struct File {
 }
 
 impl Issuer {
-    /// Creates the authority if the directory has none. Its certificates are valid for `days`.
-    /// Without `shared_names`, the earlier ones stay.
+    /// Opens the certificate authority in `dir`, and creates it if there is none. The certificates that
+    /// it signs are valid for `days`. If `shared_names` is empty, the earlier shared host names stay.
     pub(super) fn open(
         dir: &Path,
         days: u16,

@@ -55,7 +55,7 @@ pub(super) async fn connect_choosing(
     Ok((client, clusters))
 }
 
-/// Lets only the cluster with this status serve a client.
+/// Restricts `client` to the cluster that reported `status`, if that node belongs to a cluster.
 pub(super) fn stay_with(
     args: &Cluster,
     client: &Client,

@@ -35,7 +35,7 @@ pub(super) fn scratch(parent: Option<&Path>) -> Result<TempDir, CommandError> {
     Ok(scratch)
 }
 
-/// A line of the report.
+/// Describes a finding about the stopped nodes' data as one line of the report.
 pub(super) fn describe(finding: &Finding) -> String {
     let range =
         |slots: &RangeInclusive<SlotId>| format!("{} to {}", slots.start().0, slots.end().0);

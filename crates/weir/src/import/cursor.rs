@@ -20,7 +20,7 @@ pub(super) const PAGE_BYTES: usize = 4 << 20;
 /// The items of the first page, whose sizes are not known yet.
 const FIRST_PAGE_ITEMS: usize = 16;
 
-/// A position in a list of one server.
+/// Reads a stream's entries or a group's pending entries from one server, page by page.
 pub(super) struct Cursor<T> {
     /// The words of a request before its two ids.
     head: Request,
@@ -34,7 +34,8 @@ pub(super) struct Cursor<T> {
 }
 
 impl Cursor<Entry> {
-    /// The entries between two ids, both inclusive. Without `from` there are none.
+    /// A cursor over a stream's entries between two ids, both inclusive. It is empty if `from` is
+    /// `None`.
     pub(super) fn entries(key: &[u8], from: Option<EntryId>, to: EntryId) -> Self {
         Self::new(request(&[b"XRANGE", key]), request(&[b"COUNT"]), from, to)
     }
@@ -58,7 +59,7 @@ impl<T: Item> Cursor<T> {
         Ok(self.page.pop_front())
     }
 
-    /// The id of the next item, which stays.
+    /// Returns the id of the next item without taking the item.
     pub(super) async fn peek(
         &mut self,
         server: &mut Server,

@@ -5,7 +5,7 @@ use std::{fmt, io};
 use super::reply::Malformed;
 use super::rules::Conflict;
 
-/// One of the two servers.
+/// One of the two servers of an import: the source or the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
     Source,
@@ -65,7 +65,7 @@ pub(crate) enum ImportError {
     SameServer,
     #[error("the target is not Weir")]
     TargetNotWeir,
-    /// Found before anything was written.
+    /// Keys at the target conflict with the import. This was found before anything was written.
     #[error("{}", lines(listed, *unlisted))]
     Conflicts { listed: Vec<(Vec<u8>, Conflict)>, unlisted: usize },
     #[error("stream {}: {difference}", key.escape_ascii())]
@@ -99,7 +99,7 @@ impl fmt::Display for Difference {
     }
 }
 
-/// What a difference suggests.
+/// The likely reason why a stream differs between the source and the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     /// A side was written to since the copy.

@@ -10,12 +10,12 @@ pub(crate) type Observer<'a> = &'a mut dyn FnMut(Step<'_>);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Numbered<'a> {
     pub(crate) key: &'a [u8],
-    /// From 1.
+    /// The stream's position among all streams of the import, counted from 1.
     pub(crate) number: usize,
     pub(crate) total: usize,
 }
 
-/// The keys that one option chooses.
+/// A kind of keys other than streams. Each kind is selected by a command-line option of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ValueKind {
     Strings,
@@ -30,7 +30,7 @@ impl ValueKind {
         }
     }
 
-    /// Also the name of the option.
+    /// The kind's name in the plural, which is also the name of its command-line option.
     pub(crate) fn plural(self) -> &'static str {
         match self {
             Self::Strings => "strings",
@@ -55,7 +55,8 @@ pub(crate) enum Omission {
 pub(crate) enum Step<'a> {
     /// This key has something that is not copied.
     Omitted(Omission, &'a [u8]),
-    /// The target's defaults of a prefix may remove entries from this stream, and from so many in all.
+    /// The target's defaults for `prefix` may remove entries from `count` streams, of which `key` is
+    /// one.
     Limited { prefix: &'a [u8], key: &'a [u8], count: usize },
     /// No stream is in conflict with the target. About this many entries are missing there.
     Planned { entries: u64 },

@@ -38,7 +38,7 @@ pub(super) trait Item: Sized {
 
     fn id(&self) -> EntryId;
 
-    /// About the size in a request or a reply.
+    /// The approximate size of this item in a request or a reply, in bytes.
     fn bytes(&self) -> usize;
 }
 
@@ -89,19 +89,21 @@ pub(super) struct Pending {
 }
 
 impl Pending {
-    /// Whether XNACK has released it. Its consumer is empty then, but so may be a real one's name.
+    /// Whether XNACK has released this entry. An empty consumer name does not prove that, because a real
+    /// consumer may have one, too.
     pub(super) fn is_given_back(&self) -> bool {
         self.idle_ms < 0
     }
 
-    /// The entry as it is copied into a group with this `MAXDELIVER`. With that many deliveries it
-    /// would become a dead letter at once, while a worker of the source may yet acknowledge it.
+    /// Lowers the entry's delivery count to below the target group's `MAXDELIVER`. At that limit the
+    /// copy would become a dead letter at once, while a worker of the source may yet acknowledge the
+    /// entry.
     pub(super) fn below(mut self, deliveries_max: Option<i64>) -> Self {
         self.deliveries = self.deliveries.min(deliveries_max.map_or(i64::MAX, |most| most - 1));
         self
     }
 
-    /// Compares all but the idle times, which grow.
+    /// Whether two pending entries are equal apart from their idle times, which keep growing.
     pub(super) fn is_like(&self, other: &Self) -> bool {
         self.id == other.id
             && self.consumer == other.consumer
@@ -138,7 +140,7 @@ impl fmt::Display for Pending {
     }
 }
 
-/// A stream without its groups and without the entries between its first and its last.
+/// A summary of a stream, without its groups and without the entries between its first and its last.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stream {
     pub(super) length: i64,
@@ -146,11 +148,11 @@ pub(super) struct Stream {
     pub(super) last_id: EntryId,
     pub(super) first_entry: Option<Entry>,
     pub(super) last_entry: Option<Entry>,
-    /// `None` before Redis 7.0.
+    /// The number of entries ever added; `None` before Redis 7.0.
     pub(super) entries_added: Option<i64>,
-    /// `None` before Redis 7.0.
+    /// The greatest id ever deleted; `None` before Redis 7.0.
     pub(super) max_deleted_id: Option<EntryId>,
-    /// `None` before Redis 8.6.
+    /// The limits on remembering the request ids of producers; `None` before Redis 8.6.
     pub(super) request_window: Option<RequestWindow>,
     /// The request ids of producers that the stream remembers.
     pub(super) request_ids_count: i64,
@@ -175,7 +177,8 @@ impl fmt::Display for RequestWindow {
 }
 
 impl Stream {
-    /// The window, if somebody has chosen it. Otherwise the copy gets that of the target.
+    /// The stream's limits on remembering request ids, if they differ from the default. With `None`, the
+    /// copy gets the target's default.
     pub(super) fn chosen_window(&self) -> Option<RequestWindow> {
         self.request_window.filter(|window| *window != RequestWindow::DEFAULT)
     }
@@ -200,7 +203,7 @@ pub(super) fn stream(value: &Value) -> Result<Stream, Malformed> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct GroupPosition {
     pub(super) last_delivered_id: EntryId,
-    /// `None` if the server does not know it.
+    /// The number of entries that the group has read; `None` if the server does not know it.
     pub(super) entries_read: Option<i64>,
 }
 

@@ -37,7 +37,7 @@ pub(crate) enum Conflict {
     Lost(EntryId),
 }
 
-/// What one server has under a key.
+/// A stream and its groups as one of the two servers, the source or the target, has them.
 #[derive(Default)]
 pub(super) struct Version {
     pub(super) stream: Stream,
@@ -49,7 +49,7 @@ pub(super) struct Version {
 pub(super) struct Probes {
     /// The source's entry with the id of the target's last entry.
     pub(super) at_last: Option<Entry>,
-    /// The first one that the import would append.
+    /// The first entry of the source that the import would append to the target.
     pub(super) next: Option<Entry>,
 }
 

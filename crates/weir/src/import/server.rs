@@ -85,7 +85,7 @@ impl Server {
         Ok(reply)
     }
 
-    /// Sends a request that the user may lack the right to. `None` if it is refused for good.
+    /// Sends a request that the user may not be allowed to run. `None` if it is refused permanently.
     pub(super) async fn try_call(&mut self, words: &[&[u8]]) -> Result<Option<Value>, ImportError> {
         match self.call(words).await {
             Err(ImportError::Refused { source, .. }) if !source.is_temporary() => Ok(None),
@@ -219,7 +219,7 @@ impl Server {
         })
     }
 
-    /// `None` if the key is missing or has another type.
+    /// Reads the summary of the stream at `key`; `None` if the key is missing or has another type.
     pub(super) async fn stream(&mut self, key: &[u8]) -> Result<Option<Stream>, ImportError> {
         Ok(match self.key(key).await? {
             Key::Stream(stream) => Some(stream),

@@ -7,7 +7,8 @@ use super::reply;
 use super::server::{Server, request, word};
 use super::values::NO_EXPIRY;
 
-/// Returns `false` if the string has expired meanwhile.
+/// Copies a string with its time to live, and reads it back. Returns `false` if it has expired
+/// meanwhile. Fails if the target has another value, unless `replaces` is set.
 pub(super) async fn copy(
     source: &mut Server,
     target: &mut Server,

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 /// The largest response. A node's pages are shorter; something else may listen at the address.
 const RESPONSE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// The response.
+/// The response to an HTTP GET.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Response {
     pub(crate) status: u16,

@@ -64,7 +64,7 @@ impl Wave {
     }
 }
 
-/// Runs until the program ends. A failure ends only the sample.
+/// Generates the sample traffic until the program ends. A failure ends only that traffic.
 pub(crate) async fn run(addresses: Vec<String>) {
     if let Err(error) = shop(addresses).await {
         out::note(format!("the sample traffic has ended: {error}"));

@@ -1,4 +1,4 @@
-//! The directory and the ports of a cluster that leaves nothing behind.
+//! The directory and the ports of a temporary local cluster, which leaves no files behind.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
@@ -9,7 +9,8 @@ use super::cluster::ports_in_use;
 use super::files::{OFFSET_MAX, PORTS_OF_NODE, Plan};
 use crate::command_error::CommandError;
 
-/// For a node's file. Temporary directories are often small file systems in memory.
+/// Lines for a node's configuration file that make it fit on a small disk. Temporary directories are
+/// often small file systems in memory.
 pub(crate) const SMALL_DISK: &str = "
 [journal]
 segment_bytes = \"16MiB\"
@@ -27,8 +28,9 @@ pub(crate) fn directory(prefix: &str) -> Result<TempDir, CommandError> {
     })
 }
 
-/// Moves a plan to free ports. Clusters that start at the same moment would find the same ones, so
-/// each holds the spare port behind those of each node. The ports are reserved while those listeners live.
+/// Moves a plan to free ports. Clusters that start at the same moment would find the same ones, so this
+/// binds the spare port after each node's ports. The ports are reserved while the returned listeners
+/// live.
 pub(crate) fn reserve_ports(plan: &mut Plan) -> Result<Vec<TcpListener>, CommandError> {
     for base_port in BASE_PORTS.step_by(PORTS_OF_NODE.into()) {
         plan.base_port = base_port;

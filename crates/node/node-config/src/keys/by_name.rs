@@ -1,4 +1,4 @@
-//! The sections of the table of keys that only nodes by name have.
+//! The configuration keys of the sections that apply only to nodes configured by name instead of by id.
 
 use super::Allowed::{Flag, Names, Path, Text};
 use super::Fallback::{Computed, Default};

@@ -2,8 +2,8 @@
 
 use tls::without_mark;
 
-/// The passwords in a file, in order: its lines, without blank ones and without comments. A line
-/// like a comment is a password only in a file that has no other.
+/// The passwords in a file, in order: its lines, without blank ones and without comments. If the file
+/// has only lines that look like comments, those lines are the passwords.
 pub(super) fn passwords(file: &[u8]) -> Vec<Vec<u8>> {
     let decoded = from_utf16(file);
     let text = decoded.as_ref().map_or(file, String::as_bytes);

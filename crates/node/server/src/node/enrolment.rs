@@ -53,7 +53,7 @@ const RECORD_EVERY: Duration = Duration::from_secs(10);
 /// The key of the record's problem on the board.
 const RECORD_PROBLEM: &str = "enrolment.record";
 
-/// Enrols a node by name.
+/// Gets an id for a node that is configured by name, and later notices the node's removal.
 pub(super) struct Enroller<'a> {
     config: &'a Config,
     enrolment: &'a Enrolment,
@@ -70,14 +70,14 @@ pub(super) struct Enroller<'a> {
 
 /// A node that knows its id.
 pub(super) struct Identified {
-    /// Has the id, and the members that the node knew when it got it.
+    /// The node's configuration, completed with its id and the members that it knew when it got the id.
     pub(super) config: Config,
-    /// Set until the node may serve clients.
+    /// Turns clients away until it is dropped. `None` if the node may already serve clients.
     lobby: Option<DropGuard>,
 }
 
 impl<'a> Enroller<'a> {
-    /// `None` for a node that is configured by id.
+    /// Creates the enroller. `None` if the node is configured by id, and so needs no enrolment.
     pub(super) fn new(
         config: &'a Config,
         disk: &'a dyn Disk,
@@ -298,8 +298,9 @@ impl<'a> Enroller<'a> {
         }
     }
 
-    /// Returns once the node may serve clients. The first time, its cluster must be on record before
-    /// that, so that no write is ever acknowledged by a cluster that empty nodes could form again.
+    /// Returns once the node may serve clients. On the first start, it waits until the cluster's id is
+    /// recorded outside the data directories. Otherwise nodes that lose their data could form a new
+    /// cluster after writes were acknowledged.
     pub(super) async fn confirm(
         &self,
         identified: Identified,
@@ -330,7 +331,8 @@ impl<'a> Enroller<'a> {
         Ok(Named { stage, ..named }.save(disk, dir)?)
     }
 
-    /// Looks after a serving node. Returns once it was removed or replaced, and its data says so.
+    /// Runs while the node serves clients. Returns once the node has been removed from the cluster or
+    /// replaced, and its data directory records that.
     pub(super) async fn until_removed(&self, node: &ShardService) -> Result<(), ServerFailure> {
         let cluster = formed_cluster(node).await;
         tokio::select! {

@@ -20,7 +20,8 @@ use streams::query::Query;
 use tokio::time::Instant;
 use topology::ShardMap;
 
-/// Nodes without an outside address keep their own.
+/// Wraps the shards, and replaces the nodes' addresses in the cluster's status by those for clients
+/// outside the nodes' network. A node without an outside address keeps its ordinary one.
 pub(super) struct OutsideAddresses {
     shards: Arc<dyn Shards>,
     addresses: BTreeMap<NodeId, Outside<String>>,

@@ -25,7 +25,7 @@ const WARNING_DAYS: u64 = 30;
 
 const DAY_S: u64 = 24 * 60 * 60;
 
-/// Applies changes of the files until the node ends.
+/// Reloads passwords and certificates on SIGHUP and when their files change, until the node ends.
 pub(super) async fn follow(
     security: Security,
     access: Arc<Access>,

@@ -22,7 +22,7 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(17);
 pub(super) struct StopDeadline {
     started: Arc<Notify>,
     exit_code: Arc<AtomicU8>,
-    /// Its drop ends the watching thread.
+    /// Dropping this sender ends the thread that watches the deadline.
     _alive: oneshot::Sender<()>,
 }
 
@@ -76,8 +76,9 @@ impl StopDeadline {
         Ok(Self { started, exit_code, _alive: alive })
     }
 
-    /// Starts the time when the node stops without a signal. `failure` determines the exit code.
-    /// Without one it is that of a machine's problem: unacknowledged writes may be missing on disk.
+    /// Starts the countdown when the node stops without a signal. `failure` determines the exit code at
+    /// the deadline. The default is that of a machine problem: unacknowledged writes may be missing on
+    /// disk.
     pub(super) fn start(&self, failure: Option<&ServerFailure>) {
         self.exit_code
             .store(failure.map_or(MACHINE_EXIT_CODE, ServerFailure::exit_code), Ordering::Relaxed);

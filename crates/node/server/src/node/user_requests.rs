@@ -29,7 +29,7 @@ enum AddUserError {
     Propose(#[source] ProposeError),
 }
 
-/// Runs until the node ends.
+/// Polls `dir` for requests of `weir user add --data-dir` and carries them out, until the node ends.
 pub(super) async fn serve(dir: PathBuf, access: Arc<Access>) {
     let mut has_failed = false;
     loop {

@@ -14,7 +14,8 @@ use crate::commands::cluster;
 use crate::out::{self, word};
 use port_common::entry_json::Fields;
 
-/// Schedules the entry of the arguments, or else those of stdin. `blank` has all but their fields.
+/// Schedules the entry given as arguments, or else the entries on stdin. `blank` is the template for
+/// each: a schedule without fields.
 pub(super) async fn run(
     client: &Client,
     args: &cli::Append,

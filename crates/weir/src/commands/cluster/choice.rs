@@ -17,11 +17,11 @@ const OTHERS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Which of several clusters a command wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Choice {
-    /// The only one that is not fenced.
+    /// The only cluster that is not fenced.
     Only,
-    /// The first one that is not fenced. The command names the others itself.
+    /// The first cluster that is not fenced. The command itself reports the other clusters.
     First,
-    /// The only one that is fenced.
+    /// The only cluster that is fenced.
     Fenced,
 }
 
@@ -29,7 +29,7 @@ pub(crate) enum Choice {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FoundCluster {
     pub(crate) id: String,
-    /// It says so itself, or another cluster says that it has fenced this one.
+    /// Whether this cluster is fenced, by its own report or by that of the cluster that has fenced it.
     pub(crate) is_fenced: bool,
     pub(crate) addresses: Vec<String>,
 }

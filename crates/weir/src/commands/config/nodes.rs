@@ -25,35 +25,35 @@ pub(super) struct NewNode {
     pub(super) host: String,
     pub(super) port: u16,
     pub(super) zone: Option<Zone>,
-    /// Whether it serves the console and the HTTP API.
+    /// Whether the node serves the console and the HTTP API.
     pub(super) has_web: bool,
-    /// Whether it gets the directories of the package: it is the first node of a remote machine.
+    /// Whether the node uses `/etc/weir` and `/var/lib/weir`: the first node of a remote machine does.
     pub(super) is_packaged: bool,
 }
 
 impl NewNode {
-    /// The directory of its files, within that of the cluster.
+    /// The directory of this node's files, within the cluster's directory.
     pub(super) fn dir(&self, within: &Path) -> PathBuf {
         files::node_dir(within, NodeId(self.id))
     }
 
-    /// Begins a line that says what to do with its files.
+    /// `node ID at HOST:PORT`, which begins a line that tells the user what to do with the node's files.
     pub(super) fn title(&self) -> String {
         format!("node {} at {}", self.id, address(&self.host, self.port))
     }
 
-    /// Whether other machines can reach it.
+    /// Whether other machines can reach this node.
     pub(super) fn is_remote(&self) -> bool {
         loopback(&self.host).is_none()
     }
 
-    /// The IP address at which it listens.
+    /// The IP address at which this node listens.
     pub(super) fn listen_ip(&self) -> &str {
         let everywhere = if self.host.contains(':') { "::" } else { "0.0.0.0" };
         loopback(&self.host).unwrap_or(everywhere)
     }
 
-    /// Its `node.toml`.
+    /// The text of this node's `node.toml`.
     pub(super) fn text(&self, tls: bool) -> String {
         let data_dir = if self.is_packaged { "/var/lib/weir" } else { "data" };
         let zone = self.zone.as_ref().map_or(String::new(), |zone| format!("zone = \"{zone}\"\n"));
@@ -73,7 +73,8 @@ impl NewNode {
         )
     }
 
-    /// Writes its files, with `text` as its `node.toml`. The password is that in `within`.
+    /// Writes this node's `cluster.toml`, its `node.toml` (`text`), and a copy of the password file in
+    /// the cluster's directory `within`.
     pub(super) fn write(
         &self,
         within: &Path,
@@ -134,7 +135,7 @@ pub(super) fn place(
     Ok(nodes)
 }
 
-/// The machines and first ports of the listed nodes, except some.
+/// The host and first port of each node in `cluster.toml`, except the nodes with the ids in `except`.
 pub(super) fn taken(cluster: &Cluster, except: &[u64]) -> Vec<Host> {
     let others = cluster.members.iter().filter(|member| !except.contains(&member.id.0));
     others.filter_map(|member| setup::host(&member.resp).ok()).collect()
@@ -152,13 +153,13 @@ pub(super) fn load_cluster(dir: &Path) -> Result<Cluster, CommandError> {
     })
 }
 
-/// The authority in a directory, if it has one.
+/// Opens the certificate authority in a directory; `None` if it has none.
 pub(super) fn existing_issuer(dir: &Path) -> Result<Option<Issuer>, CommandError> {
     let has_tls = ["ca.pem", "ca.key"].iter().any(|name| dir.join(name).exists());
     has_tls.then(|| Issuer::open(dir, CERTIFICATE_DAYS, &[])).transpose()
 }
 
-/// Writes the certificates of the nodes, if there is an authority. Returns whether there is.
+/// Writes the nodes' certificates if there is a certificate authority, and returns whether there is one.
 pub(super) fn sign(nodes: &[NewNode], issuer: Option<Issuer>) -> Result<bool, CommandError> {
     let Some(mut issuer) = issuer else { return Ok(false) };
     for node in nodes {

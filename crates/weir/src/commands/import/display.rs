@@ -52,7 +52,7 @@ impl Display {
         }
     }
 
-    /// Replaces the bar by its count.
+    /// Removes the current progress bar, if there is one, and prints its final count.
     pub(super) fn finish(&mut self) {
         if let Some((_, progress)) = self.bar.take() {
             progress.finish();

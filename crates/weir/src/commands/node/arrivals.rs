@@ -1,4 +1,4 @@
-//! What the nodes that join or get replicas say about their progress.
+//! Reports the progress of the nodes that are joining the cluster or receiving replicas.
 
 use futures::future::join_all;
 use shard_api::problem::ProblemKind;
@@ -8,7 +8,8 @@ use weir_client::{Client, Diagnosis, Node, NodeStatus};
 use crate::commands::cluster::DELAY_REPORTED;
 use crate::commands::status::survey::{copy_note, state_of};
 
-/// A line about their copies and about what is stuck; `None` if there is nothing to say.
+/// A line about the shard copies that joining nodes and other recipients of replicas are receiving, and
+/// about what is stuck; `None` if there is nothing to report.
 pub(super) async fn describe(client: &Client, status: &NodeStatus) -> Option<String> {
     let arrives = |node: &&Node| {
         let mut placements = status.placements.iter();

@@ -21,7 +21,8 @@ pub(super) async fn id_of(client: &Client, node: &IdOrName) -> Result<u64, Error
     }
 }
 
-/// The replacement of an emptied node by itself: the one that is under way, or else a new one.
+/// The request to replace the node `name`, whose data was erased, by the same node under a new id. If
+/// that replacement is already under way, the request continues it.
 pub(super) async fn renewal(
     client: &Client,
     args: &Cluster,

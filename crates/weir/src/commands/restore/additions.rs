@@ -8,11 +8,11 @@ use weir_client::backup::{ClusterData, Part, Setting};
 use super::sender::parts;
 use crate::out::word;
 
-/// What a backup has that a cluster lacks, or has otherwise.
+/// The users, settings and defaults of a backup that the cluster lacks, or has with other values.
 #[derive(Debug, Default)]
 pub(super) struct Additions {
     pub(super) missing: ClusterData,
-    /// For people.
+    /// The names of the users, settings and defaults that the cluster lacks, for display.
     pub(super) missing_names: Vec<String>,
     pub(super) differing_names: Vec<String>,
 }

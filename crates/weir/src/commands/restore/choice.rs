@@ -1,4 +1,5 @@
-//! Which backup of a repository is meant if the user names none. Pure. In doubt it chooses none.
+//! Chooses the backup of a repository to restore if the user names none. In doubt it chooses none. It
+//! does no I/O.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +8,10 @@ use backup_repository::Backup;
 use super::target::Past;
 use crate::out::word;
 
-/// What the user asks for, and of which cluster.
+/// What decides which backup is restored: the user's request, and the cluster to restore into.
 #[derive(Clone, Copy)]
 pub(super) struct Criteria<'a> {
-    /// Empty for all keys.
+    /// The keys to restore; empty for all keys.
     pub(super) keys: &'a [String],
     pub(super) resumes: bool,
     /// The id of the cluster to restore into; empty if it doesn't exist yet.
@@ -43,7 +44,7 @@ pub(super) struct Choice<'a> {
     pub(super) notes: Vec<String>,
 }
 
-/// `all` has the oldest first.
+/// Chooses the backup to restore from `all`, which is sorted with the oldest first.
 pub(super) fn choose<'a>(
     all: &'a [Backup],
     criteria: Criteria<'_>,

@@ -5,7 +5,7 @@ use base::EntryId;
 
 use crate::out::word;
 
-/// All that is compared of a key.
+/// The properties of a key that are compared between the backup and the cluster.
 #[derive(Debug, Default)]
 pub(super) struct KeySummary {
     pub(super) outline: Outline,
@@ -25,7 +25,7 @@ impl KeySummary {
     }
 }
 
-/// What the cluster does by itself to a restored stream.
+/// The changes that the cluster makes by itself to a restored stream, which may explain a difference.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Upkeep {
     /// Whether a retention applies to the stream.
@@ -34,10 +34,10 @@ pub(super) struct Upkeep {
     pub(super) now_ms: u64,
 }
 
-/// How a key differs. Without texts, it is equal.
+/// How a key of the cluster differs from the one in the backup. They are equal if `texts` is empty.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Difference {
-    /// Each continues a sentence that begins with the key.
+    /// A phrase for each difference. Each continues a sentence that begins with the key's name.
     pub(super) texts: Vec<String>,
     /// The key lacks entries of the backup, and nothing that the cluster does by itself explains that.
     pub(super) is_loss: bool,

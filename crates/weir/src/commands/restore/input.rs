@@ -14,7 +14,7 @@ use crate::commands::backup_files::{Source, Tally, is_pipe, totals};
 use crate::commands::backups::{self, Opened};
 use crate::out;
 
-/// What the arguments name. It is opened before the cluster is asked for anything.
+/// The files or repository that the arguments name. They are opened before any call to the cluster.
 pub(super) enum Origin {
     Files(Box<Source>),
     Named(Opened, Box<Backup>),
@@ -22,10 +22,10 @@ pub(super) enum Origin {
     Listed(Opened, Vec<Backup>),
 }
 
-/// The pieces of the wanted keys.
+/// Reads the pieces of the keys to restore from a backup.
 pub(super) struct Input {
     reader: Pieces,
-    /// Empty for all keys.
+    /// The keys to restore; empty for all keys.
     wanted: Vec<String>,
     is_partial: bool,
 }
@@ -127,7 +127,7 @@ impl Input {
         matches!(self.reader, Pieces::Repository(..))
     }
 
-    /// Leaves out the history of streams, if that saves its download.
+    /// Skips the history of streams if the backup is in a repository, which saves its download.
     pub(super) fn skim(&mut self) {
         if let Pieces::Repository(_, reader) = &mut self.reader {
             reader.spans = Spans::None;

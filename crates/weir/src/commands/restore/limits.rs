@@ -12,7 +12,7 @@ use crate::command_error::CommandError;
 use crate::commands::stream::defaults::{has_limits, in_force, is_tighter};
 use crate::out::word;
 
-/// The defaults of a backup, and those that its keys will meet.
+/// The defaults by key prefix in the backup (`saved`), and those in force after the restore.
 pub(super) struct Limits {
     pub(super) saved: Vec<Defaults>,
     pub(super) restored: Vec<Defaults>,
@@ -26,13 +26,13 @@ pub(super) enum Loss {
     Trimmed(Bytes),
     /// The defaults of this prefix are tighter than those of the backup, and remove nothing yet.
     Limited(Bytes),
-    /// The age that held for it in the backup removes entries.
+    /// The age limit that already applied to the stream in the backup now removes entries.
     Aged,
     Expired,
 }
 
 impl Limits {
-    /// `None` if the key stays as it is.
+    /// How expiry or retention will affect this key once it is restored; `None` if it stays as it is.
     pub(super) fn loss(&self, key: &[u8], outline: &Outline) -> Option<Loss> {
         if outline.expires_ms.is_some_and(|last_ms| last_ms < self.now_ms) {
             return Some(Loss::Expired);
@@ -88,7 +88,8 @@ pub(super) fn decode(prefix: &[u8], limits: &[u8]) -> Option<Defaults> {
     Some(defaults)
 }
 
-/// A copy under another name is meant to stay as it is, so no limit may apply to it.
+/// Fails if the defaults of a prefix would limit a key restored under the new name `name`, because such
+/// a copy is meant to stay as it is.
 pub(super) fn check_new_name(defaults: &[Defaults], name: &str) -> Result<(), CommandError> {
     let Some(found) = in_force(defaults, name.as_bytes()).filter(|it| has_limits(it)) else {
         return Ok(());

@@ -27,12 +27,12 @@ const NAMED_MAX: usize = 20;
 
 pub(super) struct Plan<'a> {
     args: &'a Restore,
-    /// `None` for a cluster that is yet to be created.
+    /// The cluster to restore into; `None` if it is yet to be created.
     target: Option<&'a Target<'a>>,
     /// Whether the backup has all keys of its cluster, and all are wanted.
     is_whole: bool,
     additions: Additions,
-    /// Whether what the cluster lacks of the users and settings is added.
+    /// Whether the restore adds the backup's users and settings that the cluster lacks.
     adds: bool,
     limits: Limits,
     /// The keys that `--partial` restores with gaps.
@@ -52,7 +52,8 @@ pub(super) fn exists(key: &[u8]) -> CommandError {
 }
 
 impl<'a> Plan<'a> {
-    /// The plan for all but the keys.
+    /// Plans the restore of users, settings and defaults, and checks the cluster. Keys are checked
+    /// later.
     pub(super) async fn new(
         args: &'a Restore,
         manifest: &Manifest,
@@ -87,7 +88,8 @@ impl<'a> Plan<'a> {
         })
     }
 
-    /// What the cluster records when the restore begins; `None` for single keys.
+    /// The record that the cluster stores when the restore begins; `None` if only some keys are
+    /// restored.
     pub(super) fn record(&self, manifest: &Manifest) -> Option<RestoreRecord> {
         self.is_whole.then(|| RestoreRecord {
             backup_id: manifest.id,

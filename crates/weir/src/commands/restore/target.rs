@@ -1,4 +1,4 @@
-//! The cluster that a restore goes into, as it was before.
+//! The cluster that a backup is restored into, and its state before the restore.
 
 use weir_client::backup::{ClusterData, RestoreRecord, RestoreRequest};
 use weir_client::{Client, Defaults, Error};
@@ -8,7 +8,7 @@ use crate::command_error::CommandError;
 use crate::commands::cluster;
 use crate::out;
 
-/// A running cluster.
+/// The running cluster that a backup is restored into.
 pub(super) struct Target<'a> {
     pub(super) args: &'a Cluster,
     pub(super) client: Client,
@@ -21,7 +21,7 @@ pub(super) struct Target<'a> {
 /// What a cluster knows of its last restore of a whole backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Past {
-    /// Its format is too old for a record.
+    /// The cluster's format version is too old to record restores.
     Unknown,
     NeverRestored,
     Restored(RestoreRecord),
@@ -48,7 +48,7 @@ impl Past {
 }
 
 impl<'a> Target<'a> {
-    /// Fails if the user may not restore.
+    /// Connects to the cluster to restore into. Fails if the user may not restore.
     pub(super) async fn connect(args: &'a Cluster) -> Result<Self, CommandError> {
         let client = cluster::connect(args).await?;
         let read = async {
@@ -82,7 +82,8 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// A key that the user may not read counts as missing. The cluster replaces none all the same.
+    /// Whether the cluster has this key. A key that the user may not read counts as missing; even so, a
+    /// restore never replaces it.
     pub(super) async fn has(&self, key: &bytes::Bytes) -> Result<bool, CommandError> {
         match self.client.describe(key.clone()).await {
             Ok(_) => Ok(true),
@@ -105,7 +106,8 @@ impl<'a> Target<'a> {
         self.client.restore(request).await.map(drop).map_err(|error| self.failed(&error))
     }
 
-    /// Does nothing without a record, or if the cluster keeps none.
+    /// Stores the record of a restore in the cluster. Does nothing if `record` is `None`, or if the
+    /// cluster's format is too old for it.
     pub(super) async fn record(&self, record: Option<RestoreRecord>) -> Result<(), CommandError> {
         if record.is_none() || self.past == Past::Unknown {
             return Ok(());

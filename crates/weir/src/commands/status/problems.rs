@@ -49,7 +49,7 @@ impl ProblemView {
     }
 }
 
-/// Causes come before their effects.
+/// Lists all problems that the nodes' answers show, with causes before their effects.
 pub(super) fn of(survey: &Survey, shards: &[ShardView]) -> Vec<ProblemView> {
     let silent = survey.first.nodes.iter().filter_map(|node| silent(survey, node));
     let causes = silent.chain(links(survey)).chain(problem::of_clocks(&clocks(survey)));

@@ -15,7 +15,7 @@ pub(crate) struct Survey {
     /// The status of the node that the command connected to.
     pub(crate) first: NodeStatus,
     pub(crate) others: Vec<NodeStatus>,
-    /// Nodes of earlier versions have none.
+    /// The problems that each node reports, by node id. Nodes of earlier versions report none.
     pub(super) diagnoses: BTreeMap<u64, Diagnosis>,
     pub(super) silent: BTreeMap<u64, Silence>,
     /// The other clusters at the command's addresses.
@@ -30,7 +30,7 @@ pub(super) enum Silence {
     Password,
     /// The TLS handshake fails, or the port has another protocol.
     Handshake(String),
-    /// A node by name waits for its enrolment there.
+    /// The node at the address is configured by name, and still waits to be admitted to the cluster.
     Waiting {
         cause: String,
         next_step: String,
@@ -39,8 +39,8 @@ pub(super) enum Silence {
     OtherNode(u64),
     /// The node there belongs to the cluster with this id.
     OtherCluster(String),
-    /// The first node is connected to it, but this machine can reach no node at the address that the
-    /// cluster knows, as through a port-forward. That says nothing against the node.
+    /// The node that the command connected to reaches this node, but this machine cannot, as when it
+    /// uses a port-forward. That does not mean that the node has a problem.
     OutOfReach,
     /// No connection, or no reply on it.
     Other(String),
@@ -53,7 +53,7 @@ impl Survey {
         zones.find(|it| it.node_id == node).map(|it| it.zone.as_str())
     }
 
-    /// A standby's lag, by the node that has heard from it last.
+    /// A standby's lag: the smallest that any answering node reports for it.
     pub(super) fn lag_of(&self, node: u64) -> Option<Duration> {
         let standbys = self.answers().into_values().flat_map(|status| &status.standbys);
         let lags = standbys.filter(|it| it.node_id == node).filter_map(|it| it.lag_ms);

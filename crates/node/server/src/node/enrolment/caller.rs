@@ -1,4 +1,4 @@
-//! Asks other nodes in this node's name.
+//! Sends this node's enrolment requests to other nodes.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use transport::{DialError, GrpcLink};
 
 use super::step::Heard;
 
-/// What this node needs to ask another one.
+/// Sends this node's enrolment requests to other nodes, and holds what those requests need.
 #[derive(Clone)]
 pub(super) struct Caller {
     link: Arc<GrpcLink>,

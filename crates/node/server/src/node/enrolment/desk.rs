@@ -1,4 +1,4 @@
-//! Answers the questions of other nodes by name, from before this node has an id until it stops.
+//! Answers the enrolment requests of other nodes, from before this node has an id until it stops.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,20 +26,20 @@ const WAITING_TIMEOUT: Duration = Duration::from_secs(10);
 /// More waiting nodes than this are not listed as problems.
 const WAITING_MAX: usize = 16;
 
-/// How far this node is.
+/// How far this node's start has come, which decides how it answers enrolment requests.
 #[derive(Clone)]
 pub(super) enum State {
     /// The node's data directory has no cluster that has formed.
     Unformed,
     /// The node has a cluster, but its data is not open.
     Closed,
-    /// Its shards run. `has_cluster` is false while it may still be forming one.
+    /// The node's shards run. `has_cluster` is false while the node may still be forming a cluster.
     Open { node: Weak<ShardService>, has_cluster: bool },
 }
 
-/// The answering side of a node.
+/// Answers the enrolment requests that other nodes send to this node.
 pub(super) struct Desk {
-    /// Tells this process from any other one with its name.
+    /// A random number that distinguishes this process from any other with the same node name.
     pub(super) token: u64,
     cluster_name: String,
     password: Option<Password>,
@@ -174,7 +174,7 @@ impl Desk {
         }
     }
 
-    /// Takes the nodes off the list of problems that have joined or stopped.
+    /// Removes the nodes that no longer wait, because they joined or stopped, from the list of problems.
     pub(super) fn forget_waiting(&self) {
         self.waiting.lock().retain(|peer, asked| {
             let waits = asked.elapsed() < WAITING_TIMEOUT && self.is_stranger(peer);

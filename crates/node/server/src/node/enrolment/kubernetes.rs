@@ -52,7 +52,7 @@ impl ApiError {
     }
 }
 
-/// The API, at its address.
+/// A client of the Kubernetes API.
 #[derive(Clone, Debug)]
 pub(super) struct Api(pub(super) Kubernetes);
 

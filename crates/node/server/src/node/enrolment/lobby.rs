@@ -1,5 +1,5 @@
-//! The ports for clients while a node waits. They turn clients away at once, so that these try another
-//! node instead of waiting in the kernel's queue.
+//! Serves the client ports while a node waits for its enrolment. Clients are turned away at once, so
+//! that they try another node instead of waiting in the kernel's queue.
 
 use std::io;
 use std::time::Duration;

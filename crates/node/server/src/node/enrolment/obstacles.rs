@@ -1,5 +1,5 @@
-//! The texts with which a node by name says why it waits. Each cause names its subject, because other
-//! nodes repeat it in their lists of problems. None changes with time, so each is logged once.
+//! The messages that say why a node waits for its enrolment. Each cause names its subject, because other
+//! nodes repeat it in their lists of problems. No message changes with time, so each is logged once.
 
 use std::fmt::Display;
 
@@ -15,7 +15,8 @@ fn obstacle(cause: impl Into<String>, next_step: impl Into<String>) -> Obstacle 
     Obstacle { cause: cause.into(), next_step: next_step.into() }
 }
 
-/// `silent` has each peer that gave no answer, with the reason.
+/// The reason to wait when the cluster cannot form because some of its first nodes don't answer.
+/// `silent` has each such peer, with the reason.
 pub(super) fn peers_missing(silent: &[String]) -> Obstacle {
     let cause = format!("the cluster forms once all its first nodes answer; {}", silent.join("; "));
     obstacle(cause, "start all nodes of enrolment.peers")
@@ -35,7 +36,7 @@ pub(super) fn forming() -> Obstacle {
     obstacle("the node is forming or joining its cluster", "wait; if this lasts, its log says why")
 }
 
-/// The cluster has formed, and no peer is known to have its data.
+/// The reason to wait when the cluster has formed, but no peer is known to have its data.
 pub(super) fn no_member(recorded: &str, record: &Record, silent: &[String]) -> Obstacle {
     let formed = format!("the cluster {recorded} has formed, says {}", record.place());
     if !silent.is_empty() {

@@ -12,7 +12,7 @@ use super::kubernetes::{Api, ApiError};
 
 const KEY: &str = "cluster-id";
 
-/// Why the record cannot be used.
+/// Why the record that the cluster has formed cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RecordError {
     #[error(transparent)]
@@ -23,7 +23,7 @@ pub(super) enum RecordError {
     OtherCluster { recorded: String, own: ClusterId },
 }
 
-/// Where the record is.
+/// Where the id of the formed cluster is recorded: in a file or in a Kubernetes ConfigMap.
 #[derive(Clone, Debug)]
 pub(super) enum Record {
     /// `writer` names this node's temporary file, since nodes may share the directory.
@@ -48,7 +48,7 @@ impl Record {
         }
     }
 
-    /// The record, as a text for people.
+    /// Names the file or ConfigMap that holds the record, for messages.
     pub(super) fn place(&self) -> String {
         match self {
             Self::File { path, .. } => path.display().to_string(),

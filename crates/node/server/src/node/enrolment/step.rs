@@ -1,4 +1,4 @@
-//! What an empty node does next, given the answers of its peers. Pure.
+//! Decides from its peers' answers how a node without data goes on to get an id. It does no I/O.
 
 use base::NodeId;
 use transport::enrolment::{Answer, Obstacle};
@@ -18,8 +18,8 @@ pub(super) enum Heard {
 pub(super) enum Step {
     /// Ask these members for an id.
     Enrol(Vec<String>),
-    /// No peer is known to have a cluster, so the record decides. If it has one, this node waits
-    /// for those that are `silent`.
+    /// No peer is known to have a cluster. If the record outside the data directories names one, this
+    /// node waits for the `silent` peers. Otherwise `unrecorded` is its id, or its reason to wait.
     Unformed {
         silent: Vec<String>,
         unrecorded: Result<NodeId, Obstacle>,
@@ -27,7 +27,8 @@ pub(super) enum Step {
     Wait(Obstacle),
 }
 
-/// `heard` has every name in `peers` but this node's own.
+/// Decides the next step of the node `name`, which has no data. `heard` has the answer or silence of
+/// every other node in `peers`.
 pub(super) fn next(name: &str, peers: &[String], heard: &[(String, Heard)]) -> Step {
     let mut members = Vec::new();
     let mut silent = Vec::new();
