@@ -111,7 +111,7 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
         Self { budget_bytes, state: Mutex::new(state), reservations }
     }
 
-    /// The value, if it is cached. It counts as used.
+    /// Returns the cached value of a shard's key, if any, and counts the lookup as a use of the value.
     pub(crate) fn get(&self, shard: ShardId, key: K) -> Option<V> {
         let key = (shard, key);
         let mut state = self.state.lock();
@@ -128,7 +128,8 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
         Some(value)
     }
 
-    /// The value, if it is cached. It doesn't count as used.
+    /// Returns the cached value of a shard's key, if any, without counting the lookup as a use of the
+    /// value.
     pub(crate) fn peek(&self, shard: ShardId, key: K) -> Option<V> {
         let key = (shard, key);
         let state = self.state.lock();
@@ -147,7 +148,7 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
         state.shrink(self.budget_bytes);
     }
 
-    /// Caches a value that was written, and occupies `bytes`.
+    /// Caches a value of size `bytes` that was just written and that no reader has used yet.
     pub(crate) fn insert_unread(&self, shard: ShardId, key: K, value: V, bytes: usize) {
         let mut state = self.state.lock();
         state.remove(&(shard, key));
@@ -177,7 +178,7 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
         self.state.lock().windows.close(number);
     }
 
-    /// The most bytes of all windows while nothing is dirty.
+    /// The most bytes that all read-ahead windows together may occupy while the node has no dirty data.
     pub(crate) fn windows_bytes_max(&self) -> usize {
         self.budget_bytes / WINDOWS_PART
     }

@@ -128,13 +128,13 @@ enum Sweeping {
 }
 
 impl CheckpointerHandle {
-    /// Wakes the thread, because there may be work.
+    /// Wakes the checkpointer's thread, because there may be work.
     pub fn wake(&self) {
         self.change(|signals| signals.work = true);
     }
 
-    /// Adds a replica. It replaces an earlier one of its shard, which must have been closed
-    /// ([`Replica::close`]) before this one was opened.
+    /// Adds a replica to those that the checkpointer saves. It replaces any earlier replica of the same
+    /// shard, which must have been closed ([`Replica::close`]) before the new one was opened.
     pub fn watch(&self, replica: Arc<Replica>) {
         self.change(|signals| {
             signals.watch.push(replica);
@@ -160,7 +160,7 @@ impl CheckpointerHandle {
         self.0.signals.lock().space
     }
 
-    /// Stops the thread after its current step.
+    /// Stops the checkpointer's thread after its current step.
     pub fn stop(&self) {
         self.change(|signals| signals.stop = true);
     }
@@ -252,7 +252,8 @@ impl Checkpointer {
         }
     }
 
-    /// Also does the background work of the archive, which must be the replicas' store.
+    /// Makes the checkpointer also do the background work of `archive`, which must be the replicas'
+    /// store.
     pub fn with_archive(self, archive: Arc<Archive>) -> Self {
         Self { archiving: Some(Archiving::new(archive)), ..self }
     }

@@ -1,4 +1,5 @@
-//! Fetches for a data shard's machine on other threads, without the replica's lock.
+//! Fetches values from the store for a data shard's state machine, on other threads and without the
+//! replica's lock.
 //!
 //! ```text
 //! attempt ── lacks something ──> forecast ──> fetch ──> attempt again, with what is held
@@ -47,7 +48,7 @@ pub enum Unanswered {
     Broken(Broken),
 }
 
-/// Fetches for the operations of one reader, and holds the results until it is dropped.
+/// Fetches values from the store for the operations of one reader, and holds them until it is dropped.
 pub struct Fetcher<'a> {
     replica: &'a Replica<Data>,
     source: Source,
@@ -115,7 +116,8 @@ impl<'a> Fetcher<'a> {
         Ok(())
     }
 
-    /// Gives access to the machine, with what was fetched.
+    /// Calls `run` on the replica's state machine, which can then use the values that this fetcher has
+    /// read from the store.
     pub(crate) fn with_held<T>(&mut self, run: impl FnOnce(&mut Data) -> T) -> T {
         self.replica.with(|data| data.holding(&mut self.held, run))
     }

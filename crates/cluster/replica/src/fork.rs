@@ -151,7 +151,8 @@ impl Fork {
         !self.changes.is_empty()
     }
 
-    /// Notes a checkpoint to which the old shard is switching.
+    /// Queues the changes of a checkpoint of the shard that is being split, so that the copy for the new
+    /// shard receives them too.
     pub(super) fn follow(&mut self, put: Vec<Part>, switch: &Switch) {
         let Switch { removed, dropped_prefixes, .. } = switch.clone();
         self.changes.push_back(Changes { put: put.into(), removed, dropped_prefixes });

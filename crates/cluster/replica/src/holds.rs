@@ -88,8 +88,8 @@ impl Hold {
         }
     }
 
-    /// The peer has the snapshot: the log entries after it are kept until the peer has caught up
-    /// with them ([`Holds::advance`]), or until this is dropped.
+    /// Records that `peer` has received the snapshot. The log entries after the snapshot are kept until
+    /// the peer has caught up with them ([`Holds::advance`]), or until this hold is dropped.
     pub fn until_caught_up(&self, peer: NodeId) {
         self.follow(peer, true);
     }

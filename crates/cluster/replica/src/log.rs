@@ -99,7 +99,7 @@ pub async fn sync(journal: &Journal) -> Result<(), Broken> {
     wait.await.map_err(|error| JournalFault::Sync(error).into())
 }
 
-/// Waits until the witness has recorded every earlier write and checkpoint.
+/// Waits until the witness file has recorded every earlier write and checkpoint.
 pub async fn sync_witness(journal: &Journal) -> io::Result<()> {
     let (done, wait) = completion();
     journal.sync_witness(done);

@@ -51,8 +51,8 @@ pub trait Machine: Send + 'static {
     /// only for reading.
     fn switched(&mut self);
 
-    /// Frees some memory that the store makes needless, in a short time. Returns whether there is
-    /// more to free.
+    /// Frees some memory whose contents the store also has, taking only a short time. Returns whether
+    /// there is more to free.
     fn shrink(&mut self) -> bool {
         false
     }

@@ -17,7 +17,8 @@ const PAGES_WITHOUT_THREAD: usize = 8;
 /// The reading thread is at most this many pages ahead of the loader.
 const PAGES_AHEAD: usize = 2;
 
-/// The wanted parts of a shard's checkpoint whose keys have a prefix, in order.
+/// Iterates in key order over the parts of a shard's checkpoint whose keys begin with `prefix`, skipping
+/// the `unwanted` ones.
 pub(crate) fn stored_parts<'a>(
     store: &'a dyn Store,
     shard: ShardId,

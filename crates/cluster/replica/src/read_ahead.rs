@@ -16,7 +16,7 @@ const RENEWALS_MAX: usize = 4;
 /// The fetches for one window: its first pages, their blocks with its last page, and the rest.
 const FETCHES_MAX: usize = 3;
 
-/// Runs until the replica is dropped.
+/// Reads ahead for a replica's cursors whenever they need it, until the replica is dropped.
 pub async fn run(replica: Weak<Replica<Data>>) {
     let due = replica.upgrade().map(|it| it.with(|data| data.cursors_due()));
     let Some(due) = due else { return };
@@ -27,7 +27,8 @@ pub async fn run(replica: Weak<Replica<Data>>) {
     }
 }
 
-/// Renews the windows of the cursors that are due now.
+/// Reads ahead for a replica: loads the evicted streams that are wanted, then renews the window of every
+/// cursor that needs a new one.
 pub(super) async fn renew_due(replica: &Replica<Data>) {
     for key in replica.with(Data::take_streams_to_load) {
         drop(Fetcher::new(replica).run(&[], |data| data.load_ahead(&key)).await);

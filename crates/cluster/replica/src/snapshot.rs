@@ -153,7 +153,8 @@ impl Staged {
         Ok(RootMeta::decode(&self.meta)?.snapshot)
     }
 
-    /// Makes the snapshot the state of a running replica, unless that is closed. Blocks on the disk.
+    /// Installs this snapshot as the state of a running replica. Does nothing if the replica is closed.
+    /// Blocks on the disk.
     pub(crate) fn replace_state_of(self, replica: &Replica) -> Result<(), Broken> {
         let is_replaced = replica.replace(self.parts.number(), self.meta)?;
         if is_replaced {
@@ -204,7 +205,8 @@ pub enum SnapshotError {
     /// An operation or a chunk that is invalid at this point of the transfer.
     #[error("{0}")]
     Order(&'static str),
-    /// A block that this node has named is gone or damaged. The next transfer doesn't name it.
+    /// A block that this node told the sender it already has is gone or damaged. The next transfer
+    /// doesn't list that block as present.
     #[error("a block that was to be kept is no longer there")]
     BlockGone,
     /// This node can't continue.

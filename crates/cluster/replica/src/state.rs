@@ -194,7 +194,8 @@ impl<M: ReplicaMachine> Replica<M> {
         read(&mut self.state.lock().machine)
     }
 
-    /// As [`Replica::with`], but `None` if a log entry has failed halfway: what is read may be wrong.
+    /// Like [`Replica::with`], but returns `None` if applying a log entry has failed halfway, because
+    /// the machine's state may then be wrong.
     pub fn unless_torn<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {
         let mut state = self.state.lock();
         (!state.is_torn).then(|| read(&mut state.machine))
@@ -242,12 +243,14 @@ impl Replica {
         Dirty { bytes: dirty.bytes + state.in_progress_bytes, ..dirty }
     }
 
-    /// See [`crate::machine::Machine::is_filling`].
+    /// Whether the state machine has so much dirty data that a checkpoint should be created early: see
+    /// [`crate::machine::Machine::is_filling`].
     pub(crate) fn is_filling(&self) -> bool {
         self.state.lock().machine.is_filling()
     }
 
-    /// See [`crate::machine::Machine::is_pressed`].
+    /// Whether this node has so much dirty data that it must take no log entries until checkpoints catch
+    /// up: see [`crate::machine::Machine::is_pressed`].
     pub fn is_pressed(&self) -> bool {
         self.state.lock().machine.is_pressed()
     }
@@ -281,7 +284,8 @@ impl Replica {
         *self.fork_status.lock()
     }
 
-    /// Sets or ends the copy for a split. A closed replica has none.
+    /// Sets the copy of this replica that a split is making, or ends it with `None`. A closed replica
+    /// never keeps a copy.
     pub(super) fn set_fork(&self, writing: &mut Writing, fork: Option<Fork>) {
         writing.fork = fork.filter(|_| !self.state.lock().closed);
         *self.fork_status.lock() = writing.fork.as_ref().map(Fork::status);
@@ -329,8 +333,8 @@ impl Replica {
         self.break_in_apply(broken)
     }
 
-    /// As [`Replica::break_with`], whatever the error: a log entry that is half applied can't be
-    /// tried again.
+    /// Reports an error in applying a log entry as fatal for the node. Unlike [`Replica::break_with`],
+    /// it does so for every kind of error: a half-applied log entry can't be tried again.
     pub(crate) fn break_in_apply(&self, broken: &Broken) -> io::Error {
         // The store of a closed replica moves on without it, so a late read may miss its stream or
         // a block. If that is damage, the shard's next replica finds it.

@@ -32,14 +32,14 @@ pub enum BackupError {
 
 /// A shard as of one moment. Dropping it releases the checkpoint.
 pub trait ShardBackup: Send {
-    /// Whether the backup may go on.
+    /// Checks whether the backup may continue, given the node's free disk space.
     ///
     /// # Errors
     /// The disk is short and fills further. The backup ends while the node still has room for
     /// appends.
     fn check(&self) -> Result<(), BackupError>;
 
-    /// The next pieces, perhaps none; `None` at the end. Blocks on the disk.
+    /// Reads the next pieces of the backup, perhaps none; `None` at the end. Blocks on the disk.
     ///
     /// # Errors
     /// The store is damaged, which ends the node.

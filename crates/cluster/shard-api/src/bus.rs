@@ -22,7 +22,7 @@ pub trait BusListener: Send + Sync {
     /// Whether the listener wants key events.
     fn wants_events(&self) -> bool;
 
-    /// The notices that tell a node without a replica of these events.
+    /// Converts key events to the notices that report them to nodes without a replica of the shard.
     fn notices_of(&self, _events: &[Event]) -> Vec<Notice> {
         Vec::new()
     }
@@ -40,7 +40,7 @@ pub struct Bus {
     /// Another node wants events of shards that it has no replica of. Locked while
     /// `events_wanted` is updated.
     peers_want_events: Mutex<bool>,
-    /// Notified when the listeners may want something else.
+    /// Notified when the listeners may have changed whether they want key events.
     pub refreshed: Notify,
 }
 

@@ -38,7 +38,8 @@ pub enum DefaultsError {
 /// Why defaults can't be set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidDefaults {
-    /// A variable that a script forgot to set must not delete every stream.
+    /// The prefix is empty. It is refused so that a variable that a script forgot to set can't delete
+    /// every stream.
     #[error("the prefix is empty, and would cover every stream")]
     EmptyPrefix,
     #[error("a prefix is not a pattern; leave out the * at its end")]
@@ -108,13 +109,13 @@ fn limits(defaults: &PrefixDefaults) -> PrefixLimits {
     }
 }
 
-/// The meta group's defaults, as a shard takes them over.
+/// Converts the defaults that the meta group stores to the form that a shard applies.
 pub fn of(stored: &ClusterDefaults) -> Defaults {
     let prefixes = stored.by_prefix.iter().map(|(prefix, limits)| of_prefix(prefix, *limits));
     Defaults { revision: stored.revision, prefixes: prefixes.collect() }
 }
 
-/// The reverse of [`of`].
+/// Converts a shard's defaults to the form that the meta group stores: the reverse of [`of`].
 pub fn stored(defaults: &Defaults) -> ClusterDefaults {
     let by_prefix = defaults.prefixes.iter().map(|it| (it.prefix.to_vec(), limits(it)));
     ClusterDefaults { revision: defaults.revision, by_prefix: by_prefix.collect() }

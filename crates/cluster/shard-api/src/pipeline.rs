@@ -52,7 +52,8 @@ impl Pipeline {
         self.0.is_crowded.load(Ordering::Relaxed)
     }
 
-    /// The time from which [`Pipeline::note_caught_up`] ends the refusals; `None` if there are none.
+    /// The time from which [`Pipeline::note_caught_up`] stops the refusal of this pipeline's appends;
+    /// `None` if no appends are being refused.
     pub fn refuses_until(&self) -> Option<Instant> {
         if !self.0.is_refusing.load(Ordering::Acquire) {
             return None;

@@ -23,7 +23,7 @@ pub struct NodeStatus {
     /// The readiness of this node alone: as `ready`, but a shard that has no leader on any node
     /// doesn't count against it.
     pub is_in_service: bool,
-    /// Replaced nodes are not listed.
+    /// The cluster's nodes as this node sees them. Replaced nodes are not listed.
     pub peers: Vec<PeerStatus>,
     /// This node's replicas, that of the meta group included.
     pub shards: Vec<ShardStatus>,
@@ -42,7 +42,7 @@ pub struct NodeStatus {
     pub format: Format,
     /// Whether the cluster has formed. Forming needs every node; after that a majority is enough.
     pub formed: bool,
-    /// `None` until this node has the map from the meta group.
+    /// The shard map; `None` until this node has it from the meta group.
     pub map: Option<ShardMap>,
     pub split: Option<SplitStatus>,
     /// When the cluster was last backed up whole, in seconds since 1970; 0 if it has no record of that.
@@ -172,7 +172,7 @@ pub struct PeerStatus {
     pub silent: Duration,
     /// The node is shutting down and accepts no leadership.
     pub leaving: bool,
-    /// How far its clock is ahead of this node's, in milliseconds, if known.
+    /// How far that node's clock is ahead of the reporting node's, in milliseconds, if known.
     pub clock_offset_ms: Option<i64>,
     /// The node's replacement, if the node is lost.
     pub replaced_by: Option<NodeId>,

@@ -42,7 +42,8 @@ pub(crate) struct CommonParts {
 }
 
 impl CommonParts {
-    /// Locks and opens the data directory. Returns its witness too.
+    /// Locks and opens the data directory, and builds the common parts. Also returns the contents of the
+    /// directory's witness file.
     pub(crate) fn open(
         options: Options,
         environment: Environment,

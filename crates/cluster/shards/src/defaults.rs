@@ -114,8 +114,8 @@ impl DefaultsSync {
         }
     }
 
-    /// Gives the defaults to the shards that this node leads, if theirs are older: the node that
-    /// changed them may have gone before every shard had them.
+    /// Proposes the cluster's current defaults to each shard that this node leads and that has older
+    /// ones. The node that changed the defaults may have stopped before every shard had them.
     pub(crate) fn follow(&self) {
         let Some(meta) = self.groups.meta() else { return };
         let chosen = meta.defaults();

@@ -36,7 +36,8 @@ pub enum Driver {
 }
 
 impl Driver {
-    /// Where other work that blocks on the disk runs.
+    /// Where other work that blocks on the disk runs: on separate threads for `Driver::Thread`, and in
+    /// the caller's task for `Driver::Task`.
     pub(crate) fn offload(&self) -> Offload {
         match self {
             Self::Thread => Offload::threads(),
@@ -57,7 +58,8 @@ pub(crate) struct ShardThreads {
 }
 
 impl ShardThreads {
-    /// Must be called in the runtime that is to run the meta group.
+    /// Assigns the data shards to the runtimes in `for_data`. Must be called in the runtime that is to
+    /// run the meta group.
     pub(crate) fn new(for_data: Vec<tokio::runtime::Handle>) -> Self {
         Self { first: Thread(tokio::runtime::Handle::current()), for_data }
     }

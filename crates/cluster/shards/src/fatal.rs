@@ -119,7 +119,7 @@ impl From<UnsupportedFormat> for FatalCause {
     }
 }
 
-/// Tells the program that the node must end, and why.
+/// Carries the first fatal error from any part of the node to the program, which must then end the node.
 pub(crate) struct FatalSignal {
     data_dir: PathBuf,
     first: watch::Sender<Option<NodeError>>,

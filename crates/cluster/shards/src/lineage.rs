@@ -90,7 +90,7 @@ impl LineageKeeper {
         self.strangers.lock().clone()
     }
 
-    /// Runs until the node stops.
+    /// Checks for fences and other clusters in repeated rounds, until the node stops.
     pub(crate) async fn run(self: Arc<Self>) {
         let stop_waiting = async {
             sleep(FIRST_ANSWERS_WAIT).await;
@@ -208,7 +208,8 @@ impl LineageKeeper {
         Ok(())
     }
 
-    /// Lifts the fence, and tells the connected members. Returns the successor, if there was one.
+    /// Lifts this cluster's fence, and tells the connected members. Returns the successor cluster that
+    /// the lineage named, if there was one.
     pub(crate) async fn lift(&self) -> Result<Option<Successor>, AdminError> {
         let successor = self.router.fence.lineage().successor().cloned();
         if !self.change(Lineage::lift) {

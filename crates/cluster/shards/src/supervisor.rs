@@ -80,7 +80,7 @@ impl Supervisor {
         }
     }
 
-    /// Runs until the node stops or must end.
+    /// Runs the regular checks in rounds, until the node stops or a fatal error occurs.
     pub(super) async fn run(mut self) -> Result<(), FatalCause> {
         let groups = self.groups.clone();
         loop {

@@ -1,5 +1,5 @@
-//! A small certificate authority, for those who have none. New keys are ECDSA P-256. It never
-//! returns a certificate that its own certificate does not verify.
+//! A small certificate authority, for operators who have none of their own. New keys are ECDSA P-256.
+//! The authority never issues a certificate that its own certificate does not verify.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ const ISSUER_FIELD: usize = 3;
 const SIGNED_PART: usize = 0;
 const SIGNATURE_PART: usize = 2;
 
-/// How long a certificate is valid. It begins a day early, for machines whose clock is slow.
+/// The period in which a certificate is valid. It begins a day early, for machines whose clock is slow.
 #[derive(Clone, Copy, Debug)]
 pub struct Validity {
     pub now_ms: u64,
@@ -38,10 +38,10 @@ pub struct Validity {
 /// Whom a certificate identifies.
 #[derive(Clone, Copy, Debug)]
 pub enum Subject<'a> {
-    /// A node, to its clients: under its host name or IP address, under the names that all nodes
-    /// share, and on loopback.
+    /// A node as a server for clients. The certificate is valid for the node's host name or IP address,
+    /// for the names that all nodes share, and for loopback.
     Server { host: &'a str, shared_names: &'a [String] },
-    /// A node, or [`EVERY_NODE`](crate::EVERY_NODE), to its peers.
+    /// One node as a peer of other nodes, or all nodes if the id is [`EVERY_NODE`](crate::EVERY_NODE).
     Peer(NodeId),
     /// A client with this name.
     Client(&'a str),
@@ -72,8 +72,8 @@ impl Authority {
         Ok(keyed(params.self_signed(&key)?.der(), &key))
     }
 
-    /// Opens the authority that the key belongs to. The file may have several: an old and a new
-    /// one, while the authority is replaced.
+    /// Opens the certificate authority that `own.key` belongs to. `own.certificate` may hold several
+    /// authorities: an old and a new one, while the authority is being replaced.
     ///
     /// # Errors
     /// The certificate or the key does not decode, or they do not belong together.
@@ -98,7 +98,8 @@ impl Authority {
         })
     }
 
-    /// Creates a key, signs its certificate, and verifies that as a peer or a client will.
+    /// Creates a key and a signed certificate for a subject, and verifies the certificate as a peer or a
+    /// client will.
     ///
     /// # Errors
     /// A name is invalid, or the authority may not sign for it, or has expired.

@@ -16,12 +16,14 @@ use crate::pem::{self, KeyedCertificate};
 use crate::pinned::Pinned;
 use crate::stream::Stream;
 
-/// Starts TLS with servers whose certificate one of some authorities has signed, or is pinned.
+/// The client side of TLS. It accepts a server whose certificate is signed by a trusted authority, or is
+/// pinned.
 #[derive(Clone, Debug)]
 pub struct Connector(Arc<ClientConfig>);
 
 impl Connector {
-    /// `own` is shown to servers that ask for a certificate.
+    /// Creates a connector that trusts the PEM certificates in `authorities`. `own` is shown to servers
+    /// that ask for a client certificate.
     ///
     /// # Errors
     /// A file is invalid.
@@ -35,7 +37,8 @@ impl Connector {
         Self::showing(own, builder)
     }
 
-    /// Accepts only servers that show one of these certificates, under any name and at any time.
+    /// Creates a connector that accepts only servers that show one of `certificates`, whatever names and
+    /// validity period the certificate has.
     ///
     /// # Errors
     /// A file is invalid.
@@ -93,7 +96,7 @@ impl Connector {
     }
 }
 
-/// The cryptography of all connections.
+/// The rustls cryptography provider that all TLS connections use.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }

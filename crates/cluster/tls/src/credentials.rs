@@ -15,7 +15,8 @@ use crate::error::{CertificateFile, CredentialsError};
 use crate::flaw::{self, Flaw};
 use crate::pem::{self, KeyedCertificate};
 
-/// A certificate and the authorities of those who may connect. Clones share them.
+/// A node's own certificate and key, and the authorities that sign the certificates of those who may
+/// connect. Clones share this data, so a replacement affects all of them.
 #[derive(Clone, Debug)]
 pub struct Credentials(Arc<RwLock<Arc<Loaded>>>);
 
@@ -33,8 +34,8 @@ pub(crate) struct Loaded {
 }
 
 impl Credentials {
-    /// With `authorities`, the other side must show a certificate that one of them has signed. With
-    /// `node`, the own certificate must name this node.
+    /// Loads a certificate and its key from `own`. With `authorities`, the other side of a connection
+    /// must show a certificate that one of them has signed. With `node`, `own` must name that node.
     ///
     /// # Errors
     /// A file is invalid, or the certificate does not name the node.
@@ -87,7 +88,7 @@ impl Credentials {
         Ok(Self(Arc::new(RwLock::new(Arc::new(loaded)))))
     }
 
-    /// Uses `new` from now on, here and in every clone.
+    /// Replaces the certificate and the authorities by those of `new`, here and in every clone.
     pub fn replace(&self, new: &Self) {
         let new = new.loaded();
         *self.0.write() = new;
@@ -104,7 +105,7 @@ impl Credentials {
         Flaw::of(&loaded.chain, loaded.peer.as_ref().map(|(node, roots)| (*node, roots)), now_ms)
     }
 
-    /// Dials with this certificate; `None` without authorities.
+    /// A connector that shows this certificate when dialling; `None` if no authorities were given.
     pub fn connector(&self) -> Option<Connector> {
         self.loaded().connector.clone()
     }

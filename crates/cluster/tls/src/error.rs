@@ -23,7 +23,8 @@ pub enum CredentialsError {
         certified_name(*node)
     )]
     NodeNotNamed { node: NodeId },
-    /// `node` is set for the certificate of a node for its peers.
+    /// The certificate is in the old X.509 version 1. `node` is set if it is the certificate that a node
+    /// shows to its peers.
     #[error(
         "the certificate is X.509 version 1, and only version 3 can name a host; {}",
         openssl_line(*node)
@@ -47,7 +48,7 @@ impl From<rustls::Error> for CredentialsError {
     }
 }
 
-/// One of the two files that hold certificates.
+/// Which certificate file an error is about: the own certificate's, or that of the trusted authorities.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CertificateFile {
     Own,
@@ -82,8 +83,8 @@ pub enum SigningError {
     Encoding(#[from] yasna::ASN1Error),
 }
 
-/// Why some authorities do not verify a certificate. No text depends on the present time, so that
-/// each is logged once.
+/// Why the trusted authorities do not verify a certificate. No error text contains the current time, so
+/// that a repeated error is logged only once.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ChainError {
     #[error("there is no certificate")]

@@ -1,5 +1,5 @@
-//! Why a certificate that loads will be refused by the other side of a connection, and how to fix
-//! it. No text depends on the present time, so that each is logged once.
+//! Why a certificate that loads will be refused by the other side of a connection, and how to fix it. No
+//! message contains the current time, so that a repeated flaw is logged only once.
 
 use std::fmt;
 
@@ -18,18 +18,20 @@ use crate::verify::{self, Purpose};
 pub enum Flaw {
     /// The certificate has expired, at this time.
     Expired(String),
-    /// It is valid only from this time on.
+    /// The certificate is not valid yet; it becomes valid at this time.
     NotValidYet(String),
-    /// It is marked as an authority's. OpenSSL accepts that of a server, and rustls does not.
+    /// The certificate is marked as a certificate authority's. OpenSSL accepts such a certificate from a
+    /// server, but rustls does not.
     AuthorityAsLeaf { node: Option<NodeId> },
-    /// Its extended key usage does not allow a server.
+    /// The certificate's extended key usage does not allow server authentication.
     NotForServers,
-    /// The authorities of the peers do not verify it, for this reason.
+    /// The authorities that peers trust do not verify the certificate, for this reason.
     Unverified(ChainError),
 }
 
 impl Flaw {
-    /// The first flaw of a certificate. `peer` is set for a certificate that peers will verify.
+    /// Returns the first flaw found in the first certificate of `chain`, if any. `peer` has the node and
+    /// the trusted authorities if peers will verify the certificate.
     pub(crate) fn of(
         chain: &[CertificateDer<'_>],
         peer: Option<(NodeId, &RootCertStore)>,
@@ -56,7 +58,7 @@ impl Flaw {
         }
     }
 
-    /// What the operator should do.
+    /// What the operator should do to fix this flaw of the certificate.
     pub fn remedy(&self) -> String {
         match self {
             Self::Expired(_) => {

@@ -2,13 +2,13 @@
 
 use base::NodeId;
 
-/// The DNS name in the certificate of a node for its peers. It is never looked up.
+/// The DNS name in the certificate that a node shows to its peers. The name is never resolved in DNS.
 pub fn peer_name(node: NodeId) -> String {
     format!("node-{node}.peer.weir")
 }
 
-/// Stands for all ids. No node has this one, so only the certificate that nodes by name share is valid
-/// for its [`peer_name`].
+/// A node id that stands for all nodes. No real node has this id, so only a certificate that all nodes
+/// share is valid for its [`peer_name`].
 pub const EVERY_NODE: NodeId = NodeId(0);
 
 /// The DNS name to write into the certificate of a node, or into that of [`EVERY_NODE`].
@@ -16,12 +16,13 @@ pub(crate) fn certified_name(node: NodeId) -> String {
     if node == EVERY_NODE { "*.peer.weir".to_owned() } else { peer_name(node) }
 }
 
-/// `node 3`, or `every node`.
+/// Names a node in a message: `node 3`, or `every node` for `EVERY_NODE`.
 pub(crate) fn described(node: NodeId) -> String {
     if node == EVERY_NODE { "every node".to_owned() } else { format!("node {node}") }
 }
 
-/// The command for a certificate of version 3 that is no authority's. It needs OpenSSL 3.
+/// The `openssl` command that signs an X.509 version 3 certificate which is not marked as an
+/// authority's. The command needs OpenSSL 3.
 pub(crate) fn openssl_line(node: Option<NodeId>) -> String {
     let name = node.map_or_else(|| "HOST".to_owned(), certified_name);
     format!(

@@ -13,7 +13,7 @@ use crate::pem;
 
 #[derive(Debug)]
 pub(crate) struct Pinned {
-    /// Any of them is accepted.
+    /// The pinned certificates. A server that shows any one of them is accepted.
     pub(crate) certificates: Vec<CertificateDer<'static>>,
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
 }

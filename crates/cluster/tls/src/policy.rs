@@ -95,7 +95,8 @@ impl Policy {
     }
 }
 
-/// The connections that this process has refused for the lack of a good handshake.
+/// How many connections this process has refused because their TLS handshake failed, or was required and
+/// missing.
 pub fn failed_handshakes() -> u64 {
     FAILED_HANDSHAKES.load(Ordering::Relaxed)
 }

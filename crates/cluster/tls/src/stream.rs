@@ -29,7 +29,7 @@ enum Kind {
 pub struct PeerCertificate(CertificateDer<'static>);
 
 impl PeerCertificate {
-    /// Whether it is the certificate of this node.
+    /// Whether the certificate is valid for the peer name of `node`.
     pub fn names(&self, node: NodeId) -> bool {
         crate::pem::names(&self.0, node)
     }
@@ -69,7 +69,7 @@ impl Stream {
         stream.get_ref().1.peer_certificates()?.first().cloned().map(PeerCertificate)
     }
 
-    /// Waits until a read is worth trying.
+    /// Waits until the connection may have data to read, or has reached its end.
     ///
     /// # Errors
     /// The socket has failed.

@@ -11,7 +11,7 @@ use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use crate::connector::provider;
 use crate::error::ChainError;
 
-/// The side of a connection that shows a certificate.
+/// Whether a certificate is verified as that of a TLS server or of a TLS client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Purpose {
     Server,
@@ -19,7 +19,8 @@ pub(crate) enum Purpose {
 }
 
 impl Purpose {
-    /// A node accepts some peers and dials others.
+    /// A certificate for peers must be valid for both purposes, because a node accepts some peers and
+    /// dials others.
     pub(crate) const OF_PEER: [Self; 2] = [Self::Server, Self::Client];
 }
 

@@ -95,7 +95,7 @@ pub enum DialError {
     NoAffiliation,
     #[error("its answer is unknown to this version")]
     UnknownAnswer,
-    /// The link has no handler.
+    /// The link has no handler for its connections, as when the node is stopping.
     #[error("stopping")]
     Stopping,
 }

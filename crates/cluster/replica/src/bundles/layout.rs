@@ -35,7 +35,8 @@ pub(super) struct Bundle {
 }
 
 impl Bundle {
-    /// The bundle that a key belongs to. Only the key of its removed blocks tells those.
+    /// Parses a store key into the bundle that it belongs to; `None` for any other key. `removed` is 0
+    /// unless the key is the one that records the bundle's removed blocks.
     pub(super) fn of_key(key: &[u8]) -> Option<Self> {
         let (last, rest) = key.split_at_checked(BLOCK_KEY_BYTES)?;
         let (blocks, removed) = match *rest {
@@ -84,7 +85,7 @@ impl Bundle {
     }
 }
 
-/// The greatest key that sorts before a block and before every bundle that can contain it.
+/// The greatest store key that sorts before `block` and before every bundle that can contain `block`.
 pub(super) fn before(block: BlockKey) -> Bytes {
     match block.block.0.checked_sub(1) {
         Some(previous) => {
@@ -105,8 +106,8 @@ pub(super) fn pack(blocks: &[Part]) -> Bytes {
     value.into()
 }
 
-/// A copy of the block at a position: a slice would keep the whole bundle in memory. `None` if the
-/// value ends before it.
+/// Copies the block at `position` out of a bundle's value: a slice would keep the whole bundle in
+/// memory. `None` if the value ends before that block.
 pub(super) fn unpack(value: &[u8], position: u8) -> Option<Bytes> {
     let mut fields = Fields::new(value, ());
     for _ in 0..position {

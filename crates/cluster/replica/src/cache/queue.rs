@@ -1,4 +1,4 @@
-//! Values that leave in the order in which they came, however often they are used.
+//! A first-in, first-out queue of cached values: using a value does not delay its eviction.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -28,7 +28,7 @@ impl<K: Ord + Copy, T> Queue<K, T> {
         self.values.get(key).map(|(value, _)| value)
     }
 
-    /// Adds a value at the end, in the place of an earlier one of its key.
+    /// Adds a value at the end of the queue, and removes any earlier value with the same key.
     pub(super) fn push(&mut self, key: K, value: T, bytes: usize) {
         self.take(&key);
         self.values.insert(key, (value, bytes));
@@ -43,7 +43,7 @@ impl<K: Ord + Copy, T> Queue<K, T> {
         Some((value, bytes))
     }
 
-    /// Takes the oldest value, unless the queue is within `bytes_max`.
+    /// Removes and returns the oldest value if the queue exceeds `bytes_max`; otherwise returns `None`.
     pub(super) fn pop_beyond(&mut self, bytes_max: usize) -> Option<(K, T, usize)> {
         while self.order_bytes > bytes_max {
             let (key, charged) = self.order.pop_front()?;

@@ -15,7 +15,8 @@ pub(super) struct Reservations {
     permits_max: u32,
 }
 
-/// One reader's part of the [`Reservations`]. It begins empty.
+/// The share of the node's memory for fetched values that one reader has reserved from the
+/// [`Reservations`]. A new reservation is empty.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     permits: Arc<Semaphore>,

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-/// Names a window. Later windows have higher numbers.
+/// Identifies a read-ahead window: a set of values kept in the cache for one reader. Later windows have
+/// higher numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct WindowNumber(u64);
 
-/// The windows of all readers.
+/// The read-ahead windows of all readers: values that stay cached until their window is closed.
 #[derive(Debug)]
 pub(super) struct Windows<K, V> {
     values: BTreeMap<K, Shared<V>>,
@@ -59,7 +60,8 @@ impl<K: Ord + Copy, V> Windows<K, V> {
         number
     }
 
-    /// Drops the values that no other window has. The window may be closed already.
+    /// Closes a read-ahead window, and drops those of its values that no other window contains. Does
+    /// nothing if the window is already closed.
     pub(super) fn close(&mut self, number: WindowNumber) {
         for key in self.keys.remove(&number).unwrap_or_default() {
             let Entry::Occupied(mut shared) = self.values.entry(key) else { continue };
@@ -79,7 +81,7 @@ impl<K: Ord + Copy, V> Windows<K, V> {
         }
     }
 
-    /// Closes every window that has a key which is not to be kept.
+    /// Closes every read-ahead window that contains a key for which `keep` returns false.
     pub(super) fn retain(&mut self, keep: impl Fn(&K) -> bool) {
         let unwanted = self.keys.iter().filter(|(_, keys)| !keys.iter().all(&keep));
         let unwanted: Vec<WindowNumber> = unwanted.map(|(number, _)| *number).collect();

@@ -1,4 +1,4 @@
-//! Gives the archive its turns between checkpoints, for one shard after another.
+//! Runs the archive's background work between checkpoints, for one shard after another.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -32,17 +32,19 @@ impl Archiving {
         self.steps_due > 0 && !self.queue.is_empty()
     }
 
-    /// Notes that a checkpoint of this size begins.
+    /// Sets how many archiving steps are due before the next checkpoint, from the size in bytes of the
+    /// checkpoint that begins now.
     pub(super) fn earn_steps(&mut self, bytes: usize) {
         self.steps_due = STEPS_MIN + STEPS_PER_MIB * (bytes >> 20);
     }
 
-    /// Lets the next checkpoint begin at once.
+    /// Cancels the archiving steps that are still due, so that the next checkpoint can begin at once.
     pub(super) fn waive_steps(&mut self) {
         self.steps_due = 0;
     }
 
-    /// Has the next steps look at these replicas.
+    /// Queues these replicas for the next archiving steps. Skips the meta group's replica and those that
+    /// are already queued.
     pub(super) fn visit<'a>(&mut self, replicas: impl Iterator<Item = &'a Arc<Replica>>) {
         for replica in replicas.filter(|replica| !replica.shard().is_meta()) {
             if !self.queue.iter().any(|queued| Arc::ptr_eq(queued, replica)) {
@@ -51,7 +53,8 @@ impl Archiving {
         }
     }
 
-    /// Does one bounded piece of work, and returns whether there was one.
+    /// Does one bounded piece of archiving work for a queued replica. Returns whether there was any
+    /// work.
     pub(super) fn step(&mut self) -> Result<bool, Broken> {
         while let Some(replica) = self.queue.pop_front() {
             if replica.is_closed() {

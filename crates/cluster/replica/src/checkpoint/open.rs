@@ -1,4 +1,4 @@
-//! Writes one checkpoint of one replica, step by step. When it begins is up to the caller.
+//! Writes one checkpoint of one replica, step by step. The caller decides when a checkpoint begins.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -14,7 +14,7 @@ use crate::state::{FrozenCheckpoint, Replica};
 
 /// A checkpoint that is being written to the store.
 pub(super) struct OpenCheckpoint {
-    /// The replica's place among those that the checkpointer watches.
+    /// The index of this checkpoint's replica in the checkpointer's list of watched replicas.
     pub(super) at: usize,
     pub(super) replica: Arc<Replica>,
     number: CheckpointNumber,

@@ -1,4 +1,4 @@
-//! Decides when the store gets a step of making its file small ([`Store::shrink`]). The store decides
+//! Decides when to run a step of shrinking the store's file ([`Store::shrink`]). The store decides
 //! whether there is anything to do.
 
 use std::sync::Arc;
@@ -99,8 +99,9 @@ impl Shrinker {
         self.status.clone()
     }
 
-    /// Whether the next step precedes other work. One follows each checkpoint: only then is no part
-    /// staged, if the node is busy.
+    /// Whether the next step of shrinking the store's file should run before the checkpointer's other
+    /// work. A step is due after each checkpoint, because on a busy node that is the only time at which
+    /// no part is staged.
     pub(super) fn is_due(&mut self, is_in_checkpoint: bool) -> bool {
         let now = self.clock.monotonic();
         let was_in_checkpoint = std::mem::replace(&mut self.was_in_checkpoint, is_in_checkpoint);
@@ -110,12 +111,14 @@ impl Shrinker {
         now >= self.due_at || now < self.catch_up_until
     }
 
-    /// Whether a step has work, if nothing else has.
+    /// Whether shrinking the store's file is in progress, so that an otherwise idle checkpointer should
+    /// run a step.
     pub(super) fn is_working(&self) -> bool {
         self.status.get().is_working()
     }
 
-    /// Returns whether there was work.
+    /// Runs one step of shrinking the store's file, and schedules the next. Returns whether shrinking is
+    /// in progress.
     pub(super) fn step(&mut self) -> Result<bool, Error> {
         let began = self.clock.monotonic();
         let result = self.step_store(began);

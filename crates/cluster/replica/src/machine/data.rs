@@ -145,7 +145,7 @@ impl Data {
         self.next_due_changed.clone()
     }
 
-    /// See [`State::promote`].
+    /// Adapts the shard's state to a new cluster that is created by a promotion: see [`State::promote`].
     pub fn promote(&mut self, slots: PromotedSlots) -> Result<(), Broken> {
         self.blocks.open(|blocks| self.state.promote(blocks, slots))
     }
@@ -246,8 +246,9 @@ impl Data {
         self.state.end_defaults_search();
     }
 
-    /// Whether a peer's copy of a part can stand for this replica's. A block is the same everywhere,
-    /// but a page changes with each deletion in it, and the peer may be ahead or behind.
+    /// Whether a peer's copy of a part can replace this replica's own. A block is the same on all
+    /// replicas, but an index page changes with each deletion in it, and the peer may be ahead or
+    /// behind.
     pub fn is_own_part(&self, key: &[u8], value: &Bytes) -> Result<bool, Broken> {
         let Some((stream, page)) = streams::page_of_part(key) else { return Ok(true) };
         let check =
@@ -385,7 +386,8 @@ fn refusal(refused: NotAdmitted) -> Refusal {
     }
 }
 
-/// The state of a checkpoint, with all streams evicted that can be.
+/// Loads a shard's state from a checkpoint's header and parts. Every stream that can be evicted from
+/// memory is left evicted.
 pub(crate) fn load_state(header: &[u8], parts: &mut Parts<'_>) -> Result<State, Broken> {
     let mut loader = Loader::new(header)?.evicting();
     for part in parts {

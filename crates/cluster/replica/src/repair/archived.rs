@@ -1,5 +1,6 @@
-//! Damage notes about the archive. A node leaves one if its log needs a part that the archive has
-//! lost. Unlike other notes it condemns no shard: it counts only while that part is unreadable.
+//! Damage notes about the archive. A node writes such a note if applying its log needs a part that the
+//! archive has lost. Unlike other notes, it doesn't mark the whole shard as damaged: it counts only
+//! while that part is unreadable.
 
 use base::ShardId;
 use bytes::Bytes;

@@ -43,8 +43,8 @@ impl Offload {
         Self(Place::Inline)
     }
 
-    /// The place for snapshots and refills. It has a limit of its own, so that no query waits for
-    /// their long pieces of work.
+    /// The `Offload` for snapshots and refills. It has a concurrency limit of its own, so that no query
+    /// waits for their long pieces of work.
     pub fn bulk(&self) -> Self {
         match &self.0 {
             Place::Threads { bulk_permits, .. } => {

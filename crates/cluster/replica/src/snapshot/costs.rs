@@ -1,4 +1,5 @@
-//! What a transfer sends when the receiver has some of the blocks, at one size and ten times it.
+//! Tests how much a snapshot transfer sends when the receiver already has some of the blocks, at one
+//! data size and at ten times that size.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -97,8 +97,8 @@ impl Inbox {
         Ok(())
     }
 
-    /// Decides whether consecutive blocks go into the inbox. If so, the next [`Inbox::put`] must bring
-    /// them, and their range is returned.
+    /// Decides whether the consecutive blocks in `run` go into the inbox. If so, returns their range,
+    /// and the next [`Inbox::put`] must write exactly these blocks.
     pub(super) fn admit(&mut self, store: &dyn Store, run: &[Part]) -> Option<BlockRange> {
         let range = BlockRange::between(&run.first()?.key, &run.last()?.key)?;
         let bytes = bytes_of(run);

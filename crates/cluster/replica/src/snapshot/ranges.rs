@@ -35,7 +35,8 @@ impl BlockRange {
         Self { stream: block.stream, first: block.block.0, last: block.block.0 }
     }
 
-    /// The blocks from one key to another; `None` for the keys of other parts.
+    /// The range of blocks from store key `first` to store key `last`; `None` if either is not the key
+    /// of a block.
     pub(super) fn between(first: &[u8], last: &[u8]) -> Option<Self> {
         Some(Self { last: block_of_part(last)?.block.0, ..Self::of(block_of_part(first)?) })
     }
@@ -54,7 +55,7 @@ impl BlockRange {
         block.stream == self.stream && self.last.checked_add(1) == Some(block.block.0)
     }
 
-    /// The blocks after the one with this number; `None` if there are none.
+    /// The part of this range after the block with `number`; `None` if that part is empty.
     pub(super) fn after(self, number: u64) -> Option<Self> {
         (number < self.last).then(|| Self { first: self.first.max(number + 1), ..self })
     }

@@ -1,5 +1,5 @@
-//! The parts of a snapshot while it arrives: in the store, under a number of their own. They don't
-//! survive an interruption.
+//! Stages the parts of an arriving snapshot in the store, under a checkpoint number of their own. Staged
+//! parts don't survive an interruption of the transfer.
 
 use std::sync::Arc;
 
@@ -34,8 +34,8 @@ impl Target {
         self.change(|store| store.put(self.shard, self.number, parts))
     }
 
-    /// Stages the first blocks of a range without copying them, if a shard has them in the archive.
-    /// Returns the number of the last one.
+    /// Stages the first blocks of `range` by sharing the archived copy of shard `from` instead of
+    /// copying them. Returns the number of the last shared block; `None` if none was shared.
     pub(super) fn share(&self, from: ShardId, range: BlockRange) -> Result<Option<u64>, Error> {
         let first = range.key(range.first);
         let last = range.key(range.last);
@@ -51,8 +51,8 @@ impl Target {
     }
 }
 
-/// Parts that are stored under a number of their own. If this is dropped before it is closed, they
-/// are deleted on another thread.
+/// The parts of a received snapshot, staged in the store under their own checkpoint number. Dropping
+/// this value without closing it deletes the parts on another thread.
 pub(super) struct StagedParts {
     pub(super) target: Target,
     /// Locked until the parts are installed or deleted: the next transfer may use the same number.
@@ -74,7 +74,7 @@ impl StagedParts {
         &self.offload
     }
 
-    /// Makes the parts the shard's checkpoint.
+    /// Makes the staged parts the shard's checkpoint, with `meta` as its metadata.
     pub(super) fn replace(self, meta: Bytes) -> Result<(), Error> {
         let Target { store, shard, number, .. } = &self.target;
         let replaced = store.replace(*shard, *number, meta);
@@ -82,7 +82,8 @@ impl StagedParts {
         replaced
     }
 
-    /// Leaves the parts in the store.
+    /// Marks the staged parts as installed, so that dropping this value does not delete them from the
+    /// store.
     pub(super) fn close(mut self) {
         self.is_closed = true;
         if let Some(inbox) = &mut self.inbox {

@@ -36,8 +36,9 @@ impl KeyWalk {
         Ok(self.listed.pop_front())
     }
 
-    /// Passes some of the blocks that follow `first` without a gap, up to the number `last_max`.
-    /// `first` is the block that [`KeyWalk::next`] has just returned, and begins the returned range.
+    /// Advances the walk over some of the blocks that follow `first` without a gap, up to block number
+    /// `last_max`. `first` is the block that [`KeyWalk::next`] has just returned, and begins the
+    /// returned range.
     pub(super) fn pass_blocks(
         &mut self,
         pin: &dyn Pin,
@@ -77,8 +78,8 @@ fn extend_by_archived(
     Ok(range)
 }
 
-/// The blocks of a checkpoint that are not known to be damaged; of more than [`RANGES_MAX`] ranges
-/// only the longest.
+/// Lists the blocks of a pinned checkpoint that are not known to be damaged. If they form more than
+/// [`RANGES_MAX`] ranges, only the longest ranges are returned.
 pub(super) fn list_blocks(pin: &dyn Pin) -> Result<BlockRanges, Error> {
     let mut walk = KeyWalk::default();
     let mut ranges = BlockRanges::default();

@@ -1,5 +1,6 @@
-//! Write-offs that the meta group has decided for a stuck shard. Each takes effect between two log
-//! entries, on every replica. Making that decision is up to the node.
+//! Applies the write-offs (removals of blocks that every replica has lost) that the meta group has
+//! decided for a stuck shard. Each takes effect between two log entries, on every replica. This module
+//! does not decide on write-offs.
 
 use std::ops::Range;
 
@@ -76,8 +77,8 @@ impl Replica {
 }
 
 impl ReplicaState {
-    /// Notes how far the log is applied, and applies the write-offs that belong there. A repetition
-    /// changes nothing.
+    /// Records the applied log index, and applies the write-offs of lost blocks that are scheduled after
+    /// that index. Calling it again changes nothing.
     pub(super) fn apply_due_write_offs(&mut self) -> Result<(), Broken> {
         let applied = self.applied.map(|applied| applied.index);
         if let Some(index) = applied {

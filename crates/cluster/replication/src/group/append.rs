@@ -33,7 +33,7 @@ const WINDOW_REQUESTS: usize = 64;
 
 type Item = Result<Appended, RPCError<TypeConfig>>;
 
-/// The destination of a session, and its timeout.
+/// The follower and shard to which an append session sends log entries, and the session's timeout.
 #[derive(Clone)]
 pub(crate) struct Target {
     pub router: Arc<Router>,
@@ -48,7 +48,7 @@ pub(crate) struct Target {
     pub replica: Arc<Replica>,
 }
 
-/// Sends the requests of `input`, and yields their replies in order.
+/// Sends the append requests from `input` to one follower, and yields the follower's replies in order.
 pub(crate) struct AppendStream<S> {
     target: Target,
     session: Option<OpenSession>,

@@ -13,11 +13,13 @@ use tokio::time::{Instant, Sleep};
 
 use crate::peers::wire::Append;
 
-/// The longest time for which a request is held. Requests are held only if the last two with log
-/// entries were less than this apart, so followers learn of single writes at once.
+/// The longest time for which an append request that only announces a commit is held back. Such requests
+/// are held only if the last two requests with log entries were less than this apart, so followers learn
+/// of single writes at once.
 pub(super) const DELAY_MAX: Duration = Duration::from_millis(5);
 
-/// The request of one session that is held back.
+/// Holds back one session's append request that only announces a commit, in case a request with log
+/// entries follows soon.
 pub(super) struct CommitNotice {
     held: Option<Append>,
     last_entries_at: Option<Instant>,
@@ -31,7 +33,8 @@ impl CommitNotice {
         Self { held: None, last_entries_at: None, expects_entries: false, due }
     }
 
-    /// Returns the request unless it is held. It supersedes the one that was held before.
+    /// Returns `append` if it must be sent now, or holds it back and returns `None`. Either way,
+    /// `append` supersedes any request that was held before.
     pub(super) fn pass(&mut self, append: Append) -> Option<Append> {
         let now = Instant::now();
         let was_holding = self.held.take().is_some();
@@ -50,14 +53,14 @@ impl CommitNotice {
         None
     }
 
-    /// The held request, once no log entry has followed it in time.
+    /// Takes the held commit announcement once its delay has passed without a request with log entries.
     pub(super) fn take_due(&mut self, context: &mut Context<'_>) -> Option<Append> {
         // The timer is polled only while a request is held.
         let is_due = self.held.is_some() && self.due.as_mut().poll(context).is_ready();
         if is_due { self.held.take() } else { None }
     }
 
-    /// The held request, because none will follow.
+    /// Takes the held commit announcement at once, for when no further append request will follow.
     pub(super) fn take(&mut self) -> Option<Append> {
         self.held.take()
     }

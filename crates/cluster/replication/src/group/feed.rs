@@ -54,7 +54,7 @@ impl Drop for StopGuard {
     }
 }
 
-/// Counts as one append session that is being served, until it is dropped.
+/// A guard that counts as one append session being served on this follower, until it is dropped.
 pub(crate) struct Serving(watch::Sender<FeedState>);
 
 impl Serving {

@@ -51,7 +51,7 @@ pub enum RefillRequest {
         at_least: u64,
         count: u8,
     },
-    /// Keeps the transfer open while the peer writes.
+    /// Keeps the checkpoint transfer open while the receiving peer is still writing chunks.
     Renew,
 }
 

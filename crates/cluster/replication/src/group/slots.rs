@@ -13,7 +13,8 @@ use topology::ShardMap;
 #[derive(Clone, Debug)]
 pub struct Slots {
     pub shard: ShardId,
-    /// `None` if the node had no map with this shard when the group started.
+    /// The shard map by which keys are checked; `None` if the node had no map with this shard when the
+    /// group started.
     pub map: Option<ShardMap>,
 }
 

@@ -22,12 +22,13 @@ pub(super) const INTERVAL: Duration = Duration::from_millis(5);
 /// For how many log entries a shard counts as busy after two were in flight at once.
 const BUSY_ENTRIES: u64 = 32;
 
-/// The followers of one shard that get each log entry at once, with the last index that each has
-/// acknowledged.
+/// The followers of one shard that are sent each log entry at once instead of in batches, with the last
+/// index that each has acknowledged.
 #[derive(Clone, Default)]
 pub(crate) struct EagerFollowers(Arc<Mutex<BTreeMap<NodeId, u64>>>);
 
-/// Whether the follower of one append session is spare, and when its next batch is due.
+/// Tracks whether the follower of one append session is spare (not needed for the majority, so it gets
+/// log entries in batches), and when its next batch is due.
 pub(super) struct Spare {
     eager: EagerFollowers,
     peer: NodeId,
@@ -40,7 +41,7 @@ pub(super) struct Spare {
 }
 
 impl Spare {
-    /// A follower starts as an eager one.
+    /// Creates the state for a follower that starts as eager: it is sent each log entry at once.
     pub(super) fn new(eager: EagerFollowers, peer: NodeId) -> Self {
         let due = Box::pin(tokio::time::sleep(Duration::ZERO));
         Self { eager, peer, acknowledged: 0, busy_until: 0, is_spare: false, is_paused: false, due }
@@ -81,7 +82,8 @@ impl Spare {
         }
     }
 
-    /// Whether further log entries wait for the next batch. The task is woken when that is due.
+    /// Whether further log entries for this follower must wait for its next batch. The task is woken
+    /// when that batch is due.
     pub(super) fn is_paused(&mut self, context: &mut Context<'_>) -> bool {
         if self.is_paused {
             self.is_paused = self.due.as_mut().poll(context).is_pending();

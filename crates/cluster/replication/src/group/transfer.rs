@@ -32,7 +32,8 @@ const SAVE_EVERY: Duration = Duration::from_secs(5);
 /// up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How many chunks the next call should carry, after one with `count` chunks took this long.
+/// How many chunks the next call of a transfer should carry, given that the previous call carried
+/// `count` chunks and lasted `took`.
 pub fn chunks_after(count: usize, took: Duration) -> usize {
     if took < FAR.start {
         CHUNKS_NEARBY

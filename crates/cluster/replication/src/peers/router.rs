@@ -69,14 +69,16 @@ pub struct Router {
     clock: Arc<dyn Clock>,
     me: RwLock<Me>,
     disk_free: AtomicU64,
-    /// See `Options::disk_free_min` in the crate `shards`.
+    /// The free disk space in bytes below which this node accepts only commands that free space: see
+    /// `Options::disk_free_min` in the crate `shards`.
     pub disk_free_min: OnceLock<u64>,
     pressed: AtomicBool,
     leaving: AtomicBool,
     /// The cluster's format version.
     pub format: InUse,
     pub fence: Arc<FenceGate>,
-    /// See `Options::related_checksums` in the crate `shards`.
+    /// The checksums of `[cluster]` sections that differ from this node's only in the number of shards:
+    /// see `Options::related_checksums` in the crate `shards`.
     pub related_checksums: OnceLock<BTreeSet<u32>>,
     peers: Mutex<BTreeMap<NodeId, Peer>>,
     /// The last report of each peer. Counts as changed, too, when a peer connects or disconnects.

@@ -103,8 +103,8 @@ impl<'a> Answerer<'a> {
     }
 
     /// Answers the first queries, up to [`ANSWER_BYTES`] of replies, and yields to other tasks in
-    /// between. A cold query gets `None`, and so do the later ones of its caller: they must not see
-    /// an earlier state than it will.
+    /// between. A cold query (one that needs data from the store) gets `None`. So do the later queries
+    /// of its caller: they must not see an earlier state than the cold query will.
     pub(crate) async fn some_cached(
         self,
         queries: &[Query],
@@ -127,8 +127,8 @@ impl<'a> Answerer<'a> {
         Ok(replies)
     }
 
-    /// Answers the queries before the first cold one, up to [`ANSWER_BYTES`] of replies. Returns
-    /// whether it has ended at a cold one.
+    /// Answers queries in order until one is cold (needs data from the store), or the replies reach
+    /// [`ANSWER_BYTES`]. Returns whether it stopped at a cold query.
     pub(crate) async fn until_cold(
         self,
         queries: &[Query],

@@ -38,7 +38,8 @@ impl Waiting {
 }
 
 impl Pace {
-    /// Whether the waiting commands leave now, behind `in_flight` unanswered batches.
+    /// Whether the waiting commands should be sent as a batch now, while `in_flight` earlier batches are
+    /// unanswered.
     pub(crate) fn is_due(&self, waiting: Waiting, in_flight: usize) -> bool {
         let [before, last] = self.last_two;
         waiting.commands > 0

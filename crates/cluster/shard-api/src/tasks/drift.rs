@@ -24,7 +24,7 @@ impl Drift {
         Self { permille, began: tokio::time::Instant::now(), shown: self.now() }
     }
 
-    /// What the clock shows.
+    /// The current time on this drifting clock.
     pub fn now(self) -> tokio::time::Instant {
         self.shown + self.began.elapsed().mul_f64(self.rate())
     }

@@ -28,8 +28,8 @@ pub(crate) struct DataDir {
 }
 
 impl DataDir {
-    /// Locks and inspects the directory, and begins the node's next incarnation. Returns the
-    /// directory's witness too.
+    /// Locks and inspects the data directory, and begins the node's next incarnation. Also returns the
+    /// contents of the directory's witness file.
     pub(crate) fn open(
         options: &Options,
         environment: &Environment,

@@ -16,7 +16,7 @@ use crate::disk::volume::{SpaceCorrections, Volume};
 use crate::fatal::FatalCause;
 use crate::options::Options;
 
-/// Knows which nodes have disk space for appends.
+/// Tracks which nodes have enough free disk space to accept appends.
 pub(crate) struct DiskGauge {
     options: Arc<Options>,
     disk: Arc<dyn Disk>,
@@ -130,7 +130,8 @@ impl DiskGauge {
         self.router.disk_free_lowest() < self.options.disk_free_min
     }
 
-    /// Whether a node's disk stays above the minimum even if its journal grows by all that it may.
+    /// Whether a node's free disk space stays above `disk_free_min` even if its journal grows to its
+    /// limit.
     pub(crate) fn has_spare(&self, node: NodeId) -> bool {
         let needed = self.options.disk_free_min.saturating_add(self.options.kept_bytes);
         self.free_for_appends(node) >= needed

@@ -63,8 +63,8 @@ impl Volume {
     }
 }
 
-/// The volumes that appends fill. Mostly they are one and the same, but an operator may have mounted
-/// the journal or the store.
+/// The volumes that appends fill: those of the data directory, the journal and the store. They are
+/// usually the same volume, but an operator may have mounted the journal or the store separately.
 pub(super) fn for_appends(options: &Options, disk: &dyn Disk) -> impl Iterator<Item = Volume> {
     let dir = &options.data_dir;
     let dirs = [dir.clone(), dir.join(JOURNAL_DIR), dir.join(STORE_DIR)];

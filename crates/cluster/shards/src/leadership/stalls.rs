@@ -50,7 +50,8 @@ impl Stalls {
         }
     }
 
-    /// Must be called regularly.
+    /// Transfers the leadership of each stalled group to the voter with the most log entries. Must be
+    /// called regularly.
     pub(crate) async fn transfer_stalled(&mut self, shards: &LocalShards) {
         for group in shards.groups() {
             if let Some(why) = self.observe(&group, shards.storage())

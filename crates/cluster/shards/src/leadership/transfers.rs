@@ -50,8 +50,8 @@ impl LeaderTransfers {
         }
     }
 
-    /// Transfers one leadership to the follower that leads the fewest shards, if that evens them
-    /// out. Returns whether a transfer was requested.
+    /// Transfers one leadership to the follower that leads the fewest shards, if that spreads the
+    /// leaderships more evenly. Returns whether a transfer was requested.
     pub(crate) async fn balance(&self, shards: &LocalShards, leaders: &Leaders) -> bool {
         let led_by = |node: NodeId| leaders.values().filter(|it| **it == Some(node)).count();
         let meta = shards.meta().unwrap_or_default();

@@ -97,8 +97,8 @@ impl Groups {
         Ok(view(&group.replica))
     }
 
-    /// Applies a change that was just committed, so that the next status shows it. A failure doesn't
-    /// undo the change, and is ignored.
+    /// Waits until this node has applied the meta group's committed changes, so that the next status
+    /// shows them. A failure to catch up undoes no change, and is ignored.
     pub(crate) async fn catch_up(&self) {
         drop(self.current_meta().await);
     }
@@ -123,7 +123,8 @@ impl Groups {
         self.router.format.get()
     }
 
-    /// Refuses what older programs in the cluster couldn't apply.
+    /// Fails unless the cluster's format has the `needed` feature, because older programs in the cluster
+    /// couldn't apply a command that uses it.
     pub(crate) fn check_format(&self, needed: Feature) -> Result<(), ProposeError> {
         if self.router.format.has(needed) {
             return Ok(());

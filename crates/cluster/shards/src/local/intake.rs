@@ -99,7 +99,8 @@ impl Intake {
         }
     }
 
-    /// Answers from this node's replica if it can, and asks the leader otherwise.
+    /// Answers a query from this node's replica of the shard if it can, and asks the shard's leader
+    /// otherwise.
     pub(crate) fn read_here(self: &Arc<Self>, shard: ShardId, mut query: Query) -> Pending {
         let memory = Some(&self.reply_memory);
         let Some(group) = self.groups.data(shard) else { return self.read(shard, query, memory) };
@@ -175,13 +176,13 @@ impl Intake {
         self.gauge.blocking_voter(&self.groups.shards()?.voters(shard))
     }
 
-    /// Whether requests go to the gateways.
+    /// Whether this node has the shard map, so that requests go to the gateways instead of the queue.
     pub(crate) fn is_open(&self) -> bool {
         self.routing.table().is_open()
     }
 
-    /// Checks that this program knows the cluster's format. Routes requests by the meta group's map
-    /// from now on, if this node has that and belongs to the cluster.
+    /// Checks that this program knows the cluster's format. Then, if this node belongs to a formed
+    /// cluster and has the meta group's shard map, starts routing requests by that map.
     pub(crate) fn open(&self, shards: &LocalShards) -> Result<(), FatalCause> {
         let meta = shards.meta().unwrap_or_default();
         self.router.follow_format(&meta)?;

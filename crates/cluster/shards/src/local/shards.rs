@@ -76,17 +76,17 @@ pub(crate) struct LocalShard {
     pub(crate) filling: tokio::sync::Mutex<()>,
 }
 
-/// What this node has of a shard.
+/// The state of a shard's replica on this node: running, stopped, empty, damaged or deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Presence {
-    /// Its group runs, or is being rebuilt.
+    /// The shard's Raft group runs, or is being rebuilt.
     Started,
-    /// Its data is intact, and its group is stopped.
+    /// The shard's data is intact, and its Raft group is stopped.
     Stopped,
-    /// The node has never had a log entry of it.
+    /// This node has never had a log entry of the shard.
     Empty,
-    /// The store lacks its data, for this reason. After a restart, a released shard looks like
-    /// this.
+    /// The store lacks the shard's data, for this reason. After a restart, a shard whose replica was
+    /// released also has this state.
     Damaged(String),
     /// The node has deleted its replica.
     Released,
@@ -452,7 +452,7 @@ impl LocalShards {
         meta.map().is_some_and(|map| map.shards().all(runs))
     }
 
-    /// A shard's leader, by this node's replica or by the reports of its peers.
+    /// A shard's leader, according to this node's replica or to the reports of its peers.
     pub(crate) fn leader(&self, shard: ShardId) -> Option<NodeId> {
         match self.group(shard) {
             Some(group) if group.leads() => Some(self.me),
@@ -460,7 +460,7 @@ impl LocalShards {
         }
     }
 
-    /// A shard's voters, by this node's replica or by the meta group.
+    /// A shard's voters, according to this node's replica or to the meta group.
     pub(crate) fn voters(&self, shard: ShardId) -> Vec<NodeId> {
         if let Some(group) = self.group(shard) {
             return group.voters();

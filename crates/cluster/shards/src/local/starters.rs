@@ -63,7 +63,8 @@ impl GatewayStarter {
         }
     }
 
-    /// `running` has the shard's group whenever that runs on this node.
+    /// Starts the gateway and the subscriptions of a data shard, and returns their handles. `running`
+    /// holds the shard's Raft group whenever that runs on this node.
     pub(super) fn start(
         &self,
         shard: ShardId,
@@ -131,8 +132,8 @@ impl GroupStarter {
         }
     }
 
-    /// `map` is a map that has the shard, if this node knows one. A group that is `restarted` doesn't
-    /// vote until old leases have expired.
+    /// Starts the Raft group of `replica`. `map` is a shard map that contains the shard, if this node
+    /// knows one. A group that is `restarted` doesn't vote until old leases have expired.
     pub(super) async fn start<M: ReplicaMachine>(
         &self,
         replica: Arc<Replica<M>>,
@@ -159,7 +160,8 @@ impl GroupStarter {
         Ok(GroupOf { group, replica })
     }
 
-    /// Starts the tasks that answer the requests to a data shard, and those that work without one.
+    /// Starts the tasks that answer a data shard's writes, reads and waits, and the shard's background
+    /// tasks.
     pub(super) fn serve(&self, group: DataGroup, gateway: Handle, tasks: &Tasks) -> Arc<Shard> {
         let Self { options, router, clock, .. } = self;
         let (proposer, runs) = mpsc::unbounded_channel();

@@ -143,7 +143,7 @@ impl Storage {
         Ok(self.store.bytes_on_disk()?.saturating_sub(self.archive.status().bytes_on_disk))
     }
 
-    /// How far the store is with making its file small.
+    /// The store's progress in shrinking its file.
     pub(crate) fn shrinking(&self) -> Shrinking {
         self.shrinking.get()
     }
@@ -214,7 +214,7 @@ impl Storage {
         }
     }
 
-    /// Deletes what the store has of a shard whose group does not run.
+    /// Deletes all data in the store of a shard whose group does not run.
     pub(crate) async fn forget(&self, shard: ShardId) -> Result<(), FatalCause> {
         let store = self.store.clone();
         let forgotten = self.offload.run(move || store.forget(shard)).await;
@@ -243,7 +243,8 @@ impl Storage {
         self.workers.hold_checkpoints(hold);
     }
 
-    /// Bytes that are in memory because they aren't in the store yet.
+    /// Bytes of changed state that are held in memory because no checkpoint has written them to the
+    /// store yet.
     pub(crate) fn dirty_bytes(&self) -> usize {
         self.cache.dirty_bytes()
     }

@@ -90,7 +90,7 @@ impl GroupMembers {
     }
 }
 
-/// Whether a group's committed members are the wanted ones.
+/// Whether a Raft group's committed membership is the one that the meta group wants for it.
 pub(super) fn is_in_place(group: &RaftGroup, meta: &Meta, router: &Router) -> bool {
     let Some(wanted) = GroupMembers::wanted(group, meta, router) else { return true };
     let (members, is_settled) = GroupMembers::of(group);
@@ -115,7 +115,8 @@ impl Mover {
         }
     }
 
-    /// Takes the next step, if this node leads the group.
+    /// If this node leads the group, takes the next step towards the group's wanted membership, or
+    /// transfers a leadership that this node must give up.
     pub(super) async fn step(&self, group: &RaftGroup, meta: &Meta) {
         let shard = group.shard;
         let Some(term) = group.leading_term() else { return };

@@ -37,7 +37,8 @@ pub(crate) struct Relocation {
 }
 
 impl Relocation {
-    /// `None` for a node that its configuration doesn't list: it keeps the addresses that it has.
+    /// Creates the task that announces this node's configured addresses. `None` if the configuration
+    /// doesn't list this node, which then keeps its current addresses.
     pub(crate) fn new(parts: &CommonParts, groups: Arc<Groups>) -> Option<Self> {
         Some(Self {
             configured: parts.options.members.get(&parts.me)?.clone().into(),
@@ -48,7 +49,7 @@ impl Relocation {
         })
     }
 
-    /// Runs until the node stops.
+    /// Keeps this node's configured addresses announced and registered, until the node stops.
     pub(crate) async fn run(self) {
         tokio::join!(self.keep_announcing(), self.keep_registered());
     }

@@ -31,7 +31,7 @@ const GREET_EVERY: Duration = Duration::from_secs(2);
 /// Timeout for recording the end of a replacement.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Takes this node's part in the changes of members that the meta group has recorded.
+/// Carries out this node's share of the membership changes that the meta group has recorded.
 pub(crate) struct MemberRounds {
     me: NodeId,
     zone: Option<Zone>,
@@ -101,7 +101,7 @@ impl MemberRounds {
         }
     }
 
-    /// Runs until the node stops.
+    /// Runs a round of membership work at regular intervals, until the node stops.
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             sleep(EVERY).await;

@@ -36,12 +36,14 @@ impl OfflineEnvironment {
     }
 }
 
-/// Why directories are read.
+/// Why the data directories of stopped nodes are read: for a backup, or for a promotion.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// Their disks may be read-only. Archives are read whole, and damage is repaired or written off.
+    /// For a backup. The directories may be on read-only disks. Archives are read completely, and damage
+    /// is repaired or written off.
     Backup,
-    /// The directory will be changed. Only what the log needs is read of the archive, and must be whole.
+    /// For a promotion, which will change the directory. Only the archived parts that the log needs are
+    /// read, and they must be intact.
     Promotion,
 }
 
@@ -50,11 +52,12 @@ pub(super) struct Directory {
     pub(super) cluster: ClusterId,
     pub(super) node: NodeId,
     pub(super) witness: Witness,
-    /// Empty if it is damaged.
+    /// The directory's journal, opened read-only. Empty if the journal is damaged.
     pub(super) journal: ReadOnlyJournal,
     /// Whether the journal is known to have every log entry that the node has acknowledged.
     pub(super) is_journal_whole: bool,
-    /// With the archive. A copy until [`Directory::into_original`]; empty if the store is unreadable.
+    /// The directory's store, together with its archive. It is a copy of the store until
+    /// [`Directory::into_original`] is called, and empty if the store is unreadable.
     pub(super) store: Arc<Archive>,
     _lock: Option<DataLock>,
 }
@@ -206,7 +209,7 @@ pub fn open_archive(
 const FULL_DISK_HINT: &str = "if the disk is full, name another directory with --scratch DIR";
 
 impl Directory {
-    /// The directory with its own store instead of the copy.
+    /// Opens the directory's original store, and uses it instead of the copy.
     pub(super) fn into_original(
         self,
         environment: &OfflineEnvironment,
@@ -216,7 +219,7 @@ impl Directory {
         Ok(Self { store, ..self })
     }
 
-    /// The failure with which reading ends after an error in one of this node's shards.
+    /// Turns an error in one of this directory's shards into the error for the operator, with advice.
     pub(super) fn failure(&self, shard: ShardId, broken: &Broken) -> NodeError {
         let text = format!("{}: shard {shard}: {broken}", self.path.display());
         match broken {

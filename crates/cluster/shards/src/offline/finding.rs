@@ -27,8 +27,8 @@ pub enum Finding {
     /// A split gave these slots to a shard that no directory has. They are read from `shard`, which
     /// had them before.
     BeforeSplit { shard: ShardId, slots: RangeInclusive<SlotId> },
-    /// The shard is from before a split whose new shard is there. What has moved across the cut in
-    /// between is in both shards, or in neither.
+    /// This copy of the shard is from before a split whose new shard is also present. Keys that have
+    /// moved between the two shards in the meantime are in both shards, or in neither.
     SplitMissed { shard: ShardId },
     /// No directory can read the blocks with these entries. The rest of their stream is there.
     EntriesLost { shard: ShardId, entries: LostEntries },
@@ -51,7 +51,8 @@ impl Finding {
         }
     }
 
-    /// The shard, and whether the finding is a remark on its source: the order of a report.
+    /// The key by which a report sorts findings: the shard, then `false` for the finding that names the
+    /// shard's source and `true` for remarks on it. `None` if the finding concerns no single shard.
     pub(super) fn report_order(&self) -> Option<(ShardId, bool)> {
         match self {
             Self::Damage { .. } | Self::HalfPromoted { .. } => None,
@@ -66,7 +67,8 @@ impl Finding {
         }
     }
 
-    /// Damage as the beginning of an error's text.
+    /// For a `Damage` finding, the directory and the damage as a prefix for an error message; otherwise
+    /// `None`.
     pub(super) fn damage(&self) -> Option<String> {
         let Self::Damage { dir, what } = self else { return None };
         Some(format!("{}: {what}; ", dir.display()))

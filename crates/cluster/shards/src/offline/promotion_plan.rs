@@ -1,5 +1,6 @@
-//! Makes one cluster of a node's replicas, whose logs end at different moments. The data shards decide,
-//! because they have the keys: the meta group is fitted to them. Pure.
+//! Plans how to make one consistent cluster from a node's replicas, whose logs end at different moments.
+//! The data shards take precedence, because they have the keys: the meta group's state is adjusted to
+//! match them. No I/O.
 
 use std::collections::BTreeMap;
 
@@ -31,13 +32,15 @@ pub(super) enum Obstacle {
     NoShard(ShardId),
     #[error("it lacks slots that were split off shard {0}")]
     NoSlots(ShardId),
-    /// A stream that was renamed across the cut in between would be in both shards, or in neither.
+    /// This shard is from before a split whose new shard the directory has. A stream that was renamed
+    /// from one of the two shards to the other in the meantime would be in both, or in neither.
     #[error("its shard {0} is from before a split whose new shard it has")]
     BeforeSplit(ShardId),
 }
 
-/// A standby that has missed a split gets the new shard before the old one catches up. Until then the
-/// old one has all keys, so the newest shards are left out until the rest fit. A voter's never are: it
+/// Plans the promotion of a node's directory from the shards that it has. A standby that has missed a
+/// split gets the new shard before the old shard catches up. Until then the old shard has all keys, so
+/// the newest shards are left out until the rest fit together. A voter's shards are never left out: it
 /// may have the only copy of acknowledged writes.
 pub(super) fn plan(
     node: NodeId,

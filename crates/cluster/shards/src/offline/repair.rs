@@ -1,5 +1,5 @@
-//! Finds what the archive of a stopped node has lost, and puts what other directories have of it into
-//! the copy of its store.
+//! Finds the parts that the archive of a stopped node has lost, and copies them from other nodes'
+//! directories into the copy of that node's store.
 
 use base::ShardId;
 use bytes::Bytes;

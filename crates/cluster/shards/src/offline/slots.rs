@@ -13,7 +13,8 @@ use super::finding::Finding;
 
 type Slots = RangeInclusive<SlotId>;
 
-/// A shard knows its slots from its first split on. Before, it has those of the cluster's first map.
+/// The hash slots that a shard owns. A shard's state records them from its first split on; before that,
+/// they are the shard's slots in the cluster's first map.
 pub(super) fn owned_slots(shard: ShardId, standing: &Standing, map: &ShardMap) -> Option<Slots> {
     standing.owned.clone().or_else(|| {
         let (first, last) = ShardMap::new(map.formed_with())?.slots_of(shard)?;
@@ -60,7 +61,7 @@ impl ShardSlots {
 /// The shard that supplies a slot, if any does.
 type Source = Option<(ShardId, SlotState)>;
 
-/// The source of each slot, in the order of the slots.
+/// For each hash slot, in slot order, the shard that supplies the slot's keys.
 pub(super) struct Sources(Vec<Source>);
 
 impl Sources {
@@ -71,7 +72,8 @@ impl Sources {
         Self::choose(&slots.collect())
     }
 
-    /// Whether another shard supplies slots that this one has not even begun to give up.
+    /// Whether this copy of `shard` has missed a split: another shard supplies slots that this copy has
+    /// not even begun to give up.
     pub(super) fn has_missed_split(
         &self,
         shard: ShardId,

@@ -78,7 +78,7 @@ fn key_of(store: &dyn Store, shard: ShardId, stream: StreamNumber) -> Option<Byt
 }
 
 impl ArchiveReport {
-    /// Whether the node has never had a file, or has none left.
+    /// Whether the node's archive has no files and no damage.
     pub fn is_empty(&self) -> bool {
         self.verified.files_count + self.verified.strays_count == 0
             && self.first_damage(false).is_none()

@@ -1,4 +1,5 @@
-//! Deletes the inboxes that no transfer will need. It never waits for one that is in use.
+//! Deletes the inboxes (blocks kept from interrupted snapshot transfers) that no transfer will need. It
+//! never waits for an inbox that is in use.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,7 +16,8 @@ use crate::local::shards::LocalShards;
 /// Time between two rounds.
 const EVERY: Duration = Duration::from_secs(1);
 
-/// Looks after the inboxes of all shards.
+/// Deletes the shards' inboxes, which keep the received blocks of snapshots, once they are no longer
+/// needed or this node's disk is full.
 pub(super) struct InboxCleaner<'a> {
     pub(super) me: NodeId,
     pub(super) groups: &'a Groups,
@@ -24,7 +26,8 @@ pub(super) struct InboxCleaner<'a> {
 }
 
 impl InboxCleaner<'_> {
-    /// Runs until the node stops or must end.
+    /// Regularly deletes the inboxes that are no longer needed, until the node stops or a fatal error
+    /// occurs.
     pub(super) async fn run(&self) -> Result<(), FatalCause> {
         // The inboxes that the checkpointer sweeps.
         let mut swept = BTreeSet::new();

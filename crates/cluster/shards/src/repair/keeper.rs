@@ -79,7 +79,8 @@ impl ReplicaKeeper {
         self.snapshots.copies.status()
     }
 
-    /// Runs until the node stops or must end.
+    /// Keeps this node's replicas in place, repairs them and cleans their inboxes, until the node stops
+    /// or a fatal error occurs.
     pub(crate) async fn run(self: Arc<Self>) -> Result<(), FatalCause> {
         let Self { me, groups, gauge, snapshots, .. } = &*self;
         let cleaner = InboxCleaner { me: *me, groups, gauge, snapshots };

@@ -49,8 +49,8 @@ pub(super) struct Refill<'a> {
 }
 
 impl Refill<'_> {
-    /// Asks these peers in turn, the leader first: the sender keeps the log entries after its
-    /// checkpoint.
+    /// Copies the shard's checkpoint from the first of `peers` that supplies it. The leader is asked
+    /// first, because the sender keeps the log entries after its checkpoint.
     pub(super) async fn run(&self, mut peers: Vec<NodeId>) -> Result<(), RefillError> {
         let leader = self.shards.leader(self.shard);
         peers.sort_by_key(|peer| Some(*peer) != leader);

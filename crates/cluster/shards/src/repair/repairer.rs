@@ -48,12 +48,12 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What comes next for a damaged shard.
 pub(super) enum Remedy {
-    /// Its group can start.
+    /// The shard is repaired, and its Raft group can start.
     Done,
     /// No peer supplies the part now, so the replica is kept. A peer's checkpoint would lack the same
     /// part, and this replica may have other parts that the peers have lost.
     Waits,
-    /// Only a whole checkpoint of one of these peers helps.
+    /// The shard can only be repaired by copying a whole checkpoint from one of these peers.
     CopyFrom(Vec<NodeId>),
 }
 

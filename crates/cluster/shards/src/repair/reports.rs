@@ -21,7 +21,8 @@ const SPREAD_EVERY: Duration = Duration::from_millis(50);
 /// How often it looks while every node has every shard.
 const EVERY: Duration = Duration::from_millis(500);
 
-/// Runs until the node stops.
+/// Regularly reports this node's replicas and leaderships to its peers, and tracks whether the peers
+/// want events, until the node stops.
 pub(crate) async fn run(
     groups: Arc<Groups>,
     router: Arc<Router>,

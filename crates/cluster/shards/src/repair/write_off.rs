@@ -46,7 +46,8 @@ enum Position {
 #[error("it is still examining the damage: try again in a few seconds")]
 struct Examining;
 
-/// Writes off what this node's repairer has failed to get.
+/// Writes off (accepts as permanently lost) the blocks that this node's repairer could not get from any
+/// peer.
 pub(crate) struct WriteOffs {
     pub(crate) groups: Arc<Groups>,
     pub(crate) router: Arc<Router>,

@@ -41,7 +41,7 @@ const VERSION: u8 = 1;
 /// A voter that needs longer to tell its stage is not waited for.
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How far a node is with the new shard.
+/// A node's progress in creating its replica of the new shard of a split.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ForkStage {
     Copying,
@@ -59,7 +59,8 @@ fn first_position() -> LogId {
     log_id(0, 1)
 }
 
-/// The stage of each voter; `None` for one that doesn't answer.
+/// Asks each voter for its progress with the new shard of `split`; `None` for a voter that doesn't
+/// answer.
 pub(super) async fn stages(
     groups: &Groups,
     router: &Router,
@@ -80,7 +81,7 @@ pub(super) async fn stages(
     join_all(voters.into_iter().map(ask)).await
 }
 
-/// Answers the leader of a shard that is being split.
+/// Tells the leader of a shard that is being split this node's progress with the new shard's replica.
 pub(crate) fn answer_stage(groups: &Groups, call: IncomingCall) {
     match decode_request(&call.content.head) {
         Ok((number, new)) => {
@@ -115,8 +116,9 @@ fn own_stage(groups: &Groups, old: ShardId, number: u64, new: ShardId) -> ForkSt
     }
 }
 
-/// Runs until the split has ended. Begins again if a snapshot or a restart of the old shard's group
-/// interrupts the copy.
+/// Creates this node's replica of a split's new shard by copying from the old shard, and runs until the
+/// split has ended. Begins again if a snapshot or a restart of the old shard's group interrupts the
+/// copy.
 pub(super) async fn make_new_replica(shards: &LocalShards, split: Split) -> Result<(), FatalCause> {
     let local = shards.local_shard(split.new);
     while under_way(shards, split.number).is_some() {

@@ -44,7 +44,8 @@ impl<'a> SplitLeader<'a> {
         Self { shards, groups, intake, router, waits_since: None, has_campaigned: false }
     }
 
-    /// Runs until the split with this number has ended.
+    /// Drives the split with this number whenever this node leads the old shard, until the split has
+    /// ended.
     pub(super) async fn run(mut self, number: u64) {
         while let Some(split) = under_way(self.shards, number) {
             let group = self.shards.data_group(split.shard).filter(|it| it.leads());

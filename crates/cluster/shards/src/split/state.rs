@@ -20,7 +20,7 @@ pub(super) fn under_way(shards: &LocalShards, number: u64) -> Option<Split> {
     shards.meta()?.split().filter(|split| split.number == number)
 }
 
-/// How far a replica is with a split.
+/// The progress of `split` according to the applied state of the group's local replica.
 pub(super) fn progress(group: &DataGroup, split: &Split) -> SplitProgress {
     group.replica.with(|data| data.state().split_progress(split.number))
 }

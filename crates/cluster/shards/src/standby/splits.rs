@@ -1,5 +1,6 @@
-//! Keeps a standby fit for promotion through splits, which don't wait for it. The end of a split deletes
-//! keys from the old shard, and so may any snapshot. A standby takes neither before it has the new shard.
+//! Keeps a standby fit for promotion during splits, which don't wait for standbys. The end of a split
+//! deletes keys from the old shard, and so may any snapshot. A standby therefore accepts neither until
+//! it has the new shard.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +30,8 @@ pub(crate) struct SplitGuard {
 }
 
 impl SplitGuard {
-    /// Whether this node's replica of a shard has to ask [`SplitGuard::may_lose_keys`].
+    /// Whether this node's replica of a shard has to ask [`SplitGuard::may_lose_keys`] before a split
+    /// deletes keys from it: true for data shards on a standby.
     pub(crate) fn guards(&self, shard: ShardId) -> bool {
         !shard.is_meta()
             && self.router.is_standby(self.router.me().node)

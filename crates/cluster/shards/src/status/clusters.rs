@@ -1,4 +1,5 @@
-//! The problems that follow from a promotion: a fence, another cluster beside this one, and an only copy.
+//! Finds the problems that follow from a promotion: this cluster is fenced, another cluster runs beside
+//! it, or one node has the only copy of the data.
 
 use std::collections::BTreeMap;
 

@@ -12,7 +12,7 @@ use topology::Meta;
 /// Work that has made no progress for this long is stuck. It is as long as the timeout of a chunk.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
 
-/// Since when this node's moves and its copy for a split have been where they are.
+/// Tracks for how long the shard moves to this node, and its copy for a split, have made no progress.
 #[derive(Default)]
 pub(super) struct Delays {
     /// The shards that are moving to this node, with the most bytes that a copy of each has had. A
@@ -42,7 +42,7 @@ impl<T: PartialEq> Unchanged<T> {
 }
 
 impl Delays {
-    /// Notes how far the copies of the shards are that move to node `me`.
+    /// Records the progress of copying the shards that are moving to node `me`.
     pub(super) fn observe_moves(&mut self, me: NodeId, meta: &Meta, copies: &[CopyStatus]) {
         let mut furthest = BTreeMap::new();
         for (shard, placed) in meta.placements() {

@@ -148,7 +148,8 @@ impl StatusReader {
         has_waited && self.router.reported_leader(replica.shard).is_none()
     }
 
-    /// The status without shards and readiness.
+    /// The part of this node's status that describes the cluster and its nodes, without shards and
+    /// readiness.
     pub(crate) fn of_nodes(&self) -> NodeStatus {
         let meta = self.groups.meta().unwrap_or_default();
         let peers = if meta.map().is_some() {

@@ -63,7 +63,8 @@ pub(super) fn archive_damage(
     Some(ProblemKind::ArchiveDamage.at(node, cause, REPAIR_OR_WRITE_OFF))
 }
 
-/// The replicas that are stopped because their logs need such blocks.
+/// The problem to report if replicas on this node are stopped because a write in their log needs a lost
+/// block.
 pub(super) fn stuck_shards(
     me: NodeId,
     unrepaired: &BTreeMap<ShardId, Unrepaired>,
@@ -89,7 +90,8 @@ pub(super) fn full_archive(me: NodeId, gauge: &DiskGauge) -> Option<Problem> {
     ))
 }
 
-/// An operator's directory under a name that the store needs.
+/// The problem to report if a directory that the node didn't create has the name that the store needs
+/// for shrinking its file.
 pub(super) fn foreign_copy(me: NodeId, data_dir: &Path) -> Option<Problem> {
     let dir = store::foreign_copy(&data_dir.join(STORE_DIR))?;
     let cause = format!(

@@ -12,7 +12,8 @@ pub(super) fn of_nodes(meta: &Meta) -> BTreeMap<NodeId, Zone> {
     nodes.into_iter().filter_map(|node| Some((node, meta.zone_of(node)?.clone()))).collect()
 }
 
-/// A cluster that never had zones has none of these problems.
+/// The problems with the cluster's zones, such as voters without a zone while others have one. Empty for
+/// a cluster that never had zones.
 pub(super) fn problems(meta: &Meta) -> Vec<Problem> {
     let (with_zone, without_zone): (Vec<_>, Vec<_>) =
         meta.voters_that(NodeState::stays).into_iter().partition(|it| meta.zone_of(*it).is_some());

@@ -19,7 +19,8 @@ pub(super) struct Leases {
 }
 
 impl Leases {
-    /// Returns a time after which no other leader has granted a lease.
+    /// Returns when this node was first seen to lead the group in its current term, or now if it doesn't
+    /// lead. No other leader has granted a lease after that time.
     pub(super) fn observe(&mut self, group: &RaftGroup) -> Instant {
         let now = Instant::now();
         let Some(term) = group.leading_term() else {
@@ -39,7 +40,8 @@ impl Leases {
         self.granted.insert(to, Instant::now());
     }
 
-    /// When a node's lease has surely ended.
+    /// The time by which the lease of node `of` on its copy of the users has certainly ended, allowing
+    /// for clock drift.
     pub(super) fn end(&mut self, group: &RaftGroup, of: NodeId) -> Instant {
         let since = self.observe(group);
         let granted = self.granted.get(&of).map_or(since, |at| since.max(*at));

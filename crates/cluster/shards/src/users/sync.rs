@@ -137,15 +137,16 @@ impl UserSync {
         Ok(reply.head)
     }
 
-    /// Adopts users that the leader has sent. `is_fresh` says that their change has not been
-    /// answered yet.
+    /// Adopts the encoded users that the meta group's leader has sent. `is_fresh` says that the request
+    /// which changed them has not been answered yet.
     pub(crate) fn receive(&self, users: &[u8], is_fresh: bool) -> Result<(), Unavailable> {
         let users = Users::decode(users).map_err(Unavailable::malformed)?;
         self.known.learn(Arc::new(users), is_fresh);
         Ok(())
     }
 
-    /// Runs on the leader: grants a lease. Returns the users, or nothing if they have `revision`.
+    /// Runs on the meta group's leader: grants node `to` a lease on its copy of the users. Returns the
+    /// encoded users, or empty bytes if `revision` is still their current revision.
     pub(crate) async fn grant(&self, to: NodeId, revision: &[u8]) -> Result<Bytes, Unavailable> {
         let group = self.groups.meta_group()?;
         confirm_by_heartbeat(&group).await.map_err(|_| Unavailable::NoMajority)?;
@@ -176,8 +177,8 @@ impl UserSync {
         }
     }
 
-    /// Runs on the leader: proposes any command to the meta group, and returns once no node serves
-    /// clients by older users.
+    /// Runs on the meta group's leader: proposes any command to the meta group, and returns once no node
+    /// serves clients with an older revision of the users.
     pub(crate) async fn propose_here(&self, command: Bytes) -> Result<Bytes, Unavailable> {
         let group = self.groups.meta_group()?;
         let changes_users =

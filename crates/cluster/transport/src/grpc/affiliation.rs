@@ -55,7 +55,8 @@ async fn ask_over(channel: Channel) -> Result<wire::Affiliation, DialError> {
     }
 }
 
-/// The answer of a node. It has no affiliation until it has opened its data.
+/// Builds this node's reply to the question which cluster it belongs to. Fails if `own` is `None`, as it
+/// is until the node has opened its data.
 pub(super) fn answer(own: Option<Affiliation>) -> Result<wire::Affiliation, Status> {
     let own = own.ok_or_else(|| Status::failed_precondition("starting"))?;
     let cluster = cluster_bytes(own.cluster);

@@ -14,7 +14,7 @@ use super::names::Names;
 use super::sockets;
 use crate::error::DialError;
 
-/// The largest message of such a call: enough for the addresses of the largest cluster.
+/// The largest message of a single call outside a link: enough for the addresses of the largest cluster.
 pub(super) const CALL_BYTES_MAX: usize = 64 << 10;
 
 /// What a call needs to reach a node.

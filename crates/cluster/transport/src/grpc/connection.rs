@@ -60,8 +60,8 @@ impl Connection {
     }
 }
 
-/// The outgoing frames of one lane: a greeting, then the queued messages, several to a frame. The
-/// urgent lane also sends empty frames as beats, so that it is never silent.
+/// The outgoing frames of one lane: a greeting, then the queued messages, several to a frame. The urgent
+/// lane also sends empty frames as keep-alive beats, so that it is never silent.
 pub(super) struct Outgoing {
     connection: Arc<Connection>,
     lane: Lane,

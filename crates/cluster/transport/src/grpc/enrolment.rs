@@ -21,10 +21,10 @@ use crate::frames::{cluster_bytes, cluster_of};
 /// commits a change. The question is repeated after this time, which does no harm.
 const ENROL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The node's answerer, once it has one.
+/// Holds the object that answers enrolment questions for this node, once it has been set.
 pub(super) type AnswererSlot = Arc<OnceLock<Arc<dyn Answerer>>>;
 
-/// Asks the node at this address.
+/// Sends an enrolment question to the node at `address`, and returns its answer.
 pub(super) async fn ask(
     caller: Caller<'_>,
     address: &str,
@@ -47,7 +47,7 @@ async fn ask_over(channel: Channel, question: Question) -> Result<Answer, DialEr
     decode_answer(answer.into_inner()).ok_or(DialError::UnknownAnswer)
 }
 
-/// The gRPC service that nodes ask.
+/// The gRPC service that receives other nodes' enrolment questions.
 pub(super) struct EnrolmentService(AnswererSlot);
 
 pub(super) fn service(answerer: AnswererSlot) -> EnrolmentServer<EnrolmentService> {

@@ -31,7 +31,7 @@ const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
 /// Age at which a name's last result is looked up again: its node may have moved.
 const ANSWER_KEPT: Duration = Duration::from_secs(1);
 
-/// The machine's resolver.
+/// Returns a resolver that looks up host names through the operating system.
 pub(super) fn system() -> Resolver {
     Arc::new(|host| {
         Box::pin(async move {
@@ -41,7 +41,7 @@ pub(super) fn system() -> Resolver {
     })
 }
 
-/// The known names and their addresses.
+/// Resolves the peers' host names, and remembers the addresses of each.
 pub(super) struct Names {
     resolver: Resolver,
     hosts: Mutex<BTreeMap<String, Arc<Host>>>,
@@ -76,8 +76,8 @@ impl Names {
         Self { resolver, hosts: Mutex::default() }
     }
 
-    /// The addresses at which to try a peer, the likeliest first: those of its name, then the last
-    /// one that worked.
+    /// The socket addresses at which to try a peer, the likeliest first: those that its host name
+    /// resolves to, then the last address that worked.
     pub(super) async fn find(&self, address: &str) -> Result<Vec<SocketAddr>, LookupError> {
         if let Ok(address) = address.parse() {
             return Ok(vec![address]);

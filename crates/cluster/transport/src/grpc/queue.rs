@@ -51,7 +51,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Takes a frame's worth of messages; `None` once the queue is closed.
+    /// Takes queued messages until they fill one frame, and waits if there are none; `None` once the
+    /// queue is closed.
     pub(super) fn poll_take(&self, context: &mut Context<'_>) -> Poll<Option<Vec<Message>>> {
         let mut state = self.state.lock();
         if state.closed {

@@ -53,7 +53,7 @@ pub(super) async fn dial(
     }
 }
 
-/// The connections that `policy` accepts.
+/// The stream of incoming connections on `listener` that the TLS `policy` accepts.
 pub(super) fn incoming(
     listener: TcpListener,
     policy: Policy,

@@ -1,6 +1,7 @@
-//! Follows what moves through the stored part of a shard's streams, and decides when and how far to
-//! read ahead for it. Each such *cursor* has a window in the cache, which is renewed when the cursor
-//! has passed half of it. Nothing here reads the store, and no reply depends on it.
+//! Tracks the consumer groups, trims and replays that move through the stored part of a shard's streams,
+//! and decides when and how far to read ahead for them. Each such *cursor* has a window of values in the
+//! cache, which is renewed when the cursor has passed half of it. Nothing here reads the store, and no
+//! reply depends on read-ahead.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -109,7 +110,8 @@ pub(super) struct Cursors {
 }
 
 impl Cursors {
-    /// Notes a command of the current log entry, whose reply takes `bytes`.
+    /// Records which read-ahead cursors a command of the current log entry moves. `bytes` is the size of
+    /// the command's reply.
     pub(super) fn note_command(&mut self, command: &Command, bytes: u64) {
         match command {
             Command::ReadGroup(read) => {
@@ -157,7 +159,8 @@ impl Cursors {
         }
     }
 
-    /// Looks at the cursors that a log entry has moved.
+    /// After a log entry is applied, checks whether the read-ahead cursors that it moved need new
+    /// windows.
     pub(super) fn applied(&mut self, state: &State, reader: &BlockReader) {
         let mut moved = std::mem::take(&mut self.moved);
         for (key, mover, bytes) in moved.drain(..) {
@@ -170,7 +173,8 @@ impl Cursors {
         self.moved = moved;
     }
 
-    /// Notes a query that was answered.
+    /// Inspects an answered query, to detect a client that reads a stream sequentially and to read ahead
+    /// for that client.
     pub(super) fn answered(
         &mut self,
         state: &State,
@@ -220,7 +224,8 @@ impl Cursors {
         }
     }
 
-    /// Looks at the cursors that a checkpoint concerns. Their next blocks are still in the cache.
+    /// After a checkpoint, requests new read-ahead windows for the cursors that need the blocks which
+    /// the checkpoint released from the state. Those blocks are still in the cache.
     pub(super) fn switched(&mut self, state: &State, released: &Released) {
         for (stream, group) in state.groups_within(released) {
             self.make_due(&CursorName { stream, mover: Mover::Group(group) }, 0);
@@ -232,7 +237,8 @@ impl Cursors {
         grown.iter().for_each(|name| self.make_due(name, 0));
     }
 
-    /// Begins anew with the groups of a state that was loaded.
+    /// Drops all read-ahead cursors after a new state was loaded, and requests windows for that state's
+    /// lagging consumer groups.
     pub(super) fn loaded(&mut self, state: &State, reader: &BlockReader) {
         for cursor in std::mem::take(&mut self.cursors).into_values() {
             reader.cache.close_window(cursor.window);
@@ -249,7 +255,7 @@ impl Cursors {
         std::mem::take(&mut self.to_load)
     }
 
-    /// Looks at the groups of a stream that was loaded for them.
+    /// Requests read-ahead windows for the lagging consumer groups of a stream that was just loaded.
     pub(super) fn stream_loaded(&mut self, state: &State, key: &[u8]) {
         let Some(stream) = state.loaded_number(key) else { return };
         for group in state.lagging_groups_of(stream) {
@@ -293,12 +299,14 @@ impl Cursors {
         }
     }
 
-    /// Takes the cursors that are due, each with the bytes of its last read.
+    /// Takes the cursors that need a new read-ahead window, each with the size in bytes of its last
+    /// read.
     pub(super) fn take_due(&mut self) -> BTreeMap<CursorName, u64> {
         std::mem::take(&mut self.due)
     }
 
-    /// Decides on the next window of a cursor that was due; `None` if it needs none any more.
+    /// Chooses the start and the size of a cursor's next read-ahead window; `None` if the cursor no
+    /// longer needs a new window.
     pub(super) fn begin_renewal(
         &mut self,
         state: &State,
@@ -329,7 +337,8 @@ impl Cursors {
         (reader.cache.windows_bytes_max() / 2 / (active + 1)) as u64
     }
 
-    /// Replaces a cursor's window by the part of the next one that is in memory.
+    /// Replaces a cursor's read-ahead window by the one that `renewal` describes. The new window gets
+    /// only the values that are in memory now.
     pub(super) fn end_renewal(&mut self, state: &State, reader: &BlockReader, renewal: Renewal) {
         let Some((stretch, needs)) = renewal.forecast(state, reader) else {
             return self.close(reader, &renewal.name);
@@ -391,8 +400,8 @@ impl Cursor {
 }
 
 impl Renewal {
-    /// The stretch that the window covers, and what it needs as far as its pages are in memory.
-    /// `None` if the stream is gone.
+    /// Returns the range of the stream that this read-ahead window covers, and the stored values that
+    /// the window needs, as far as the pages in memory reveal them. `None` if the stream is gone.
     pub(super) fn forecast(
         &self,
         state: &State,

@@ -102,7 +102,8 @@ impl Data {
         self.cursors.take_due()
     }
 
-    /// Decides on the next window of a cursor that was due; `None` if it needs none any more.
+    /// Chooses the start and the size of a cursor's next read-ahead window; `None` if the cursor no
+    /// longer needs a new window.
     pub(crate) fn begin_renewal(&mut self, name: CursorName, read_bytes: u64) -> Option<Renewal> {
         self.cursors.begin_renewal(&self.state, &self.blocks, name, read_bytes)
     }
@@ -113,7 +114,8 @@ impl Data {
         self.missing_among(forecast.map(|(_, needs)| needs).unwrap_or_default())
     }
 
-    /// Replaces a cursor's window by the part of the next one that is in memory.
+    /// Replaces a cursor's read-ahead window by the one that `renewal` describes. The new window gets
+    /// only the values that are in memory now.
     pub(crate) fn end_renewal(&mut self, renewal: Renewal) {
         self.cursors.end_renewal(&self.state, &self.blocks, renewal);
     }

@@ -16,14 +16,15 @@ use streams::Need;
 use super::source::Fetched;
 use crate::machine::Broken;
 
-/// Counts the changes of the store that a machine has learnt of.
+/// Counts the state loads and checkpoint switches that a state machine has seen. Either can make values
+/// that were fetched from the store earlier invalid.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Epoch {
     pub(super) loads: u64,
     pub(super) switches: u64,
 }
 
-/// The results of one reader's fetches.
+/// The values, or errors, that one reader has fetched from the store and holds outside the cache.
 #[derive(Default)]
 pub(crate) struct Held {
     results: BTreeMap<Need, Result<Fetched, Broken>>,
@@ -33,12 +34,12 @@ pub(crate) struct Held {
 }
 
 impl Held {
-    /// About the memory that the values take.
+    /// The approximate memory in bytes that the held values occupy.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Adds the result of a fetch for which there is none yet.
+    /// Records the result of fetching `need` from the store. `need` must not have a result yet.
     pub(crate) fn add(&mut self, need: Need, result: Result<Fetched, Broken>) {
         self.bytes += result.as_ref().map_or(0, Fetched::bytes);
         self.results.insert(need, result);
@@ -59,12 +60,13 @@ impl Held {
         self.results.get(&need)?.as_ref().ok()
     }
 
-    /// Whether a fetch has a result, good or bad.
+    /// Whether `need` has been fetched already, successfully or not.
     pub(super) fn has_result(&self, need: Need) -> bool {
         self.results.contains_key(&need)
     }
 
-    /// Drops the results that no longer count in this epoch.
+    /// Advances to `epoch`, and drops the fetched results that a state load or a checkpoint switch has
+    /// made invalid since the previous epoch.
     pub(super) fn enter(&mut self, epoch: Epoch) {
         let before = std::mem::replace(&mut self.epoch, epoch);
         if before.loads != epoch.loads {

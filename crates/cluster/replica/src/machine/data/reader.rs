@@ -14,18 +14,20 @@ use super::held::{Epoch, Held};
 use super::source::{BlockCache, Fetched, Source};
 use crate::machine::Broken;
 
-/// Reads for one shard's machine.
+/// Supplies one shard's state machine with stored values: from the cache, from earlier fetches, or from
+/// the store.
 pub(super) struct BlockReader {
     pub(super) source: Source,
     pub(super) cache: Arc<BlockCache>,
     pub(super) epoch: Epoch,
-    /// What was fetched for the current operation.
+    /// The values that were fetched from the store in advance for the current operation.
     pub(super) held: Held,
-    /// Whether the current operation reads the store, and so blocks its thread.
+    /// Whether the current operation may read the store, which blocks its thread.
     pub(super) may_block: bool,
-    /// The first value that the current operation has lacked because it may not block.
+    /// The first value that the current operation needed but did not get, because the value was not in
+    /// memory and the operation may not block on the store.
     pub(super) lacked: Cell<Option<Need>>,
-    /// The values that operations have read from the store themselves.
+    /// How many values operations have read from the store themselves, blocking their thread.
     pub(super) blocking_reads: Cell<u64>,
 }
 
@@ -61,17 +63,19 @@ impl BlockReader {
         }
     }
 
-    /// A value that is in memory. It doesn't count as used.
+    /// Returns a value if it is in memory, without counting the lookup as a use in the cache.
     pub(super) fn peek(&self, need: Need) -> Option<Fetched> {
         self.held.get(need).cloned().or_else(|| self.cache.peek(self.source.shard, need))
     }
 
-    /// Whether a value is neither in memory, nor has its fetch failed.
+    /// Whether a value must be fetched from the store: it is not in memory, and no fetch of it has
+    /// failed.
     pub(super) fn must_fetch(&self, need: Need) -> bool {
         !self.held.has_result(need) && self.cache.peek(self.source.shard, need).is_none()
     }
 
-    /// Caches what has left the state's memory with a checkpoint.
+    /// After a checkpoint, moves the blocks, pages and timetable parts that the state has released into
+    /// the cache.
     pub(super) fn switched(&mut self, released: Released) {
         self.epoch.switches += 1;
         let blocks = released.blocks.into_iter();
@@ -93,7 +97,8 @@ impl BlockReader {
         self.cache.forget(self.source.shard);
     }
 
-    /// `None` if only the store has the value, and the operation may not block.
+    /// Returns a value from the cache, from an earlier fetch or from the store. `None` if only the store
+    /// has the value and the current operation may not block.
     pub(super) fn get(&self, need: Need) -> Result<Option<Fetched>, Broken> {
         if let Some(cached) = self.cache.get(self.source.shard, need) {
             return Ok(Some(cached));

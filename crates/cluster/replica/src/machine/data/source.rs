@@ -32,7 +32,7 @@ pub enum Fetched {
 }
 
 impl Fetched {
-    /// About the memory that the value takes.
+    /// The approximate memory in bytes that the fetched value occupies.
     pub(super) fn bytes(&self) -> usize {
         let own = match self {
             Self::Block(block) => block.bytes().len(),

@@ -47,7 +47,8 @@ impl Peer {
         self.is_gone = false;
     }
 
-    /// Records a new connection. One that doesn't count leaves the peer disconnected.
+    /// Records a new connection to the peer. If `counts` is false, the peer is still treated as
+    /// disconnected.
     pub(super) fn record_connection(&mut self, counts: bool, at: Duration) {
         self.connected = counts;
         self.connected_at = at;

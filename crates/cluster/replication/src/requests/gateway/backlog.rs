@@ -12,8 +12,8 @@ use tokio::time::Instant;
 /// deep pipelines must get through a stall.
 const PENDING_MIN: usize = 4000;
 
-/// [`PENDING_MIN`] for the commands of pipelines. Those slow down by themselves once the gateway is crowded,
-/// and a refusal costs them all that follows.
+/// The equivalent of [`PENDING_MIN`] for pipelined commands. It is higher because pipelines slow down by
+/// themselves once the gateway is crowded, and a refusal costs a pipeline all its later commands.
 pub(super) const PIPELINED_MIN: usize = 2 * PENDING_MIN;
 
 /// The speed is measured over this part of the timeout: soon enough that a flood has queued little.
@@ -35,7 +35,7 @@ impl Backlog {
         Self { timeout, window: None, limit: None }
     }
 
-    /// Whether another command may join so many pending ones.
+    /// Whether the gateway may accept another command while `pending` commands are unanswered.
     pub(super) fn admits(&self, now: Instant, pending: usize) -> bool {
         self.pending_max(now).is_none_or(|pending_max| pending < pending_max)
     }
@@ -66,7 +66,8 @@ impl Backlog {
         self.window = Some((now, 0));
     }
 
-    /// Forgets the speed, because the leader is gone or the queue has drained.
+    /// Forgets the measured rate at which the shard answers commands, because the leader is gone or the
+    /// queue has drained.
     pub(super) fn forget(&mut self) {
         *self = Self::new(self.timeout);
     }

@@ -17,7 +17,7 @@ use super::{CallResult, Gateway};
 use crate::requests::answer::Replied;
 use crate::requests::queued::{Caller, RequestError};
 
-/// The end of the task for one caller's cold reads.
+/// The result of the task that answers one caller's cold reads, which need data from the store.
 pub(super) struct Fetched {
     caller: Caller,
     /// The reads that must be sent again, in their order.
@@ -26,8 +26,8 @@ pub(super) struct Fetched {
 }
 
 impl Gateway {
-    /// Handles the replies to the first reads of a call, among which some are missing because they
-    /// are cold.
+    /// Delivers the replies to the first reads of a call. A `None` reply marks a cold read, which needs
+    /// data from the store and is answered later.
     pub(super) fn handle_cold(
         &mut self,
         call: u64,
@@ -66,7 +66,8 @@ impl Gateway {
         self.reads.send_again();
     }
 
-    /// Lets the later reads of a caller go on, behind those that are still unanswered.
+    /// Handles the end of a caller's cold reads: queues those that are still unanswered again, followed
+    /// by the caller's later reads that were held back.
     pub(super) fn handle_fetched(&mut self, fetched: Fetched) {
         let Fetched { caller, mut unanswered, failure } = fetched;
         unanswered.extend(self.reads.held_back.remove(&caller).unwrap_or_default());

@@ -14,8 +14,8 @@ use crate::requests::answer::Answerer;
 use crate::requests::queued::{Caller, Follower, Queries, RequestError};
 use crate::requests::shard::Shard;
 
-/// From this size on, the replies to one call cost the leader and the link more than a short wait
-/// costs their readers.
+/// The size of one call's replies from which a follower should answer from its own replica: sending such
+/// replies costs the leader and the link more than a short wait costs the readers.
 pub(super) const LARGE_BYTES: usize = 16 << 10;
 
 /// The most log entries that a follower offers to wait for. More mean that it is catching up.
@@ -24,8 +24,9 @@ const ENTRIES_AWAITED_MAX: u64 = 8;
 /// How long a follower waits for them before it asks the leader again.
 const APPLY_TIMEOUT: Duration = Duration::from_millis(20);
 
-/// The state of a replica, for the leader that gets `queries`. `expects_large` says whether the
-/// replies are probably above [`LARGE_BYTES`].
+/// Describes this node's replica to the leader that gets `queries`: its term, and up to which log index
+/// it offers to answer them itself. `expects_large` says whether the replies are probably above
+/// [`LARGE_BYTES`].
 pub(super) fn describe(
     node: NodeId,
     group: &RaftGroup,
@@ -68,7 +69,8 @@ pub(super) struct ReadCall {
 /// The replies to the first queries of a call.
 pub(super) enum Answered {
     All(Vec<Reply<Entry>>),
-    /// A reply is `None` if its query is cold, or follows a cold one of its caller.
+    /// Some replies are missing: a reply is `None` if its query needs data from the store, or follows
+    /// such a query of the same caller.
     Partly(Vec<Option<Reply<Entry>>>, Confirmed),
 }
 
@@ -85,7 +87,8 @@ impl Confirmed {
         Answerer { group: &self.shard.group, stamp: self.stamp, splits: self.splits }
     }
 
-    /// Answers the first queries of a call, as far as that needs no store.
+    /// Answers the first queries of a call from this replica, as far as they need no data from the
+    /// store.
     pub(super) async fn answer(self, call: &ReadCall) -> Result<Answered, RequestError> {
         let replies = self.answerer().some_cached(&call.queries.list, &call.callers).await?;
         Ok(if replies.iter().all(Option::is_some) {

@@ -32,7 +32,8 @@ const QUERIES_MAX: usize = 1024;
 pub(super) struct PendingRead {
     pub(super) query: Query,
     pub(super) caller: Caller,
-    /// `None` once answered, which includes a deadline that passed while the call was in flight.
+    /// Where the reply goes. `None` once the read is answered, even if only by a timeout while the call
+    /// was in flight.
     pub(super) waiter: Option<ReadAnswer>,
     pub(super) deadline: Instant,
 }
@@ -43,7 +44,7 @@ impl PendingRead {
         self.waiter.as_ref().is_some_and(|waiter| !waiter.is_closed())
     }
 
-    /// See [`ReadAnswer::cut_if_full`].
+    /// Applies [`ReadAnswer::cut_if_full`] to this read's query, if the read is still unanswered.
     pub(super) fn cut_if_full(&mut self) {
         if let Some(waiter) = &mut self.waiter {
             waiter.cut_if_full(&mut self.query);
@@ -63,8 +64,8 @@ pub(super) struct ReadQueue {
     /// The reads of the call in flight.
     pub(super) sent: Vec<PendingRead>,
     pub(super) waiting: VecDeque<PendingRead>,
-    /// The callers that have cold reads, each with its later reads. The cold ones have earlier
-    /// deadlines and end by them, so these need no watching.
+    /// For each caller that has cold reads (which wait for the store), its later reads. The cold reads
+    /// have earlier deadlines and end by them, so the deadlines of the later reads need no timer.
     pub(super) held_back: BTreeMap<Caller, Vec<PendingRead>>,
     /// The number of the latest call. Results of earlier calls are ignored.
     pub(super) call: u64,
@@ -78,7 +79,7 @@ impl ReadQueue {
         self.sent.is_empty() && !self.waiting.is_empty()
     }
 
-    /// The earliest deadline.
+    /// The earliest deadline of the unanswered reads.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let is_unanswered = |one: &&PendingRead| one.waiter.is_some();
         let firsts =
@@ -115,7 +116,7 @@ impl ReadQueue {
         while self.waiting.pop_front_if(|one| one.waiter.is_none()).is_some() {}
     }
 
-    /// Removes all reads, to be sent by other gateways.
+    /// Removes all waiting and in-flight reads and returns them as requests, for other gateways to send.
     pub(super) fn take_requests(&mut self) -> impl Iterator<Item = Request> {
         self.send_again();
         let reads = self.waiting.drain(..);

@@ -10,13 +10,13 @@ use super::handle::Request;
 use super::{Gateway, PendingWrite, to_index};
 
 impl Gateway {
-    /// Whether new requests must wait for the next map.
+    /// Whether new requests must wait until the node has switched to the shard map that follows a split.
     pub(super) fn is_paused(&self) -> bool {
         self.is_map_outdated || self.next_map.is_some()
     }
 
-    /// Switches the node's routing to the next map, if that is known and no caller waits for a
-    /// command that may still be applied, or for the store.
+    /// Switches the node's routing to the shard map that follows a split. Does nothing until that map is
+    /// known and no caller waits for a command that may still be applied, or for a read from the store.
     pub(super) fn follow_split(&mut self) {
         let is_settled = |write: &PendingWrite| write.waiter.is_none() || write.awaits_next_map;
         let numbered = to_index(self.never_sent - self.lowest);
@@ -65,7 +65,8 @@ impl Gateway {
         requests
     }
 
-    /// How often the shard has been split by the map that this gateway's requests were routed by.
+    /// How many times this gateway's shard has been split, according to the shard map that routed the
+    /// gateway's requests.
     pub(super) fn splits(&mut self) -> u16 {
         let routing = &self.setup.routing;
         let shard = self.setup.shard;

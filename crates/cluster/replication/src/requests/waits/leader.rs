@@ -29,7 +29,8 @@ const POLL_KEPT: Duration = Duration::from_secs(1);
 /// a few retries.
 const WAITS_KEPT: Duration = Duration::from_secs(4);
 
-/// What happens at the leader. `R` says where the reply to a message goes.
+/// An event that the leader's bookkeeping of blocked reads must handle. `R` says where the reply to a
+/// message goes.
 pub(super) enum Input<'a, R> {
     Message {
         from: NodeId,
@@ -42,23 +43,23 @@ pub(super) enum Input<'a, R> {
     Appending(&'a BTreeMap<&'a Bytes, u64>),
     /// A standing read has this reply; `None` if its outcome is unknown.
     Finished(ProposedRead, Option<Reply<Entry>>),
-    /// Time has passed.
+    /// A periodic tick, on which the leader handles whatever depends on the passing of time.
     Tick,
     /// The time of [`LeaderWaits::next_alarm_ms`] has come.
     Alarm,
-    /// This node no longer leads; the given one may.
+    /// This node no longer leads the shard. The value is the node that may lead now, if known.
     Deposed(Option<NodeId>),
 }
 
-/// What the leader must do.
+/// What the leader must do for blocked reads after an input: reply to a node, or propose a read.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Action<R> {
     Reply(R, WaitReply),
-    /// Its outcome is expected as [`Input::Finished`].
+    /// Propose this standing read. The read's outcome must come back as [`Input::Finished`].
     Propose(ProposedRead, CommandRun),
 }
 
-/// What the leader knows at one moment.
+/// What the leader knows while it handles one input: the shard's state, the time, and its connections.
 pub(super) struct View<'a> {
     pub(super) state: &'a State,
     pub(super) now: Instant,
@@ -69,9 +70,9 @@ pub(super) struct View<'a> {
 /// The leader's connection to a node.
 #[derive(Clone, Copy)]
 pub(super) struct Connection {
-    /// When it was made. A newer connection may come from a restarted process.
+    /// When the connection was opened. A newer connection may come from a restarted process.
     pub(super) since: Duration,
-    /// Whether it is open, and the node was heard lately.
+    /// Whether the connection is open, and the leader has heard from the node recently.
     pub(super) is_alive: bool,
 }
 
@@ -95,7 +96,8 @@ struct WaitingNode<R> {
     connected_since: Duration,
 }
 
-/// The waits on a shard, and the nodes that they belong to.
+/// The leader's record of the waits (blocked client reads) on a shard, and of the nodes that they belong
+/// to.
 pub(super) struct LeaderWaits<R> {
     registry: Registry,
     nodes: BTreeMap<NodeId, WaitingNode<R>>,
@@ -114,12 +116,14 @@ impl<R> LeaderWaits<R> {
         }
     }
 
-    /// Whether only a message can change anything.
+    /// Whether no node has registered waits with this leader, so that only a message from a node can
+    /// cause work.
     pub(super) fn is_idle(&self) -> bool {
         self.nodes.is_empty()
     }
 
-    /// When a group's RATE allows more. Ticks are too coarse for a short window.
+    /// The earliest time at which a consumer group's RATE limit allows further deliveries to waiting
+    /// readers. It needs its own timer, because ticks are too coarse for a short rate window.
     pub(super) fn next_alarm_ms(&self) -> Option<u64> {
         self.registry.next_alarm_ms()
     }
@@ -128,7 +132,7 @@ impl<R> LeaderWaits<R> {
         !self.standing.is_empty()
     }
 
-    /// The group reads that begin to wait with a message.
+    /// The consumer group reads that start waiting, or resume waiting, with a node's `update`.
     pub(super) fn group_reads<'a>(
         &'a self,
         from: NodeId,

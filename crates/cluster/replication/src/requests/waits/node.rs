@@ -58,7 +58,7 @@ struct OpenWait {
     sent: bool,
 }
 
-/// A call to the leader.
+/// A request that this node sends to the shard's leader on behalf of its blocked clients.
 pub(super) enum Call {
     Message(Message),
     Void(Ticket, CommandRun),
@@ -71,19 +71,21 @@ pub(super) enum CallResult {
     Void(Ticket, RunOutcome),
 }
 
-/// Why an epoch has ended.
+/// Why this node must start a new epoch, in which it sends all its waits to the leader again.
 pub(super) enum Setback {
-    /// The leader has dropped the waits.
+    /// The leader has dropped this node's waits.
     Forgotten,
     /// The node that was called doesn't lead or doesn't answer. The given one may lead.
     NotLeader(Option<NodeId>),
 }
 
-/// How standing reads enter the log.
+/// What this node needs to build the log commands of standing reads, which the leader proposes for
+/// blocked clients.
 #[derive(Clone, Copy)]
 pub(super) struct Sender {
     pub(super) origin: Origin,
-    /// See [`CommandRun::splits`].
+    /// How many times the shard has been split, according to this node's map: see
+    /// [`CommandRun::splits`].
     pub(super) splits: u16,
     /// Whether the cluster's format has standing reads.
     pub(super) may_stand: bool,
@@ -115,7 +117,7 @@ struct Epoch {
     is_polling: bool,
 }
 
-/// The waits of this node's clients on one shard.
+/// The waits (blocked reads) of this node's clients on one shard.
 #[derive(Default)]
 pub(super) struct NodeWaits {
     open: BTreeMap<u64, OpenWait>,
@@ -127,12 +129,14 @@ pub(super) struct NodeWaits {
 }
 
 impl NodeWaits {
-    /// `epoch` must differ from the epochs of the node's earlier incarnations.
+    /// Creates an empty set of waits. `epoch` must differ from the epochs of the node's earlier
+    /// incarnations.
     pub(super) fn new(epoch: u64) -> Self {
         Self { epoch: Epoch { number: epoch, ..Epoch::default() }, ..Self::default() }
     }
 
-    /// The results of calls that were made under another epoch must be ignored.
+    /// The number of the current epoch. The results of calls that were made under another epoch must be
+    /// ignored.
     pub(super) fn epoch(&self) -> u64 {
         self.epoch.number
     }
@@ -151,7 +155,7 @@ impl NodeWaits {
         self.epoch.add.push(id);
     }
 
-    /// Lets a client wait again that was woken and found nothing.
+    /// Resumes the wait of a client that was woken but found nothing to read.
     pub(super) fn resume(&mut self, id: u64) {
         let Some(open) = self.open.get_mut(&id) else { return };
         if open.stage == Stage::Awake {
@@ -166,7 +170,8 @@ impl NodeWaits {
         }
     }
 
-    /// Wakes a client as soon as its standing read can take effect no more, or at `deadline`.
+    /// Withdraws a client's standing read from the leader. The client is woken as soon as the read can
+    /// no longer take effect, or at `deadline`.
     pub(super) fn withdraw(&mut self, id: u64, deadline: Instant) {
         let Some(open) = self.open.get_mut(&id) else { return };
         let Some(ticket) = open.stage.ticket() else { return self.hint(id) };
@@ -177,7 +182,8 @@ impl NodeWaits {
         self.withdrawals.push_back((deadline, id));
     }
 
-    /// Ends the withdrawals that have taken too long. Returns the deadline of the next one.
+    /// Ends the withdrawals of standing reads whose deadline has passed; their clients get an unknown
+    /// outcome. Returns the deadline of the next withdrawal.
     pub(super) fn expire(&mut self, now: Instant) -> Option<Instant> {
         while let Some(&(deadline, id)) = self.withdrawals.front() {
             if let Some(Stage::Withdrawing(ticket, until)) = self.open.get(&id).map(|it| it.stage)
@@ -202,8 +208,9 @@ impl NodeWaits {
         self.seats.void_all();
     }
 
-    /// The calls to make under the epoch that is current before this: pending changes and a poll,
-    /// unless the previous one is still in flight.
+    /// Takes the calls to send to the leader: voided tickets, changes to the waits, and a poll. No
+    /// update or poll is made while the previous one is in flight. The calls belong to the epoch that
+    /// was current before this method ran, because it may start a new one.
     pub(super) fn take_calls(&mut self, sender: Sender) -> Vec<Call> {
         let void = |ticket| Call::Void(ticket, sender.run_of(ticket, Command::Void));
         let mut calls: Vec<Call> = self.seats.take_to_void().into_iter().map(void).collect();
@@ -268,7 +275,7 @@ impl NodeWaits {
         Some(sender.run_of(ticket, read))
     }
 
-    /// Takes the result of a call. After an error, the next epoch must be started.
+    /// Handles the result of a call to the leader. After an error, the caller must start the next epoch.
     pub(super) fn receive(&mut self, result: CallResult) -> Result<(), Setback> {
         let accepted = |reply| match reply {
             Some(WaitReply::Woken(woken)) => Ok(woken),

@@ -43,7 +43,7 @@ struct Queue {
     has_passed_over: bool,
 }
 
-/// All waits on a shard.
+/// All waits (blocked client reads) on a shard. It decides which of them to wake.
 #[derive(Default)]
 pub(crate) struct Registry {
     /// The leader's time. A reader that is woken by an earlier time might find nothing, again and again.
@@ -235,7 +235,8 @@ impl Registry {
         self.alarms.first().map(|(ms, _)| *ms)
     }
 
-    /// Wakes the readers of the groups whose rates allow more by now.
+    /// Wakes the waiting readers of the consumer groups whose RATE limit allows further deliveries at
+    /// `now_ms`.
     pub(crate) fn ring_alarms(&mut self, state: &State, now_ms: u64) {
         while let Some((_, name)) = self.alarms.first().filter(|(ms, _)| *ms <= now_ms).cloned() {
             self.set_alarm(&name, None);

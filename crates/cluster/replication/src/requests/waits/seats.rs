@@ -31,14 +31,15 @@ impl Ticket {
     }
 }
 
-/// What became of a ticket's number.
+/// What happened to the standing read that was given a ticket's sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Usage {
-    /// It was never proposed, and never will be.
+    /// The read was never proposed, and never will be.
     Unused,
-    /// It was applied.
+    /// The read was applied.
     Used,
-    /// It was applied, and its reply is too large to be kept until the seat's next read.
+    /// The read was applied, and its reply is too large for the shard to keep until the seat's next
+    /// read.
     UsedWithLargeReply,
 }
 
@@ -59,7 +60,8 @@ struct Taken {
 }
 
 impl Seats {
-    /// A ticket for the read of a wait; `None` if all seats are taken.
+    /// Takes a seat (a session for one standing read) for `wait`, and returns the ticket with its
+    /// sequence number; `None` if all seats are taken.
     pub(super) fn take(&mut self, wait: u64) -> Option<Ticket> {
         let ticket = self.free.pop().or_else(|| self.new_seat())?;
         self.taken.insert(ticket.seat, Taken { ticket, wait: Some(wait) });
@@ -72,7 +74,8 @@ impl Seats {
         Some(Ticket { seat: Seat(u16::try_from(count).ok()?), number: SEQUENCE_FIRST })
     }
 
-    /// Returns a ticket, and gives the wait that had it. A ticket that is returned again has none.
+    /// Releases a ticket whose outcome is known, and returns the id of the wait that held it. `None` if
+    /// no wait holds the ticket, as when it is released twice.
     pub(super) fn give_back(&mut self, ticket: Ticket, usage: Usage) -> Option<u64> {
         if !self.is_taken(ticket) {
             return None;
@@ -90,12 +93,14 @@ impl Seats {
         taken.wait
     }
 
-    /// Has a ticket voided, because its leader can't say what became of it.
+    /// Queues a ticket to be voided, by a no-op command under its sequence number, because the leader
+    /// can't say whether the ticket's read was applied.
     pub(super) fn void(&mut self, ticket: Ticket) {
         self.to_void.push(ticket);
     }
 
-    /// Has all tickets voided, because their leader is lost.
+    /// Queues all taken tickets to be voided, by no-op commands under their sequence numbers, because
+    /// the leader that received them is lost.
     pub(super) fn void_all(&mut self) {
         self.to_void = self.taken.values().map(|taken| taken.ticket).collect();
     }

@@ -27,9 +27,9 @@ const LOST: u8 = 2;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Answer {
     Has(Bytes),
-    /// Its checkpoint has no such part.
+    /// The peer's checkpoint has no such part.
     Lacks,
-    /// The part is damaged there, too, or the peer has no checkpoint.
+    /// The part is damaged on the peer too, or the peer has no checkpoint.
     Lost,
 }
 
@@ -58,7 +58,8 @@ pub(super) fn decode_request(request: &[u8]) -> Result<Vec<Bytes>, DecodeError> 
     Ok(keys)
 }
 
-/// `answers` belong to the first of `keys`.
+/// Encodes the reply to a request for parts. `answers[i]` is for `keys[i]`; the last keys may have no
+/// answer.
 pub(super) fn encode_reply(keys: &[Bytes], answers: Vec<Answer>) -> Content {
     let mut head = BytesMut::new();
     let mut body = Vec::new();
@@ -77,7 +78,8 @@ pub(super) fn encode_reply(keys: &[Bytes], answers: Vec<Answer>) -> Content {
     Content { head: head.freeze(), body }
 }
 
-/// A peer's answers for the first of the keys: at least one.
+/// Decodes a peer's reply to a request for parts: answers for a prefix of `keys`, at least for the first
+/// key.
 pub(super) fn decode_reply(keys: &[Bytes], reply: Content) -> Result<Vec<Answer>, DecodeError> {
     let mut reader = FieldReader::new("reply with parts", &reply.head);
     reader.version()?;
