@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 
 use crate::request::Permission;
 
-/// Redis's categories, in its order. Some have no command in Weir; rules may name them all the
-/// same.
+/// Redis's ACL categories, in Redis's order. Some have no command in Weir, but ACL rules may still name
+/// them.
 #[rustfmt::skip]
 pub const CATEGORIES: [&str; 22] = [
     "keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "array", "bitmap",
@@ -145,12 +145,13 @@ static COMMANDS: LazyLock<BTreeMap<&str, Command>> = LazyLock::new(|| {
 /// A command or subcommand.
 #[derive(Debug)]
 pub struct Command {
-    /// In lower case: `xadd`, `xgroup|create`.
+    /// The command's name in lower case, such as `xadd` or `xgroup|create`.
     pub name: &'static str,
     pub categories: Vec<&'static str>,
-    /// How it uses its keys, unless an option or the key's position says otherwise.
+    /// Whether the command reads or writes its keys, unless an option or the key's position says
+    /// otherwise.
     pub keys: Permission,
-    /// The older command whose rules cover this one, too.
+    /// An older command that gives the same power. ACL rules that name it also cover this command.
     pub(crate) relative: Option<&'static str>,
 }
 

@@ -15,5 +15,5 @@ pub use rule::{InvalidRule, RuleError, check_name, is_secret};
 pub use selector::Selector;
 pub use user::User;
 
-/// The user of a client that names none.
+/// The name of the user that a client acts as if it gives no user name.
 pub const DEFAULT: &str = "default";

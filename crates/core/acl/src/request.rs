@@ -2,8 +2,8 @@
 
 use crate::command::Command;
 
-/// The use of a key. A command that neither reads nor writes the data, such as XLEN, is allowed by
-/// any pattern that matches.
+/// Whether a key is read, written or both. A command that neither reads nor writes the data, such as
+/// XLEN, is allowed by any key pattern that matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Permission {
     pub read: bool,
@@ -32,7 +32,8 @@ pub enum Object<'a> {
     /// The request may use keys that it does not name.
     AllKeys(Permission),
     Channel(&'a [u8]),
-    /// Allowed only by an equal pattern, or by all channels.
+    /// A pattern of channels. It is allowed only if the user has exactly this pattern, or may use all
+    /// channels.
     ChannelPattern(&'a [u8]),
 }
 
@@ -62,7 +63,7 @@ impl Denial {
         }
     }
 
-    /// The denial in Redis's words.
+    /// The error message that tells `user` of this denial, worded as in Redis.
     pub fn explain(&self, user: &[u8]) -> String {
         let (kind, object) = self.parts();
         let verb = if matches!(self, Self::Command(_)) { "run" } else { "access" };

@@ -48,9 +48,11 @@ pub enum InvalidRule {
     NoSuchPassword,
 }
 
-/// Whether a rule may name a command that is not in the table.
+/// A callback that says whether an ACL rule may name a command that is not in Weir's command table.
 pub(crate) type AcceptsOther = fn(&str) -> bool;
 
+/// Checks that a user name has no white space and no zero byte.
+///
 /// # Errors
 /// A user cannot have this name.
 pub fn check_name(name: &[u8]) -> Result<(), RuleError> {
@@ -72,12 +74,14 @@ pub(crate) fn has_space(text: &[u8]) -> bool {
     text.iter().any(|byte| matches!(byte, 0 | b'\t'..=b'\r' | b' '))
 }
 
-/// A client's text as part of an error's single line.
+/// Makes a client's text fit for a one-line error message: shortens it, and replaces line ends by
+/// spaces.
 pub(crate) fn shown(text: &[u8]) -> String {
     String::from_utf8_lossy(&text[..text.len().min(SHOWN_BYTES_MAX)]).replace(['\r', '\n'], " ")
 }
 
-/// Joins the arguments from `(` to `)` into one rule.
+/// Groups the arguments of ACL SETUSER into rules: all arguments of one selector, from `(` to `)`, are
+/// joined into one rule.
 pub(crate) fn join_selectors(arguments: &[impl AsRef<[u8]>]) -> Result<Vec<Vec<u8>>, RuleError> {
     let mut rules = Vec::new();
     let mut arguments = arguments.iter().map(AsRef::as_ref);
@@ -92,7 +96,8 @@ pub(crate) fn join_selectors(arguments: &[impl AsRef<[u8]>]) -> Result<Vec<Vec<u
     Ok(rules)
 }
 
-/// Checks what follows `+` or `-`: a category, a command, or an allowed first argument.
+/// Checks what follows `+` or `-` in an ACL rule. It must be a category, a command, or a command with an
+/// allowed first argument.
 pub(crate) fn check_target(
     target: &str,
     allows: bool,

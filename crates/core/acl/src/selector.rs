@@ -129,7 +129,7 @@ impl Selector {
         }
     }
 
-    /// The rules for commands.
+    /// The ACL rules that describe which commands this selector allows.
     pub fn command_rules(&self) -> Vec<Vec<u8>> {
         let rule = |allows: bool, target: &str| {
             format!("{}{target}", if allows { '+' } else { '-' }).into_bytes()
@@ -138,7 +138,7 @@ impl Selector {
         std::iter::once(rule(self.all_commands, "@all")).chain(others).collect()
     }
 
-    /// The rules for keys.
+    /// The ACL rules that describe which keys this selector allows.
     pub fn key_rules(&self) -> Vec<Vec<u8>> {
         let rule = |(pattern, permission): &(Vec<u8>, Permission)| {
             let prefix: &[u8] = match *permission {
@@ -157,7 +157,7 @@ impl Selector {
         if self.all_channels { vec![b"*".to_vec()] } else { self.channels.clone() }
     }
 
-    /// The rules for channels.
+    /// The ACL rules that describe which channels this selector allows.
     pub fn channel_rules(&self) -> Vec<Vec<u8>> {
         self.channels
             .iter()

@@ -1,5 +1,5 @@
-//! A user: its passwords and selectors. It is stored as the rules that create it, one a line. A
-//! first line `password-file` says that its passwords are those in the node's file.
+//! An ACL user: its passwords and selectors. A user is stored as the rules that create it, one per line.
+//! A first line `password-file` says that its passwords are those in the node's password file.
 
 use sha2::{Digest, Sha256};
 use subtle::{Choice, ConstantTimeEq};
@@ -17,7 +17,7 @@ const RULES_BYTES_MAX: usize = 16 << 10;
 /// The length of a SHA-256 hash in hexadecimal digits.
 const HASH_DIGITS: usize = 64;
 
-/// A user. A new one is off and may do nothing.
+/// An ACL user: its passwords and permissions. A new user is disabled and may do nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct User {
     is_on: bool,
@@ -38,7 +38,8 @@ impl User {
         Self { is_on: true, follows_file: true, root: Selector::everything(), ..Self::default() }
     }
 
-    /// This user on a node whose file has these passwords, or that has no file.
+    /// A copy of this user with the `passwords` from the node's password file; with `None` (no file) it
+    /// needs no password. A user whose passwords a rule has changed is copied as it is.
     #[must_use]
     pub fn with_file(&self, passwords: Option<&[Vec<u8>]>) -> Self {
         let mut user = self.clone();
@@ -55,8 +56,8 @@ impl User {
         self.is_on && !passwords.iter().all(|password| self.admits(Some(password), || true))
     }
 
-    /// This user after the rules of an ACL SETUSER. `accepts` says whether a rule may name a
-    /// command that Weir does not have.
+    /// Applies the rules of an ACL SETUSER and returns the changed user. `accepts` says whether a rule
+    /// may name a command that Weir does not have.
     ///
     /// # Errors
     /// A rule is invalid.
@@ -135,11 +136,14 @@ impl User {
         (self.needs_no_password || password.map(hash).is_some_and(matches)) && self.is_on
     }
 
-    /// Whether every request is allowed, so that none needs to be looked at.
+    /// Whether this user is allowed every request, so that its requests need no permission check.
     pub fn may_do_everything(&self) -> bool {
         self.root.is_everything()
     }
 
+    /// Checks that one of the user's selectors allows the request's command and all its keys and
+    /// channels.
+    ///
     /// # Errors
     /// No selector allows the request. The denial is that of the selector that allows the most of
     /// it.
@@ -176,7 +180,7 @@ impl User {
         self.selectors().filter(allows_all).flat_map(Selector::channel_patterns).collect()
     }
 
-    /// The user's own permissions, then those in parentheses.
+    /// The user's sets of permissions: first the root selector, then the selectors given in parentheses.
     pub fn selectors(&self) -> impl Iterator<Item = &Selector> {
         std::iter::once(&self.root).chain(&self.selectors)
     }
@@ -193,7 +197,8 @@ impl User {
         .collect()
     }
 
-    /// The hashes of the passwords that rules have set. Those of a node's file are never shown.
+    /// The hashes of the passwords that ACL rules have set. Passwords from the node's password file are
+    /// never shown.
     pub fn hashes(&self) -> &[Vec<u8>] {
         if self.follows_file { &[] } else { &self.hashes }
     }
@@ -207,13 +212,13 @@ impl User {
         flags.chain(hashes).chain(self.root.rules()).chain(selectors).collect()
     }
 
-    /// The stored form.
+    /// Encodes the user for storage, as the ACL rules that create it, one per line.
     pub fn encode(&self) -> Vec<u8> {
         let first = if self.follows_file { FILE_LINE } else { b"" };
         [first, &self.with_file(Some(&[])).rules().join(&b'\n')].concat()
     }
 
-    /// Decodes the stored form. It may name commands of a later version.
+    /// Decodes a stored user. Its rules may name commands that only a later version of Weir has.
     ///
     /// # Errors
     /// A rule is invalid.

@@ -30,12 +30,12 @@ impl Entropy for OsEntropy {
     }
 }
 
-/// The random sequence of a seed (SplitMix64), for tests and simulation.
+/// A repeatable random sequence that a seed determines (SplitMix64), for tests and simulation.
 #[derive(Debug)]
 pub struct SeededEntropy(AtomicU64);
 
 impl SeededEntropy {
-    /// The sequence of `seed`.
+    /// Creates the generator whose random sequence `seed` determines.
     pub fn new(seed: u64) -> Self {
         Self(AtomicU64::new(seed))
     }

@@ -27,7 +27,7 @@ impl<'a, E: Clone> Fields<'a, E> {
         self.rest
     }
 
-    /// All bytes that are not read yet, which are then read.
+    /// Consumes and returns all bytes that have not been read yet.
     pub fn take_rest(&mut self) -> &'a [u8] {
         std::mem::take(&mut self.rest)
     }

@@ -10,18 +10,21 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Format(u32);
 
-/// Something that programs before a certain format can't read, or would apply differently.
+/// A capability whose data older versions of Weir can't read, or would apply differently. A cluster uses
+/// it only once the cluster's format number is high enough.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
     /// Everything that the first release has: streams, groups, expiry and transactions.
     Streams,
-    /// A batch may skip sequence numbers, so group reads that find nothing need no log entry.
+    /// A batch of commands may skip sequence numbers, so consumer group reads that find nothing need no
+    /// log entry.
     SkippedNumbers,
-    /// Policies of groups, retention of streams, and IFLAST.
+    /// Delivery policies of consumer groups, retention limits of streams, and the option IFLAST.
     Policies,
     /// Keys that are strings.
     Strings,
-    /// Deliveries with tokens, pages of streams and groups, and the redrive of a range.
+    /// Deliveries that carry a token, paged listings of streams and consumer groups, and the redrive of
+    /// a range of dead letters.
     Tokens,
     /// The meta group stores users.
     Users,
@@ -33,33 +36,37 @@ pub enum Feature {
     ReadsByTerm,
     /// The store keeps consecutive blocks of a stream together.
     Bundles,
-    /// Shards are split: the steps in the logs, the slots in checkpoints, `splits` in requests.
+    /// A shard can be split in two. This adds the steps of a split to the logs, the shard's slots to
+    /// checkpoints, and the field `splits` to requests.
     Splits,
     /// Shards switch to stricter rules for policies, dead letters and retention.
     RulesV10,
     /// A negative time is added to a lock only if some of its time to live is left.
     ShortenedLocks,
-    /// Nodes try addresses for each other before a new node joins.
+    /// Before a new node joins, nodes test on each other's behalf whether an address is reachable.
     Probes,
     /// A node whose disk is full is given no leadership.
     FullDiskYields,
     /// A new node may leave ids before its own unused.
     SkippedIds,
-    /// History leaves sled for the archive, and shards switch to the rules with a paged index.
+    /// The history of streams moves from the sled database to archive files, and shards switch to the
+    /// version of their rules that has a paged index.
     Archive,
-    /// Nodes ask each other for their figures, and for what happens next to pending entries.
+    /// For the web console, nodes ask each other for their statistics, and for what happens next to
+    /// pending entries.
     Console,
-    /// Entries wait beside their stream until they are due.
+    /// Scheduled entries: an entry waits outside its stream, and is appended when it is due.
     Schedules,
-    /// Groups deliver in the order of a key, limit their pending entries, spread retries and pause.
+    /// A consumer group can deliver entries in order per key, limit its pending entries, spread its
+    /// retries over time, and be paused.
     Controls,
-    /// A consumer extends its time for the entries that it still owns.
+    /// A consumer can get more time to process the pending entries that it still owns (XEXTEND).
     Extensions,
     /// Several entries are appended to a stream, all or none.
     AtomicAppends,
     /// Streams take their retention and their idle time from the prefix of their key.
     Defaults,
-    /// Scripts are programs in the log.
+    /// Lua scripts are compiled to programs, which are replicated through the log.
     Scripts,
     /// Followers that have lost their leader elect another before its lease ends.
     QuickElections,
@@ -69,53 +76,62 @@ pub enum Feature {
     NewAddresses,
     /// A node has a name, and asks the cluster for its id.
     Enrolment,
-    /// Shards switch to the rules under which a removal keeps what a group waits for.
+    /// Shards switch to the version of their rules under which removing entries from a stream keeps
+    /// those that a consumer group still waits for.
     RulesV12,
-    /// A leader refuses commands that need lost blocks, and an operator writes such blocks off.
+    /// A leader refuses commands that need lost blocks of a stream, and an operator can write such
+    /// blocks off: give them up for good.
     WriteOffs,
     /// A request id is also looked up under the former name of its producer.
     FormerProducers,
     /// Keys that are hashes, sets or sorted sets.
     Collections,
-    /// Scripts have the second edition of their language and their dialect, and may publish.
+    /// Lua scripts may use the second edition (version) of the script language and of its set of
+    /// commands, and may publish messages.
     SecondEdition,
     /// A leader proposes the reads of blocked consumers, which have sessions of their own.
     StandingReads,
-    /// Shards switch to the rules under which no limit cuts a request short.
+    /// Shards switch to the version of their rules under which no limit makes a request stop before it
+    /// is complete.
     RulesV13,
     /// Nodes ask each other for the oldest entry that a group has not acknowledged.
     OldestEntries,
-    /// Checkpoints have the last terms of their logs, and followers ask their leaders for them.
+    /// A checkpoint records the last Raft terms of its log, and a follower asks its leader for those
+    /// terms.
     Lineages,
     /// The meta group keeps the time of the last good backup, and a record of the last restore.
     BackupRecords,
     /// Backups in a repository are compressed.
     CompressedBackups,
-    /// FAIRBY, RATE and MAXBACKLOG of a policy.
+    /// The options FAIRBY, RATE and MAXBACKLOG in the policy of a consumer group.
     Quotas,
-    /// Scheduled entries with EVERY or CRON.
+    /// Scheduled entries that repeat, with the option EVERY or CRON.
     Repeats,
-    /// A reason for an entry that is given back, and a delay for gRPC's RELEASE.
+    /// A consumer that releases a pending entry can state a reason, and gRPC's RELEASE can have a delay.
     Reasons,
-    /// Scripts that use quotas, repeats and reasons.
+    /// Lua scripts may use the quotas of consumer groups, repeating scheduled entries, and reasons for
+    /// released entries.
     ThirdEdition,
     /// Nodes that have every shard and no vote, and a preferred zone for leaders.
     Standbys,
-    /// Consecutive plain appends of a pipeline are one command.
+    /// Consecutive XADDs without options in a client's pipeline are joined into one command.
     JoinedAppends,
-    /// A command changes any options of a policy and keeps the others; DEADLETTER without MAXDELIVER.
+    /// A command can change some options of a consumer group's policy and keep the others. A policy may
+    /// also have DEADLETTER without MAXDELIVER.
     PolicyPatches,
     /// Scripts that use what format 14 adds, or that name a command which Weir lacks.
     FourthEdition,
     /// A log entry switches a shard to the rules of format 14, and tells it of outages.
     RulesV14,
-    /// A repeat with NOOVERLAP, and a scheduled entry whose name is a request id.
+    /// A repeating scheduled entry may have the option NOOVERLAP, and the name of a scheduled entry may
+    /// be a request id.
     ScheduleGuards,
-    /// Nodes keep and exchange their cluster's lineage, and a promotion may fence the former cluster.
+    /// Nodes keep and exchange the list of clusters from which their cluster descends. The promotion of
+    /// a node to a new cluster may fence the former cluster, which then accepts no writes.
     Fences,
     /// Keys that are lists.
     Lists,
-    /// HINCRBYFLOAT.
+    /// The command HINCRBYFLOAT, which adds a decimal number to a field of a hash.
     Decimals,
 }
 
@@ -181,7 +197,7 @@ impl Feature {
 }
 
 impl Format {
-    /// The format of the first release, which announces none.
+    /// The format of Weir's first release, which does not announce a format number.
     pub const FIRST: Self = Self(1);
 
     /// The newest format that this program supports.
@@ -197,13 +213,14 @@ impl Format {
         Self(number)
     }
 
-    /// The format with a number from a peer or from the meta group's settings. 0 is
+    /// Converts a format number, received from a peer or read from the meta group's settings. 0 becomes
     /// [`Format::FIRST`].
     pub fn of(number: impl Into<u64>) -> Self {
         Self(u32::try_from(number.into()).unwrap_or(u32::MAX)).max(Self::FIRST)
     }
 
-    /// The number that peers, settings and backups carry.
+    /// The format as a plain number, as it appears in messages between peers, in settings and in
+    /// backups.
     pub fn number(self) -> u32 {
         self.0
     }

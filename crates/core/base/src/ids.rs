@@ -25,8 +25,8 @@ impl ShardId {
         self == Self::META
     }
 
-    /// The id under which a node's store keeps the blocks of this shard that transfers have brought,
-    /// until one is complete. No Raft group has such an id.
+    /// The id of this shard's inbox: the place where a node's store keeps the blocks that it receives
+    /// for the shard, until a transfer is complete. No Raft group has such an id.
     pub fn inbox(self) -> Self {
         Self(INBOXES.start + self.0 % (INBOXES.end - INBOXES.start))
     }
@@ -36,7 +36,8 @@ impl ShardId {
         INBOXES.contains(&self.0)
     }
 
-    /// The data shard whose inbox has this id, or else this shard.
+    /// If this is the id of an inbox (a store's place for blocks in transfer), returns the data shard
+    /// that the inbox belongs to. Any other id is returned unchanged.
     pub fn owner(self) -> Self {
         if self.is_inbox() { Self(self.0 - INBOXES.start) } else { self }
     }
@@ -47,7 +48,7 @@ impl ShardId {
 pub struct ClusterId(pub u128);
 
 impl ClusterId {
-    /// The id of a new cluster. Never 0, which stands for none.
+    /// Draws a random id for a new cluster. It is never 0, because 0 means "no cluster".
     pub fn draw(entropy: &dyn Entropy) -> Self {
         let high = u128::from(entropy.next_u64());
         let low = u128::from(entropy.next_u64());

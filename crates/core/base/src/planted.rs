@@ -12,12 +12,12 @@ macro_rules! bugs {
             /// Every defect.
             pub const ALL: &[Self] = &[$(Self::$bug),*];
 
-            /// The name on the command line.
+            /// The name that selects this defect on the command line.
             pub fn name(self) -> &'static str {
                 match self { $(Self::$bug => $name),* }
             }
 
-            /// A description in one line.
+            /// A one-line description of this defect.
             pub fn what(self) -> &'static str {
                 match self { $(Self::$bug => $what),* }
             }

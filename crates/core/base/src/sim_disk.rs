@@ -201,8 +201,8 @@ impl SimDisk {
         world.fail_sync_at = None;
     }
 
-    /// Plans a power failure during the `steps`-th changing call from now on. All later calls fail
-    /// until [`SimDisk::crash`] or [`SimDisk::kill`].
+    /// Plans a power failure during the `steps`-th call from now on that changes the disk. All later
+    /// calls fail until [`SimDisk::crash`] or [`SimDisk::kill`].
     pub fn power_off_after(&self, steps: u64) {
         let mut world = self.world();
         world.off_at_step = Some(world.steps + steps.max(1));
@@ -213,7 +213,7 @@ impl SimDisk {
         self.world().off
     }
 
-    /// The number of changing calls so far.
+    /// The number of calls so far that have changed the simulated disk.
     pub fn steps(&self) -> u64 {
         self.world().steps
     }

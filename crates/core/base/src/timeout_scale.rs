@@ -11,12 +11,13 @@ impl TimeoutScale {
     /// Leaves every timeout at its default.
     pub const ONE: Self = Self(1.0);
 
-    /// The factor by which an operator has raised a setting. A lowered setting shortens no timeout.
+    /// The factor by which an operator has raised a setting above its default. It is at least 1, so a
+    /// lowered setting shortens no timeout.
     pub fn of_setting(configured: Duration, default: Duration) -> Self {
         Self(configured.div_duration_f64(default).max(1.0))
     }
 
-    /// The timeout with this default.
+    /// Scales a timeout: returns `default` multiplied by this factor.
     pub fn apply(self, default: Duration) -> Duration {
         default.mul_f64(self.0)
     }

@@ -1,5 +1,6 @@
-//! Cron expressions and time zones. Ports check them, and a shard's leader works out their times.
-//! `apply` never calls this crate: the table of zones may differ between versions of the program.
+//! Cron expressions and time zones for scheduled entries. The client ports validate them, and a shard's
+//! leader computes their times. The state machine's `apply` never calls this crate, because the table of
+//! time zones may differ between versions of Weir.
 
 use croner::parser::{CronParser, FixedTimeRule, Year};
 use jiff::Timestamp;
@@ -12,7 +13,7 @@ const ZONE_DEFAULT: &str = "UTC";
 /// A moment in 2020. No expression has a year, so one that matches after it does so again and again.
 const PROBE_MS: u64 = 1_600_000_000_000;
 
-/// The client must correct its request.
+/// Why a cron expression or its time zone is refused. The client must correct its request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CronError {
     #[error("a cron expression and its zone may have at most {CRON_BYTES_MAX} bytes")]
@@ -28,7 +29,7 @@ pub enum CronError {
     Never,
 }
 
-/// Checks what a client has written. The zone is UTC unless one is given.
+/// Validates a client's cron expression and time zone. The zone is UTC unless one is given.
 pub fn cron(expression: &str, zone: Option<&str>) -> Result<Cron, CronError> {
     let zone = zone.unwrap_or(ZONE_DEFAULT);
     if expression.len() + zone.len() > CRON_BYTES_MAX {

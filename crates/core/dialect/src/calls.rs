@@ -1,4 +1,5 @@
-//! Redis's syntax for the calls of scripts: the parsers of the table, and the replies of RESP2.
+//! Parses the commands that Lua scripts call, with the parsers of the command table, and gives their
+//! replies the shapes of RESP2.
 //!
 //! This code runs in `apply`, on every replica.
 
@@ -19,7 +20,8 @@ use crate::protocol::reply::{self, ReplyForm};
 use crate::spec::Spec;
 use crate::table::{self, Parser};
 
-/// The dialect that every node hands to its shards.
+/// Redis's syntax for commands and replies. Every node gives it to its shards, which use it for the
+/// commands that scripts call.
 #[derive(Clone, Copy, Debug)]
 pub struct RedisDialect;
 

@@ -5,14 +5,16 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-/// One command or subcommand.
+/// The description of one command or subcommand: its name, arity, key positions, flags and
+/// documentation.
 #[derive(Clone, Copy, Debug)]
 pub struct Spec {
-    /// Upper case, without the container's name.
+    /// The command's name in upper case. For a subcommand, it omits the name of the parent command.
     pub name: &'static str,
     /// The command that a subcommand belongs to.
     pub container: Option<&'static str>,
-    /// The number of arguments, names included; a negative number is the minimum.
+    /// The number of arguments, counting the names of command and subcommand. As in Redis, `-n` means at
+    /// least `n`.
     pub arity: i32,
     pub keys: Keys,
     pub flags: Flags,
@@ -20,23 +22,23 @@ pub struct Spec {
 }
 
 impl Spec {
-    /// How its name sorts against one in a request, ignoring case.
+    /// Compares this command's name with the `name` in a request, ignoring case.
     pub fn cmp_name(&self, name: &[u8]) -> Ordering {
         self.name.bytes().cmp(name.iter().map(u8::to_ascii_uppercase))
     }
 
-    /// The command as rules of users know it; `None` for most containers.
+    /// This command as ACL rules know it; `None` for most commands that only contain subcommands.
     pub fn for_acl(&self) -> Option<&'static acl::Command> {
         acl::Command::named(&self.path())
     }
 
-    /// Whether a request may have this many arguments.
+    /// Whether the command's arity allows a request with `args_count` arguments.
     pub fn accepts(&self, args_count: usize) -> bool {
         let wanted = self.arity.unsigned_abs() as usize;
         if self.arity < 0 { args_count >= wanted } else { args_count == wanted }
     }
 
-    /// `xadd` or `xgroup|create`, as Redis names commands in replies.
+    /// The command's full name as Redis writes it in replies, such as `xadd` or `xgroup|create`.
     pub fn path(&self) -> String {
         let name = self.name.to_ascii_lowercase();
         match self.container {
@@ -45,29 +47,29 @@ impl Spec {
         }
     }
 
-    /// Whether it sends messages to other clients.
+    /// Whether the command publishes messages to other clients, as PUBLISH and SPUBLISH do.
     pub fn publishes(&self) -> bool {
         self.name.ends_with("PUBLISH")
     }
 }
 
-/// The version since which a command exists, for those that Redis doesn't have: one of Weir. It is
-/// lower than any version in which Redis added a command.
+/// The "since" version of the commands that Redis doesn't have. It is a version of Weir, and lower than
+/// any version in which Redis added a command.
 pub const ONLY_WEIR: &str = "0.1.0";
 
 /// Where a command's keys are among its arguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keys {
     None,
-    /// One key, at this position.
+    /// The command has one key, at this position among its arguments.
     At(usize),
-    /// Two keys, from this position on.
+    /// The command has two keys: the argument at this position and the next one.
     Both(usize),
-    /// Every argument from this position on.
+    /// Every argument from this position on is a key.
     From(usize),
-    /// The first half of the arguments behind STREAMS.
+    /// The keys are the first half of the arguments after the word STREAMS, as in XREAD.
     Streams,
-    /// Every other argument, from the first on.
+    /// Keys alternate with values, starting at the first argument after the command's name.
     Pairs,
     /// The number of keys is at position `at`. The keys follow, `step` arguments apart.
     Counted {
@@ -91,7 +93,7 @@ impl Keys {
         span.unwrap_or_default().iter().step_by(self.step())
     }
 
-    /// The distance from one key to the next.
+    /// The distance from one key to the next among a request's arguments.
     pub fn step(self) -> usize {
         match self {
             Self::Pairs => 2,
@@ -130,14 +132,14 @@ fn keys_of_streams(args: &[Bytes]) -> &[Bytes] {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Flags {
     pub fast: bool,
-    /// Needs memory: refused when memory is exhausted.
+    /// The command needs memory, so it is refused when memory is exhausted.
     pub deny_oom: bool,
     pub blocking: bool,
     /// Allowed before authentication. Such requests are never logged: they may hold a password.
     pub no_auth: bool,
-    /// Concerns the node, or other clients.
+    /// The command is administrative: it concerns the node, or other clients.
     pub admin: bool,
-    /// Each use is written to the audit log.
+    /// Each use of the command is written to the audit log.
     pub audited: bool,
 }
 
@@ -163,7 +165,7 @@ pub mod flags {
     pub const NO_AUTH: Flags = Flags { fast: true, no_auth: true, ..NONE };
 }
 
-/// What COMMAND DOCS and the manual say.
+/// The documentation of a command, as COMMAND DOCS and the manual show it.
 #[derive(Debug)]
 pub struct Doc {
     pub summary: &'static str,

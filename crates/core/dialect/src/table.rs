@@ -15,7 +15,7 @@ use crate::protocol::error::SyntaxError;
 use crate::spec::flags::{AUDITED, BLOCKING, FAST, FAST_OOM, NONE, OOM};
 use crate::spec::{Doc, Flags, Keys, Spec};
 
-/// One command.
+/// One row of the command table: a command's description and its parser.
 pub struct Row {
     pub spec: Spec,
     pub parser: Parser,
@@ -30,7 +30,7 @@ pub enum Parser {
     ReadStreams(fn(Args<'_>) -> MayBlock<Query>),
     /// XREADGROUP: a command that may block.
     ReadGroup(fn(Args<'_>) -> MayBlock<ReadGroup>),
-    /// The command has only subcommands. `help` has the lines of their HELP.
+    /// The command has only subcommands. `help` has the lines of its HELP reply.
     Container {
         subcommands: &'static [Row],
         help: &'static [&'static str],
@@ -53,7 +53,7 @@ use Parser::{Container, Read, ReadStreams, Write};
 
 const OF_MSETEX: Keys = Keys::Counted { at: 1, step: 2 };
 
-/// Sorted by name.
+/// All commands on keys, each with its description and its parser, sorted by name.
 #[rustfmt::skip]
 pub static COMMANDS: &[Row] = &[
     //  name         arity keys         flags     parser                      doc
@@ -215,7 +215,7 @@ fn lookup(rows: &'static [Row], name: &[u8]) -> Option<&'static Row> {
     rows.binary_search_by(|row| row.spec.cmp_name(name)).ok().map(|at| &rows[at])
 }
 
-/// The command or subcommand of a request. Its number of arguments is not checked.
+/// Looks up the command or subcommand that a request names. The number of arguments is not checked.
 pub fn find(words: &[Bytes]) -> Option<(Spec, Parser)> {
     let found = lookup(COMMANDS, words.first()?)?;
     match (found.parser, words.get(1)) {
@@ -227,7 +227,7 @@ pub fn find(words: &[Bytes]) -> Option<(Spec, Parser)> {
     }
 }
 
-/// The name of a container in upper case, and the lines of its HELP.
+/// For a command with subcommands, such as XGROUP: its name in upper case, and the lines of its HELP.
 pub fn help_of(container: &[u8]) -> Option<(&'static str, &'static [&'static str])> {
     let found = lookup(COMMANDS, container)?;
     let Container { help, .. } = found.parser else { return None };

@@ -1,5 +1,5 @@
-//! From a script's text to its program. Whatever is outside the subset is refused here, never in
-//! the middle of a run.
+//! Compiles the text of a Lua script to a program. Anything outside the supported subset of Lua is
+//! refused here, never in the middle of a run.
 
 mod builder;
 mod calls;

@@ -1,27 +1,29 @@
-//! The limits of a script, each with its reason. Those of a run decide what replicas do, so they
-//! never change within a version of the encoding.
+//! The limits of a script, each with its reason. The limits that apply at run time decide what replicas
+//! do, so they never change within a version of the program encoding.
 
-/// The length of a script's text. Scripts for locks and queues have a few thousand bytes, and
-/// compiling this many takes a few milliseconds.
+/// The maximum length of a script's text. Scripts for locks and queues have a few thousand bytes, and
+/// compiling a script of this length takes a few milliseconds.
 pub const SOURCE_BYTES_MAX: usize = 64 * 1024;
 
 /// How deep blocks and brackets may nest. The parser recurses on them, on the caller's stack.
 pub const NESTING_MAX: usize = 32;
 
-/// The variables and functions that a script may declare. Each variable has a slot of its own,
-/// which one byte names.
+/// The most variables and functions that a script may declare. Each variable has a slot of its own,
+/// whose number must fit in one byte.
 pub const LOCALS_MAX: usize = 250;
 
-/// The targets of one assignment. One byte says where the table and the key of a target are.
+/// The most targets that one assignment may have. The stack offset of a target's table and key must fit
+/// in one byte.
 pub const TARGETS_MAX: usize = 100;
 
-/// The instructions of a program. Every replica decodes all of them for each run.
+/// The most instructions that a compiled script may have. Every replica decodes all of them for each
+/// run.
 pub const INSTRUCTIONS_MAX: usize = 16 * 1024;
 
-/// The length of an encoded program: its texts, and at most 11 bytes for each instruction.
+/// The maximum length of an encoded program: its strings, and at most 11 bytes for each instruction.
 pub const PROGRAM_BYTES_MAX: usize = 256 * 1024;
 
-/// The steps that a command costs.
+/// The steps that each call of a Redis command takes from a script's budget.
 pub const COMMAND_STEPS: usize = 100;
 
 /// How deep the lists of a result may nest. Whoever encodes or drops a reply recurses on it, and a

@@ -14,17 +14,18 @@ pub(crate) fn exact_integer(number: f64) -> Option<i64> {
     (integer as f64 == number).then_some(integer)
 }
 
-/// Drops the fraction. What doesn't fit becomes the lowest integer, as in Redis on x86-64.
+/// Converts a number to an integer by dropping the fraction. A number that doesn't fit becomes
+/// `i64::MIN`, as in Redis on x86-64.
 pub(crate) fn truncate(number: f64) -> i64 {
     if number.abs() < INTEGERS_END { number as i64 } else { i64::MIN }
 }
 
-/// Whether the number is written as a plain integer everywhere, which is cheap.
+/// Whether the number is whole and has at most 14 digits, so that it is cheaply written as an integer.
 pub(crate) fn is_short_integer(number: f64) -> bool {
     number.abs() < SHORT_INTEGERS_END && exact_integer(number).is_some()
 }
 
-/// As `tostring` writes it.
+/// Formats a number as Lua's `tostring` does.
 pub(crate) fn to_text(number: f64) -> String {
     if is_short_integer(number) {
         return format!("{}{}", sign(number), truncate(number.abs()));
@@ -32,12 +33,12 @@ pub(crate) fn to_text(number: f64) -> String {
     general(number, TEXT_DIGITS)
 }
 
-/// As C's `%.{precision}f` writes it.
+/// Formats a number as C's `%.{precision}f` does.
 pub(crate) fn fixed(number: f64, precision: usize) -> String {
     not_finite(number).unwrap_or_else(|| format!("{number:.precision$}"))
 }
 
-/// As C's `%.{precision}g` writes it.
+/// Formats a number as C's `%.{precision}g` does.
 pub(crate) fn general(number: f64, precision: usize) -> String {
     const PLAIN_EXPONENT_MIN: i32 = -4;
     if let Some(text) = not_finite(number) {
@@ -129,7 +130,8 @@ impl Decimal {
     }
 }
 
-/// As `tonumber` reads it, except that a hexadecimal number must be whole and fit 128 bits.
+/// Parses a number as Lua's `tonumber` does, except that a hexadecimal number must be whole and fit 128
+/// bits.
 pub(crate) fn parse(text: &[u8]) -> Option<f64> {
     let text = trimmed(text)?;
     let (is_negative, magnitude) = split_sign(text);
@@ -140,7 +142,8 @@ pub(crate) fn parse(text: &[u8]) -> Option<f64> {
     Some(if is_negative { -number } else { number })
 }
 
-/// As `tonumber` reads it with a base from 2 to 36. As in C, a negative number wraps around.
+/// Parses a number as Lua's `tonumber` does with a base from 2 to 36. As in C, a negative number wraps
+/// around.
 pub(crate) fn parse_in_base(text: &[u8], base: u32) -> Option<f64> {
     let (is_negative, magnitude) = split_sign(trimmed(text)?);
     let digits = without_hex_prefix(magnitude).filter(|_| base == 16).unwrap_or(magnitude);

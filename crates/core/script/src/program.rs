@@ -39,12 +39,13 @@ impl Program {
         if self.instructions.iter().any(is_computed) { &COMPUTED_COMMANDS } else { &[] }
     }
 
-    /// What the script's first line allows. The caller enforces it: only it knows what writes.
+    /// Whether the script's `#!lua` line allows writes. The caller must enforce this, because only the
+    /// caller knows which commands write.
     pub fn access(&self) -> Access {
         self.access
     }
 
-    /// The first version of the encoding that has all its instructions.
+    /// The lowest version of the program encoding that has all instructions of this program.
     pub fn version(&self) -> Version {
         let versions = self.instructions.iter().map(|instruction| instruction.op.since());
         versions.max().unwrap_or(Version::First)
@@ -57,24 +58,24 @@ pub enum Version {
     First = 1,
     /// Adds method calls, patterns and JSON.
     Second = 2,
-    /// Adds commands whose names are no literals.
+    /// Adds calls of commands whose names are computed at run time instead of being string literals.
     Third = 3,
 }
 
 /// A place in a script that calls a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallSite {
-    /// Counts from 1.
+    /// The line of the script that has the call, counted from 1.
     pub line: u32,
-    /// In lower case.
+    /// The name of the called command, in lower case.
     pub command: Bytes,
     /// The word after the command, as written, if it is a string literal. It may be a subcommand.
     pub first_argument: Option<Bytes>,
 }
 
-/// Names a variable.
+/// The number of the fixed slot that holds a script's variable during a run.
 pub(crate) type Slot = u8;
-/// The position of an instruction.
+/// The index of an instruction in a compiled script.
 pub(crate) type Address = u16;
 
 pub(crate) const KEYS_SLOT: Slot = 0;
@@ -82,7 +83,7 @@ pub(crate) const ARGV_SLOT: Slot = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Instruction {
-    /// The line of the script, for errors.
+    /// The source line from which the instruction was compiled, for error messages.
     pub(crate) line: u16,
     pub(crate) op: Op,
 }
@@ -93,54 +94,64 @@ pub(crate) enum Op {
     Nil,
     False,
     True,
-    /// `cjson.null`
+    /// Pushes `cjson.null`, the value that stands for JSON's null.
     Null,
-    /// The bits of a double.
+    /// Pushes a number, given as the bits of an `f64`.
     Number(u64),
     Text(Bytes),
     Get(Slot),
     Set(Slot),
     Pop,
     Mark,
-    /// Makes the marked values exactly so many, by dropping the last ones or adding nils.
+    /// Leaves exactly this many values above the stack's newest mark, by dropping the last ones or
+    /// adding nils.
     Adjust(u8),
     NewTable,
-    /// Pops a key and a value into the table under construction, the first of the marked values.
+    /// Pops a key and a value, and stores them in the table under construction, which is the first value
+    /// above the stack's newest mark.
     Field,
-    /// Makes the other marked values the list of the table under construction.
+    /// Ends a table constructor: the values on the stack above the new table become its list items.
     Fill,
-    /// Pops a table and a key, and pushes the value.
+    /// Evaluates `table[key]`: pops the table and the key, and pushes the value.
     Index,
-    /// Pops a value into a table. The table and then the key are at this offset above the mark.
+    /// Pops a value and assigns it to `table[key]`. The table is at this offset above the stack's newest
+    /// mark, and the key follows it.
     Store(u8),
     Unary(Unary),
     Binary(Binary),
     Jump(Address),
     /// Pops a condition, and jumps if it is false.
     JumpUnless(Address),
-    /// Jumps and keeps the top value if it is false; otherwise pops it.
+    /// Lua's `and`: if the top value is false, keeps it and jumps; otherwise pops it.
     And(Address),
-    /// Jumps and keeps the top value if it is true; otherwise pops it.
+    /// Lua's `or`: if the top value is true, keeps it and jumps; otherwise pops it.
     Or(Address),
-    /// Starts a loop over the marked values. The slot of its first variable names the loop.
+    /// Starts a `for` loop whose operands are the values above the stack's newest mark. The slot of the
+    /// loop's first variable identifies the loop.
     Start(LoopKind, Slot),
     /// Pushes the next number, or the next key and value, of a loop. At its end, jumps instead.
     Next(Slot, Address),
-    /// Calls the function at this address, which replaces the marked values by its results.
+    /// Calls the script's function at this address. Its results replace its arguments, the values above
+    /// the stack's newest mark.
     Call(Address),
-    /// Replaces the marked values by the results of a function of the library.
+    /// Calls a built-in function. Its results replace its arguments, the values above the stack's newest
+    /// mark.
     Builtin(Builtin),
-    /// Replaces the marked values by the reply to the command of this call site. The site itself
-    /// supplies the name and a literal first argument, so they are what the ACL was checked for.
+    /// Calls the Redis command of the call site with this index. The reply replaces the arguments, the
+    /// values above the stack's newest mark. The site itself supplies the name and a literal first
+    /// argument, so they are what the ACL was checked for.
     Command(u16, OnError),
-    /// Replaces the marked values by the reply to the command that the first of them names. Ends the run
-    /// unless that is one of [`COMPUTED_COMMANDS`].
+    /// Calls the Redis command that the first value above the stack's newest mark names; the reply
+    /// replaces the values above the mark. Ends the run unless the command is one of
+    /// [`COMPUTED_COMMANDS`].
     ComputedCommand(OnError),
-    /// Protects the call that follows. An error replaces its marked values, and the `true` below
-    /// them, by `false` and the error, and jumps.
+    /// Begins a `pcall`, which protects the call that follows. On an error, the call's arguments and the
+    /// `true` below them on the stack are replaced by `false` and the error, and the run jumps to this
+    /// address.
     Try(Address),
     EndTry,
-    /// Returns the marked values from a function, or the first of them from the script.
+    /// Returns the values above the stack's newest mark from a function, or the first of them from the
+    /// script.
     Return,
 }
 
@@ -183,17 +194,17 @@ numbered! {
     /// Whether a script may call commands that write.
     pub enum Access {
         ReadWrite = 0,
-        /// Its first line has the flag `no-writes`.
+        /// The script may not write: its `#!lua` line has the flag `no-writes`.
         ReadOnly = 1,
     }
 }
 
 numbered! {
-    /// What becomes of a command's error.
+    /// What happens in a script when a Redis command that it calls returns an error.
     pub(crate) enum OnError {
-        /// `redis.call`
+        /// The command's error is raised as a Lua error, as by `redis.call`.
         Raise = 0,
-        /// `redis.pcall`
+        /// The command's error is returned to the script as a value, as by `redis.pcall`.
         Return = 1,
     }
 }
@@ -211,7 +222,8 @@ numbered! {
         Not = 0,
         Minus = 1,
         Length = 2,
-        /// Fails unless the value has methods: only strings do.
+        /// Checks the receiver of a method call: fails unless it is a string, the only type with
+        /// methods.
         Receiver = 3,
     }
 }
@@ -235,7 +247,7 @@ numbered! {
 }
 
 numbered! {
-    /// A function of the library.
+    /// A built-in function that scripts can call, such as `tonumber` or `math.floor`.
     pub(crate) enum Builtin {
         Assert = 0,
         Error = 1,
@@ -270,7 +282,7 @@ numbered! {
 }
 
 impl Builtin {
-    /// The name by which a script calls it.
+    /// The name by which a script calls this built-in function, such as `math.floor`.
     pub(crate) fn path(self) -> &'static str {
         match self {
             Self::Assert => "assert",

@@ -1,5 +1,6 @@
-//! The first argument of `string.format`: text with directives `%[0][width][.precision]letter`.
-//! It formats nothing itself. The compiler reads it to refuse other directives before a run.
+//! Parses the template, the first argument of `string.format`: text with directives
+//! `%[0][width][.precision]letter`. This module formats nothing itself. The compiler uses it to refuse
+//! unsupported directives before a run.
 
 /// Lua allows two digits for a width and for a precision.
 const DIGITS_MAX: usize = 2;
@@ -23,19 +24,19 @@ pub(crate) enum Padding {
 
 #[derive(Clone, Copy)]
 pub(crate) enum Conversion {
-    /// `%d` and `%i`
+    /// Formats the argument as a decimal integer: `%d` and `%i`.
     Integer,
-    /// `%x`
+    /// Formats the argument as a hexadecimal integer: `%x`.
     Hexadecimal,
-    /// `%f`, with its precision
+    /// Formats the argument as a fixed-point number with this precision: `%f`.
     Fixed(usize),
-    /// `%g`, with its precision
+    /// Formats the argument as a number with this many significant digits: `%g`.
     General(usize),
-    /// `%s`
+    /// Formats the argument as a string: `%s`.
     Text,
 }
 
-/// The pieces of a template; `None` if it has a directive outside the subset.
+/// Splits a `string.format` template into text and directives; `None` if a directive is not supported.
 pub(crate) fn pieces(mut template: &[u8]) -> Option<Vec<Piece<'_>>> {
     let mut pieces = Vec::new();
     while !template.is_empty() {

@@ -1,4 +1,5 @@
-//! What a script exchanges with the world around it. Never a value of Lua itself.
+//! The types that a script's run exchanges with its caller: replies, results and costs. Lua's own values
+//! are not among them.
 
 use bytes::Bytes;
 
@@ -11,10 +12,10 @@ pub enum Value {
     Nil,
     Integer(i64),
     Bulk(Bytes),
-    /// A status reply, such as `OK`. In a result it has no line ends, but need not be UTF-8.
+    /// A status reply, such as `OK`. In a script's result it has no line ends, but need not be UTF-8.
     Status(Bytes),
-    /// The code and the message, without a leading `-`. In a result it has no line ends, but need
-    /// not be UTF-8.
+    /// An error reply: the code and the message, without a leading `-`. In a script's result it has no
+    /// line ends, but need not be UTF-8.
     Error(Bytes),
     Array(Vec<Value>),
 }
@@ -32,17 +33,17 @@ pub trait Host {
     fn call(&mut self, words: Vec<Bytes>, steps_left: &mut usize) -> Result<Value, Self::Stop>;
 }
 
-/// What a run may use, or has used.
+/// The steps and bytes that a run of a script may use, or has used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cost {
-    /// A step is an instruction, or work of a similar cost.
+    /// The amount of computation in steps. A step is one instruction, or work of a similar cost.
     pub steps: usize,
-    /// What it creates, passes to commands, gets from them and returns. Nothing is given back before
-    /// the run ends, so this bounds both its memory and the time for copying.
+    /// The bytes that the script creates, passes to commands, gets from them and returns. Nothing is
+    /// given back before the run ends, so this bounds both its memory and the time for copying.
     pub bytes: usize,
 }
 
-/// A run that is over. `S` is [`Host::Stop`].
+/// A finished run of a script: how it ended and what it cost. `S` is [`Host::Stop`].
 #[derive(Debug, PartialEq, Eq)]
 pub struct Run<S> {
     pub ending: Ending<S>,
@@ -54,7 +55,8 @@ pub struct Run<S> {
 pub enum Ending<S> {
     /// The script's result, which may be an error of its own.
     Returned(Value),
-    /// The error for a limit that Redis doesn't have, as in [`Value::Error`].
+    /// The script exceeded a limit that Redis doesn't have. The error text has the form of
+    /// [`Value::Error`].
     OverLimit(Bytes),
     Stopped(S),
 }

@@ -1,17 +1,18 @@
-//! The cluster's defaults by key prefix. They are only stored here: each shard applies a copy.
+//! The cluster's default limits for streams, by key prefix. This module only stores them: each shard
+//! applies its own copy.
 
 use std::collections::BTreeMap;
 
 /// The most key prefixes that may have defaults. Each checkpoint of each shard repeats all of them.
 pub const DEFAULTS_PREFIXES_MAX: usize = 256;
 
-/// The longest prefix, in bytes.
+/// The length in bytes of the longest key prefix that may have default limits.
 pub const DEFAULTS_PREFIX_BYTES_MAX: usize = 256;
 
-/// The defaults that were set and not deleted.
+/// The cluster's current default limits for streams, by key prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterDefaults {
-    /// Grows with each change; 0 before the first.
+    /// The revision of the defaults. It grows with each change, and is 0 before the first.
     pub revision: u64,
     pub by_prefix: BTreeMap<Vec<u8>, PrefixLimits>,
 }
@@ -26,7 +27,8 @@ pub struct PrefixLimits {
 }
 
 impl ClusterDefaults {
-    /// Whether a prefix has limits already, or could get them.
+    /// Whether limits can be set for `prefix`: it is not too long, and either has limits already or fits
+    /// within the maximum number of prefixes.
     pub fn has_room_for(&self, prefix: &[u8]) -> bool {
         let is_free = self.by_prefix.len() < DEFAULTS_PREFIXES_MAX;
         prefix.len() <= DEFAULTS_PREFIX_BYTES_MAX

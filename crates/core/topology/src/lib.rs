@@ -1,8 +1,8 @@
 //! The cluster's layout: slots to shards, and the state machine of the meta group,
 //! which records the nodes, the shard map and the cluster's settings.
 //!
-//! Pure, as `streams` is: no clock, no socket, no thread and no map whose order differs between
-//! nodes.
+//! The crate is deterministic, like the crate `streams`: it uses no clock, no socket, no thread and no
+//! map whose order differs between nodes.
 
 mod defaults;
 pub mod lineage;

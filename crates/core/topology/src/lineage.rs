@@ -2,8 +2,8 @@
 //! node of a *former* cluster, and may *fence* that one: declare it replaced, so that it accepts no more
 //! writes. See `docs/design/promotion.md`.
 //!
-//! A lineage is no part of any log, because a fence must reach a node without the help of a majority.
-//! Nodes merge theirs instead, in any order.
+//! This record, the lineage, is not part of any Raft log, because a fence must reach a node without the
+//! help of a majority. Instead, nodes merge each other's lineages, in any order.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,8 +13,9 @@ use base::{ClusterId, NodeId};
 /// The most former clusters, and the most fences, that a lineage keeps. The oldest are forgotten.
 pub(crate) const KEPT_MAX: usize = 16;
 
-/// The random number of one `weir promote --fence`. A fence is lifted by this number, so that a later
-/// promotion can fence the same cluster again, while the same fence never returns.
+/// The random id of a fence, which `weir promote --fence` puts on a replaced cluster to stop its writes.
+/// A fence is lifted by this id, so that a later promotion can fence the same cluster again, while a
+/// lifted fence never returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FenceId(pub u64);
 
@@ -24,7 +25,8 @@ impl fmt::Display for FenceId {
     }
 }
 
-/// The clusters from which a cluster descends, and the fences that others have put on it.
+/// The clusters from which a cluster descends by promotions, and the fences on it: declarations by other
+/// clusters that it is replaced and must accept no writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lineage {
     /// The clusters from which this cluster descends, the oldest first.
@@ -32,27 +34,29 @@ pub struct Lineage {
     pub fences: Vec<Fence>,
 }
 
-/// A cluster that a node has left by a promotion.
+/// A cluster that one of its nodes has left by being promoted to a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FormerCluster {
     pub id: ClusterId,
-    /// The fence put on the former cluster; `None` after a promotion without a fence, such as a drill.
+    /// The fence that stops writes to the former cluster; `None` after a promotion without a fence, such
+    /// as a disaster recovery drill.
     pub fence: Option<FenceId>,
     /// The former cluster's nodes at the time of the promotion, except the promoted node.
     pub nodes: BTreeMap<NodeId, FormerNode>,
-    /// How many of its nodes had a vote, the promoted one included.
+    /// How many nodes of the former cluster had a vote, including the promoted node if it had one.
     pub voters_count: usize,
 }
 
-/// A node that stayed with a former cluster.
+/// A node that stayed in the former cluster when another node was promoted to a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FormerNode {
-    /// Its address for peers.
+    /// The address at which other nodes connect to this node.
     pub peer: String,
     pub is_voter: bool,
 }
 
-/// The declaration that a cluster is replaced, as that cluster keeps it.
+/// The declaration that a cluster is replaced and must accept no more writes, as the replaced cluster
+/// stores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fence {
     pub id: FenceId,
@@ -62,11 +66,12 @@ pub struct Fence {
     pub is_lifted: bool,
 }
 
-/// The cluster that has replaced a fenced one.
+/// The new cluster that has replaced a fenced cluster, which accepts no more writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Successor {
     pub cluster: ClusterId,
-    /// The node that was promoted, and its addresses for clients.
+    /// The node that was promoted to form the new cluster. The next fields are its addresses for
+    /// clients.
     pub node: NodeId,
     pub resp: String,
     pub grpc: String,
@@ -84,8 +89,9 @@ impl Lineage {
         self.former.is_empty() && self.fences.is_empty()
     }
 
-    /// Keeps only what concerns a node of the cluster `own`. A promotion writes the lineage before it
-    /// changes the cluster id, so the file may be ahead of the identity, or have the former cluster's fences.
+    /// Drops the records that don't concern the cluster `own`: `own` listed as a former cluster, and
+    /// fences on other clusters. The lineage file can have such records, because a promotion writes it
+    /// before it changes the node's cluster id.
     #[must_use]
     pub fn of_cluster(mut self, own: ClusterId) -> Self {
         self.former.retain(|it| it.id != own);
@@ -93,39 +99,43 @@ impl Lineage {
         self
     }
 
-    /// The cluster that has replaced this one, unless every fence is lifted.
+    /// The cluster that has replaced this cluster; `None` if every fence (write ban) on this cluster is
+    /// lifted, or there is none.
     pub fn successor(&self) -> Option<&Successor> {
         self.fences.iter().rfind(|it| !it.is_lifted).map(|it| &it.successor)
     }
 
-    /// The fence that this cluster has put on a former one.
+    /// The fence (write ban) that this cluster has put on the cluster `former`, which it has replaced.
     pub fn fence_on(&self, former: ClusterId) -> Option<FenceId> {
         self.former.iter().find(|it| it.id == former)?.fence
     }
 
-    /// The former clusters that this one has fenced.
+    /// The former clusters that this cluster has fenced (banned from accepting writes), each with the id
+    /// of its fence.
     pub fn fenced(&self) -> impl Iterator<Item = (ClusterId, FenceId)> {
         self.former.iter().filter_map(|it| Some((it.id, it.fence?)))
     }
 
-    /// The fences on this cluster that were lifted.
+    /// The ids of the fences (write bans) that were put on this cluster and have since been lifted.
     pub fn lifted(&self) -> impl Iterator<Item = FenceId> {
         self.fences.iter().filter(|it| it.is_lifted).map(|it| it.id)
     }
 
-    /// The newest former cluster that has nodes of its own. One that consisted only of the promoted
-    /// node has ended with the promotion.
+    /// The newest former cluster in which nodes stayed behind after a promotion. A cluster that
+    /// consisted only of the promoted node is skipped, because it ended with the promotion.
     pub fn left_behind(&self) -> Option<&FormerCluster> {
         self.former.iter().rfind(|it| !it.nodes.is_empty())
     }
 
-    /// Records a promotion out of this cluster.
+    /// Records that a node was promoted out of the cluster `former`, making it the newest ancestor in
+    /// this lineage.
     pub fn add_former(&mut self, former: FormerCluster) {
         push_bounded(&mut self.former, former);
     }
 
-    /// Fences the cluster of [`Lineage::left_behind`], and those that came after it. Older ones stay as
-    /// they are: one of them may be production, of which this cluster was a drill.
+    /// Puts a fence (write ban) on the cluster that [`Lineage::left_behind`] returns, and on the former
+    /// clusters after it. Older clusters stay as they are: one of them may be the production cluster,
+    /// from which this cluster was promoted only as a drill.
     pub fn fence_former(&mut self, fence: FenceId) {
         for former in self.former.iter_mut().rev() {
             former.fence = Some(fence);
@@ -135,7 +145,8 @@ impl Lineage {
         }
     }
 
-    /// Records a fence on this cluster. A fence that is lifted stays lifted.
+    /// Records a fence (write ban) on this cluster. If the fence is known already and was lifted, it
+    /// stays lifted.
     pub fn add_fence(&mut self, fence: Fence) {
         match self.fences.iter_mut().find(|it| it.id == fence.id) {
             Some(known) => known.is_lifted |= fence.is_lifted,
@@ -143,12 +154,12 @@ impl Lineage {
         }
     }
 
-    /// Lifts every fence on this cluster for good.
+    /// Permanently lifts every fence (write ban) that is on this cluster now.
     pub fn lift(&mut self) {
         self.fences.iter_mut().for_each(|it| it.is_lifted = true);
     }
 
-    /// Adds what another node of the same cluster knows.
+    /// Merges the lineage that another node of the same cluster knows into this lineage.
     pub fn merge(&mut self, other: Self) {
         // The former clusters are fixed at the promotion. Only nodes that join later lack them.
         if self.former.is_empty() {

@@ -81,7 +81,7 @@ impl ShardMap {
         self.formed
     }
 
-    /// The first slots of the shards that splits have added, in the order of the splits.
+    /// The first slot of each shard that was created by a split, in the order of the splits.
     pub fn cuts(&self) -> impl ExactSizeIterator<Item = SlotId> {
         self.shards[usize::from(self.formed)..].iter().map(|it| it.first)
     }
@@ -91,12 +91,12 @@ impl ShardMap {
         (0..self.len()).map(ShardId)
     }
 
-    /// The owner of a slot.
+    /// The shard that owns a hash slot.
     pub fn shard_of_slot(&self, slot: SlotId) -> ShardId {
         self.ranges[self.ranges.partition_point(|(first, _)| *first <= slot) - 1].1
     }
 
-    /// The owner of a key.
+    /// The shard that owns the hash slot of a key.
     pub fn shard_of(&self, key: &[u8]) -> ShardId {
         match *self.ranges {
             [(_, only)] => only,

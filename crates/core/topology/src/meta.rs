@@ -40,7 +40,7 @@ pub struct Addresses {
     pub grpc: String,
 }
 
-/// A node's place in the cluster.
+/// A node's membership state: whether it is joining the cluster, active in it, or leaving it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NodeState {
     /// The node has joined, and gets its share of replicas and leaderships.
@@ -76,7 +76,7 @@ impl NodeState {
         matches!(self, Self::Active | Self::Draining)
     }
 
-    /// The node that is taking this one's place.
+    /// The node that is replacing this node, if there is one.
     pub fn successor(self) -> Option<NodeId> {
         match self {
             Self::Leaving { replaced_by } => Some(replaced_by),
@@ -121,7 +121,8 @@ pub struct Meta {
 /// The settings that apply to all shards.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterSettings {
-    /// Grows with each change; 0 while no setting was ever changed.
+    /// The revision of the settings. It grows with each change, and is 0 while no setting was ever
+    /// changed.
     pub revision: u64,
     pub values: BTreeMap<String, u64>,
 }
@@ -147,19 +148,20 @@ pub enum MetaCommand {
     Form { shards: u16, nodes: BTreeMap<NodeId, Addresses> },
     /// Adds a node, under a new id, that takes the place of a lost one.
     Replace { lost: NodeId, addresses: Addresses },
-    /// Reports that no shard has the lost node as a member any more.
+    /// Ends the replacement of a lost node: no shard has that node as a member any more.
     Replaced { lost: NodeId },
     /// Changes these settings and leaves the others as they are.
     Configure { values: BTreeMap<String, u64> },
-    /// Changes users, if their revision is still `based_on`.
+    /// Changes ACL users, provided that the revision of the users is still `based_on`.
     ChangeUsers { based_on: u64, changes: UserChanges },
-    /// Sets the defaults of a prefix, or deletes them, if their revision is still `based_on`.
+    /// Sets or deletes the default limits for streams with a key prefix, provided that the revision of
+    /// the defaults is still `based_on`.
     ChangeDefaults { based_on: u64, prefix: Vec<u8>, limits: Option<PrefixLimits> },
     /// Changes the nodes, or where the replicas are.
     Members(MemberChange),
     /// Records a step of a shard's split.
     Split { number: u64, change: SplitChange },
-    /// Records that a stuck shard removes lost blocks.
+    /// Records an operator's decision that a shard which is stuck on lost blocks of data removes them.
     WriteOff(WriteOff),
 }
 
@@ -169,9 +171,9 @@ pub enum MetaReply {
     Done,
     /// The id of the node that was added.
     Node(NodeId),
-    /// The command was refused, for this reason of one line. The reason travels between nodes as text.
+    /// The command was refused, for this one-line reason. The reason travels between nodes as text.
     Refused(String),
-    /// The revision of the settings.
+    /// The settings were applied; this is their revision afterwards.
     Configured(u64),
     /// Nothing was done: the state on which the command is based has changed.
     Outdated,
@@ -183,7 +185,7 @@ impl From<Refusal> for MetaReply {
     }
 }
 
-/// The bytes do not decode; the field names what they should have been.
+/// A decoding error for data of the meta group. The field names what the bytes should have been.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0} of the meta group does not decode")]
 pub struct Malformed(pub &'static str);
@@ -209,12 +211,12 @@ impl Meta {
         &self.settings
     }
 
-    /// The users.
+    /// The cluster's ACL users.
     pub fn users(&self) -> &Arc<Users> {
         &self.users
     }
 
-    /// The defaults by key prefix.
+    /// The default limits for streams, by key prefix.
     pub fn defaults(&self) -> &ClusterDefaults {
         &self.defaults
     }
@@ -227,7 +229,7 @@ impl Meta {
         })
     }
 
-    /// Applies a change.
+    /// Applies a command from the meta group's log to the cluster's state, and returns the reply.
     pub fn apply(&mut self, command: MetaCommand) -> MetaReply {
         let reply = match command {
             MetaCommand::Form { shards, nodes } => self.form(shards, nodes),

@@ -51,7 +51,8 @@ pub fn plan(meta: &Meta, connected: &Nodes) -> BTreeMap<ShardId, Nodes> {
     plan.wanted
 }
 
-/// Whether no replica moves, and none would if all nodes were up and no shard were being split.
+/// Whether the placement of replicas is settled: no replica is moving, and none would be moved if all
+/// nodes were up and no shard were being split.
 pub fn is_at_rest(meta: &Meta) -> bool {
     meta.split().is_none()
         && meta.placements().values().all(|it| !it.is_moving())

@@ -1,5 +1,5 @@
-//! The users of the cluster. Their rules are bytes here: the crate `acl` gives them a meaning, so
-//! that a change of it cannot make replicas differ.
+//! The cluster's ACL users. Their rules are opaque bytes here, which only the crate `acl` interprets, so
+//! that a change to that crate cannot make the meta group's replicas differ.
 
 use std::collections::BTreeMap;
 
@@ -9,18 +9,18 @@ const BYTES_MAX: usize = 4 << 20;
 /// Counted for each user beside its name and rules.
 const OVERHEAD_BYTES: usize = 256;
 
-/// New rules by the user's name; `None` deletes the user.
+/// Changes to ACL users: the new rules for each user name, or `None` to delete the user.
 pub type UserChanges = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
-/// The users that were ever set and not deleted.
+/// The cluster's current ACL users, as the meta group stores them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Users {
-    /// Grows with each change; 0 before the first.
+    /// The revision of the set of users. It grows with each change, and is 0 before the first.
     pub revision: u64,
     pub by_name: BTreeMap<Vec<u8>, StoredUser>,
 }
 
-/// A user.
+/// An ACL user as the meta group stores it, with its rules as opaque bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredUser {
     /// The revision at which the user was created. It distinguishes the user from a deleted user of

@@ -1,9 +1,10 @@
-//! Blocks that an operator has written off in a shard that was stuck. Such a shard can't commit the
-//! decision to its own log, so the meta group keeps it, with the log index at which it takes effect.
+//! Write-offs: an operator's decisions to give up lost blocks of a shard that is stuck on them. Such a
+//! shard can't commit the decision to its own log, so the meta group keeps it, with the log index at
+//! which it takes effect.
 
 use base::ShardId;
 
-/// The most ranges in a write-off.
+/// The most ranges of lost blocks that one write-off may give up.
 pub const WRITE_OFF_RANGES_MAX: usize = 1024;
 
 /// The decision to give up lost blocks of a shard. Each replica of the shard removes `blocks` right
@@ -15,8 +16,8 @@ pub struct WriteOff {
     pub blocks: Vec<BlockRange>,
 }
 
-/// The numbers of a stream, and of its first and last lost block. The crate `streams` gives them a
-/// meaning.
+/// A range of lost blocks of one stream: the stream's number, and the numbers of the first and the last
+/// block. Only the crate `streams` interprets these numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockRange {
     pub stream: u64,

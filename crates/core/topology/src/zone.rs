@@ -10,7 +10,7 @@ const NAME_BYTES_MAX: usize = 63;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Zone(String);
 
-/// A text is not the name of a zone.
+/// The error for a text that is not a valid name of a zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("must be 1 to {NAME_BYTES_MAX} letters, digits, `-`, `.` or `_`")]
 pub struct InvalidZone;

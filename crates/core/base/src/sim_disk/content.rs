@@ -1,4 +1,4 @@
-//! The contents of a simulated file, and what of them is durable.
+//! The contents of a simulated file, both as readers see them and as far as they are durable.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, Weak};
@@ -19,7 +19,7 @@ pub(super) struct Content {
     pub(super) dirty: BTreeSet<usize>,
     /// Unreadable sectors.
     pub(super) worn: BTreeSet<usize>,
-    /// The handle that has the lock.
+    /// The open file handle that holds the file's exclusive lock, if any.
     pub(super) lock: Option<Weak<()>>,
 }
 
@@ -62,7 +62,8 @@ impl Content {
         }
     }
 
-    /// A power failure.
+    /// Simulates a power failure: each unsynced sector survives or is lost at random, the file gets a
+    /// length from its durable to its current one, and its lock is released.
     pub(super) fn crash(&mut self, entropy: &dyn Entropy) {
         let was = self.durable.len();
         let wanted = self.now.len();

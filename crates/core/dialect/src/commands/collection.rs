@@ -16,22 +16,22 @@ pub fn query(args: Args<'_>, of_type: CollectionType, reading: Reading) -> Query
     Query::Collection { key: args[1].clone(), of_type, reading }
 }
 
-/// `key name`
+/// Builds the query for one element of a collection from the arguments `key name`.
 pub fn one(args: Args<'_>, of_type: CollectionType, attribute: ElementAttribute) -> Query {
     query(args, of_type, Reading::One { name: args[2].clone(), attribute })
 }
 
-/// `key name [name ...]`
+/// Builds the query for several elements of a collection from the arguments `key name [name ...]`.
 pub fn many(args: Args<'_>, of_type: CollectionType, attribute: ElementAttribute) -> Query {
     query(args, of_type, Reading::Many { names: args[2..].to_vec(), attribute })
 }
 
-/// `key name [name ...]`
+/// Builds the command that removes elements of a collection from the arguments `key name [name ...]`.
 pub(super) fn removal(args: Args<'_>, of_type: CollectionType) -> Command {
     command(args, Change::Remove { of_type, names: args[2..].to_vec() })
 }
 
-/// `key [count]`
+/// Parses the optional count of a pop command, whose arguments are `key [count]`.
 pub(super) fn popped_count(args: Args<'_>) -> Result<Option<u64>, SyntaxError> {
     match &args[2..] {
         [] => Ok(None),
@@ -43,7 +43,8 @@ pub(super) fn popped_count(args: Args<'_>) -> Result<Option<u64>, SyntaxError> {
     }
 }
 
-/// `key cursor [MATCH pattern] [COUNT count]`, and for a hash `[NOVALUES]`.
+/// Parses HSCAN, SSCAN or ZSCAN: `key cursor [MATCH pattern] [COUNT count]`, and for a hash
+/// `[NOVALUES]`.
 pub(super) fn scan_of(args: Args<'_>, of_type: CollectionType) -> Result<Query, SyntaxError> {
     let position = cursor(&args[2])?;
     let ScanOptions { count, pattern, type_name, has_no_values } = ScanOptions::parse(&args[3..])?;
@@ -58,7 +59,8 @@ pub(super) fn scan_of(args: Args<'_>, of_type: CollectionType) -> Result<Query, 
     Ok(query(args, of_type, Reading::Scan { position, count, pattern, shown }))
 }
 
-/// `key [count [with_contents]]`. The seed differs between nodes, so scripts can't call this.
+/// Parses a request for random elements of a collection: `key [count [with_contents]]`. The random seed
+/// differs between nodes, so scripts can't call such a command.
 pub(super) fn sample_of(
     args: Args<'_>,
     of_type: CollectionType,

@@ -96,7 +96,7 @@ pub(crate) fn expire_at_ms(args: Args<'_>) -> Result<Command, SyntaxError> {
     set(args, |time| Some(ExpireTime::AtMs(time)), "pexpireat")
 }
 
-/// A time to live; `None` if it is too long.
+/// The expiry time `ms` milliseconds from now; `None` if adding it to the clock could overflow.
 pub(super) fn from_now(ms: i64) -> Option<ExpireTime> {
     (ms <= i64::MAX - CLOCK_MS_MAX).then_some(ExpireTime::InMs(ms))
 }

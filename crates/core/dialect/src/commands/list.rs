@@ -113,7 +113,7 @@ pub(crate) static RPUSHX: Doc = Doc {
     complexity: "O(log N) for each item",
 };
 
-/// LPUSH, RPUSH, LPUSHX and RPUSHX.
+/// Parses LPUSH, RPUSH, LPUSHX or RPUSHX, which add items to one end of a list.
 pub(crate) fn push(args: Args<'_>) -> Result<Command, SyntaxError> {
     let is_one_of = |names: [&str; 2]| names.iter().any(|name| is_word(&args[0], name));
     let end = if is_one_of(["LPUSH", "LPUSHX"]) { LEFT } else { RIGHT };
@@ -152,12 +152,12 @@ fn change(args: Args<'_>, change: ListChange) -> Command {
     command(args, Change::List(change))
 }
 
-/// LMOVE.
+/// Parses LMOVE, which moves an item from one end of a list to one end of another.
 pub(crate) fn move_item(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(move_between(args, end_of(&args[3])?, end_of(&args[4])?))
 }
 
-/// RPOPLPUSH.
+/// Parses RPOPLPUSH, which moves the last item of a list to the front of another.
 pub(crate) fn move_last(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(move_between(args, RIGHT, LEFT))
 }

@@ -1,12 +1,13 @@
-//! The message of PUBLISH and SPUBLISH.
+//! Parses PUBLISH and SPUBLISH into the message to publish.
 
 use streams::scripting::Message;
 
 use crate::protocol::arguments::{Args, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
 
-/// The channels that Sentinel's clients subscribe to; node-redis has one without its `+`. No client may
-/// publish to them: it could send other clients, with their passwords, to any address.
+/// The channels that Redis Sentinel's clients subscribe to; node-redis spells one without its `+`. No
+/// client may publish to them, because a forged message could send other clients, with their passwords,
+/// to any address.
 pub const SENTINEL_CHANNELS: [&str; 10] = [
     "+switch-master",
     "+sdown",

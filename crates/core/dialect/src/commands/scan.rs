@@ -96,8 +96,9 @@ pub(crate) fn random_key(_: Args<'_>) -> Result<Query, SyntaxError> {
     Ok(Query::KeyAt { position: next_position() })
 }
 
-/// The position at which RANDOMKEY looks next, and the seed of a sample. Multiples of the golden ratio
-/// spread evenly, which leaves no part of the keys out for long.
+/// Returns the next pseudo-random position, at which RANDOMKEY looks for a key or which seeds a random
+/// sample. Positions are multiples of the golden ratio: they spread evenly, so no part of the key space
+/// is left out for long.
 pub(super) fn next_position() -> u64 {
     const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
     static CALLS: AtomicU64 = AtomicU64::new(1);

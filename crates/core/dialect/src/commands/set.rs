@@ -70,7 +70,7 @@ pub fn set(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(command(&args[1..3], options.condition, options.expiry, reply))
 }
 
-/// SETNX and MSETNX.
+/// Parses SETNX or MSETNX, which set strings only if their keys don't exist.
 pub(crate) fn if_missing(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(command(pairs("msetnx", args)?, Condition::Missing, None, SetReply::Flag))
 }

@@ -1,4 +1,5 @@
-//! Commands that read, extend, count in and delete strings. `set.rs` has those that replace them.
+//! Parsers for the commands that read, extend, increment and delete strings. `set.rs` has the commands
+//! that replace them.
 
 use streams::command::Command;
 use streams::query::Query;
@@ -122,12 +123,12 @@ pub fn append(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(Command::String(StringCommand::Append { key: args[1].clone(), suffix: args[2].clone() }))
 }
 
-/// INCR and INCRBY.
+/// Parses INCR or INCRBY.
 pub fn increment(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(Command::String(StringCommand::Increment { key: args[1].clone(), by: amount(args)? }))
 }
 
-/// DECR and DECRBY.
+/// Parses DECR or DECRBY.
 pub(crate) fn decrement(args: Args<'_>) -> Result<Command, SyntaxError> {
     let by = amount(args)?.checked_neg().ok_or(SyntaxError::DecrementOverflow)?;
     Ok(Command::String(StringCommand::Increment { key: args[1].clone(), by }))

@@ -13,16 +13,16 @@ pub(super) const COMPARISONS: &[&str] = &["IFEQ", "IFNE", "IFDEQ", "IFDNE"];
 
 const DIGEST_DIGITS: usize = 16;
 
-/// The options of one request.
+/// The parsed options of a SET, MSETEX, GETEX or DELEX request.
 pub struct Options {
     pub condition: Condition,
     pub expiry: Option<Expiry>,
-    /// GET.
+    /// Whether the option GET was given, which asks for the key's previous value.
     pub(super) returns_previous: bool,
 }
 
-/// Parses the options of `command`, which has those in the lists `allowed`. As in Redis an option
-/// may be repeated, and its last value counts.
+/// Parses the options of `command`, accepting only those named in the lists `allowed`. As in Redis, an
+/// option may be repeated, and its last value counts.
 pub fn parse(
     command: &'static str,
     allowed: &[&[&str]],
@@ -55,7 +55,7 @@ pub fn parse(
     })
 }
 
-/// The expiry that an option of `command` with this value sets.
+/// Converts an expiry option, such as EX or KEEPTTL, and its value. `command` is named in the error.
 pub fn expiry_of(command: &'static str, option: &str, value: &[u8]) -> Result<Expiry, SyntaxError> {
     let unit_ms = match option {
         "KEEPTTL" => return Ok(Expiry::Keep),
@@ -69,7 +69,7 @@ pub fn expiry_of(command: &'static str, option: &str, value: &[u8]) -> Result<Ex
     time.map(Expiry::Set).ok_or(SyntaxError::ExpireTime(command))
 }
 
-/// The condition that an option with this value sets.
+/// Converts a conditional option, such as NX or IFEQ, and its value into the condition to check.
 pub(super) fn condition_of(option: &str, value: Bytes) -> Result<Condition, SyntaxError> {
     Ok(match option {
         "NX" => Condition::Missing,

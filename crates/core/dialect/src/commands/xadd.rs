@@ -17,13 +17,13 @@ pub static DOC: Doc = Doc {
     complexity: "O(1), plus O(N) in the number of trimmed entries",
 };
 
-/// Whether the request is valid, and has an automatic id and no option.
+/// Whether an XADD request is plain: it is valid, has the automatic id `*`, and has no option.
 pub fn is_plain(args: Args<'_>) -> bool {
     let [_, _, id, fields @ ..] = args else { return false };
     id[..] == *b"*" && !fields.is_empty() && fields.len().is_multiple_of(2)
 }
 
-/// The key, and the names and values, of a request that [`is_plain`].
+/// The key, and the field names and values, of an XADD request for which [`is_plain`] is true.
 pub fn parts_of_plain(args: Args<'_>) -> (&Bytes, &[Bytes]) {
     (&args[1], &args[3..])
 }
@@ -120,7 +120,7 @@ impl ProducerOption {
     }
 }
 
-/// Parses the two values of IDMP.
+/// Parses the two values of XADD's option IDMP: the producer's name and its idempotency id.
 pub fn producer(name: &Bytes, id: &Bytes) -> Result<Producer, SyntaxError> {
     if name.is_empty() {
         return Err(SyntaxError::IdmpProducerEmpty("IDMP"));

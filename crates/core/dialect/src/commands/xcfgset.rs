@@ -1,5 +1,5 @@
-//! XCFGSET: sets how long a stream remembers the ids of idempotent producers, and what it keeps as
-//! time passes.
+//! XCFGSET: sets how long a stream remembers the ids of idempotent producers, and the stream's retention
+//! limits.
 
 use bytes::Bytes;
 use streams::command::Command;
@@ -59,7 +59,7 @@ pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
 /// The names of all options.
 const OPTIONS: [&str; 5] = ["IDMP-DURATION", "IDMP-MAXSIZE", "KEEP-MS", "KEEP-BYTES", "KEEP-LEN"];
 
-/// The value of an option such as KEEP-MS.
+/// Parses the value of a retention option such as KEEP-MS, which must be a non-negative integer.
 pub fn limit(name: &'static str, value: &[u8]) -> Result<u64, SyntaxError> {
     let out_of_range = SyntaxError::NotBetween { name, least: 0, most: i64::MAX.unsigned_abs() };
     u64::try_from(integer(value)?).map_err(|_| out_of_range)

@@ -55,7 +55,7 @@ pub(crate) fn holds(args: Args<'_>) -> Result<Query, SyntaxError> {
     holds_in(Edition::NEWEST, args)
 }
 
-/// XGROUP HOLDS as scripts of an edition know it.
+/// Parses XGROUP HOLDS, accepting only the options that this edition (version) of scripts has.
 pub(crate) fn holds_in(edition: Edition, args: Args<'_>) -> Result<Query, SyntaxError> {
     let (options, lists_largest) = match &args[4..] {
         [options @ .., last] if edition >= Edition::Fourth && is_word(last, "LARGEST") => {

@@ -1,5 +1,6 @@
-//! XGROUP SETPOLICY, GETPOLICY and REDRIVE: when a group delivers pending entries again, when it
-//! gives them up, and how they come back. Redis has none of them.
+//! XGROUP SETPOLICY, GETPOLICY and REDRIVE. A consumer group's policy says when pending entries are
+//! delivered again and when they are given up; REDRIVE brings such entries back. Redis has none of these
+//! commands.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +58,7 @@ pub fn set(args: Args<'_>) -> Result<Command, SyntaxError> {
     set_in(Edition::NEWEST, args)
 }
 
-/// XGROUP SETPOLICY as a script of this edition calls it.
+/// Parses XGROUP SETPOLICY with the syntax that this edition (version) of scripts has.
 pub(crate) fn set_in(edition: Edition, args: Args<'_>) -> Result<Command, SyntaxError> {
     let policy = policy(edition, &args[4..])?.map(Box::new);
     Ok(Command::SetPolicy { key: args[2].clone(), group: args[3].clone(), policy })
@@ -184,7 +185,7 @@ fn value(option: PolicyOption, text: &Bytes) -> Result<Value, SyntaxError> {
     })
 }
 
-/// Fails if the option has a value already.
+/// Stores the `value` of the option `name`; fails if the request has already given that option.
 pub(super) fn set_once<T>(
     name: &'static str,
     option: &mut Option<T>,

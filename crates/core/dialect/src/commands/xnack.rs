@@ -1,4 +1,4 @@
-//! XNACK: releases pending entries for other consumers. XGROUP REASONS says why they were.
+//! XNACK releases pending entries for other consumers. XGROUP REASONS shows why entries were released.
 
 use base::EntryId;
 use bytes::Bytes;
@@ -45,7 +45,7 @@ pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     parse_in(Edition::NEWEST, args)
 }
 
-/// XNACK as a script of this edition calls it.
+/// Parses XNACK with the syntax that this edition (version) of scripts has.
 pub(crate) fn parse_in(edition: Edition, args: Args<'_>) -> Result<Command, SyntaxError> {
     let mode = mode(&args[3])?;
     let mut ids = None;

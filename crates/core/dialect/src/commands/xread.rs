@@ -27,7 +27,7 @@ pub static XREADGROUP: Doc = Doc {
     complexity: "O(N) in the number of returned entries",
 };
 
-/// The option BLOCK.
+/// The option BLOCK of XREAD and XREADGROUP: how long the read waits for new entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Block {
     /// 0 blocks for ever.
@@ -35,7 +35,7 @@ pub struct Block {
 }
 
 impl Block {
-    /// `None` for a block without an end.
+    /// How long the read may block; `None` if it may block for ever.
     pub fn duration(self) -> Option<Duration> {
         (self.ms > 0).then(|| Duration::from_millis(self.ms))
     }

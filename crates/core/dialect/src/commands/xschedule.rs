@@ -63,7 +63,7 @@ pub(crate) fn schedule(args: Args<'_>) -> Result<Command, SyntaxError> {
         .map_err(|error| error.with_form(CRON_FORM))
 }
 
-/// XSCHEDULE as a script of this edition calls it.
+/// Parses XSCHEDULE with the syntax that this edition (version) of scripts has.
 pub(crate) fn schedule_in(edition: Edition, args: Args<'_>) -> Result<Command, SyntaxError> {
     let with_time = |when| entry(edition, args, when, &args[4..]);
     if edition < Edition::Third {

@@ -41,7 +41,7 @@ pub(crate) enum Sequence {
     Missing,
 }
 
-/// Parses the two halves of an id. `-` and `+` are no ids here.
+/// Parses the two halves of an entry id, `ms-seq`. The special ids `-` and `+` are refused.
 pub(crate) fn id_parts(arg: &[u8]) -> Result<(u64, Sequence), SyntaxError> {
     if arg.len() > ID_BYTES_MAX {
         return Err(SyntaxError::InvalidId);
@@ -120,7 +120,7 @@ pub(crate) fn interval_end(arg: &[u8]) -> Result<EntryId, SyntaxError> {
     }
 }
 
-/// A line of words as the arguments of a request.
+/// Splits a line at white space into the arguments of a request. For tests.
 #[cfg(any(test, feature = "doubles"))]
 pub fn args(line: &str) -> Vec<Bytes> {
     line.split_whitespace().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()

@@ -62,7 +62,7 @@ const CONTAINERS: [&str; 2] = ["xgroup", "xinfo"];
 #[derive(Clone, Copy, Debug)]
 pub struct Callable {
     pub since: Edition,
-    /// The most that a call may do.
+    /// The strongest effect that a call of the command can have: reading, changing or growing data.
     pub effect: Effect,
 }
 
@@ -76,25 +76,26 @@ pub static CALLABLE: LazyLock<Commands> = LazyLock::new(|| {
     TABLE.iter().flat_map(of_row).collect()
 });
 
-/// Whether scripts of an edition may call the command with this path.
+/// Whether scripts of this edition (version) may call the command `path`, such as `xgroup|create`.
 pub(crate) fn is_in(edition: Edition, path: &str) -> bool {
     CALLABLE.get(path).is_some_and(|callable| callable.since <= edition)
 }
 
-/// Whether the command with this path has a channel instead of keys.
+/// Whether the command `path` is PUBLISH or SPUBLISH, which have a channel instead of keys.
 pub fn publishes(path: &str) -> bool {
     matches!(path, "publish" | "spublish")
 }
 
-/// What a program may call.
+/// The commands that a compiled script may call, and the edition (version) of scripts that it needs.
 pub struct Named {
     pub commands: Commands,
-    /// The first edition that runs the program.
+    /// The first edition (version) of scripts that can run this compiled script.
     pub since: Edition,
 }
 
-/// Fails at the first command that Weir has, but that scripts can't call. A command that Weir lacks is no
-/// error until a run calls it: applications name newer commands in branches that are off by default.
+/// Collects the commands that a compiled script names. Fails at the first command that Weir has, but
+/// that scripts can't call. A command that Weir lacks is no error until a run calls it: applications
+/// name newer commands in branches that are off by default.
 pub fn named_by(program: &Program) -> Result<Named, SyntaxError> {
     let computed = program.computed_commands().iter().map(|path| (*path, CALLABLE[path]));
     let mut named = Named { commands: computed.collect(), since: Edition::of_program(program) };
@@ -122,8 +123,9 @@ fn is_command_of_weir(path: &str) -> bool {
     acl::Command::named(path).or(acl::Command::named(&format!("{path}|help"))).is_some()
 }
 
-/// From the fourth edition on, refuses a call of a command that the edition lacks. This comes before any
-/// parsing, so that a later version of Weir, which may have the command, replays the script alike.
+/// Refuses a script's call of a command that the script's edition (version) lacks; editions before the
+/// fourth skip this check. It comes before any parsing, so that a later version of Weir, which may have
+/// the command, replays the script with the same result.
 pub(crate) fn check_known(edition: Edition, words: &[Bytes]) -> Result<(), SyntaxError> {
     let name = words.first().map_or(&[][..], |name| name);
     match path_of(name, words.get(1).map(|word| &word[..])) {

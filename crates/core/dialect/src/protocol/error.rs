@@ -326,7 +326,7 @@ pub enum SyntaxError {
     DeadLetterAlone,
     #[error("ERR the field of {0} has 1 to {1} bytes")]
     FieldLength(&'static str, usize),
-    /// An error that names no option by itself, with the right syntax.
+    /// An error whose own text names no option, together with the correct syntax (`form`) to show.
     #[error("{error}; the form is {form}")]
     WithForm { error: Box<SyntaxError>, form: String },
     #[error("ERR {0}")]
@@ -463,7 +463,8 @@ pub enum SyntaxError {
 }
 
 impl SyntaxError {
-    /// Adds the right syntax to an error that says nothing about it.
+    /// Adds the command's correct syntax, `form`, to a generic "syntax error" or "not an integer" error.
+    /// Other errors are returned unchanged.
     pub(crate) fn with_form(self, form: &str) -> Self {
         match self {
             Self::Syntax | Self::NotInteger => {

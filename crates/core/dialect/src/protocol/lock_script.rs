@@ -12,7 +12,7 @@ use LockAction::{
     Renew, RenewAll, RenewOrKeep,
 };
 
-/// A known lock script.
+/// A recognised Lua script with which a client library acquires, extends or releases a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LockScript {
     pub action: LockAction,
@@ -21,25 +21,26 @@ pub struct LockScript {
     pub owner_at: usize,
 }
 
-/// What a script does with its first key, or with `All` keys. Only the owner changes an existing lock.
+/// What a lock script does with the lock at its first key; the variants that end in `All` act on all its
+/// keys. Only the owner changes an existing lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockAction {
     Acquire,
     AcquireAll,
     Release,
     ReleaseAll,
-    /// Sets the time to live.
+    /// Sets the lock's time to live.
     Renew,
     RenewAll,
-    /// Sets the time to live, unless the new one is not positive.
+    /// Sets the lock's time to live, unless the new time is not positive.
     RenewOrKeep,
-    /// Adds to the time to live.
+    /// Adds to the lock's time to live.
     Extend,
-    /// Adds to the time to live if the last argument is 0, otherwise replaces it.
+    /// Adds to the lock's time to live if the script's last argument is 0; otherwise replaces that time.
     ExtendOrReplace,
     /// As [`ExtendOrReplace`], unless the new time to live is not positive.
     ExtendOrKeep,
-    /// Returns the time to live.
+    /// Returns the lock's remaining time to live.
     Lifetime,
 }
 
@@ -133,20 +134,20 @@ static KNOWN: &[Known] = &[
 ];
 
 impl LockScript {
-    /// The script with this text.
+    /// Recognises a lock script by its Lua source; `None` if the source is not a known lock script.
     pub fn of_text(text: &[u8]) -> Option<Self> {
         let fingerprint = hash(&normalised(text));
         let known = KNOWN.iter().find(|known| known.fingerprint == fingerprint);
         known.map(|known| known.script)
     }
 
-    /// The script that a library has released with this hash.
+    /// Recognises a lock script by the SHA-1 hash of its source as a client library has released it.
     pub fn of_hash(hash: &str) -> Option<Self> {
         KNOWN.iter().find(|known| known.hashes.contains(&hash)).map(|known| known.script)
     }
 }
 
-/// The name of a script in EVALSHA.
+/// The SHA-1 hash of a script's text in hexadecimal, by which EVALSHA names the script.
 pub fn hash(text: &[u8]) -> String {
     Sha1::from(text).digest().to_string()
 }

@@ -1,4 +1,5 @@
-//! The error replies for what a shard refuses. Scripts can read them, so they are part of the format.
+//! The error replies for commands that a shard refuses. Scripts can read these texts on every replica,
+//! so the texts are part of the cluster's format.
 
 use std::borrow::Cow;
 

@@ -24,11 +24,11 @@ mod queues;
 /// The form of a reply where it depends on the command and not on the shard's answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplyForm {
-    /// "Nothing" is a null string: XADD.
+    /// An empty result is written as a null string, as for XADD.
     NullString,
-    /// "Nothing" is a null array: reads.
+    /// An empty result is written as a null array, as for stream reads.
     NullArray,
-    /// A count follows a 1, which stands for the leader's own disk: WAITAOF.
+    /// The reply of WAITAOF: a 1, which stands for the leader's own disk, followed by the count.
     WaitAof,
 }
 
@@ -203,7 +203,7 @@ fn first_entries(out: &mut Writer<'_>, first: &[Entry], others_count: u64) {
     first.iter().for_each(|it| entry(out, it));
 }
 
-/// `[id, [name, value, ...]]`; a deleted entry has null instead of fields.
+/// Writes a stream entry as `[id, [name, value, ...]]`; a deleted entry has null instead of fields.
 pub fn entry(out: &mut Writer<'_>, entry: &Entry) {
     out.array(2);
     id_and_fields(out, entry);

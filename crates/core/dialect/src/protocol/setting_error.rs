@@ -1,6 +1,6 @@
 //! Why CONFIG SET refuses a value, in the words of Redis where Redis has the error.
 
-/// The client must correct the value. The text is the end of the error reply.
+/// Why CONFIG SET refuses a value, which the client must correct. The text ends the error reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingError {
     #[error("duplicate parameter")]

@@ -19,11 +19,11 @@ pub(super) type Compiled<T = ()> = Result<T, CompileError>;
 pub(super) enum Binding {
     Variable(Slot),
     Function(Callee),
-    /// A function, seen from its own body.
+    /// A function whose body is still being compiled. A call of it would be recursion, and is refused.
     Unfinished,
 }
 
-/// What a call calls. It is always known before the run.
+/// The function that a call in a script invokes. It is always known at compile time.
 #[derive(Clone, Copy)]
 pub(super) enum Callee {
     Local(Address),
@@ -32,7 +32,7 @@ pub(super) enum Callee {
     Pcall,
 }
 
-/// An instruction whose address is not known yet.
+/// A place reserved for an instruction, such as a forward jump, whose target address is not known yet.
 #[must_use]
 pub(super) struct Forward {
     position: usize,
@@ -45,11 +45,12 @@ pub(super) struct Builder {
     /// What each of them stands for. The last binding of a name hides the others.
     bindings: BTreeMap<Bytes, Vec<Binding>>,
     declared_count: usize,
-    /// The line of the latest statement or word, which instructions and errors get.
+    /// The source line of the latest statement or word. New instructions and errors are attributed to
+    /// it.
     pub(super) line: u32,
     /// The `break`s of the innermost loop of this function; `None` outside a loop.
     pub(super) breaks: Option<Vec<Forward>>,
-    /// The calls of methods whose receiver or arguments are being compiled.
+    /// The nesting depth of the method calls whose receiver or arguments are being compiled.
     pub(super) methods_depth: usize,
 }
 
@@ -88,26 +89,29 @@ impl Builder {
         self.program.instructions.len() as Address
     }
 
-    /// Keeps a place for an instruction that refers to a later one.
+    /// Reserves a place for an instruction, such as a forward jump, whose target address is not known
+    /// yet.
     pub(super) fn reserve(&mut self) -> Forward {
         let position = self.program.instructions.len();
         self.emit(Op::Nil);
         Forward { position }
     }
 
-    /// Fills a reserved place with an instruction that refers to the next one.
+    /// Fills a reserved place with the instruction `op`, whose target is the next instruction to be
+    /// emitted.
     pub(super) fn resolve(&mut self, forward: Forward, op: impl FnOnce(Address) -> Op) {
         self.program.instructions[forward.position].op = op(self.here());
     }
 
-    /// Lists a call site, and returns its number.
+    /// Adds a place that calls a Redis command to the program's list of call sites, and returns its
+    /// index.
     pub(super) fn add_call(&mut self, site: CallSite) -> u16 {
         let number = self.program.calls.len() as u16;
         self.program.calls.push(site);
         number
     }
 
-    /// Compiles a part whose declarations end with it.
+    /// Runs `part` in a new lexical scope: the names that it declares go out of scope when it returns.
     pub(super) fn scoped<T>(&mut self, part: impl FnOnce(&mut Self) -> Compiled<T>) -> Compiled<T> {
         let outer_count = self.names.len();
         let result = part(self);
@@ -141,7 +145,7 @@ impl Builder {
         Ok(slot)
     }
 
-    /// Declares variables, and pops their values from the stack.
+    /// Declares local variables, and emits the instructions that pop their values from the stack.
     pub(super) fn declare_all<'a>(
         &mut self,
         names: impl IntoIterator<Item = &'a Word>,

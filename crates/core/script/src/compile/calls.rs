@@ -34,7 +34,7 @@ impl Path {
         }
     }
 
-    /// The function of the library with this name.
+    /// The built-in function that this path, such as `math.floor`, names; `None` if there is none.
     pub(super) fn callee(&self) -> Option<Callee> {
         let special = [
             ("redis.call", Callee::Command(OnError::Raise)),
@@ -46,7 +46,7 @@ impl Path {
         library.find(|(path, _)| self.is(path)).map(|(_, callee)| callee)
     }
 
-    /// The instruction that pushes the constant of the library with this name.
+    /// The instruction that pushes the built-in constant that this path names, such as `math.huge`.
     pub(super) fn constant(&self) -> Option<Op> {
         let constants =
             [("math.huge", Op::Number(f64::INFINITY.to_bits())), ("cjson.null", Op::Null)];
@@ -64,7 +64,8 @@ fn as_literal(expression: &Expression<Word>) -> Option<&Word> {
 }
 
 impl Builder {
-    /// The path, if the expression is nothing but a path, and no local name hides it.
+    /// The expression as a library path such as `math.floor`. `None` unless it is just a name with at
+    /// most one field, and no local name hides that name.
     pub(super) fn library_path(
         &self,
         primary: &PrimaryExpression<Word>,
@@ -100,7 +101,8 @@ impl Builder {
         }
     }
 
-    /// Pushes all results of a call. `primary` and `suffixes` name the function.
+    /// Compiles a function call, leaving all its results on the stack. `primary` and `suffixes` name the
+    /// function.
     pub(super) fn call(
         &mut self,
         primary: &PrimaryExpression<Word>,

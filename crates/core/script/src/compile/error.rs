@@ -1,4 +1,4 @@
-//! Why a script is refused. Never an error of a run.
+//! The errors for which the compiler refuses a script. Errors of a running script are not among them.
 
 use crate::limits::{INSTRUCTIONS_MAX, LOCALS_MAX, NESTING_MAX, SOURCE_BYTES_MAX, TARGETS_MAX};
 
@@ -47,7 +47,7 @@ pub(super) enum Cause {
     TooManyInstructions,
 }
 
-/// A part of Lua that is outside the subset.
+/// A construct of Lua that is outside the subset which Weir supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Construct {
     #[error("a 'repeat' loop")]

@@ -1,4 +1,5 @@
-//! Compiles expressions, except for calls. The nesting that it recurses on is bounded by `parse`.
+//! Compiles Lua expressions, except for calls. It recurses on nested expressions, whose depth the module
+//! `parse` has limited.
 
 use ottavino::compiler::parser::{
     BinaryOperator, ConstructorField, Expression, FieldSuffix, HeadExpression, PrimaryExpression,
@@ -11,7 +12,7 @@ use super::error::{Cause, Construct};
 use super::parse::Word;
 use crate::program::{ARGV_SLOT, Address, Binary, KEYS_SLOT, Op, Unary};
 
-/// The expression, if it has no operator.
+/// Returns the expression as a simple expression; `None` if it has a unary or binary operator.
 pub(super) fn as_simple(expression: &Expression<Word>) -> Option<&SimpleExpression<Word>> {
     match &*expression.head {
         HeadExpression::Simple(simple) if expression.tail.is_empty() => Some(simple),
@@ -19,14 +20,15 @@ pub(super) fn as_simple(expression: &Expression<Word>) -> Option<&SimpleExpressi
     }
 }
 
-/// The expression, if it is a name or a bracket, with any fields and calls after it.
+/// Returns the expression if it is a name or a parenthesised expression, followed by any fields and
+/// calls; otherwise `None`.
 pub(super) fn as_suffixed(expression: &Expression<Word>) -> Option<&SuffixedExpression<Word>> {
     let SimpleExpression::Suffixed(suffixed) = as_simple(expression)? else { return None };
     Some(suffixed)
 }
 
 impl Builder {
-    /// Pushes exactly one value.
+    /// Compiles an expression so that it pushes exactly one value onto the stack.
     pub(super) fn value(&mut self, expression: &Expression<Word>) -> Compiled {
         match &*expression.head {
             HeadExpression::Simple(simple) => self.simple(simple)?,
@@ -48,13 +50,15 @@ impl Builder {
         self.value(expression)
     }
 
-    /// Pushes a mark and a list of values. Only a call at its end gives more or less than one.
+    /// Compiles a list of expressions: pushes a mark, which notes the stack's height, and then their
+    /// values. Each gives one value, except that a call at the end of the list gives all its results.
     pub(super) fn marked_values(&mut self, expressions: &[Expression<Word>]) -> Compiled {
         self.emit(Op::Mark);
         self.values(expressions)
     }
 
-    /// As [`Self::marked_values`], behind a mark that is there.
+    /// Compiles a list of expressions like [`Self::marked_values`], but pushes no mark: the caller has
+    /// already pushed one.
     pub(super) fn values(&mut self, expressions: &[Expression<Word>]) -> Compiled {
         let Some((last, others)) = expressions.split_last() else { return Ok(()) };
         for expression in others {
@@ -63,7 +67,8 @@ impl Builder {
         self.all_values(last)
     }
 
-    /// Pushes a list of values, cut or filled with nils to `count`.
+    /// Compiles a list of expressions to push exactly `count` values, dropping extra ones or adding
+    /// nils.
     pub(super) fn exactly(&mut self, count: u8, expressions: &[Expression<Word>]) -> Compiled {
         if expressions.len() == usize::from(count) {
             return expressions.iter().try_for_each(|expression| self.value(expression));
@@ -169,7 +174,8 @@ impl Builder {
         Ok(())
     }
 
-    /// Pushes the one value of something like `a.b(c)[d]`. Only its start can be a call.
+    /// Compiles an expression such as `a.b(c)[d]` so that it pushes one value: first the part up to the
+    /// last call, then the field accesses after it.
     pub(super) fn suffixed(
         &mut self,
         primary: &PrimaryExpression<Word>,

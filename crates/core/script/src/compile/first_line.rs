@@ -3,8 +3,8 @@
 use super::error::{Cause, CompileError, quoted};
 use crate::program::Access;
 
-/// What the first line allows, and the text after it. That text keeps the line end, so that its
-/// lines keep their numbers.
+/// Splits off a script's optional `#!lua` line. Returns whether that line allows writes, and the rest of
+/// the source. The rest keeps the line end, so that its lines keep their numbers.
 pub(super) fn split(source: &[u8]) -> Result<(Access, &[u8]), CompileError> {
     if !source.starts_with(b"#!") {
         return Ok((Access::ReadWrite, source));

@@ -47,7 +47,7 @@ pub(super) fn parse(source: &[u8]) -> Result<Block<Word>, CompileError> {
     Ok(chunk.block)
 }
 
-/// The parser counts lines from 0.
+/// Converts the parser's line number, which counts from 0, to one that counts from 1.
 pub(super) fn line_of(number: LineNumber) -> u32 {
     number.0 as u32 + 1
 }

@@ -15,7 +15,7 @@ use crate::limits::TARGETS_MAX;
 use crate::program::{Address, LoopKind, Op};
 
 impl Builder {
-    /// The block of the script or of a function, which returns nothing if it reaches its end.
+    /// Compiles the body of the script or of a function. A body that reaches its end returns no value.
     pub(super) fn body(&mut self, block: &Block<Word>) -> Compiled {
         self.block(block)?;
         if block.return_statement.is_none() {

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::limits::{INSTRUCTIONS_MAX, PROGRAM_BYTES_MAX};
 
-/// Why bytes are no program.
+/// Why bytes could not be decoded as a compiled script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damaged {
     #[error("the script's program has an unknown or wrong version: {0}")]
@@ -75,7 +75,7 @@ numbered! {
 }
 
 impl Program {
-    /// At most [`PROGRAM_BYTES_MAX`] bytes.
+    /// Encodes the program for the log, in at most [`PROGRAM_BYTES_MAX`] bytes.
     pub fn encode(&self) -> Bytes {
         let mut out = vec![self.version() as u8, self.access as u8];
         out.put_u16_le(self.calls.len() as u16);

@@ -32,12 +32,12 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// The argument; nil if there is none.
+    /// The argument at `position`, counted from 1; nil if there is none.
     pub(super) fn get(&self, position: usize) -> Item {
         self.items.get(position - 1).cloned().unwrap_or_default()
     }
 
-    /// An argument that must be there, but may be nil.
+    /// The argument at `position`, of any type including nil; fails if the call has no such argument.
     pub(super) fn any(&self, position: usize) -> Outcome<Item> {
         let item = self.items.get(position - 1).cloned();
         item.ok_or_else(|| self.bad(position, BadArgument::ValueExpected))

@@ -1,5 +1,5 @@
-//! What a run has left of its steps and bytes. Costs are fixed numbers, never measured sizes or
-//! times, so every replica stops at the same instruction.
+//! The budget of a running script: the steps and bytes that it may still use. Costs are fixed numbers,
+//! never measured sizes or times, so every replica stops at the same instruction.
 
 use super::error::Abort;
 use crate::value::Cost;
@@ -31,7 +31,7 @@ impl Budget {
         Ok(())
     }
 
-    /// Charges for reading so many bytes.
+    /// Charges the script's budget the steps for reading `length` bytes of a string.
     pub(super) fn scan(&mut self, length: usize) -> Result<(), Abort> {
         self.steps(length / BYTES_PER_STEP)
     }

@@ -1,5 +1,6 @@
-//! Redis's conversions between values of Lua and the words and replies of commands. Each string is
-//! charged whenever it crosses, even if its memory is shared: the other side copies it.
+//! Redis's conversions between Lua values and the arguments and replies of commands. Each converted
+//! string is charged to the script's budget, even if its memory is shared, because the receiver copies
+//! it.
 
 use bytes::Bytes;
 
@@ -24,7 +25,7 @@ const RESP3_FIELDS: [(&str, Type); 5] = [
     ("set", Type::Table),
 ];
 
-/// An argument of a command; `None` if it is neither a string nor a number.
+/// Converts a Lua value to an argument of a command; `None` if it is neither a string nor a number.
 pub(super) fn to_word(item: Item, heap: &mut Heap) -> Result<Option<Bytes>, Abort> {
     let word = match item {
         Item::Text(text) => text,

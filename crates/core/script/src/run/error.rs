@@ -1,4 +1,5 @@
-//! What can go wrong in a run. Never a fault of the host, which the machine doesn't see.
+//! The errors of a running script. Faults of the host that executes its commands are not among them: the
+//! interpreter never sees those.
 
 use super::item::{Item, Type};
 use crate::limits::{JSON_DEPTH_MAX, REPLY_DEPTH_MAX};
@@ -6,15 +7,15 @@ use crate::limits::{JSON_DEPTH_MAX, REPLY_DEPTH_MAX};
 pub(super) type Outcome<T = ()> = Result<T, Failure>;
 
 pub(super) enum Failure {
-    /// `pcall` catches it, as a message with the line before it.
+    /// A runtime error of the script. `pcall` catches it as a message that begins with the line number.
     Mistake(Mistake),
-    /// The value of `error` or the error of a command. `pcall` catches it.
+    /// The value passed to Lua's `error`, or the error of a Redis command. `pcall` catches it.
     Raised(Item),
-    /// Nothing catches it.
+    /// An error that ends the run, such as an exhausted budget. `pcall` cannot catch it.
     Abort(Abort),
 }
 
-/// A mistake of the script, in Lua's words.
+/// A runtime error that the script caused, such as arithmetic on nil, worded as in Lua.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Mistake {
     #[error("attempt to perform arithmetic on a {0} value")]
@@ -111,13 +112,14 @@ pub(super) enum Abort {
     ReplyType(&'static str),
     #[error("the name of a command must be a string literal, unless it is PUBLISH or SPUBLISH")]
     CommandNotLiteral,
-    /// The compiler makes no such program.
+    /// The program is invalid, for example it misuses the stack. The compiler never produces such a
+    /// program.
     #[error("the script's program is malformed")]
     Malformed,
 }
 
 impl Failure {
-    /// Whether a limit that Redis doesn't have is the cause.
+    /// Whether the script failed because of a limit that Weir has and Redis doesn't.
     pub(super) fn is_limit(&self) -> bool {
         match self {
             Self::Abort(abort) => abort.is_limit(),
@@ -159,7 +161,7 @@ impl From<Abort> for Failure {
     }
 }
 
-/// A message with its place before it, as Lua writes it.
+/// Prefixes an error message with `user_script:` and the line number, as Lua does.
 pub(super) fn located(line: u16, message: &[u8]) -> Vec<u8> {
     [format!("user_script:{line}: ").as_bytes(), message].concat()
 }

@@ -1,5 +1,5 @@
-//! The tables of a run, and its budget. Every access is charged. Nothing is freed before the run
-//! ends.
+//! The Lua tables of a running script, and its budget of steps and bytes. Every access is charged to the
+//! budget. Nothing is freed before the run ends.
 
 use bytes::Bytes;
 
@@ -24,7 +24,8 @@ impl Heap {
         Self { tables: Vec::new(), budget: Budget::new(budget) }
     }
 
-    /// Makes `KEYS` or `ARGV`. They are free, since the size of a request is bounded elsewhere.
+    /// Makes the table `KEYS` or `ARGV`. It is not charged to the script's budget, since the size of a
+    /// request is bounded elsewhere.
     pub(super) fn input(&mut self, words: &[Bytes]) -> Item {
         self.add(Table::of_list(words.iter().cloned().map(Item::Text).collect()))
     }
@@ -51,7 +52,7 @@ impl Heap {
         Item::Table(TableId(self.tables.len() - 1))
     }
 
-    /// Makes a string of parts, after it has been charged.
+    /// Concatenates `parts` into a new string, after charging its size to the script's budget.
     pub(super) fn new_text(&mut self, parts: &[&[u8]]) -> Result<Bytes, Abort> {
         self.budget.steps(ACCESS_STEPS)?;
         for part in parts {
@@ -96,7 +97,8 @@ impl Heap {
         self.budget.bytes(table.bytes().saturating_sub(bytes_before))
     }
 
-    /// `container[key]`. A string has no fields, so `reply.err` is nil for it, as in Lua.
+    /// Evaluates Lua's `container[key]`. A string has no fields, so `reply.err` is nil for a string, as
+    /// in Lua.
     pub(super) fn index(&mut self, container: &Item, key: Item) -> Outcome<Item> {
         match (container, Key::of(key)) {
             (Item::Table(id), Some(key)) => Ok(self.get(*id, &key)?),
@@ -105,7 +107,7 @@ impl Heap {
         }
     }
 
-    /// `container[key] = item`
+    /// Executes the Lua assignment `container[key] = item`; fails unless `container` is a table.
     pub(super) fn store(&mut self, container: &Item, key: Item, item: Item) -> Outcome {
         let Item::Table(id) = container else {
             return Err(Mistake::Index(container.type_of()).into());

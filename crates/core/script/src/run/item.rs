@@ -1,5 +1,5 @@
-//! A value of Lua, and its conversions between numbers and strings. It never owns a table, so
-//! tables that contain each other need no collector.
+//! A Lua value, and its conversions between numbers and strings. A value refers to a table by id and
+//! never owns it, so tables that contain each other need no garbage collector.
 
 use std::fmt;
 
@@ -11,7 +11,8 @@ use crate::number;
 
 /// The steps for writing a short integer, and for allocating its text.
 const INTEGER_STEPS: usize = 4;
-/// The steps for writing any other number, which can need arithmetic on long integers.
+/// The steps charged for formatting a number that is not a short integer, which can need arithmetic on
+/// long integers.
 pub(super) const FRACTION_STEPS: usize = 100;
 /// Reading a number costs a step for each byte, up to as many digits as can decide its rounding.
 const DIGITS_MAX: usize = 800;
@@ -19,11 +20,11 @@ const DIGITS_MAX: usize = 800;
 const SHORT_DIGITS_MAX: usize = 19;
 const LONG_READING_STEPS: usize = 400;
 
-/// Names a table of the heap.
+/// The index of a Lua table in the heap of a running script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct TableId(pub(super) usize);
 
-/// Equality is Lua's: tables are equal only to themselves, and NaN to nothing.
+/// A Lua value. Equality is Lua's: tables are equal only to themselves, and NaN to nothing.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) enum Item {
     #[default]
@@ -32,7 +33,7 @@ pub(super) enum Item {
     Number(f64),
     Text(Bytes),
     Table(TableId),
-    /// `cjson.null`
+    /// The value `cjson.null`, which stands for JSON's null.
     Null,
 }
 
@@ -89,7 +90,7 @@ impl Item {
         !matches!(self, Self::Nil | Self::Boolean(false))
     }
 
-    /// A number, or a string that reads as one.
+    /// Converts the value to a number; `None` unless it is a number, or a string that parses as one.
     pub(super) fn to_number(&self, budget: &mut Budget) -> Result<Option<f64>, Abort> {
         match self {
             Self::Number(number) => Ok(Some(*number)),
@@ -101,7 +102,7 @@ impl Item {
         }
     }
 
-    /// A string, or the text of a number.
+    /// Converts the value to a string; `None` unless it is a string or a number.
     pub(super) fn to_text(&self, budget: &mut Budget) -> Result<Option<Bytes>, Abort> {
         match self {
             Self::Text(text) => Ok(Some(text.clone())),
@@ -113,7 +114,7 @@ impl Item {
         }
     }
 
-    /// As `tostring` writes it. A table shows its number in place of an address.
+    /// Formats the value as Lua's `tostring` does. A table shows its id in place of a memory address.
     pub(super) fn shown(&self) -> Bytes {
         match self {
             Self::Nil => "nil".into(),
@@ -127,7 +128,7 @@ impl Item {
     }
 }
 
-/// Charges for reading a text as a number.
+/// Charges the script's budget for parsing `text` as a number.
 pub(super) fn charge_reading(text: &[u8], budget: &mut Budget) -> Result<(), Abort> {
     budget.steps(text.len().min(DIGITS_MAX))?;
     budget.scan(text.len())?;
@@ -135,7 +136,7 @@ pub(super) fn charge_reading(text: &[u8], budget: &mut Budget) -> Result<(), Abo
     budget.steps(if is_long { LONG_READING_STEPS } else { 0 })
 }
 
-/// Charges for writing a number as a text.
+/// Charges the script's budget for formatting `number` as text.
 pub(super) fn charge_writing(number: f64, budget: &mut Budget) -> Result<(), Abort> {
     budget.steps(if number::is_short_integer(number) { INTEGER_STEPS } else { FRACTION_STEPS })
 }

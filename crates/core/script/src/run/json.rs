@@ -1,5 +1,6 @@
-//! `cjson.encode` and `cjson.decode`, with Redis's settings. No library does the work: what they accept,
-//! cost and say in an error is part of the log's format, and a string need not be UTF-8.
+//! `cjson.encode` and `cjson.decode`, with Redis's settings. They use no JSON library, because what they
+//! accept, what they cost and their error texts are part of the log's format, and because a Lua string
+//! need not be UTF-8.
 
 mod read;
 mod write;

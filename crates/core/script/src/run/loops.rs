@@ -9,17 +9,19 @@ use super::table::Key;
 use crate::program::LoopKind;
 
 pub(super) enum Loop {
-    /// `last` is the number of the previous round. Lua starts it one step before the first.
+    /// A numeric `for` loop. `last` is the loop variable's value in the previous iteration; as in Lua,
+    /// it starts one step before the first value.
     Range { last: f64, limit: f64, step: f64 },
-    /// `ipairs`, with the number of items that are done.
+    /// An `ipairs` loop; `done` counts the items that it has visited.
     Items { table: TableId, done: usize },
-    /// `pairs` within the list of its table, with the number of items that are done.
+    /// A `pairs` loop that is still in the list part of its table; `done` counts the items it has
+    /// visited.
     Listed { table: TableId, done: usize },
-    /// `pairs` after the list, with the key of the previous round.
+    /// A `pairs` loop that has passed the list part of its table; `last` is the key it visited last.
     Fields { table: TableId, last: Option<Key> },
 }
 
-/// The values for the variables of a loop.
+/// The values that the variables of a `for` loop get in one iteration.
 pub(super) enum Round {
     Number(f64),
     Pair(Item, Item),
@@ -47,7 +49,7 @@ impl Loop {
         }
     }
 
-    /// The next round; `None` at the end.
+    /// Advances the loop and returns the values for its next iteration; `None` if the loop has ended.
     pub(super) fn next(&mut self, heap: &mut Heap) -> Result<Option<Round>, Abort> {
         match self {
             Self::Range { last, limit, step } => {

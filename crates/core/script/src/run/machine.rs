@@ -1,4 +1,5 @@
-//! The stack machine. It never calls the host: it pauses with a command, and resumes with the reply.
+//! The stack machine that runs a compiled script. It never executes a Redis command itself: it pauses
+//! with the command, and its caller resumes it with the reply.
 
 use std::collections::BTreeMap;
 
@@ -72,7 +73,7 @@ impl<'a> Machine<'a> {
         machine
     }
 
-    /// Runs up to the next command, or to the end.
+    /// Runs the script until it calls a Redis command or ends.
     pub(super) fn advance(&mut self) -> Pause {
         loop {
             match self.step() {
@@ -87,7 +88,7 @@ impl<'a> Machine<'a> {
         }
     }
 
-    /// Continues with the reply to the command of the last pause.
+    /// Continues the paused script with the reply to the Redis command that it called.
     pub(super) fn resume(&mut self, reply: Value, on_error: OnError) -> Pause {
         let failure = self.receive(reply, on_error).err();
         match failure.and_then(|failure| self.fail(failure)) {

@@ -27,7 +27,7 @@ enum Capture {
     Position(usize),
 }
 
-/// Tries patterns on one text.
+/// Matches Lua patterns against one text, and keeps the captures of the last match.
 pub(super) struct Matcher<'a> {
     text: &'a Bytes,
     /// The captures of the last match.
@@ -57,7 +57,8 @@ impl<'a> Matcher<'a> {
         self.captures.iter().map(|capture| self.item_of(capture)).collect()
     }
 
-    /// A capture of the last match, from 0. Without captures, the whole match is the first.
+    /// The capture of the last match at `index`, counted from 0. If the pattern has no captures, index 0
+    /// is the whole match.
     pub(super) fn capture(&self, index: usize, whole: Range<usize>) -> Outcome<Item> {
         match self.captures.get(index) {
             Some(capture) => self.item_of(capture),

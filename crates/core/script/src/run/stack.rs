@@ -1,4 +1,5 @@
-//! The stack of values and its marks. A program that misuses it gets an error, never a panic.
+//! The interpreter's stack of values, and its marks: saved heights at which lists of values begin. A
+//! program that misuses the stack gets an error, never a panic.
 
 use super::error::Abort;
 use super::item::Item;
@@ -10,7 +11,8 @@ pub(super) struct Stack {
     marks: Vec<usize>,
 }
 
-/// The state of the stack before some marked values and the one value below them.
+/// A saved height of the stack and of its marks, to which an error inside `pcall` unwinds. It lies one
+/// value below the arguments of the protected call.
 #[derive(Clone, Copy)]
 pub(super) struct Level {
     items_count: usize,
@@ -38,12 +40,12 @@ impl Stack {
         self.marks.push(self.items.len());
     }
 
-    /// Removes the newest mark, leaves the marked values, and returns the height below them.
+    /// Removes the newest mark (a saved stack height) and returns that height. The values above it stay.
     pub(super) fn unmark(&mut self) -> Result<usize, Abort> {
         self.marks.pop().filter(|mark| *mark <= self.items.len()).ok_or(Abort::Malformed)
     }
 
-    /// One of the marked values.
+    /// The value at `offset` above the stack's newest mark (a saved stack height).
     pub(super) fn marked(&self, offset: usize) -> Result<&Item, Abort> {
         self.marks.last().and_then(|mark| self.items.get(mark + offset)).ok_or(Abort::Malformed)
     }
@@ -59,7 +61,7 @@ impl Stack {
         Ok(())
     }
 
-    /// The level to which an error of a protected call unwinds.
+    /// The stack level to which an error inside the `pcall` that is starting must unwind.
     pub(super) fn level(&self) -> Result<Level, Abort> {
         let below = self.marks.last().and_then(|mark| mark.checked_sub(1));
         let items_count = below.ok_or(Abort::Malformed)?;

@@ -15,11 +15,11 @@ pub(super) const ITEM_BYTES: usize = 64;
 const NODE_BYTES: usize = 1024;
 const NODE_FIELDS: usize = 5;
 
-/// Any value but nil and NaN. The order of the variants is the order of `pairs`.
+/// A key of a Lua table: any value but nil and NaN. `pairs` visits keys in the order of these variants.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Key {
     Integer(i64),
-    /// The bits of any other number.
+    /// A number key that is not an integer within `i64`, stored as the bits of its `f64`.
     Fraction(u64),
     Text(Bytes),
     Boolean(bool),
@@ -84,12 +84,12 @@ impl Table {
         table
     }
 
-    /// Its length is what `#` returns.
+    /// The table's list part: the values of the keys 1, 2, 3 and so on. Lua's `#` returns its length.
     pub(super) fn list(&self) -> &[Item] {
         &self.list
     }
 
-    /// The bytes that are charged for it.
+    /// The bytes that this table is charged in the script's memory budget.
     pub(super) fn bytes(&self) -> usize {
         (1 + self.list.len()) * ITEM_BYTES + self.fields.len().div_ceil(NODE_FIELDS) * NODE_BYTES
     }
@@ -109,7 +109,7 @@ impl Table {
         self.settle_end();
     }
 
-    /// Sets the keys from 1 on, as a constructor does.
+    /// Stores `items` under the keys 1, 2, 3 and so on, as a Lua table constructor does.
     pub(super) fn fill(&mut self, items: Vec<Item>) {
         if self.list.is_empty() && self.fields.is_empty() {
             self.list = items;
@@ -142,7 +142,8 @@ impl Table {
         listed.chain(self.fields.iter().map(|(key, item)| (key.clone(), item)))
     }
 
-    /// The first field outside the list, or the first one after a key.
+    /// The first field outside the table's list part whose key comes after `key`; with `None`, the very
+    /// first such field.
     pub(super) fn field_after(&self, key: Option<&Key>) -> Option<(&Key, &Item)> {
         let start = key.map_or(Bound::Unbounded, Bound::Excluded);
         self.fields.range((start, Bound::Unbounded)).next()

@@ -543,7 +543,7 @@ impl MetaReply {
 }
 
 impl Users {
-    /// Encodes the users alone, behind a version.
+    /// Encodes only the ACL users, preceded by a version number.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Writer::default();
         out.users(self);

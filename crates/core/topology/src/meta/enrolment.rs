@@ -1,5 +1,6 @@
-//! What an empty node is to the cluster, and its replacement of its former self. A node that is
-//! configured by name is known by its address for peers, so names add nothing to the state.
+//! Classifies a node that starts without data, and lets a member that has lost its data replace itself
+//! under a new id. A node that is configured by name is recognised by its peer address, so the meta
+//! group's state stores no names.
 
 use base::NodeId;
 
@@ -9,9 +10,9 @@ use super::{Meta, NodeState};
 /// How the cluster classifies a node without data, judging by the node's address for peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrival {
-    /// No member has the address. The node would get this id.
+    /// No member has the node's address, so the node is new. It would get this id if it joined.
     New(NodeId),
-    /// The node has got this id, and has never voted.
+    /// The node was already admitted under this id, and has never voted.
     Admitted(NodeId),
     /// The node was the member with this id, and has lost its data.
     Emptied(NodeId),

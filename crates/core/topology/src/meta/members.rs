@@ -24,12 +24,13 @@ pub type Nodes = BTreeSet<NodeId>;
 /// Where the replicas of a shard are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Placement {
-    /// Grows when `wanted` changes.
+    /// The revision of this placement. It grows whenever `wanted`, the target set of voters, changes.
     pub revision: u64,
-    /// The voters after the last finished move.
+    /// The shard's voters after the last finished move of its replicas.
     pub voters: Nodes,
     pub wanted: Nodes,
-    /// Every node that may be a voter now: those of `voters`, and all that were wanted since.
+    /// Every node that may be a voter of the shard now: the nodes in `voters`, and every node that has
+    /// been a target of a move since the last move finished.
     pub holders: Nodes,
     /// Term and index of a committed log entry of the shard. From that entry on, only the nodes in
     /// `holders` count towards a quorum.
@@ -37,7 +38,8 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// Whether the shard's leader has a move to finish.
+    /// Whether a move of the shard's replicas to other nodes is unfinished, so its leader must complete
+    /// it.
     pub fn is_moving(&self) -> bool {
         self.voters != self.wanted || self.holders != self.wanted
     }
@@ -46,46 +48,49 @@ impl Placement {
 /// A change of nodes or placements. Applying the same change twice is harmless.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberChange {
-    /// Admits a node under the next free id. With `replaces`, it takes the place of a node that is not
-    /// lost.
+    /// Admits a node under the next free id. With `replaces`, the new node takes the place of that node,
+    /// which must not have been declared lost.
     Add {
         node: NodeId,
         addresses: Addresses,
         replaces: Option<NodeId>,
     },
-    /// Admits a standby under the next free id.
+    /// Admits a standby, a node with a replica of every shard but no vote, under the next free id.
     AddStandby {
         node: NodeId,
         addresses: Addresses,
     },
     /// Begins a switch of roles: these nodes become the voters, and all others become standbys.
     Switch(Nodes),
-    /// Ends the switch that made voters of these former standbys: all its moves are finished.
+    /// Ends the switch of roles that turned these standbys into voters: all its moves of replicas are
+    /// finished.
     Switched(Nodes),
     /// Sets or clears the zone whose nodes are preferred as leaders.
     LeaderZone(Option<Zone>),
-    /// Makes this id the next free one. Those before it stay unused, for example because their
-    /// nodes were set up with a wrong address.
+    /// Makes this id the next free node id. The skipped ids stay unused, for example because their nodes
+    /// were set up with a wrong address.
     SkipTo(NodeId),
     /// A new node has stored its identity. From now on it may vote, and must not lose its data.
     Joined(NodeId),
     Drain(NodeId),
     Undrain(NodeId),
     Remove(NodeId),
-    /// A node that is on its way out holds no replica any more.
+    /// Marks a node that is being replaced or removed as gone, once it holds no replica any more.
     Gone(NodeId),
     /// A member has come back with an empty data directory. It is lost, and a new id takes its place
     /// at its addresses. Refused while another node is being replaced.
     Renew(NodeId),
     /// Sets the number of replicas of each data shard.
     Replicas(u64),
-    /// Begins a move, if the placement still has this revision.
+    /// Begins to move a shard's replicas to the `wanted` nodes, if the shard's placement still has this
+    /// revision.
     Move {
         shard: ShardId,
         revision: u64,
         wanted: Nodes,
     },
-    /// Ends a move: the shard has committed the voters that this revision of its placement wants.
+    /// Ends a move of replicas: the shard has committed the set of voters that this revision of its
+    /// placement asks for.
     Moved {
         shard: ShardId,
         revision: u64,
@@ -129,7 +134,7 @@ impl MemberChange {
 }
 
 impl Meta {
-    /// The placement of each shard and of the meta group; empty before format 7.
+    /// Which nodes have the replicas of each shard and of the meta group. Empty before cluster format 7.
     pub fn placements(&self) -> &BTreeMap<ShardId, Placement> {
         &self.placements
     }
@@ -162,14 +167,14 @@ impl Meta {
         if replicas.is_multiple_of(2) { replicas - 1 } else { replicas }
     }
 
-    /// Whether a node is to keep a replica of a shard. Every node has one of the meta group.
+    /// Whether `node` should keep a replica of `shard`. Every node has a replica of the meta group.
     pub fn holds(&self, node: NodeId, shard: ShardId) -> bool {
         shard.is_meta()
             || self.placements.get(&shard).is_none_or(|it| it.holders.contains(&node))
             || self.full_copies().contains(&node)
     }
 
-    /// Whether a node's replica of a shard is there to stay: it neither arrives nor leaves by a move.
+    /// Whether `node` has a settled replica of `shard`: one that no move is adding or removing.
     pub fn keeps_replica(&self, node: NodeId, shard: ShardId) -> bool {
         self.keeps_vote(node, shard) || self.full_copies().contains(&node)
     }
@@ -181,23 +186,27 @@ impl Meta {
             .is_none_or(|it| it.voters.contains(&node) && it.wanted.contains(&node))
     }
 
-    /// Whether some group is being moved, or has fewer voters than the cluster has nodes.
+    /// Whether the replicas of some Raft group are being moved, or some group has fewer voters than the
+    /// cluster has nodes.
     pub fn is_spread(&self) -> bool {
         let nodes = self.nodes_that(|state| state != NodeState::Gone).len();
         self.placements.values().any(|it| it.is_moving() || it.voters.len() < nodes)
     }
 
-    /// Whether any group may count on a node's vote.
+    /// Whether any Raft group may still count on the vote of `node`.
     pub fn needs(&self, node: NodeId) -> bool {
         self.placements.is_empty() || self.placements.values().any(|it| it.holders.contains(&node))
     }
 
-    /// The cluster's format. It is a setting, which released programs keep without understanding it.
+    /// The cluster's format, which determines the features it may use. It is stored as a setting,
+    /// because earlier releases preserve settings that they don't understand.
     pub fn format(&self) -> Format {
         self.settings.values.get(FORMAT_SETTING).map_or(Format::FIRST, |number| Format::of(*number))
     }
 
-    /// Records that every node has every shard, once the format allows placements and that is true.
+    /// Creates the first placements, which record that every node has every shard. Does nothing if
+    /// placements exist, if the cluster's format does not allow them yet, or while a node is being
+    /// replaced.
     pub(super) fn begin_placing(&mut self) {
         let is_due = self.format().has(Feature::Members)
             && self.placements.is_empty()
@@ -300,7 +309,8 @@ impl Meta {
         if node.state.is_lost() { Err(Refusal::Removed(id)) } else { Ok(node) }
     }
 
-    /// Whether a node is on its way out, and nothing is left to hand over.
+    /// Whether a node that is being replaced or removed has finished leaving: no group needs its vote,
+    /// and its successor, if it has one, has joined.
     pub fn has_left(&self, node: NodeId) -> bool {
         let Some(state @ (NodeState::Leaving { .. } | NodeState::Removing { .. })) =
             self.state_of(node)
@@ -403,10 +413,10 @@ impl Meta {
         all
     }
 
-    /// Checks that removing a node, which may be down, costs no group its majority.
+    /// Checks that every Raft group keeps a majority if `node`, which may be down, is removed.
     ///
     /// # Errors
-    /// It does; the error names the nodes to start first.
+    /// A group would lose its majority; the error names the nodes to start first.
     pub fn check_removal(&self, node: NodeId, connected: &Nodes) -> Result<(), NoMajority> {
         let groups = self.placements.values().map(|it| &it.voters).filter(|it| it.contains(&node));
         let mut rest = self.voters_that(NodeState::stays);

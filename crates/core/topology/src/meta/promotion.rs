@@ -1,4 +1,5 @@
-//! The first state of a cluster that a promotion makes of one node's replicas.
+//! Promotion turns one node's replicas into a new cluster. This module builds that cluster's first
+//! state.
 
 use base::{ClusterId, Format, NodeId};
 
@@ -8,7 +9,8 @@ use crate::defaults::ClusterDefaults;
 use crate::lineage::{FormerCluster, FormerNode};
 use crate::map::ShardMap;
 
-/// The node that is being promoted, with the newest cluster state that any of its replicas knows.
+/// The node that is being promoted to a new cluster, with the newest cluster state that any of its
+/// replicas knows.
 #[derive(Clone, Debug)]
 pub struct Survivor {
     pub node: NodeId,
@@ -44,7 +46,8 @@ impl Meta {
         lone.voters.first().copied()
     }
 
-    /// The state after a promotion: the survivor is the only node, and the only voter of every group.
+    /// The cluster state after `survivor` is promoted to a new cluster: it is the only node, and the
+    /// only voter of every Raft group.
     #[must_use]
     pub fn promoted(mut self, survivor: Survivor) -> Self {
         for (id, node) in &mut self.nodes {

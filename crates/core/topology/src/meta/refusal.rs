@@ -8,8 +8,8 @@ use base::{NodeId, ShardId};
 use crate::map::SHARDS_MAX;
 use crate::zone::Zone;
 
-/// An answer, the same on every replica. Nothing has changed. Whoever proposed the change must
-/// correct it, or wait.
+/// Why the meta group refused a change. Every replica refuses alike, and the state is unchanged. Whoever
+/// proposed the change must correct it, or wait.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Refusal {
     #[error("a cluster has at least one shard and one node")]
@@ -108,7 +108,8 @@ pub(super) enum Refusal {
     CutDoesNotFit,
 }
 
-/// A group would have no majority without a node. The operator must start or add other nodes first.
+/// The error that a Raft group would have no majority without a certain node. The operator must start or
+/// add other nodes first.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no majority would be left without node {node}: {} first", self.remedy())]
 pub struct NoMajority {

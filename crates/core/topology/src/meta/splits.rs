@@ -1,6 +1,6 @@
-//! The record of a shard's split. The shard's own log decides when it is cut; the meta group gives
-//! the split a number, keeps the shard's replicas in place meanwhile, and then publishes the new
-//! map. One split is under way at a time.
+//! The meta group's record of a shard's split. The shard's own log decides the moment of the cut, when
+//! slots pass to the new shard. The meta group numbers the split, keeps the shard's replicas in place
+//! meanwhile, and then publishes the new shard map. Only one split is under way at a time.
 
 use base::{ShardId, SlotId};
 
@@ -9,7 +9,7 @@ use super::members::Placement;
 use super::refusal::Refusal;
 use crate::map::SHARDS_MAX;
 
-/// A split that is under way.
+/// A split of one shard into two that is under way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Split {
     /// The split's number. It is higher than that of every earlier split, so that late commands of one
@@ -22,14 +22,16 @@ pub struct Split {
     pub stage: SplitStage,
 }
 
-/// How far a split is.
+/// The stage that the split of a shard has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SplitStage {
     /// The shard's replicas copy the keys of the new shard.
     Copying,
-    /// The split is given up, unless the shard has been cut already.
+    /// The split is being cancelled. It continues only if the shard has already handed its slots to the
+    /// new shard.
     Cancelling,
-    /// The map has the new shard. The old one has yet to delete the keys that have departed.
+    /// The shard map has the new shard. The old shard has yet to delete the keys that moved to the new
+    /// one.
     Finishing,
 }
 
@@ -42,7 +44,7 @@ pub enum SplitChange {
         cut: SlotId,
     },
     Cancel,
-    /// The shard has applied its cut.
+    /// The shard has applied the cut: the log entry that hands its upper slots to the new shard.
     Cut,
     /// The shard has applied the end of the split, or its cancellation.
     Ended,
@@ -59,8 +61,8 @@ impl Meta {
         self.splits_begun + 1
     }
 
-    /// Whether a split keeps a shard's replicas where they are: the new shard starts on the nodes
-    /// of the old one, from their stores.
+    /// Whether `shard` is the old or the new shard of a running split. Its replicas must not move
+    /// meanwhile, because the new shard starts on the old shard's nodes, from their stores.
     pub fn is_splitting(&self, shard: ShardId) -> bool {
         self.split.is_some_and(|split| split.shard == shard || split.new == shard)
     }

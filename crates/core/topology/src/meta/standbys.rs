@@ -1,4 +1,5 @@
-//! Which nodes are standbys, and the switch that changes it. The votes follow by ordinary moves: see
+//! Which nodes are standbys (they have every shard but no vote), and the switch of roles between
+//! standbys and voters. The votes then change by ordinary moves of replicas: see
 //! [`plan`](mod@crate::plan).
 
 use base::NodeId;
@@ -14,7 +15,8 @@ impl Meta {
         self.standbys.contains(&node)
     }
 
-    /// The standbys on whose vote no group counts any more.
+    /// The standbys (nodes meant to have every shard but no vote) on whose vote no Raft group counts any
+    /// more.
     pub fn settled_standbys(&self) -> Nodes {
         self.standbys.iter().copied().filter(|node| !self.needs(*node)).collect()
     }
@@ -32,7 +34,7 @@ impl Meta {
         &self.switching
     }
 
-    /// The nodes that are no standbys, and whose state meets a condition.
+    /// The nodes that are not standbys (non-voting full copies), and whose state meets a condition.
     pub fn voters_that(&self, meet: impl Fn(NodeState) -> bool) -> Nodes {
         &self.nodes_that(meet) - &self.standbys
     }

@@ -1,4 +1,4 @@
-//! The write-offs in the state of the meta group.
+//! The meta group's list of write-offs: an operator's decisions to give up lost blocks of a shard.
 
 use base::ShardId;
 
@@ -10,12 +10,12 @@ use crate::write_off::WriteOff;
 const WRITE_OFFS_MAX: usize = 32;
 
 impl Meta {
-    /// Whether any shard has a write-off.
+    /// Whether any write-off is recorded: an operator's decision to give up lost blocks of a shard.
     pub fn has_write_offs(&self) -> bool {
         !self.write_offs.is_empty()
     }
 
-    /// The write-offs of a shard, the oldest first.
+    /// The recorded decisions to give up lost blocks of `shard`, the oldest first.
     pub fn write_offs(&self, shard: ShardId) -> impl Iterator<Item = &WriteOff> {
         self.write_offs.iter().filter(move |it| it.shard == shard)
     }

@@ -1,5 +1,5 @@
-//! The zones of the nodes, and what the loss of one would cost. Where replicas go is decided by
-//! [`plan`](mod@crate::plan).
+//! The nodes' availability zones, and whether the loss of a zone would cost a group its majority. Where
+//! replicas go is decided by [`plan`](mod@crate::plan).
 
 use std::collections::BTreeMap;
 

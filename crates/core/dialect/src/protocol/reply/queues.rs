@@ -9,8 +9,9 @@ use streams::schedule::{Repeat, ScheduledPage};
 
 use super::{each, id, number_or_null, texts};
 
-/// Lists the options up to the newest format that the policy uses: programs rely on the length of the
-/// reply. Those of format 7 are always listed.
+/// Writes a consumer group's policy as a map. It lists the options of cluster format 7, and newer
+/// options only up to the newest format that the policy uses, because client programs rely on the length
+/// of the reply.
 pub(crate) fn policy(out: &mut Writer<'_>, policy: &Policy) {
     let since = |option: PolicyOption| option.row().feature.since();
     let used = policy.options().map(|(option, _)| since(option));
@@ -31,6 +32,7 @@ pub(crate) fn policy(out: &mut Writer<'_>, policy: &Policy) {
     }
 }
 
+/// Writes the reply of XGROUP HOLDS: a map of what holds back a consumer group's deliveries. Its field
 /// `blocking` lists `[value, pending id, count]`.
 pub(crate) fn holds(out: &mut Writer<'_>, holds: &Holds) {
     let resumes_in_ms = match holds.pause {
@@ -66,7 +68,7 @@ pub(crate) fn holds(out: &mut Writer<'_>, holds: &Holds) {
     }
 }
 
-/// `[[id, reason], ...]`.
+/// Writes the reply of XGROUP REASONS, why pending entries were released: `[[id, reason], ...]`.
 pub(super) fn reasons(out: &mut Writer<'_>, list: &[(EntryId, Bytes)]) {
     each(out, list, |out, (pending, reason)| {
         out.array(2);
@@ -75,7 +77,8 @@ pub(super) fn reasons(out: &mut Writer<'_>, list: &[(EntryId, Bytes)]) {
     });
 }
 
-/// `[cursor or null, [[name, due ms, [name, value, ...]], ...]]`. A repeat also has its rule.
+/// Writes a page of scheduled entries: `[cursor or null, [[name, due ms, [name, value, ...]], ...]]`. A
+/// repeating entry also has its rule of repetition.
 pub(super) fn scheduled(out: &mut Writer<'_>, page: &ScheduledPage) {
     out.array(2);
     match page.next {

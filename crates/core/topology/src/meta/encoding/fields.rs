@@ -5,7 +5,8 @@ use base::{Fields, NodeId};
 
 use crate::meta::Malformed;
 
-/// The version of commands and replies, and the first one of the state.
+/// The encoding version of the meta group's commands and replies, which is also the first encoding
+/// version of its state.
 pub(super) const VERSION: u8 = 1;
 
 /// Appends fields to a buffer that begins with the version.
@@ -48,18 +49,19 @@ impl Writer {
 
 pub(super) type MetaFields<'a> = Fields<'a, Malformed>;
 
-/// A reader behind the version of a command or reply; `what` names it in the error.
+/// Checks the version at the start of an encoded command or reply, and returns a reader for the rest.
+/// `what` names the data in the error.
 pub(super) fn open<'a>(bytes: &'a [u8], what: &'static str) -> Result<MetaFields<'a>, Malformed> {
     let mut reader = Fields::new(bytes, Malformed(what));
     if reader.u8()? == VERSION { Ok(reader) } else { Err(Malformed(what)) }
 }
 
-/// Fails if bytes are left.
+/// Ends decoding: fails if the reader has unread bytes left.
 pub(super) fn finish(from: &MetaFields<'_>) -> Result<(), Malformed> {
     if from.rest().is_empty() { Ok(()) } else { Err(from.end_error()) }
 }
 
-/// Reads a count, and as many items.
+/// Reads a list: first the number of items, then that many items.
 pub(super) fn read_all<T, C: FromIterator<T>>(
     from: &mut MetaFields<'_>,
     item: impl Fn(&mut MetaFields<'_>) -> Result<T, Malformed>,

@@ -24,6 +24,8 @@ impl Lineage {
         to.0
     }
 
+    /// Decodes a cluster's lineage: the record of its former clusters and of the fences on it.
+    ///
     /// # Errors
     /// These are not the bytes of a lineage.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {

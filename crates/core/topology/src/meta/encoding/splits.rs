@@ -1,4 +1,4 @@
-//! The encoding of splits, as the parent module describes it.
+//! Encodes and decodes the meta group's records of shard splits. The parent module has the byte layout.
 
 use base::{ShardId, SlotId};
 

@@ -1,4 +1,5 @@
-//! The encoding of write-offs, as the parent module describes it.
+//! Encodes and decodes write-offs: an operator's decisions to give up lost blocks of a shard. The parent
+//! module has the byte layout.
 
 use base::ShardId;
 

@@ -1,4 +1,4 @@
-//! The encoding of zones, as the parent module describes it.
+//! Encodes and decodes the nodes' availability zones. The parent module has the byte layout.
 
 use std::collections::BTreeMap;
 
