@@ -101,7 +101,7 @@ impl Connection {
     }
 }
 
-/// What the calls of a connection share. Each has it among its extensions.
+/// The state that all gRPC calls on one connection share. Each request carries it as an extension.
 #[derive(Clone, Debug)]
 pub(super) struct ConnectionInfo {
     /// The client's address.

@@ -200,7 +200,8 @@ impl Backups {
     }
 }
 
-/// Only a caller who may back up all keys can have done so.
+/// Records a client's report that a backup has succeeded. Only a caller who may back up all keys can
+/// report one.
 pub(super) async fn report(backend: &Backend) -> Result<v1::ReportBackupResponse, CallFailure> {
     check_permission(backend, &[])?;
     let now_s = metrics::observe_good_backup();

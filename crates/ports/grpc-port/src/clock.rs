@@ -1,4 +1,5 @@
-//! `LowerClock` and `ListKeysAhead`: the way back after a shard's clock has run ahead.
+//! `LowerClock` and `ListKeysAhead`: the gRPC methods for recovering after a shard's clock has run
+//! ahead.
 
 use base::{EntryId, ShardId};
 use bytes::Bytes;

@@ -30,7 +30,8 @@ const MESSAGE: &str =
 pub(super) struct CutOff(watch::Sender<bool>);
 
 impl CutOff {
-    /// Watches the node without end.
+    /// Checks periodically whether the node has lost contact with the majority or is fenced. Never
+    /// returns.
     pub(super) async fn watch(&self, shards: Arc<dyn Shards>) -> Infallible {
         let mut has_served = false;
         loop {
@@ -46,7 +47,7 @@ impl CutOff {
         }
     }
 
-    /// Whether the node has had the majority, and has none now.
+    /// Whether the node was in contact with a majority of the cluster earlier, and is not now.
     pub(super) fn is_cut_off(&self) -> bool {
         *self.0.borrow()
     }

@@ -21,7 +21,8 @@ use shard_api::{Management, ProposeError};
 use tonic::Status;
 use weir_proto::v1;
 
-/// The layer in front of every service.
+/// Middleware in front of every gRPC service. It checks a call's headers against the cluster's id and
+/// lineage, and adds the id and the fences against former clusters to the response's headers.
 pub(super) async fn admit(
     State(node): State<Option<Arc<dyn Management>>>,
     request: Request,

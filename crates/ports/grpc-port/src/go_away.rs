@@ -30,14 +30,15 @@ impl GoAway {
         Self { cut_off, opened: Instant::now(), unwritten: None }
     }
 
-    /// Makes the frame due if the node is cut off. Must be called only when h2 flushes.
+    /// Schedules the GOAWAY frame if the node has lost the majority and the connection is old enough.
+    /// Must be called only when h2 flushes.
     pub(super) fn check(&mut self) {
         if self.cut_off.is_cut_off() && self.opened.elapsed() >= CUT_OFF_CONNECTION_AGE {
             self.unwritten.get_or_insert(FRAME);
         }
     }
 
-    /// Completes the frame if it is due. No other byte may be written before that.
+    /// Writes the rest of the GOAWAY frame, if one is scheduled. No other byte may be written before it.
     pub(super) fn poll_write(
         &mut self,
         stream: &mut tls::Stream,

@@ -1,4 +1,5 @@
-//! The gRPC port of a node that waits for its enrolment. It refuses every call, and says why.
+//! The gRPC port of a node that is waiting to be enrolled in its cluster. It refuses every call, and
+//! says why.
 
 use futures::StreamExt;
 use port_common::failure::{CallFailure, Code};
@@ -14,7 +15,8 @@ use transport::enrolment::Obstacle;
 use super::cut_off::CutOff;
 use super::{Error, accept, authority, limits};
 
-/// The reason of the refusal. Its metadata has `cause` and `next_step`.
+/// The error reason with which a node that is not yet enrolled in its cluster refuses calls. The error's
+/// metadata has `cause` and `next_step`.
 pub const NOT_ENROLLED: &str = "NOT_ENROLLED";
 
 /// Nobody has logged in, and no call lasts.

@@ -13,6 +13,6 @@ pub struct Options {
     pub connections_max: usize,
     pub access: Arc<Access>,
     pub tls: tls::Policy,
-    /// The node whose replicas backups read. Without one, they are refused.
+    /// The node from whose replicas backups are read. With `None`, backup calls are refused.
     pub node: Option<Arc<dyn shard_api::Management>>,
 }

@@ -21,7 +21,7 @@ use super::accept::ConnectionInfo;
 const METHODS: [&str; 3] =
     ["/weir.v1.Streams/Append", "/weir.v1.Streams/AppendAll", "/weir.v1.Streams/Schedule"];
 
-/// Middleware that charges a message with entries to its connection.
+/// Middleware that counts the bytes of incoming messages with entries against their connection's budget.
 pub(super) async fn charge(request: Request, next: Next) -> Response {
     match request.extensions().get::<ConnectionInfo>() {
         Some(connection) if METHODS.contains(&request.uri().path()) => {

@@ -78,7 +78,8 @@ pub(super) async fn run(
     Ok(v1::RestoreResponse { existing: existing.into_iter().flatten().collect() })
 }
 
-/// Sets the record of the last restore, if there is a new one, and returns the cluster's.
+/// Stores `new`, if given, as the record of the last restore, and returns the record that the cluster
+/// has.
 pub(super) async fn record(
     backend: &Backend,
     new: Option<v1::RestoreRecord>,

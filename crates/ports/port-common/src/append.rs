@@ -49,7 +49,7 @@ impl Entries {
         Ok(Self { all, is_list })
     }
 
-    /// The only entry, to be scheduled.
+    /// Returns the fields of the single entry to schedule. Fails unless there is exactly one entry.
     pub fn into_scheduled(self) -> Result<Texts, CallFailure> {
         match <[Texts; 1]>::try_from(self.all) {
             Ok([fields]) => Ok(fields),
@@ -76,7 +76,7 @@ fn malformed(why: impl Into<String>) -> CallFailure {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestName {
     pub name: Bytes,
-    /// See [`Producer::former_name`].
+    /// The name that an earlier version of Weir gave this producer; see [`Producer::former_name`].
     pub former_name: Option<Bytes>,
 }
 

@@ -13,7 +13,8 @@ use streams::schedule::{Naming, Schedule};
 use super::rights::{Operation, Step};
 use crate::access::audit;
 
-/// `None` for a step that neither destroys nor rearranges anything.
+/// Describes a step of an operation for the audit log; `None` for a step that neither destroys nor
+/// rearranges anything.
 pub(super) fn of(operation: Operation, step: Step<'_>) -> Option<String> {
     match step {
         Step::Read(_) => None,

@@ -20,7 +20,8 @@ use super::limits::RECHECK_INTERVAL;
 use super::permit::Permit;
 use super::rights::Step;
 
-/// A reply that is no refusal, or the error of the call.
+/// The result of a query or command: the shard's reply, or the call's error. A refusal counts as an
+/// error.
 pub type Answer = Result<Reply<Entry>, CallFailure>;
 
 #[derive(Clone)]

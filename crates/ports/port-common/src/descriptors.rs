@@ -9,7 +9,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// instead.
 const RESERVED: u64 = 256;
 
-/// Who opens a connection.
+/// The kind of an incoming connection. It decides how many of the reserved file descriptors it may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectionKind {
     Client,

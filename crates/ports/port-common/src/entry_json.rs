@@ -79,7 +79,8 @@ impl Display for WithoutPosition {
 pub struct Parsed<I> {
     pub id: Option<I>,
     pub fields: Fields,
-    /// The entry has the third form, so `id` is a field and not its id.
+    /// Whether the JSON was a plain object of fields, like `{"name": "value"}`. A member `id` is then an
+    /// ordinary field, not the entry's id.
     pub is_plain: bool,
 }
 

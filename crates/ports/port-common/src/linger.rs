@@ -1,4 +1,5 @@
-//! The end of a connection, done so that the client receives its last bytes.
+//! Closes a connection gracefully, so that the client still receives the last bytes that were sent to
+//! it.
 
 use std::io;
 use std::pin::Pin;
@@ -26,7 +27,8 @@ pub struct Linger {
 }
 
 impl Linger {
-    /// Ready when the stream can be dropped.
+    /// Shuts down the sending side of the connection and discards what the client still sends. Ready
+    /// when the client has closed its side or the time is up; the connection can then be dropped.
     pub fn poll<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
         stream: &mut S,

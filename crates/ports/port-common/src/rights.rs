@@ -10,7 +10,7 @@ use streams::command::Command;
 use streams::policy::Policy;
 use streams::query::Query;
 
-/// What a caller asks for. It may take several steps.
+/// An API operation that a caller needs a permission for. It may consist of several reads and writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     Append,
@@ -123,7 +123,7 @@ impl Operation {
         }
     }
 
-    /// A key, as this operation uses it.
+    /// The ACL object for `key`, with the kind of access that this operation needs.
     pub fn key(self, key: &[u8]) -> Object<'_> {
         Object::Key(key, self.command().keys)
     }
@@ -178,7 +178,8 @@ pub fn of_redrive(origin: Option<&Bytes>) -> Object<'_> {
     origin.map_or(Object::AllKeys(Permission::WRITE), written)
 }
 
-/// What a change of defaults affects. A prefix can stand for any streams, and have them deleted.
+/// The permission that a change of defaults needs: write access to all keys. A prefix can match any
+/// streams, and its defaults can have them deleted.
 pub fn of_defaults() -> Object<'static> {
     Object::AllKeys(Permission::WRITE)
 }

@@ -72,7 +72,7 @@ impl Threads {
         &self.runtimes
     }
 
-    /// The thread whose turn it is to take a connection or a server.
+    /// The runtime of the thread that takes the next connection or server, chosen round-robin.
     pub fn next(&self) -> Handle {
         // Backwards, because the first threads get shards first.
         let turn = self.turn.fetch_add(1, Ordering::Relaxed).checked_rem(self.runtimes.len());

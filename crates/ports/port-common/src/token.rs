@@ -1,6 +1,6 @@
 //! Tokens: numbers that a caller gets as text, and hands back unchanged. No I/O.
 
-/// The text of a token: its numbers with `-` between them.
+/// Formats a token as text: its numbers, joined by `-`.
 pub fn text<const N: usize>(numbers: [u64; N]) -> String {
     let mut text = String::with_capacity(32);
     for number in numbers {

@@ -46,8 +46,8 @@ impl Connection {
         })
     }
 
-    /// Only counts the items of the next replies: see [`ReplyParser::shallow`]. No reply may be
-    /// under way.
+    /// Makes the connection count the items of further replies instead of building their values: see
+    /// [`ReplyParser::shallow`]. Call this only between replies.
     #[must_use]
     pub fn shallow(self) -> Self {
         Self { parser: ReplyParser::shallow(), ..self }

@@ -1,6 +1,6 @@
-//! Runs a load. Each connection keeps a number of turns unanswered. As replies arrive, it begins
-//! the next turns in one write. At a fixed rate, turns begin when they are due, whatever the
-//! replies.
+//! The load generator. Its unit of work is a turn: one request, or several that are timed together. Each
+//! connection keeps a number of turns unanswered, and begins the next ones in one write as replies
+//! arrive. At a fixed rate, turns begin when they are due, whatever the replies.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -49,8 +49,8 @@ impl Step {
     }
 }
 
-/// Steps whose time is measured together. Each has at least one request, and is sent after the
-/// replies to the step before.
+/// The unit of work whose latency is measured: a sequence of steps. Each step has at least one request,
+/// and is sent after the replies to the step before.
 pub type Turn = Rc<[Step]>;
 
 /// A connection that carries requests and replies in order.
@@ -72,26 +72,27 @@ pub trait Link {
     fn buffered_reply(&mut self) -> io::Result<Option<Value>>;
 }
 
-/// The parameters of a load.
+/// The parameters of a benchmark run against RESP servers.
 #[derive(Clone, Debug, Default)]
 pub struct Load {
-    /// The servers. The connections are distributed among them in turn.
+    /// The addresses of the servers. The connections are distributed among them round-robin.
     pub addresses: Vec<String>,
     pub password: Option<String>,
-    /// The user of the password; `None` for `default`.
+    /// The user name to authenticate with; `None` for the user `default`.
     pub user: Option<String>,
     pub tls: Option<tls::Connector>,
     pub connections: usize,
-    /// The most unanswered turns of each connection.
+    /// The pipeline depth: the most turns (timed units of requests) that a connection may have
+    /// unanswered.
     pub pipeline: usize,
-    /// Turns per second of all connections. Without it, a connection begins the next turn as soon as
-    /// its pipeline has room.
+    /// The fixed rate of all connections together, in turns (timed units of requests) per second. With
+    /// `None`, a connection begins the next turn as soon as its pipeline has room.
     pub rate: Option<f64>,
     /// The time before the measurement, in which caches fill.
     pub warmup: Duration,
     pub duration: Duration,
-    /// Whether the measurement lasts until the last connection has taken all of its turns, and not
-    /// only until the first one has.
+    /// Whether the measurement lasts until the last connection has run out of work, and not only until
+    /// the first one has.
     pub whole: bool,
     /// Whether the first error ends the load. Otherwise failed connections are opened again.
     pub ends_at_error: bool,

@@ -1,4 +1,4 @@
-//! The figures of a load.
+//! The results of a benchmark run: counts, errors and latencies.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,29 +18,31 @@ const ERRORS_MAX: usize = 20;
 pub struct Report {
     /// The length of the measurement.
     pub duration: Duration,
-    /// The latencies of turns that succeeded within the measurement.
+    /// The latencies of the turns (timed units of requests) that succeeded within the measurement.
     pub latencies_us: Histogram<u64>,
-    /// How many of them succeeded in each second.
+    /// How many turns (timed units of requests) succeeded in each second of the measurement.
     pub each_second: Vec<u64>,
     /// Error replies and failed connections, by their texts.
     pub errors: BTreeMap<String, u64>,
-    /// All turns that began.
+    /// How many turns (timed units of requests) were begun in total.
     pub begun: u64,
-    /// Turns that were due by the fixed rate and did not begin, since the pipeline was full.
+    /// How many turns (timed units of requests) were due by the fixed rate but did not begin, because
+    /// the pipeline was full.
     pub held_back: u64,
-    /// All turns that ended, also outside of the measurement and with an error.
+    /// How many turns (timed units of requests) have ended, including those outside the measurement and
+    /// those that failed.
     pub ended: u64,
     /// The slowest turn that succeeded, and the slowest one that ended with an error reply.
     pub slowest: [Slowest; 2],
 }
 
-/// A slow turn.
+/// The latency and the circumstances of the slowest turn (timed unit of requests) of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Slowest {
     pub latency: Duration,
-    /// When it began, from the begin of the measurement.
+    /// When the slow requests began, counted from the start of the measurement.
     pub at: Duration,
-    /// How many turns of its connection were unanswered at that time.
+    /// How many turns (timed units of requests) were unanswered on the same connection at that time.
     pub behind: usize,
 }
 
@@ -86,17 +88,17 @@ impl Report {
         self.errors.values().sum()
     }
 
-    /// The number of turns that succeeded within the measurement.
+    /// The number of turns (timed units of requests) that succeeded within the measurement.
     pub fn done_count(&self) -> u64 {
         self.latencies_us.len()
     }
 
-    /// How many turns succeeded per second.
+    /// The throughput: how many turns (timed units of requests) succeeded per second.
     pub fn per_second(&self) -> f64 {
         self.done_count() as f64 / self.duration.as_secs_f64().max(1e-9)
     }
 
-    /// The latency that this share of the turns did not exceed, in milliseconds.
+    /// The latency at `quantile`, such as 0.99, in milliseconds.
     pub fn percentile_ms(&self, quantile: f64) -> f64 {
         self.latencies_us.value_at_quantile(quantile) as f64 / 1000.0
     }

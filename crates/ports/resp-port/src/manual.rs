@@ -40,7 +40,7 @@ const GROUPS: [(DocGroup, &str); 14] = [
     (DocGroup::Sentinel, "Sentinel"),
 ];
 
-/// The whole reference.
+/// Renders the reference of all RESP commands as Markdown.
 pub fn manual() -> String {
     let mut page = COSTS.to_owned();
     for (group, title) in GROUPS {

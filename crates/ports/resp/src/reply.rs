@@ -27,7 +27,8 @@ pub enum ReplyError {
     End,
 }
 
-/// The state of a client in the reply that is arriving.
+/// An incremental parser of RESP replies. It keeps its position in a reply that has arrived only in
+/// part.
 #[derive(Debug, Default)]
 pub struct ReplyParser {
     /// The unfinished aggregates, the innermost last.

@@ -98,7 +98,8 @@ pub enum Parsed {
     TooLarge,
 }
 
-/// The state of a connection in the request that is arriving.
+/// An incremental parser of one connection's requests. It keeps its position in a request that has
+/// arrived only in part.
 #[derive(Debug, Default)]
 pub struct RequestParser {
     /// The bytes of the input that are parsed. The next line or bulk string starts here.

@@ -1,4 +1,4 @@
-//! A reply as a value, for clients and tests. The server writes its replies without it.
+//! `Value`: a parsed RESP reply, for clients and tests. The server writes its replies without this type.
 
 use std::fmt;
 
@@ -9,33 +9,33 @@ use crate::write::{Protocol, Writer};
 /// Any reply of RESP2 or RESP3.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
-    /// `+`
+    /// A simple string, marked by `+`.
     Simple(Bytes),
-    /// `-`, or `!` in RESP3: the message with its code.
+    /// An error message with its code, marked by `-`, or by `!` in RESP3.
     Error(Bytes),
-    /// `:`
+    /// An integer, marked by `:`.
     Integer(i64),
-    /// `$`
+    /// A bulk string, marked by `$`.
     Bulk(Bytes),
-    /// `$-1`, and `_` in RESP3.
+    /// A null: `$-1` in RESP2, `_` in RESP3.
     Null,
-    /// `*-1`
+    /// The null array of RESP2, `*-1`.
     NullArray,
-    /// `*`
+    /// An array, marked by `*`.
     Array(Vec<Value>),
-    /// `%`
+    /// A RESP3 map, marked by `%`.
     Map(Vec<(Value, Value)>),
-    /// `~`
+    /// A RESP3 set, marked by `~`.
     Set(Vec<Value>),
-    /// `>`
+    /// A RESP3 push message, marked by `>`.
     Push(Vec<Value>),
-    /// `#`
+    /// A RESP3 boolean, marked by `#`.
     Boolean(bool),
-    /// `,`
+    /// A RESP3 floating-point number, marked by `,`.
     Double(f64),
-    /// `=`: the format in three letters, and the text.
+    /// A RESP3 verbatim string, marked by `=`: its format in three letters, and its text.
     Verbatim([u8; 3], Bytes),
-    /// `(`: digits, possibly with a sign.
+    /// A RESP3 big number, marked by `(`: digits, possibly with a sign.
     BigNumber(Bytes),
 }
 

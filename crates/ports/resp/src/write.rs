@@ -12,8 +12,8 @@ pub enum Protocol {
     Resp3,
 }
 
-/// Writes replies. In RESP2, types that it lacks are written as Redis writes them. An aggregate
-/// starts with its length; as many further calls write its items.
+/// Writes RESP replies. In RESP2, the types that only RESP3 has are written as Redis writes them. To
+/// write an aggregate, write its length first, then each of its items with a further call.
 #[derive(Debug)]
 pub struct Writer<'a> {
     out: &'a mut BytesMut,
@@ -26,12 +26,12 @@ impl<'a> Writer<'a> {
         Self { out, protocol }
     }
 
-    /// The version in use.
+    /// The RESP version in which replies are written.
     pub fn protocol(&self) -> Protocol {
         self.protocol
     }
 
-    /// Changes the version for everything that follows.
+    /// Changes the RESP version for all replies that are written from now on.
     pub fn switch(&mut self, protocol: Protocol) {
         self.protocol = protocol;
     }
@@ -46,7 +46,7 @@ impl<'a> Writer<'a> {
         self.out.is_empty()
     }
 
-    /// `+OK`. The text must not contain line ends.
+    /// Writes a simple string, such as `+OK`. The text must not contain line ends.
     pub fn simple(&mut self, text: &str) {
         debug_assert!(!text.contains(['\r', '\n']));
         self.out.put_u8(b'+');
@@ -54,8 +54,9 @@ impl<'a> Writer<'a> {
         self.end();
     }
 
-    /// `-ERR ...`. The text starts with the code. It may quote a request, so line ends become
-    /// spaces and long texts are truncated: no part of it can be mistaken for a reply.
+    /// Writes an error reply, such as `-ERR ...`. The text starts with the error code. It may quote a
+    /// request, so line ends become spaces and long texts are truncated: no part of it can be mistaken
+    /// for a reply.
     pub fn error(&mut self, text: &str) {
         self.out.put_u8(b'-');
         let mut cut = text.len().min(ERROR_BYTES_MAX);
@@ -67,22 +68,22 @@ impl<'a> Writer<'a> {
         self.end();
     }
 
-    /// Appends replies that were written earlier in the same version.
+    /// Appends replies that are already encoded, in the same RESP version.
     pub fn written(&mut self, replies: &[u8]) {
         self.out.extend_from_slice(replies);
     }
 
-    /// `:42`.
+    /// Writes an integer, such as `:42`.
     pub fn integer(&mut self, value: i64) {
         self.line(b':', itoa::Buffer::new().format(value));
     }
 
-    /// `:42`. Numbers above the greatest signed one become that one.
+    /// Writes an unsigned integer, such as `:42`. Values above `i64::MAX` are written as `i64::MAX`.
     pub fn unsigned(&mut self, value: u64) {
         self.line(b':', itoa::Buffer::new().format(value.min(i64::MAX as u64)));
     }
 
-    /// `$5\r\nhello`.
+    /// Writes a bulk string, such as `$5\r\nhello`.
     pub fn bulk(&mut self, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
         self.out.reserve(bytes.len() + 32);
@@ -91,7 +92,7 @@ impl<'a> Writer<'a> {
         self.end();
     }
 
-    /// A text for people: `=15\r\ntxt:...`, a bulk string in RESP2.
+    /// Writes a text for people as a verbatim string (`=15\r\ntxt:...`), or as a bulk string in RESP2.
     pub fn verbatim(&mut self, text: &str) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text),
@@ -120,7 +121,7 @@ impl<'a> Writer<'a> {
         });
     }
 
-    /// `#t`, `:1` in RESP2.
+    /// Writes a boolean: `#t` or `#f` in RESP3, `:1` or `:0` in RESP2.
     pub fn boolean(&mut self, value: bool) {
         self.out.put_slice(match (self.protocol, value) {
             (Protocol::Resp2, false) => b":0\r\n",
@@ -130,7 +131,7 @@ impl<'a> Writer<'a> {
         });
     }
 
-    /// `,1.5`, a bulk string in RESP2.
+    /// Writes a floating-point number: like `,1.5` in RESP3, as a bulk string in RESP2.
     pub fn double(&mut self, value: f64) {
         let text = match value {
             value if value.is_nan() => "nan".to_owned(),

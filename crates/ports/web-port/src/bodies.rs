@@ -1,4 +1,5 @@
-//! Receives the bodies of requests, within limits on their size, their time and the memory of all.
+//! Receives the bodies of HTTP requests. It limits the size of each body, the time that it may take to
+//! arrive, and the memory of all bodies together.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +14,10 @@ use tokio::time::{Instant, timeout_at};
 
 use super::limits::{BODY_BYTES_PER_SECOND_MIN, STALL_TIMEOUT};
 
-/// The reason of a body that is too large, which has a status code of its own.
+/// The error reason for a request body that is too large. It maps to an HTTP status code of its own.
 pub(super) const TOO_BIG: &str = "MESSAGE_TOO_BIG";
 
-/// The memory for all bodies: one permit for each byte.
+/// The memory budget that all request bodies share: a semaphore with one permit for each byte.
 pub(super) struct Bodies(Arc<Semaphore>);
 
 /// A request's body. It counts against the limit for all bodies until it is dropped.

@@ -15,7 +15,7 @@ use tokio::time::{Sleep, sleep};
 
 use super::limits::{BUFFER_BYTES_MAX, IDLE_TIMEOUT, STALL_TIMEOUT};
 
-/// The client of a connection. Each of its requests has this as an extension.
+/// The client of an HTTP connection. Every request on the connection carries this value as an extension.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Peer {
     pub(super) address: SocketAddr,

@@ -12,7 +12,7 @@ pub(super) fn listed_origin(headers: &HeaderMap, origins: &[String]) -> Option<H
     origins.iter().any(is_it).then(|| origin.clone())
 }
 
-/// The response to the request with which a browser asks what a page may send.
+/// The response to a CORS preflight request, with which a browser asks what a page may send.
 pub(super) fn preflight() -> Response {
     let names = "Authorization, Cache-Control, Content-Type, Idempotency-Key, Last-Event-ID";
     let headers = [

@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use axum::http::{HeaderMap, header};
 use port_common::failure::{CallFailure, Code};
 
-/// On every response. Pages take scripts, styles and images from this node alone, and none inline.
+/// The security headers of every response. Pages may load scripts, styles and images only from this
+/// node, and none inline.
 pub(super) const HEADERS: [(&str, &str); 4] = [
     (
         "content-security-policy",
@@ -44,8 +45,9 @@ fn is_own_origin(origin: &str, headers: &HeaderMap, hosts: &[String]) -> bool {
     own.any(|host| host.eq_ignore_ascii_case(authority))
 }
 
-/// Refuses a name that the node doesn't know as its own. Another site can point its name at the node,
-/// and its pages then count as the node's (DNS rebinding). That can't be done with an IP address.
+/// Refuses a request whose `Host` the node doesn't know as its own name. Another site can point its name
+/// at the node, and its pages then count as the node's (DNS rebinding). An IP address can't be abused in
+/// that way.
 pub(super) fn check_host(headers: &HeaderMap, known: &[String]) -> Result<(), CallFailure> {
     let name = name_of(text(headers, header::HOST.as_str()).unwrap_or("localhost"));
     let is_it = |other: &str| name_of(other).eq_ignore_ascii_case(name);
@@ -59,7 +61,7 @@ pub(super) fn check_host(headers: &HeaderMap, known: &[String]) -> Result<(), Ca
     Err(CallFailure::refused(Code::PermissionDenied, "UNKNOWN_HOST", message))
 }
 
-/// A header that is no text counts as an empty one.
+/// The value of a request header as text. A value that is not valid text counts as empty.
 pub(super) fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name).map(|value| value.to_str().unwrap_or_default())
 }

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-/// Connections beyond `limits.connections_max`, on which a full node is still monitored. They fit
-/// into the file descriptors that are reserved for that.
+/// How many connections beyond `limits.connections_max` are accepted, so that a full node can still be
+/// monitored. They fit into the file descriptors that are reserved for monitoring.
 pub(super) const SPARE_CONNECTIONS_MAX: usize = 64;
 
 /// How long a client may take for its first byte and the TLS handshake.
 pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a connection may stay without a complete head of a request. Proxies and scrapers keep
-/// theirs for a minute, and should be the ones to close them.
+/// How long a connection may stay open without sending complete request headers. Proxies and scrapers
+/// keep idle connections for a minute, and should be the ones to close them.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// The size of a connection's buffers, and thereby of the largest head of a request.
@@ -20,16 +20,17 @@ pub(super) const BUFFER_BYTES_MAX: usize = 64 << 10;
 /// memory.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How fast a body must arrive once [`STALL_TIMEOUT`] has passed. Otherwise a byte now and then would
-/// keep its memory forever.
+/// The lowest rate at which a request body must arrive once [`STALL_TIMEOUT`] has passed. Otherwise a
+/// client that sends a byte now and then could occupy the body's memory forever.
 pub(super) const BODY_BYTES_PER_SECOND_MIN: usize = 16 << 10;
 
 /// A body may exceed the largest entry by this much, as a request over RESP may.
 pub(super) const BODY_ROOM_BYTES: usize = 16 << 20;
 
-/// The node's memory divided by this is for the bodies of all requests. One body always fits.
+/// The bodies of all requests together may use the node's memory divided by this number. A single body
+/// always fits.
 pub(super) const BODIES_SHARE: u64 = 8;
 
-/// `limits.connections_max` divided by this is kept free of followers and exports, for short
-/// requests.
+/// `limits.connections_max` divided by this number is reserved for short requests: clients that follow
+/// or export a stream can't use those connections.
 pub(super) const SHORT_REQUESTS_SHARE: usize = 10;

@@ -31,7 +31,7 @@ pub(super) async fn ready(State(pages): State<Pages>) -> Response {
     }
 }
 
-/// What a node says whose data is not open yet.
+/// The response of a node that has not opened its data yet. It says what the node waits for, if known.
 pub(super) fn not_open(pages: &Pages) -> Response {
     match &*pages.obstacle.borrow() {
         Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("waiting: {why}\n")).into_response(),

@@ -25,7 +25,7 @@ pub struct Pages {
     pub(super) groups: Arc<Groups>,
     busiest: Arc<Busiest>,
     pub access: Arc<Access>,
-    /// Why a node by name waits, before it has opened its data.
+    /// Why a node that is configured by name is waiting, before it has opened its data.
     pub obstacle: watch::Sender<Option<Obstacle>>,
     /// Cancelled when the ports for clients close.
     pub stopping: CancellationToken,
@@ -108,7 +108,7 @@ impl Pages {
         }
     }
 
-    /// The request counts as running until the result is dropped.
+    /// Registers a running request. It counts as running until the returned value is dropped.
     pub(super) fn begin_request(&self) -> watch::Receiver<()> {
         self.running.subscribe()
     }
@@ -136,7 +136,7 @@ impl Pages {
         self.ask(|node| node.diagnosis()).await
     }
 
-    /// The figures of the peers that answer in time.
+    /// Fetches the metrics of the other nodes. Nodes that don't answer in time are left out.
     pub(super) async fn figures_of_peers(&self) -> BTreeMap<NodeId, Figures> {
         let Some(Opened { node, .. }) = self.opened.get() else { return BTreeMap::new() };
         let _turn = self.asking_peers.lock().await;
@@ -156,7 +156,8 @@ impl Pages {
         tokio::task::spawn_blocking(move || question(&*node)).await.ok()
     }
 
-    /// Reads the backlogs of groups anew, and ends what nobody looks at any more.
+    /// Refreshes the backlog metrics of consumer groups, and stops tracking the busiest streams if
+    /// nobody is looking at them any more.
     pub(super) async fn refresh(&self) {
         let Some(Opened { node, shards, .. }) = self.opened.get() else { return };
         self.busiest.rest(self.clock.monotonic());

@@ -4,7 +4,7 @@ use base::EntryId;
 use percent_encoding::percent_decode;
 use port_common::failure::CallFailure;
 
-/// Names and values in their order. A name may repeat.
+/// The parameters of a query or form, as names and values in their original order. A name may repeat.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Params(Vec<(String, String)>);
 
@@ -30,7 +30,8 @@ impl Params {
         self.iter().filter(move |(other, _)| *other == name).map(|(_, value)| value)
     }
 
-    /// The first value. An empty one counts as none, since forms send all their fields.
+    /// The first value of the parameter `name`. An empty value counts as missing, since forms also send
+    /// the fields that were left blank.
     pub(super) fn get(&self, name: &'static str) -> Option<&str> {
         self.all(name).next().filter(|value| !value.is_empty())
     }

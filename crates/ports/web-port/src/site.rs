@@ -50,7 +50,7 @@ pub(super) struct Site {
     bodies: Bodies,
 }
 
-/// A caller whom the site has admitted.
+/// An HTTP caller that has been admitted to the API or the console.
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) caller: Arc<Caller>,
@@ -118,7 +118,8 @@ impl Site {
         Ok(Client { caller: Arc::new(caller), backend: self.backend.clone() })
     }
 
-    /// Waits a while until this node's users are current. [`Client::doing`] fails if they aren't.
+    /// Waits a limited time until this node's copy of the cluster's users is up to date.
+    /// [`Client::doing`] fails if it isn't.
     pub(super) async fn wait_for_users(&self) {
         if !self.access.is_current() {
             drop(timeout(CURRENT_WITHIN, self.access.current()).await);
@@ -132,7 +133,8 @@ impl Site {
         surveying.await.unwrap_or_default()
     }
 
-    /// A place for a response that lasts as long as its client likes.
+    /// Takes one of the limited permits for long-running responses: following a stream, a waiting fetch,
+    /// or an export. Fails if none is free.
     pub(super) fn take_place(&self) -> Result<OwnedSemaphorePermit, CallFailure> {
         self.places.clone().try_acquire_owned().map_err(|_| {
             let count = self.settings.places_count;
@@ -144,7 +146,7 @@ impl Site {
         })
     }
 
-    /// Reads a body of at most the size for the largest entry.
+    /// Reads a request body. Its size is limited to that of the largest entry, plus a fixed margin.
     pub(super) async fn receive(&self, body: Body) -> Result<Received, CallFailure> {
         self.receive_at_most(self.settings.body_bytes_max(), body).await
     }
@@ -159,7 +161,8 @@ impl Site {
 }
 
 impl Client {
-    /// The backend for one operation. Fails if the caller may not use that at all.
+    /// Returns the backend that runs `operation` for this caller. Fails if the caller may not use the
+    /// operation at all.
     pub(super) fn doing(&self, operation: Operation) -> Result<Backend, CallFailure> {
         Ok(Backend { permit: Permit::new(self.caller.clone(), operation)?, ..self.backend.clone() })
     }

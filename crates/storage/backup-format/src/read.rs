@@ -26,7 +26,7 @@ pub enum Error {
     Io(io::Error),
 }
 
-/// A section of a backup.
+/// A section of a backup file: the manifest, or the data of one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Section {
     Manifest,
@@ -42,7 +42,7 @@ impl fmt::Display for Section {
     }
 }
 
-/// What is wrong with a section. Its owner needs another copy of the backup.
+/// How a section of a backup is damaged. The user needs another copy of the backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
     #[error("the input begins with a shard")]
@@ -63,7 +63,7 @@ pub enum Damage {
     Malformed,
 }
 
-/// Reads all sections from one input.
+/// Reads all sections of a backup, first the manifest and then each shard, from one input.
 pub struct SectionReader<R> {
     input: R,
     manifest: Manifest,
@@ -74,7 +74,7 @@ pub struct SectionReader<R> {
 }
 
 impl<R: Read> SectionReader<R> {
-    /// Reads the manifest.
+    /// Opens a backup by reading its first section, the manifest.
     pub fn open(input: R) -> Result<Self, Error> {
         let mut reader = Self { input, manifest: Manifest::default(), shard: None, sum: None };
         match (reader.record()?, reader.record()?) {
@@ -87,7 +87,8 @@ impl<R: Read> SectionReader<R> {
         &self.manifest
     }
 
-    /// The next piece and its shard; `None` once the backup has turned out to be complete.
+    /// Returns the next piece of a key's data, and its shard; `None` once the whole backup has been read
+    /// and found complete.
     pub fn next_piece(&mut self) -> Result<Option<(u32, Piece)>, Error> {
         loop {
             let Some(shard) = self.shard.filter(|_| self.sum.is_some()) else {

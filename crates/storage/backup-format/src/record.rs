@@ -6,26 +6,26 @@ use streams::restore::Piece;
 
 pub(crate) const MAGIC: [u8; 8] = *b"WEIRBACK";
 pub(crate) const VERSION: u8 = 1;
-/// The version of a section whose manifest has defaults.
+/// The format version of a backup section whose manifest includes default limits by key prefix.
 pub(crate) const VERSION_DEFAULTS: u8 = 2;
 
-/// What a backup has beside its keys.
+/// The description of a backup, and the cluster-wide state that it holds: settings, users and defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Manifest {
-    /// A random number that ties the shards' sections to this one.
+    /// The backup's random id. Each shard's section repeats it, which ties the section to this manifest.
     pub id: u64,
     pub began_ms: u64,
     /// The id of the cluster.
     pub cluster: Bytes,
-    /// The newest format that the keys may have.
+    /// The newest cluster format version that the keys in the backup may use.
     pub format: u32,
     pub shards: u32,
-    /// The keys that were asked for; empty for all.
+    /// The keys that were selected for the backup; empty if it covers all keys.
     pub streams: Vec<Bytes>,
     pub settings: Vec<(Bytes, u64)>,
-    /// Names, and rules as the cluster stores them.
+    /// Each user's name and ACL rules, encoded as the cluster stores them.
     pub users: Vec<(Bytes, Bytes)>,
-    /// Prefixes, and limits as the cluster stores them.
+    /// Each key prefix and its default limits, encoded as the cluster stores them.
     pub defaults: Vec<(Bytes, Bytes)>,
 }
 
@@ -46,7 +46,7 @@ impl Record {
         }
     }
 
-    /// Its kind, length and content.
+    /// Encodes the record as its kind, its length and its content.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = vec![0; 5];
         out[0] = match self {

@@ -1,4 +1,4 @@
-//! Writes the sections of a backup. Every error is one of the output.
+//! Writes the sections of a backup. The only errors are I/O errors of the output.
 
 use std::io::{self, Write};
 
@@ -7,7 +7,7 @@ use streams::restore::Piece;
 
 use crate::record::{MAGIC, Manifest, Record};
 
-/// Writes the first section.
+/// Writes the first section of a backup, which holds the manifest.
 pub fn write_manifest(out: impl Write, manifest: &Manifest) -> io::Result<()> {
     ShardWriter::section(out, &Record::Manifest(manifest.clone()))?.finish()
 }
@@ -27,7 +27,7 @@ impl<W: Write> ShardWriter<W> {
         self.write(&Record::Piece(piece))
     }
 
-    /// Ends the section. Without this, readers refuse it.
+    /// Writes the end of the shard's section. Readers refuse a section that lacks its end.
     pub fn finish(mut self) -> io::Result<()> {
         self.write(&Record::End)?;
         self.out.flush()

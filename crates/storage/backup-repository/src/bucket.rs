@@ -1,5 +1,5 @@
-//! The client of a bucket, set up by the `AWS_*` variables. It sends no request, and its client asks a
-//! cloud for credentials only if a variable says so.
+//! Builds the S3 client of a bucket from the `AWS_*` environment variables. Building sends no request,
+//! and the client asks a cloud service for credentials only if a variable says so.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -36,7 +36,7 @@ enum Credentials {
     Role,
 }
 
-/// A client whose uploads have a checksum, and one whose uploads have none.
+/// Builds two S3 clients for `bucket`: the first sends a checksum with each upload, the second doesn't.
 pub(crate) fn clients(
     bucket: &str,
     variables: impl IntoIterator<Item = (String, String)>,

@@ -1,4 +1,5 @@
-//! Verifies backups by reading all their chunks. It changes only the notes of known damage.
+//! Verifies backups by reading all their chunks. The only objects that it changes are the markers that
+//! record which chunks are damaged.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -14,7 +15,7 @@ use crate::repository::Repository;
 use crate::usage::Usage;
 use crate::walk::{Step, Walk};
 
-/// The result of a check.
+/// The result of verifying the backups in a repository.
 #[derive(Debug, Default)]
 pub struct Checked {
     pub intact_count: usize,
@@ -23,8 +24,8 @@ pub struct Checked {
 }
 
 impl Repository {
-    /// Reads each chunk once, however many backups share it. `progress` gets the size of each. A backup
-    /// that is pruned meanwhile is left out.
+    /// Verifies backups by reading each chunk once, however many backups share it. `progress` is called
+    /// with the size of each chunk. A backup that is pruned meanwhile is left out.
     pub async fn check(
         &self,
         backups: &[Backup],

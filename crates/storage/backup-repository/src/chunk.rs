@@ -1,4 +1,4 @@
-//! The names of chunks, and where chunks end.
+//! Names the chunks, the objects that hold a backup's data, and decides where data is cut into chunks.
 
 use std::fmt;
 
@@ -14,8 +14,8 @@ pub(crate) fn sum_of(content: &[u8]) -> Sum {
     Sha256::digest(content).into()
 }
 
-/// The name of a chunk. Only one backup ever writes it, so a deleted name never comes back, and a late
-/// request to delete it hits nothing else.
+/// The name of a chunk of backup data. Only one backup ever writes a given name, so a deleted name is
+/// never reused, and a delayed delete request can't remove another chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ChunkId {
     pub(crate) sum: Sum,
@@ -34,7 +34,7 @@ impl ChunkId {
         (id.to_string() == format!("{CHUNKS}/{name}")).then_some(id)
     }
 
-    /// Its name within [`CHUNKS`].
+    /// The name of the chunk's object within the folder [`CHUNKS`].
     pub(crate) fn name(&self) -> String {
         self.to_string().split_off(CHUNKS.len() + 1)
     }
@@ -58,8 +58,8 @@ impl fmt::Display for ChunkId {
     }
 }
 
-/// Where chunks of one kind end. The content decides, so the chunks behind a change are the same as
-/// before it.
+/// The sizes for content-defined chunking of one kind of data. The content decides where a chunk ends,
+/// so the chunks after a changed record stay the same as in the previous backup.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cuts {
     bytes_min: usize,
@@ -69,15 +69,17 @@ pub(crate) struct Cuts {
 }
 
 impl Cuts {
-    /// Large, because each object costs a request, and a line in each listing.
+    /// The chunk sizes for spans, the bulk data of a backup. They are large, because each object costs a
+    /// request, and a line in each listing.
     pub(crate) const SPANS: Self =
         Self { bytes_min: 2 << 20, bytes_mean: 2 << 20, bytes_max: 8 << 20 };
 
-    /// Small, because one changed key costs a whole chunk of the outline.
+    /// The chunk sizes for records such as those of a shard's outline, which lists its keys. They are
+    /// small, because one changed key causes a whole chunk to be uploaded again.
     pub(crate) const RECORDS: Self =
         Self { bytes_min: 16 << 10, bytes_mean: 64 << 10, bytes_max: 512 << 10 };
 
-    /// Whether a chunk ends with a record that has this size and CRC-32C.
+    /// Whether a chunk of `chunk_bytes` should be cut after a record that has this size and CRC-32C.
     pub(crate) fn ends(self, chunk_bytes: usize, record_bytes: usize, crc: u32) -> bool {
         // The checksums of similar records differ in a regular way, which the product hides.
         let hash = u64::from(crc).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;

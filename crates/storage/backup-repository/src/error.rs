@@ -7,7 +7,7 @@ use std::io;
 pub enum Error {
     #[error(transparent)]
     Setup(#[from] SetupError),
-    /// Repeating the request would not help.
+    /// The object store has refused a request, and repeating the request would not help.
     #[error("cannot {action}: {cause}")]
     Refused { action: String, cause: String },
     /// The store or the network has failed, also when the request was repeated.
@@ -34,7 +34,7 @@ impl Error {
     }
 }
 
-/// What is wrong with an object.
+/// How an object in the backup repository is damaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
     #[error("is missing")]

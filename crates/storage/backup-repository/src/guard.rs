@@ -44,7 +44,8 @@ fn id_of(name: &str) -> Option<u64> {
 }
 
 impl Repository {
-    /// Marks a backup as running. Returns the chunks that it must not use.
+    /// Writes the marker that tells prunes that a backup is running. Returns the chunks that prunes are
+    /// deleting, which the backup must not use.
     pub(crate) async fn mark_running(&self, writer: u64) -> Result<HashSet<ChunkId>, Error> {
         self.objects.put(&marker(writer), Bytes::new()).await?;
         Ok(self.doomed().await?.into_iter().flat_map(|list| list.chunks).collect())
@@ -54,7 +55,8 @@ impl Repository {
         self.objects.put(&(marker(writer) + ALIVE), Bytes::new()).await
     }
 
-    /// Fails if a prune has taken the backup for abandoned.
+    /// Checks that the marker of the running backup `writer` still exists. Fails if a prune has deleted
+    /// the marker because the backup seemed abandoned.
     pub(crate) async fn check_marker(&self, writer: u64) -> Result<(), Error> {
         self.objects.written_ms(&marker(writer)).await?.map(drop).ok_or(Error::Abandoned)
     }
@@ -93,13 +95,14 @@ impl Repository {
         u128::try_from(now_ms - written_ms).unwrap_or(0) >= self.abandoned_after.as_millis()
     }
 
-    /// The store's time, which also dates the markers.
+    /// The current time by the object store's clock, which also dates the markers of running backups.
     pub(crate) async fn now_ms(&self) -> Result<i64, Error> {
         self.objects.put(CLOCK, Bytes::new()).await?;
         self.objects.written_ms(CLOCK).await?.ok_or_else(|| Damage::Missing.of(CLOCK))
     }
 
-    /// Writes a list of doomed chunks, and returns the name of its object.
+    /// Writes the list of the chunks that a prune is about to delete, and returns the name of its
+    /// object.
     pub(crate) async fn doom(&self, id: u64, chunks: &[ChunkId]) -> Result<String, Error> {
         let object = format!("{DOOMED}/{id:016x}");
         let mut content = Vec::new();
@@ -107,7 +110,8 @@ impl Repository {
         self.objects.put(&object, content.into()).await.map(|()| object)
     }
 
-    /// A list that vanishes meanwhile is left out: its prune has ended.
+    /// Reads the lists of the chunks that prunes are deleting. A list that vanishes meanwhile is left
+    /// out: its prune has ended.
     pub(crate) async fn doomed(&self) -> Result<Vec<Doomed>, Error> {
         let mut lists = Vec::new();
         for listed in self.objects.list(DOOMED).await? {

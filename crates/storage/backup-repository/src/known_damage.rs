@@ -44,7 +44,7 @@ impl Repository {
         self.objects.put(&object_of(chunk), Bytes::new()).await
     }
 
-    /// For chunks that are deleted, or intact again.
+    /// Deletes the damage markers of chunks that have been deleted, or that are intact again.
     pub(crate) async fn forget_damaged(
         &self,
         chunks: impl Iterator<Item = &ChunkId>,

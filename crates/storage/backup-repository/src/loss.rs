@@ -1,4 +1,5 @@
-//! What damaged chunks cost a backup: each such chunk, with the keys that need it. Pure.
+//! Collects the damaged chunks of a backup, each with the keys that can't be restored without it. No
+//! I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +8,7 @@ use bytes::Bytes;
 use crate::chunk::ChunkId;
 use crate::error::Damage;
 
-/// A chunk that cannot be used.
+/// A chunk of a backup that cannot be used, and how it is damaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Flaw {
     pub(crate) chunk: ChunkId,
@@ -21,7 +22,8 @@ pub struct Loss {
     pub object: String,
     pub damage: Damage,
     pub keys: BTreeSet<Bytes>,
-    /// The shard of further keys, whose names were in the chunk itself.
+    /// Set if the damaged chunk itself held the names of keys: the shard that has lost those unknown
+    /// keys.
     pub unnamed_in: Option<u32>,
 }
 
@@ -29,7 +31,8 @@ pub struct Loss {
 pub(crate) struct Losses(BTreeMap<ChunkId, Loss>);
 
 impl Losses {
-    /// The loss by a chunk, which the caller completes.
+    /// Returns the record of what a damaged chunk has cost, creating it if needed. The caller adds the
+    /// keys.
     pub(crate) fn by(&mut self, Flaw { chunk, damage }: Flaw) -> &mut Loss {
         self.0.entry(chunk).or_insert_with(|| Loss {
             chunk,

@@ -33,7 +33,8 @@ const NAME_PATTERN: &str = "0000-00-00T000000Z-00000000";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Backup {
     pub name: String,
-    /// Above that of every backup that was complete when this one began. Clocks decide no order.
+    /// The backup's sequence number: higher than that of every backup that was complete when this one
+    /// began. Backups are ordered by it, never by clocks.
     pub number: u64,
     pub manifest: Manifest,
     pub source: Source,
@@ -48,10 +49,11 @@ pub struct Backup {
 pub enum Source {
     #[default]
     Running = 0,
-    /// Directories of stopped nodes. They may be older than an earlier backup, so the time in the
-    /// manifest is that of their last write.
+    /// The backup was read from the directories of stopped nodes. Their data may be older than an
+    /// earlier backup, so the time in the manifest is that of their last write.
     Stopped = 1,
-    /// Directories of stopped nodes that lack data, or cannot show that they have all.
+    /// The backup was read from directories of stopped nodes that lack data, or can't prove to have it
+    /// all.
     Partial = 2,
 }
 
@@ -59,9 +61,9 @@ pub enum Source {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     pub keys: u64,
-    /// All its data, also what it shares with other backups.
+    /// The size of all the backup's data, including what it shares with other backups.
     pub bytes: u64,
-    /// The chunks that it has added to the repository.
+    /// The size of the chunks that this backup has added to the repository.
     pub uploaded_bytes: u64,
 }
 
@@ -71,7 +73,7 @@ pub(crate) struct ShardChunks {
     pub(crate) places: Vec<ChunkId>,
 }
 
-/// The time at which a backup began, and the end of its id.
+/// The name of a backup: the time at which it began, and the last eight hex digits of its id.
 pub(crate) fn name_of(manifest: &Manifest) -> String {
     let began = UNIX_EPOCH + Duration::from_millis(manifest.began_ms);
     let time = humantime::format_rfc3339_seconds(began).to_string().replace(':', "");
@@ -90,12 +92,14 @@ pub(crate) fn object_of(name: &str) -> String {
 }
 
 impl Backup {
-    /// Whether a backup with this manifest has the same keys of the same cluster.
+    /// Whether this backup and the one that `manifest` describes cover the same keys of the same
+    /// cluster.
     pub fn is_in_series_of(&self, manifest: &Manifest) -> bool {
         self.manifest.cluster == manifest.cluster && self.has_keys_of(manifest)
     }
 
-    /// Whether this backup makes one that was made before it unnecessary.
+    /// Whether this backup makes `earlier` unnecessary: both cover the same keys of the same cluster,
+    /// and this one is not worse by being empty, damaged or possibly incomplete.
     pub fn replaces(&self, earlier: &Self) -> bool {
         let is_as_good = (self.totals.keys > 0 || earlier.totals.keys == 0)
             && (!self.is_damaged || earlier.is_damaged)
@@ -103,12 +107,12 @@ impl Backup {
         self.is_in_series_of(&earlier.manifest) && is_as_good
     }
 
-    /// Whether its chunks may be compressed.
+    /// Whether the backup's chunks may be compressed.
     pub(crate) fn is_compressed(&self) -> bool {
         Format::of(self.manifest.format).has(Feature::CompressedBackups)
     }
 
-    /// Whether a backup of the same cluster that was made before this one may have more data.
+    /// Whether this backup may lack data that `earlier`, an earlier backup of the same cluster, has.
     pub fn may_lack_data_of(&self, earlier: &Self) -> bool {
         match self.source {
             Source::Running => false,

@@ -1,5 +1,5 @@
-//! Requests to a bucket or a directory, with retries. Each request does no harm twice. Nothing here
-//! knows what an object contains.
+//! Sends requests to a bucket or a directory, with retries. Every request is safe to repeat. Nothing
+//! here knows what an object contains.
 
 use std::error::Error as _;
 use std::ops::Range;
@@ -14,7 +14,7 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutResult};
 
 use crate::error::Error;
 
-/// Requests that an operation has in flight at once.
+/// How many requests to the object store one operation has in flight at once.
 pub(crate) const PARALLEL_REQUESTS: usize = 8;
 
 /// The pause before the first retry. It doubles up to [`PAUSE_MAX`].
@@ -37,23 +37,24 @@ const NO_TLS: &str = "InvalidContentType";
 pub(crate) struct Listed {
     pub(crate) name: String,
     pub(crate) bytes: u64,
-    /// By the store's clock.
+    /// When the object was written, in milliseconds by the object store's clock.
     pub(crate) written_ms: i64,
 }
 
-/// The objects of one repository.
+/// Access to the objects of one backup repository, in a bucket or a directory.
 #[derive(Clone)]
 pub(crate) struct Objects {
     pub(crate) store: Arc<dyn ObjectStore>,
-    /// Only a bucket has one.
+    /// The client for servers that refuse uploads with checksums; `None` for a directory.
     pub(crate) fallback: Option<Arc<Fallback>>,
-    /// False for a directory, whose errors don't pass.
+    /// Whether failed requests are retried. False for a directory, whose errors are not temporary.
     pub(crate) retries: bool,
     /// Tells the user of a delay.
     pub(crate) note: fn(&str),
 }
 
-/// Uploads have a checksum, which a bucket with Object Lock demands. This is for servers that refuse it.
+/// A second S3 client, for servers that refuse uploads with a checksum. Uploads normally have a
+/// checksum, because a bucket with Object Lock demands it.
 pub(crate) struct Fallback {
     without_checksums: Arc<dyn ObjectStore>,
     is_needed: AtomicBool,
@@ -99,14 +100,14 @@ impl Objects {
         self.send("write", name, put).await.map(drop)
     }
 
-    /// `None` if the object is missing.
+    /// Reads a whole object; `None` if the object is missing.
     pub(crate) async fn get(&self, name: &str) -> Result<Option<Bytes>, Error> {
         let path = Path::from(name);
         let get = || async { self.store.get(&path).await?.bytes().await };
         self.send("read", name, || if_present(get())).await
     }
 
-    /// `None` if the object is missing.
+    /// Reads a range of an object's bytes; `None` if the object is missing.
     pub(crate) async fn get_range(
         &self,
         name: &str,

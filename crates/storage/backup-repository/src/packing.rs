@@ -5,7 +5,7 @@ use bytes::Bytes;
 /// As in the archive: higher levels gain little, and would be slower than a network.
 const LEVEL: i32 = 1;
 
-/// `None` if that would not be shorter.
+/// Compresses `plain` with zstd; `None` if the result would not be shorter.
 pub(crate) fn compress(plain: &[u8]) -> Option<Vec<u8>> {
     zstd::bulk::compress(plain, LEVEL).ok().filter(|packed| packed.len() < plain.len())
 }

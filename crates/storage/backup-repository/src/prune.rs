@@ -14,7 +14,7 @@ use crate::manifest::{self, BACKUPS, Backup};
 use crate::repository::{Listing, Repository};
 use crate::usage::Usage;
 
-/// What a sweep has done.
+/// The result of a sweep, which deletes the chunks that no backup needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Swept {
     Freed {
@@ -25,8 +25,8 @@ pub enum Swept {
 }
 
 impl Repository {
-    /// Deletes the manifests of `expired`, which are among `listing`. Refuses unless the newest backup
-    /// that stays of each of their series has all its chunks.
+    /// Deletes the manifests of the `expired` backups, which are among `listing`. Refuses unless, in
+    /// each affected series (same cluster, same keys), the newest remaining backup has all its chunks.
     pub async fn forget(&self, listing: &Listing, expired: &[&Backup]) -> Result<(), Error> {
         check_readable(listing)?;
         if expired.is_empty() {
@@ -51,8 +51,8 @@ impl Repository {
         self.delete_manifests(expired.iter().map(|backup| &*backup.name)).await
     }
 
-    /// Deletes the manifest of one backup, which may be damaged, or the last of its series. Refuses the
-    /// last readable one of the repository.
+    /// Deletes the manifest of one backup, even if it is damaged or no other backup covers the same
+    /// keys. Refuses to delete the repository's last readable backup.
     pub async fn remove(&self, name: &str) -> Result<(), Error> {
         let Listing { backups, unreadable } = self.list().await?;
         let is_readable = backups.iter().any(|backup| backup.name == name);

@@ -24,20 +24,20 @@ const BATCH_BYTES: u64 = 32 << 20;
 
 type Parts = Vec<(Bytes, Bytes)>;
 
-/// Which spans a [`BackupReader`] returns.
+/// Which spans, the blocks that hold a key's bulk data, a [`BackupReader`] returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spans {
-    /// A key is lost with any of its spans.
+    /// All spans of a key are required: if one is damaged, the whole key is left out.
     All,
-    /// A key goes on behind a damaged span.
+    /// Damaged spans are skipped, and the rest of the key's data is still returned.
     Intact,
-    /// None is downloaded.
+    /// No span of bulk data is downloaded.
     None,
 }
 
-/// Reads one shard after the other.
+/// Reads the keys of a backup in a repository, one shard after the other.
 pub struct BackupReader {
-    /// May be changed before the first piece.
+    /// Which of the keys' bulk data is returned. It may be changed until the first piece is read.
     pub spans: Spans,
     repository: Repository,
     walk: Walk,
@@ -66,7 +66,7 @@ struct Pieces {
 }
 
 impl Repository {
-    /// Reads these keys of a backup, or all if none are named.
+    /// Starts to read the keys in `only` from a backup, or all keys if `only` is empty.
     pub async fn read(&self, backup: Backup, only: BTreeSet<Bytes>) -> Result<BackupReader, Error> {
         Ok(BackupReader {
             spans: Spans::All,
@@ -89,12 +89,13 @@ impl BackupReader {
         self.walk.backup()
     }
 
-    /// The keys that were left out so far, wholly or in part.
+    /// The damaged chunks found so far, each with the keys that were left out, wholly or in part.
     pub fn losses(&self) -> Vec<Loss> {
         self.losses.to_vec()
     }
 
-    /// The next piece and its shard; `None` at the end. After an error the reader is useless.
+    /// Returns the next piece of a key's data, and its shard; `None` at the end. After an error the
+    /// reader can't be used any more.
     pub async fn next_piece(&mut self) -> Result<Option<(u32, Piece)>, Error> {
         loop {
             if let Some(piece) = self.pieces.complete.pop_front() {

@@ -30,7 +30,7 @@ const PACKED_OUTLINE: u8 = 4;
 /// What a chunk of places with plain lengths begins with, where others have a fingerprint.
 const PLAIN_LENGTHS: &[u8; 16] = b"WEIR PLACES 2\0\0\0";
 
-/// Where a span is stored.
+/// Where a span, a block of a key's bulk data, is stored: its chunk and its position in the chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) chunk: ChunkId,
@@ -69,7 +69,8 @@ pub(crate) fn read_span(stored: Bytes, place: &Place) -> Result<Vec<(Bytes, Byte
     read_all(content, |from| Ok((text(content, from)?, text(content, from)?)))
 }
 
-/// Writes an item of an outline. A span is written as its fingerprint alone.
+/// Encodes one item of a shard's outline: a key, a part, or a span of bulk data. Of a span, only the
+/// fingerprint is written.
 pub(crate) fn put_outline(out: &mut Vec<u8>, item: &Item) {
     match item {
         Item::Key(key) => {
@@ -88,7 +89,8 @@ pub(crate) fn put_outline(out: &mut Vec<u8>, item: &Item) {
     }
 }
 
-/// A chunk of an outline in its compressed form, unless that gains nothing.
+/// Compresses a chunk of a shard's outline (its list of keys), or returns it as it is if that gains
+/// nothing.
 pub(crate) fn pack_outline(plain: Vec<u8>) -> Vec<u8> {
     let Some(frame) = compress(&plain) else { return plain };
     [&[PACKED_OUTLINE][..], &count(plain.len()).to_le_bytes(), &frame].concat()
@@ -108,7 +110,8 @@ pub(crate) fn read_outline(stored: &Bytes) -> Result<Vec<Item>, ()> {
     })
 }
 
-/// Adds a place to a chunk. All of its places must have the same `has_plain_length`.
+/// Appends the location of a span to a chunk that lists such locations. All calls for one chunk must
+/// pass the same `has_plain_length`.
 pub(crate) fn put_place(
     out: &mut Vec<u8>,
     fingerprint: Fingerprint,
@@ -138,7 +141,7 @@ pub(crate) fn read_places(content: &Bytes) -> Result<Vec<(Fingerprint, Place)>, 
     })
 }
 
-/// Reads records up to the end.
+/// Decodes all the records in an object's content.
 pub(crate) fn read_all<T>(
     content: &[u8],
     read: impl Fn(&mut Fields<'_, ()>) -> Result<T, ()>,

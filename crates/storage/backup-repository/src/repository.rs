@@ -39,14 +39,15 @@ pub struct Repository {
 /// The backups of a repository.
 #[derive(Debug, Default)]
 pub struct Listing {
-    /// The oldest first.
+    /// The backups whose manifests can be read, oldest first.
     pub backups: Vec<Backup>,
-    /// The names of those whose manifests cannot be read.
+    /// The name and the damage of each backup whose manifest cannot be read.
     pub unreadable: Vec<(String, Damage)>,
 }
 
 impl Repository {
-    /// Sends no request. `variables` are those of the environment; `note` tells the user of delays.
+    /// Opens the repository at `location` without sending a request. `variables` are the environment
+    /// variables; `note` is called to tell the user of delays.
     pub fn open(
         location: &Location,
         variables: impl IntoIterator<Item = (String, String)>,
@@ -147,7 +148,7 @@ impl Repository {
         }
     }
 
-    /// The records of some chunks, in order.
+    /// Reads the given chunks, and returns their decoded records in order.
     pub(crate) async fn records<T>(
         &self,
         chunks: &[ChunkId],

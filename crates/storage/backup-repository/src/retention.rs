@@ -1,5 +1,5 @@
-//! Which backups a prune deletes. Pure. It never chooses the newest backup of a series, nor the newest
-//! that has keys and no known damage.
+//! Decides which backups a prune deletes. No I/O. Of each series (same cluster, same keys), it never
+//! chooses the newest backup, nor the newest that has keys and no known damage.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use crate::manifest::Backup;
 pub struct Retention {
     /// How many of the newest backups to keep.
     pub last: usize,
-    /// Keeps backups up to this age. It counts back from the newest, not from now, so backups that
-    /// have stopped coming don't age away.
+    /// Keeps backups up to this age. The age counts back from the newest backup, not from now, so the
+    /// existing backups don't all expire when no new ones are made.
     pub within: Option<Duration>,
 }
 

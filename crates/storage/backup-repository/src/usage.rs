@@ -1,4 +1,4 @@
-//! Which chunks a backup needs. It reads the lists of spans, and no other chunk.
+//! Finds out which chunks a backup needs. It reads only the chunks that list where the backup's data is.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -14,7 +14,7 @@ use crate::repository::Repository;
 /// Chunks, each with the size that it must have at least.
 pub(crate) type Needed = BTreeMap<ChunkId, u64>;
 
-/// The chunks in which some spans are.
+/// The chunks that hold the data at `places`, each with the size that it must have at least.
 pub(crate) fn needed_for<'a>(places: impl Iterator<Item = &'a Place>) -> Needed {
     needed_up_to(places.map(|place| (place.chunk, place.range().end)))
 }
@@ -28,7 +28,8 @@ fn needed_up_to(ends: impl Iterator<Item = (ChunkId, u64)>) -> Needed {
     needed
 }
 
-/// Reads each list once, however many backups share it.
+/// Finds out which chunks backups need. It reads each list of data locations only once, however many
+/// backups share the list.
 pub(crate) struct Usage<'a> {
     repository: &'a Repository,
     /// For each chunk with places, the chunks that they are in.

@@ -1,5 +1,5 @@
-//! Goes through the outlines of a backup, and says where each span is. It goes on behind a damaged
-//! chunk, and reads no span.
+//! Iterates over the outline (the list of keys and their parts) of each shard in a backup, and says
+//! where each span of bulk data is stored. It continues after a damaged chunk, and reads no span.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -15,14 +15,16 @@ use crate::objects::PARALLEL_REQUESTS;
 use crate::records::{Place, read_outline, read_places};
 use crate::repository::Repository;
 
-/// The next thing in an outline. Parts and spans belong to the last key.
+/// One item found while iterating over a shard in a backup. Parts and spans of data belong to the most
+/// recent `Key`.
 pub(crate) enum Step {
     Key(Bytes),
     Part(Bytes, Bytes),
     Span(Place),
-    /// A span whose place was in a damaged chunk.
+    /// A span of data that can't be found, because its location was recorded in a damaged chunk.
     Unplaced(Flaw),
-    /// A damaged chunk of the outline. It may have had the rest of the last key, and further keys.
+    /// A damaged chunk of the shard's list of keys. It may have held the rest of the current key, and
+    /// further keys.
     Gap(Flaw),
     /// Nothing more belongs to the last key. Each shard ends with this.
     EndOfKey,
@@ -49,7 +51,7 @@ impl Walk {
         &self.backup
     }
 
-    /// Some steps and their shard; `None` at the end.
+    /// Returns the next batch of items of the backup, and their shard; `None` after the last shard.
     pub(crate) async fn next(&mut self) -> Result<Option<(u32, Vec<Step>)>, Error> {
         let shard = self.shard;
         let Some(chunks) = self.backup.shards.get(shard as usize) else { return Ok(None) };

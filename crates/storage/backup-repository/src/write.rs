@@ -1,5 +1,5 @@
-//! Writes a backup: the chunks that the repository lacks, then the manifest. Until then the backup does
-//! not exist for anybody else.
+//! Writes a backup: first the chunks that the repository lacks, then the manifest. Until the manifest is
+//! written, nobody else sees the backup.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
@@ -28,15 +28,15 @@ const ALIVE_EVERY: Duration = Duration::from_secs(60);
 /// Spans are uploaded again if they fill less than this part of their chunk, so that it can be deleted.
 const SPARSE_DIVISOR: u64 = 4;
 
-/// Whether a backup builds on the chunks that a repository has.
+/// Whether a new backup reuses the chunks that the repository already has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reuse {
     Chunks,
     Nothing,
 }
 
-/// A running backup. One that is dropped keeps prunes from freeing space for an hour: use
-/// [`Writer::abandon`].
+/// Writes one backup to a repository. If it is dropped unfinished, prunes can't free space for an hour:
+/// call [`Writer::abandon`] instead.
 pub struct Writer {
     repository: Repository,
     clock: Arc<dyn Clock>,
@@ -56,7 +56,8 @@ pub struct Writer {
     unconfirmed_count: usize,
 }
 
-/// Writes the next shard. Dropping it lets the shard begin anew, with the spans that are uploaded.
+/// Writes one shard of a backup. If it is dropped unfinished, the shard can be started again, and reuses
+/// the data that was already uploaded.
 pub struct ShardWriter<'a> {
     writer: &'a mut Writer,
     chunks: ShardChunks,
@@ -168,7 +169,8 @@ impl Writer {
         Ok(())
     }
 
-    /// At most `count_max` spans that the next shard need not send, the most likely ones first.
+    /// The fingerprints of up to `count_max` spans of data that the repository already has, so that the
+    /// next shard need not send them. Those that the shard most likely has come first.
     pub fn known(&self, count_max: usize) -> Vec<Fingerprint> {
         let next = self.backup.shards.len();
         let others = self

@@ -102,7 +102,7 @@ pub enum ReadError {
 pub(crate) trait IoContext<T>: Sized {
     fn doing(self, doing: &'static str, path: &Path) -> Result<T, DiskError>;
 
-    /// For every sync, and for nothing else.
+    /// Marks an I/O error as a failed sync of `path`. Use it for every sync, and for nothing else.
     fn syncing(self, path: &Path) -> Result<T, DiskError> {
         self.doing(SYNCING, path)
     }

@@ -305,7 +305,8 @@ impl Journal {
         })
     }
 
-    /// Records a shard's last checkpoint for the witness.
+    /// Notes a shard's last checkpoint for the witness file, the separate record of the journal's
+    /// progress.
     pub fn note_checkpoint(&self, shard: ShardId, id: LogId) {
         self.shared().checkpoints.lock().expect(NO_PANIC).insert(shard, id);
     }

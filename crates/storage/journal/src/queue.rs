@@ -35,7 +35,8 @@ pub(crate) struct Batch {
     /// Index in `ends` where the next shard is expected.
     next_end: usize,
     pub(crate) changes: Vec<(ShardId, Change)>,
-    /// Whether the witness must be written before the callbacks run.
+    /// Whether the witness file, the separate record of the journal's progress, must be written before
+    /// this batch's callbacks run.
     pub(crate) needs_witness: bool,
     pub(crate) callbacks: Vec<Done>,
 }
@@ -267,7 +268,8 @@ impl Submission<'_> {
         self.state.open.changes.push((shard, change));
     }
 
-    /// Requires the witness to be written before the callbacks run.
+    /// Requires the witness file, the separate record of the journal's progress, to be written before
+    /// the callbacks of this submission run.
     pub(crate) fn require_witness(&mut self) {
         self.state.open.needs_witness = true;
     }

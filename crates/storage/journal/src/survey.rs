@@ -17,7 +17,7 @@ use crate::types::Position;
 
 /// What reading and checking a whole journal has found.
 pub(crate) struct Survey {
-    /// The logs up to `synced`.
+    /// The shards' logs, replayed up to the position `synced`.
     pub(crate) replay: Replay,
     /// Headers of the segments in use, oldest first.
     pub(crate) heads: Vec<SegmentHead>,

@@ -74,6 +74,6 @@ pub struct Pin {
     pub shard: ShardId,
     /// The segment of the shard's first entry.
     pub segment: u64,
-    /// Bytes of that segment and all later ones.
+    /// The bytes of the segment that holds the shard's first entry, and of all later segments.
     pub bytes: u64,
 }

@@ -15,7 +15,7 @@ use crate::limits::{WITNESS_INTERVAL, WITNESS_PAUSE_FACTOR};
 use crate::shared::{Checkpoints, NO_PANIC};
 use crate::types::{LogEnds, Position};
 
-/// Writes the witness file.
+/// Writes the witness file, which records the journal's progress so that lost journal data is detected.
 pub(crate) struct WitnessWriter {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: PathBuf,

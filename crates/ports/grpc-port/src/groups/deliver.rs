@@ -26,7 +26,8 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// Takes the fields of a request, and the limit for a request without one.
+    /// Creates the client from a request's consumer name and message size limit. `default` is the limit
+    /// for a request that states none.
     pub(super) fn new(consumer: String, message_bytes_max: u64, default: usize) -> Self {
         Self {
             recipient: Recipient::new(if consumer.is_empty() {

@@ -16,7 +16,8 @@ use weir_proto::v1::position::Position;
 
 use crate::convert;
 
-/// Each name comes as text and as bytes, of which one must be set.
+/// Builds a call on a consumer group from the names in a gRPC request. Each name comes as a text field
+/// and a bytes field, of which one must be set.
 pub(super) fn call(
     backend: Backend,
     stream: (String, Bytes),
@@ -69,7 +70,7 @@ pub(super) fn delivery(fetched: Fetched<Entry>) -> Option<v1::Delivery> {
     Some(v1::Delivery { entry, token, deliveries: fetched.deliveries })
 }
 
-/// Fails if there are too many, or if one is invalid.
+/// Converts the settlements of a gRPC request. Fails if there are too many, or if one is invalid.
 pub(super) fn settlements(all: Vec<v1::Settlement>) -> Result<Vec<(Token, Action)>, CallFailure> {
     settle::checked(all.into_iter().map(settlement))
 }
@@ -87,7 +88,7 @@ fn settlement(settlement: v1::Settlement) -> StatedSettlement {
     StatedSettlement { token, action, delay_ms, reason }
 }
 
-/// The numbers of [`v1::SettleResult`].
+/// Converts the results of settlements into the enum numbers of [`v1::SettleResult`].
 pub(super) fn results(all: Vec<Settled>) -> Vec<i32> {
     all.into_iter().map(result).collect()
 }

@@ -8,7 +8,8 @@ use weir_proto::v1;
 
 use crate::convert;
 
-/// The patch that names the options of the message's parts that are set.
+/// Converts a gRPC `Policy` into a patch. The options of `controls` and of `quotas` are included only if
+/// the message has that part.
 pub(super) fn stated(policy: &v1::Policy) -> Result<PolicyPatch, CallFailure> {
     let is_stated = |option: &PolicyOption| match option.row().feature {
         Feature::Controls => policy.controls.is_some(),
@@ -18,7 +19,8 @@ pub(super) fn stated(policy: &v1::Policy) -> Result<PolicyPatch, CallFailure> {
     patch_of(policy, PolicyOption::ALL.iter().copied().filter(is_stated))
 }
 
-/// The patch that names the listed options.
+/// Converts a gRPC patch of a group's policy. The result changes only the options that `patch.options`
+/// lists.
 pub(super) fn listed(patch: v1::PolicyPatch) -> Result<PolicyPatch, CallFailure> {
     let option_of = |name: &String| {
         let found = PolicyOption::ALL.iter().copied().find(|option| option.row().name == name);

@@ -100,7 +100,7 @@ impl Denials {
         self.log.lock().newest_first.iter().take(count).cloned().collect()
     }
 
-    /// The denials for a reason since the node's start.
+    /// How many requests were denied for `reason` since the node started.
     pub fn total(&self, reason: &str) -> u64 {
         self.log.lock().totals.get(reason).copied().unwrap_or(0)
     }

@@ -86,7 +86,8 @@ impl Access {
         }
     }
 
-    /// Follows the users of a node's cluster from now on.
+    /// Connects this user directory to the running node, so that it follows the cluster's users from now
+    /// on.
     pub fn attach(&self, node: Arc<dyn shard_api::Management>) {
         drop(self.node.set(node));
     }

@@ -31,7 +31,7 @@ const OK: &str = super::audit::OK;
 pub struct UserRequest {
     pub name: Vec<u8>,
     pub user: User,
-    /// Whether it may take the place of an existing user.
+    /// Whether the requested user may replace an existing user of the same name.
     pub replaces: bool,
 }
 
@@ -102,7 +102,8 @@ pub struct Submitted {
 }
 
 impl Submitted {
-    /// Whether the file has left the directory.
+    /// Whether the node has taken the request, which it does by removing the request's file from the
+    /// directory.
     pub fn is_taken(&self) -> bool {
         self.file.metadata().is_ok_and(|it| it.nlink() == 0)
     }
@@ -124,7 +125,7 @@ impl Drop for Submitted {
     }
 }
 
-/// The node's side of a request.
+/// A request to set a user that the node has taken from its file, and has yet to reply to.
 pub struct Taken {
     file: File,
     /// `None` if the file does not decode.
@@ -152,7 +153,7 @@ impl Taken {
         Ok(Some(Self { file, request: UserRequest::decode(&bytes) }))
     }
 
-    /// `result` is one line.
+    /// Writes the node's reply into the request's file. `result` must be a single line.
     pub fn reply(mut self, result: &str) -> io::Result<()> {
         self.file.write_all(format!("{result}\n").as_bytes())
     }

@@ -1,4 +1,4 @@
-//! What every call about a group has.
+//! `GroupCall`: the data and helpers that all API calls on a consumer group share.
 
 use bytes::Bytes;
 use streams::command::{Command, GroupStart};
@@ -9,7 +9,7 @@ use crate::backend::Backend;
 use crate::deadline::Deadline;
 use crate::failure::CallFailure;
 
-/// A call about one group.
+/// An API call on one consumer group: its backend, the names of stream and group, and its deadline.
 #[derive(Clone)]
 pub struct GroupCall {
     pub backend: Backend,

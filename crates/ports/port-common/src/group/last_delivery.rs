@@ -16,7 +16,8 @@ use super::call::GroupCall;
 /// How often a call asks whether its last delivery was settled elsewhere, or given up.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The last delivery that a call has received and not settled, if any. Clones share it.
+/// The unsettled last delivery (an entry's final attempt before it becomes a dead letter) that a call
+/// holds, if any. Clones share the value.
 #[derive(Clone, Default)]
 pub struct LastDelivery(Arc<watch::Sender<Option<Unsettled>>>);
 
@@ -45,7 +46,8 @@ impl LastDelivery {
         self.0.send_if_modified(|last| last.take_if(is_settled).is_some());
     }
 
-    /// Whether the call still has one. Asks the shard from time to time.
+    /// Whether the call still holds an unsettled last delivery: an entry's final attempt before it
+    /// becomes a dead letter. Asks the shard from time to time whether that entry is still pending.
     pub(super) async fn is_unsettled(&self, call: &GroupCall) -> bool {
         let last = *self.0.borrow();
         if let Some(last) = last
@@ -61,7 +63,8 @@ impl LastDelivery {
         self.0.borrow().is_some()
     }
 
-    /// Returns once the call has none, or when it is time to ask the shard again.
+    /// Waits until the call's last delivery (an entry's final attempt) is settled, or until it is time
+    /// to ask the shard about it again.
     pub(super) async fn maybe_settled(&self) {
         let mut last = self.0.subscribe();
         drop(timeout(CHECK_INTERVAL, last.wait_for(Option::is_none)).await);

@@ -18,7 +18,7 @@ use crate::token;
 /// The future results of settlements that have been proposed.
 pub type Settling = BoxFuture<'static, Result<Vec<Settled>, CallFailure>>;
 
-/// A settlement as callers state it.
+/// A client's request to settle one delivery, such as to acknowledge it, before it has been validated.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with `token` and `action`")]
 pub struct StatedSettlement {
@@ -82,7 +82,8 @@ impl StatedSettlement {
 }
 
 impl GroupCall {
-    /// Proposes settlements at once.
+    /// Proposes the settlements of deliveries immediately, without waiting for the returned future to be
+    /// polled.
     pub fn settle(&self, settlements: Vec<(Token, Action)>) -> Settling {
         if settlements.is_empty() {
             // Polling workers settle after every fetch. That must not cost a log entry.

@@ -11,7 +11,8 @@ use parking_lot::Mutex;
 /// Only the first streams of a period are counted. A busy one is almost surely among them.
 const COUNTED_MAX: usize = 1000;
 
-/// Longer names are left out of figures, which go to peers every second.
+/// The longest stream name in a node's figures. Longer names are left out, because the figures are sent
+/// to peers every second.
 pub(super) const NAME_BYTES_MAX: usize = 1024;
 
 const LISTED_MAX: usize = 10;
@@ -69,7 +70,8 @@ impl Busiest {
         period.rates.clone()
     }
 
-    /// Ends the counting if nobody asks any more. Must be called regularly.
+    /// Stops counting appends per stream if nobody has asked for the rates lately. Must be called
+    /// regularly.
     pub fn rest(&self, now: Duration) {
         let mut period = self.period.lock();
         if now.saturating_sub(period.began) > UNASKED_MAX {

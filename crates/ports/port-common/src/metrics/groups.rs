@@ -28,7 +28,8 @@ const GROUPS_MAX: usize = 1_000;
 /// Streams of each shard that one refresh adds on its way through all of them.
 const STREAMS_PER_REFRESH: u64 = 1_000;
 
-/// The groups shown, and where the search for others goes on.
+/// The consumer groups whose backlogs are exported as metrics, and the position at which the search for
+/// further groups continues.
 #[derive(Debug, Default)]
 pub struct Groups(Mutex<Inner>);
 
@@ -86,7 +87,8 @@ impl Groups {
         }
     }
 
-    /// Asks this node's replicas for the groups to show.
+    /// Reads the consumer groups of the shards that this node leads, and keeps those that are farthest
+    /// behind for the metrics.
     pub async fn refresh(
         &self,
         shards: &dyn Shards,

@@ -32,9 +32,9 @@ pub(super) static CONNECTIONS_REFUSED: AtomicU64 = AtomicU64::new(0);
 /// When the certificate expires, in seconds since 1970; 0 without certificates.
 pub static CERTIFICATE_EXPIRY: AtomicU64 = AtomicU64::new(0);
 
-/// By the number of their [`Refusal`].
+/// The counts of refused writes, indexed by [`Refusal`].
 pub(super) static REFUSALS: [AtomicU64; Refusal::ALL.len()] = [const { AtomicU64::new(0) }; _];
-/// By the number of their [`Port`].
+/// The counts of requests, indexed by [`Port`].
 pub(super) static REQUESTS: [AtomicU64; Port::ALL.len()] = [const { AtomicU64::new(0) }; _];
 pub(super) static REQUEST_LATENCY: [Histogram; Port::ALL.len()] = [const { Histogram::new() }; _];
 /// When a good backup was last reported to this node, in seconds since 1970.

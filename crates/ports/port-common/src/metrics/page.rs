@@ -3,7 +3,7 @@
 use super::observations::LATENCY_BOUNDS;
 use super::table::METRICS;
 
-/// A row for each metric, and the bounds of histograms.
+/// Renders the reference of all metrics as a Markdown table, followed by the histograms' bucket bounds.
 pub fn page() -> String {
     let mut page = "\n| metric | type | labels | meaning |\n|---|---|---|---|\n".to_owned();
     for metric in METRICS {

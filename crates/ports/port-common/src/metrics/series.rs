@@ -26,7 +26,8 @@ pub(super) fn requests(_: &Facts) -> Series {
     Port::ALL.map(|port| (port.name().to_owned(), count(port))).into()
 }
 
-/// Kinds without a problem have 0, so that a query always has a result.
+/// The number of the node's current problems of each kind. Kinds without a problem are listed with 0, so
+/// that a Prometheus query always has a result.
 pub(super) fn problems(facts: &Facts) -> Series {
     let count = |kind| facts.diagnosis.problems.iter().filter(|it| it.kind == kind).count();
     ProblemKind::ALL.map(|kind| (kind.name().to_owned(), count(kind) as i128)).into()

@@ -16,7 +16,7 @@ use super::observations::{
 use super::series::{self, Series};
 use super::text::{Page, label};
 
-/// A row of the table.
+/// The definition of one Prometheus metric: its name, its help text and the source of its values.
 pub(super) struct Metric {
     pub(super) name: &'static str,
     pub(super) help: &'static str,
@@ -27,7 +27,7 @@ pub(super) struct Metric {
 pub(super) enum Source {
     Counter(&'static AtomicU64),
     Gauge(&'static AtomicU64),
-    /// Seconds.
+    /// A histogram of durations in seconds.
     Histogram(&'static Histogram),
     Node(fn(&NodeStatus) -> u64),
     NodeCounter(fn(&NodeStatus) -> u64),
@@ -42,13 +42,14 @@ pub(super) enum Source {
     GroupCounter(fn(&Backlog) -> u64),
     Fact(fn(&Facts) -> u64),
     FactCounter(fn(&Facts) -> u64),
-    /// With the name of their label.
+    /// A gauge with one label: the label's name, and a function that returns a value for each label
+    /// value.
     Gauges(&'static str, fn(&Facts) -> Series),
     Counters(&'static str, fn(&Facts) -> Series),
     RequestLatency,
 }
 
-/// In the order of the page.
+/// All metrics, in the order in which `/metrics` lists them.
 pub(super) static METRICS: &[Metric] = &[
     Metric {
         name: "weir_appends_acknowledged_total",

@@ -7,7 +7,7 @@ use std::fmt::{Display, Write};
 
 use super::table::Metric;
 
-/// The page, line by line. Lines of one metric follow each other.
+/// Builds the text of `/metrics` line by line. The lines of one metric must follow each other.
 #[derive(Debug, Default)]
 pub(super) struct Page {
     text: String,
@@ -66,7 +66,7 @@ impl Page {
     }
 }
 
-/// `name="value"`, escaped.
+/// Formats a Prometheus label as `name="value"`, with the value escaped.
 pub(super) fn label(name: &str, value: &str) -> String {
     let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
     format!("{name}=\"{value}\"")

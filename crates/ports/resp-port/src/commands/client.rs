@@ -241,7 +241,7 @@ pub(crate) fn set_info(
     Ok(())
 }
 
-/// NO-EVICT and NO-TOUCH.
+/// Handles CLIENT NO-EVICT and CLIENT NO-TOUCH: accepts ON or OFF and replies OK, without any effect.
 pub(crate) fn on_off(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
     if !is_word(&args[2], "ON") && !is_word(&args[2], "OFF") {
         return Err(SyntaxError::Syntax);

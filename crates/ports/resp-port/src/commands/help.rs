@@ -24,7 +24,7 @@ pub(crate) fn write_help(context: &mut HandlerContext<'_>, container: &str, line
     context.out.simple("    Print this help.");
 }
 
-/// HELP of a container in the dialect's table.
+/// Replies to the HELP subcommand of a command whose help text is in the `dialect` crate's table.
 pub(crate) fn of_dialect(
     context: &mut HandlerContext<'_>,
     args: Args<'_>,

@@ -288,8 +288,8 @@ fn keyspace(text: &mut String, port: &PortState) -> std::fmt::Result {
 pub(super) struct Replica {
     pub(super) host: String,
     pub(super) port: u16,
-    /// Log entries of all shards that it has. Its lag is known only for shards that this node
-    /// leads.
+    /// How many log entries the replica has, summed over all shards. Its lag is known only for shards
+    /// that this node leads.
     pub(super) offset: u64,
     /// Time since its last message.
     silent: Duration,

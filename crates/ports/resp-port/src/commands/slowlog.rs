@@ -52,7 +52,8 @@ pub(crate) fn help(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), 
     Ok(())
 }
 
-/// Each entry has id, Unix time, microseconds, arguments, and the client's address and name.
+/// Handles SLOWLOG GET. Each entry of the reply has id, Unix time, microseconds, arguments, and the
+/// client's address and name.
 pub(crate) fn get(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
     let count = match &args[2..] {
         [] => COUNT_DEFAULT,

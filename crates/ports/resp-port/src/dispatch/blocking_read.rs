@@ -97,7 +97,8 @@ impl BlockingRead {
         Self { shards, read, stage, watches, shards_count, deadline, unblock: None }
     }
 
-    /// Ends it as soon as it is blocked. A read that is under way completes first.
+    /// Ends the blocking read as soon as it waits for entries. A read of the shards that is under way
+    /// completes first.
     pub(super) fn unblock(&mut self, how: Unblock) {
         if how == Unblock::Denied || self.unblock.is_none() {
             self.unblock = Some(how);

@@ -19,7 +19,7 @@ pub(super) enum ShardAnswer {
 }
 
 impl ShardAnswer {
-    /// Polls it if it is pending.
+    /// Polls the shard's answer if it is still pending, and returns whether it has arrived.
     pub(super) fn is_done(&mut self, context: &mut Context<'_>) -> bool {
         if let Self::Pending(pending) = self
             && let Poll::Ready(outcome) = Pin::new(pending).poll(context)

@@ -27,7 +27,8 @@ pub(crate) struct GroupReadProbe {
 }
 
 impl GroupReadProbe {
-    /// Asks the shards that `may_have_entries` accepts. The others are not read.
+    /// Starts to ask the shards of a group read whether they have anything to deliver. Shards for which
+    /// `may_have_entries` is false are skipped.
     pub(super) fn start(
         shards: &Arc<dyn Shards>,
         read: ReadGroup,
@@ -48,7 +49,8 @@ impl GroupReadProbe {
         Self { shards: Arc::clone(shards), reads, answers, merge }
     }
 
-    /// The second stage, or the final outcome if nothing may be proposed.
+    /// Once all shards have said whether they have entries, proposes the group read to those that do.
+    /// Returns the final outcome as `Err` instead if a shard has refused or failed.
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<FanOut, Outcome>> {
         let outcomes = ready!(poll_all(&mut self.answers, context));
         let mut effects = Vec::with_capacity(outcomes.len());

@@ -35,7 +35,7 @@ impl ReplicaWait {
         Self { pending: written.iter().map(ask).collect(), synced_min, is_unblocked: false }
     }
 
-    /// Answers 0 at the next poll, unless every shard has answered by then.
+    /// Ends the WAIT early: it answers 0 at the next poll, unless every shard has answered by then.
     pub(super) fn unblock(&mut self) {
         self.is_unblocked = true;
     }

@@ -17,7 +17,8 @@ pub(crate) enum Placement {
     Slot(SlotId),
 }
 
-/// The placement of a key on this port.
+/// Where a key belongs, as this port sees it: its shard in standalone mode, its hash slot in cluster
+/// mode.
 pub(crate) fn placement_of(port: &PortState, key: &[u8]) -> Placement {
     match port.options.mode {
         PortMode::Standalone => Placement::Shard(port.shards.shard_of(key)),

@@ -258,7 +258,7 @@ pub(crate) struct ExecReply {
     pub(crate) is_single: bool,
 }
 
-/// What a request of an applied transaction has left to do at the client's node.
+/// The work that remains at the client's node for one request, after its transaction has been applied.
 pub(crate) enum Remainder<'a> {
     /// The reply to a step, which may have messages of a script.
     Step(&'a Reply<Entry>),

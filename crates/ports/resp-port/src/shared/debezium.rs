@@ -12,7 +12,8 @@ const SINK: &str = "debezium:redis:sink";
 const PASSING: [&str; 7] =
     ["BUSY", "CLUSTERDOWN", "DAMAGED", "DISKFULL", "FULL", "TRYAGAIN", "UNKNOWN"];
 
-/// Makes the client's connection end without further replies, if it would mistake this error.
+/// If the client is Debezium's Redis sink, which would take this temporary error for a success, makes
+/// its connection end without further replies. The sink then sends its events again.
 pub(super) fn check_error(counters: &Counters, client: &Client, error: &str) {
     let code = error.split(' ').next().unwrap_or_default();
     if !PASSING.contains(&code) || client.name() != SINK {

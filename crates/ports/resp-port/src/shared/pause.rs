@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Which requests wait.
+/// Which requests a pause of clients holds back: only writes, or all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum PauseMode {
     /// Pauses the commands that change something or send messages to other clients.

@@ -124,7 +124,7 @@ impl PortState {
         }
     }
 
-    /// Another port of the same node.
+    /// Creates the state for another RESP port of the same node, with its own options and address.
     pub(crate) fn beside(&self, options: Options, address: SocketAddr) -> Self {
         Self { options, address, ..self.clone() }
     }

@@ -22,7 +22,7 @@ pub(crate) fn may_show(spec: &Spec) -> bool {
     !spec.flags.no_auth && spec.name != "SETUSER"
 }
 
-/// A request without passwords.
+/// Formats a request for the audit log, with its passwords hidden.
 pub(crate) fn for_audit(spec: &Spec, args: &[Bytes]) -> String {
     let sets_user = spec.name == "SETUSER";
     let names_password = |name: &[u8]| {

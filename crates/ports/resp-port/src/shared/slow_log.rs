@@ -14,7 +14,8 @@ pub(crate) struct SlowRequest {
     /// Wall-clock time of the reply.
     pub(crate) at_ms: u64,
     pub(crate) took: Duration,
-    /// Shortened, as an array of RESP: see [`super::redact::for_slow_log`].
+    /// The request's arguments, shortened and encoded as a RESP array: see
+    /// [`super::redact::for_slow_log`].
     pub(crate) args: BytesMut,
     pub(crate) client_address: SocketAddr,
     pub(crate) client_name: String,

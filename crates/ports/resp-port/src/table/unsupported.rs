@@ -138,7 +138,7 @@ pub(crate) fn reason(name: &[u8]) -> Option<&'static str> {
         .map(Reason::text)
 }
 
-/// As [`reason`], for a subcommand.
+/// Why a subcommand of the command `container` is not supported; [`reason`] does this for commands.
 pub(crate) fn reason_of_subcommand(container: &str, name: &[u8]) -> Option<&'static str> {
     let found = SUBCOMMANDS.iter().find(|(of, _, names)| *of == container && has(names, name));
     found.map(|(_, reason, _)| reason.text())

@@ -1,5 +1,5 @@
-//! Random replies in any pieces: they give the same values and the same error as in one piece,
-//! cause no panic, and allocate no memory ahead of the bytes received.
+//! Fuzzes the reply parser: random replies, split at any points, must give the same values and the same
+//! error as unsplit ones, cause no panic, and allocate no memory ahead of the bytes received.
 
 use std::path::Path;
 

@@ -1,5 +1,6 @@
-//! Random requests in any pieces: they give the same requests and the same error as in one piece,
-//! cause no panic, and take no more memory than the bytes received and the limits explain.
+//! Fuzzes the request parser: random requests, split at any points, must give the same requests and the
+//! same error as unsplit ones, cause no panic, and take no more memory than the bytes received and the
+//! limits explain.
 
 use std::path::Path;
 

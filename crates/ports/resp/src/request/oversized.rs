@@ -11,15 +11,16 @@ const NAME_BYTES_MAX: usize = 64;
 /// A request that is being discarded.
 #[derive(Debug)]
 pub(super) struct Oversized {
-    /// Its first argument, truncated; empty if that argument is itself too large.
+    /// The request's first argument, the command name, truncated; empty if that argument is itself too
+    /// large.
     pub(super) name: Bytes,
     /// Its size, as far as it has been announced.
     bytes: usize,
 }
 
 impl RequestParser {
-    /// Starts to discard the request, because its next bulk string exceeds a limit. Fails with
-    /// `error` if the request is too large even for that.
+    /// Starts to discard the request, because its next bulk string exceeds a limit. Fails with `error`
+    /// if the request is too large even to be read and discarded.
     pub(super) fn discard(
         &mut self,
         input: &mut BytesMut,
@@ -43,7 +44,8 @@ impl RequestParser {
         Ok(())
     }
 
-    /// Discards what has arrived; returns whether the request is complete.
+    /// Discards the bytes of the oversized request that have arrived. Returns whether the request has
+    /// ended.
     pub(super) fn discard_bulks(
         &mut self,
         input: &mut BytesMut,

@@ -25,8 +25,9 @@ use crate::site::{Client, Site};
 
 const MEDIA_TYPE: &str = "text/event-stream";
 
-/// All but the first are what polyfills of `EventSource` add. Those that are no position serve
-/// against caches and buffers, and are ignored.
+/// The query parameters that the events endpoint accepts. All but `after` are added by polyfills of
+/// `EventSource`. Those that name no position in the stream only defeat caches and buffers, and are
+/// ignored.
 pub(super) const PARAMS: &[&str] =
     &["after", "lastEventId", "evs_last_event_id", "r", "evs_buffer_size_limit", "evs_preamble"];
 

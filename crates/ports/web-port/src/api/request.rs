@@ -1,4 +1,4 @@
-//! What the requests with a body have in common.
+//! Code that the HTTP API's requests with a body share: the permission check and reading the body.
 
 use axum::body::Body;
 use axum::http::{HeaderMap, header};
@@ -14,7 +14,7 @@ use crate::site::{Client, Site};
 /// The largest body that holds no entries: room for the most settlements, each with a long reason.
 const OPTIONS_BYTES_MAX: usize = 2 << 20;
 
-/// The names in a path. One that its pattern lacks is empty.
+/// The stream key and the group name in a URL's path. A name that the route doesn't have is empty.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     pub(super) key: Bytes,
@@ -30,8 +30,8 @@ pub(super) struct Submission<'a> {
 }
 
 impl Submission<'_> {
-    /// The backend for the request. Asked before the body is read, so that a user without the right
-    /// occupies no memory.
+    /// Checks that the caller may use `operation` on the stream, and returns the backend that runs it.
+    /// Call this before reading the body, so that a user without the permission occupies no memory.
     pub(super) fn doing(&self, operation: Operation) -> Result<Backend, CallFailure> {
         let backend = self.client.doing(operation)?;
         backend.permit.check_keys([&self.names.key].into_iter())?;

@@ -1,4 +1,5 @@
-//! The changes that forms ask for. One that destroys something is made only once that is confirmed.
+//! Handles the console's forms that change something. A destructive change is made only after the user
+//! has confirmed it.
 
 mod bulk;
 mod change;
@@ -51,7 +52,7 @@ pub(super) async fn make(visit: &Visit<'_>) -> Result<Next, CallFailure> {
     change.make(visit).await
 }
 
-/// The sentence for the change that has led to a page, if any.
+/// The message, such as "Saved.", that reports the change after which this page is shown, if any.
 pub(super) fn done(visit: &Visit<'_>) -> Option<String> {
     outcome::sentence(&visit.params)
 }

@@ -1,5 +1,5 @@
-//! The figures of all nodes, and the backlogs of single groups, over the last minute. They are sampled
-//! when a page asks for them, and never otherwise.
+//! The last minute of every node's metrics and of single groups' backlogs, for the console's charts.
+//! Samples are taken only when a page asks for them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -22,13 +22,13 @@ const GAP_MAX: Duration = Duration::from_secs(10);
 /// The groups whose trends are kept.
 const TRENDS_MAX: usize = 100;
 
-/// Returns this node's figures. It may block.
+/// A callback that returns this node's own metrics. It may block.
 pub(crate) type OwnFigures = Arc<dyn Fn() -> Option<Figures> + Send + Sync>;
 
-/// The figures of the nodes that have answered.
+/// The metrics of each node that has answered, by node id.
 pub(super) type Nodes = BTreeMap<NodeId, Figures>;
 
-/// Values with their ages, the oldest first.
+/// A time series: each value with the time since it was sampled, oldest first.
 pub(super) type Aged<T> = Vec<(Duration, T)>;
 
 /// What the whole cluster has done between two samples.
@@ -95,7 +95,7 @@ impl History {
         nodes
     }
 
-    /// Records a group's lag, and returns those of the last minute.
+    /// Records a sample of a consumer group's lag, and returns the group's samples of the last minute.
     pub(super) fn trend(&self, key: &[u8], group: &[u8], lag: u64, now: Duration) -> Aged<u64> {
         let digest = |bytes: &[u8]| sha1_smol::Sha1::from(bytes).digest().bytes();
         let name = digest(&[digest(key), digest(group)].concat());

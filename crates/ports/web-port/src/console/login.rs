@@ -14,7 +14,7 @@ use crate::guard;
 use crate::params::Params;
 use crate::site::Site;
 
-/// One request, as far as its login is concerned.
+/// The parts of a console request that are needed to authenticate its caller, or to log in or out.
 pub(super) struct Login<'a> {
     pub(super) site: &'a Site,
     pub(super) sessions: &'a Sessions,
@@ -25,12 +25,14 @@ pub(super) struct Login<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum KnownBy {
     Session,
-    /// By the header `Authorization`, or because `default` needs no password.
+    /// The caller has no session: it was authenticated by the `Authorization` header, or as the user
+    /// `default` if that needs no password.
     Request,
 }
 
 impl Login<'_> {
-    /// The caller by its session, or else by the header `Authorization` or as `default`.
+    /// Authenticates the caller by its session cookie, or else by the `Authorization` header or as the
+    /// user `default`. `None` if all of these fail.
     pub(super) fn caller(&self) -> Option<(Caller, KnownBy)> {
         let Self { site, sessions, headers, from } = self;
         let token = self.token().unwrap_or_default();
@@ -45,7 +47,8 @@ impl Login<'_> {
         Some((caller, KnownBy::Request))
     }
 
-    /// Checks the form, and returns the header `Set-Cookie` for a new session.
+    /// Checks the user and password of the login form, and returns the `Set-Cookie` header for a new
+    /// session.
     pub(super) fn log_in(&self, form: &Params) -> Option<String> {
         let Self { site, sessions, from, .. } = self;
         let name = form.get("user").map_or(acl::DEFAULT, str::trim);
@@ -84,7 +87,8 @@ impl Login<'_> {
     }
 }
 
-/// The form. `view` and `query` name the page to show afterwards. `notice` says what has failed.
+/// Renders the login page. `view` and `query` name the page to show after the login. `notice` says what
+/// has failed.
 pub(super) fn form(view: View, query: &str, notice: Option<&str>) -> Page {
     let target = Link::endpoint(Endpoint::Login).with("page", view.word()).with("query", query);
     let body = html! {

@@ -1,4 +1,4 @@
-//! The pages that show something, one file for each.
+//! The console's pages that display the cluster's state and data, one module for each page.
 
 pub(super) mod cluster;
 pub(super) mod dead_letters;

@@ -9,11 +9,12 @@ use streams::{ReadStory, Texts};
 
 use super::view::{fields, names, reasons};
 
-/// One request looks at this much at most: some tens of milliseconds, and of megabytes.
+/// The most entries that one search request examines. That costs some tens of milliseconds, and reads
+/// some tens of megabytes.
 pub(super) const ENTRIES_MAX: u64 = 20_000;
 const BYTES_MAX: usize = 16 << 20;
 
-/// What entries must have. The default takes all.
+/// The conditions that an entry must meet in a search. The default matches every entry.
 #[derive(Default)]
 pub(super) struct Filter {
     text: Option<Sought>,
@@ -30,9 +31,9 @@ struct Sought {
 #[derive(Default)]
 pub(super) struct Scanned {
     pub(super) found: Vec<(EntryId, Texts)>,
-    /// The number of entries that it has looked at.
+    /// The number of entries that the search has examined.
     pub(super) count: u64,
-    /// The first id that it has not looked at; `None` at the end.
+    /// The id of the first entry that the search has not examined; `None` if it has reached the end.
     pub(super) next: Option<EntryId>,
 }
 
@@ -65,7 +66,8 @@ impl Sought {
     }
 }
 
-/// Reads until it has found `found_max` entries that `matches` takes, or its budget is spent.
+/// Reads entries from `cursor` until `matches` has accepted `found_max` of them, the entries end, or the
+/// request's budget of entries or bytes is spent.
 pub(super) async fn scan(
     backend: &Backend,
     mut cursor: Cursor,

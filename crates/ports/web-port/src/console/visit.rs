@@ -24,23 +24,25 @@ pub(super) struct Visit<'a> {
 }
 
 impl Visit<'_> {
-    /// A name of a stream, group or consumer. It may be empty, as in Redis.
+    /// Reads the request parameter `param` as the name of a stream, group or consumer. The name may be
+    /// empty, as in Redis.
     pub(super) fn name(&self, param: &'static str) -> Result<Bytes, CallFailure> {
         let missing = || CallFailure::invalid("BAD_PARAMETER", format!("`{param}` is missing"));
         self.params.all(param).next().map(names::bytes).ok_or_else(missing)
     }
 
-    /// Whether the cluster's format has a feature. Pages offer only what it has.
+    /// Whether the cluster's format version supports a feature. Pages offer only supported features.
     pub(super) fn has(&self, feature: Feature) -> bool {
         self.site.format().has(feature)
     }
 
-    /// An id or a time.
+    /// Parses the request parameter `param` as a position in a stream, given as an entry id or a time.
     pub(super) fn place(&self, param: &'static str) -> Result<Option<EntryId>, CallFailure> {
         self.params.get(param).map(|text| units::parse_place(param, text, self.now_ms)).transpose()
     }
 
-    /// The one entry whose button was pressed, or else those that are selected.
+    /// The ids of the entries that a form acts on: the entry whose own button was pressed, or else the
+    /// entries whose checkboxes are selected.
     pub(super) fn selected(&self) -> Result<Vec<EntryId>, CallFailure> {
         let param = if self.params.has("only") { "only" } else { "id" };
         let parsed = self.params.all(param).map(|text| params::id(param, text));
@@ -68,7 +70,8 @@ impl Visit<'_> {
     }
 }
 
-/// The target of a form that must append only once, even if the browser sends it twice.
+/// Adds a fresh form id to the target of a form, so that the form appends only once even if the browser
+/// submits it twice.
 pub(super) fn once(link: Link) -> Link {
     link.with("once", new_form_id())
 }
@@ -77,7 +80,8 @@ pub(super) fn new_form_id() -> String {
     base::random_hex(FORM_ID_DIGITS)
 }
 
-/// A part of a page, or a line in its place if the caller may not see it or the cluster lacks its format.
+/// Returns the rendered part of a page, or a line of explanation in its place if the caller may not see
+/// the part or the cluster's format version doesn't support it.
 pub(super) fn or_reason(part: Result<Markup, CallFailure>) -> Result<Markup, CallFailure> {
     part.or_else(|failure| {
         if failure.code() == Code::PermissionDenied || failure.reason() == "FORMAT_TOO_OLD" {

@@ -18,7 +18,7 @@ const SHORT_DISK_HASTE: u32 = 20;
 const ITEM_BYTES: u64 = 256;
 
 impl Archive {
-    /// Does a bounded piece of compaction, and returns whether there was one.
+    /// Does one bounded step of compacting archive files. Returns whether there was work to do.
     pub(super) fn compact_some(
         &self,
         writing: &mut Writing,

@@ -16,7 +16,8 @@ use crate::series::Series;
 const NEW_PART_MIN: u64 = 16;
 
 impl Archive {
-    /// Does a bounded piece of moving, and returns whether there was one.
+    /// Does one bounded step of moving parts from the store into archive files. Returns whether there
+    /// was work to do.
     pub(super) fn move_some(&self, writing: &mut Writing, shard: ShardId) -> Result<bool, Error> {
         let is_under_way = match &writing.moving {
             Some((of, _)) if *of != shard => return Ok(false),

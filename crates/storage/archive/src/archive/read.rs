@@ -20,7 +20,8 @@ use crate::series::Series;
 /// Readers of one series that are this many numbers apart each keep an extent cached.
 const NUMBERS_APART: u64 = 1024;
 
-/// A checkpoint with its files.
+/// A pinned checkpoint of the wrapped store, with a hold that keeps its archive files from being
+/// deleted.
 pub(super) struct Pinned {
     shared: Arc<Shared>,
     shard: ShardId,
@@ -60,7 +61,8 @@ impl Archive {
         self.shared.read(shard, &extent, number).map(Some)
     }
 
-    /// Lists the store first: a part that moves to a file meanwhile is then seen twice, not never.
+    /// Lists the keys of a shard's parts, both stored and archived. The wrapped store is listed first,
+    /// so that a part that moves to a file meanwhile is seen twice instead of being missed.
     pub(super) fn list_keys(
         &self,
         shard: ShardId,
@@ -73,7 +75,8 @@ impl Archive {
         with_archived(stored, Catalogue { shard, pin: &*pin }, prefix, after, limit)
     }
 
-    /// For the key of a record or of a part of a series: the last key of that kind.
+    /// If `key` belongs to the archive's own records or to a series of archivable parts, returns the
+    /// last possible key of that range; otherwise `None`.
     pub(super) fn end_of_unlisted(&self, key: &[u8]) -> Option<Bytes> {
         if key >= RESERVED {
             return Some(Bytes::from_static(&[u8::MAX; PART_KEY_BYTES_MAX]));

@@ -55,7 +55,8 @@ impl Archive {
         Ok(checked)
     }
 
-    /// Does a bounded piece of the scrub, and returns whether there was one.
+    /// Does one bounded step of the scrub, the background check of the archive's checksums. Returns
+    /// whether there was work to do.
     pub(super) fn scrub_some(&self, writing: &mut Writing, shard: ShardId) -> Result<bool, Error> {
         if self.clock.monotonic() < writing.scrub_at || !self.shared.inventory.has_files(shard) {
             return Ok(false);

@@ -43,16 +43,19 @@ pub struct Archive {
     pub(super) recent_extents: Recent<(ShardId, u64, Series, u64), Arc<Extent>>,
     /// Shards whose records could not be read at the start, and why.
     pub(super) unreadable: Mutex<BTreeMap<ShardId, String>>,
-    /// Shards with something for their next switch. Apart from `writing`, which waits for the disk.
+    /// Shards whose next checkpoint has changes of the archive to record. It has a lock of its own,
+    /// because the lock of `writing` is held while waiting for the disk.
     pub(super) awaiting_switch: Mutex<BTreeSet<ShardId>>,
     pub(super) is_disk_short: AtomicBool,
-    /// Whether the node has found every shard whole.
+    /// Whether archive files that no checkpoint lists may be deleted: true once the node has found every
+    /// shard undamaged.
     pub(super) may_delete_strays: AtomicBool,
     pub(super) counters: Counters,
     pub(super) writing: Mutex<Writing>,
 }
 
-/// What reading takes. Pins share it, and may outlive the archive.
+/// The state that is needed to read archived parts. Pinned checkpoints share it, and may outlive the
+/// archive.
 pub(super) struct Shared {
     pub(super) files: Arc<Files>,
     pub(super) reader: StripeReader,
@@ -75,7 +78,7 @@ pub(super) struct Counters {
     pub(super) is_moving: AtomicBool,
 }
 
-/// The state of the one writer.
+/// The archive's state for writing, which only one thread uses at a time.
 #[derive(Default)]
 pub(super) struct Writing {
     pub(super) staged: BTreeMap<(ShardId, CheckpointNumber), Staged>,
@@ -91,12 +94,12 @@ pub(super) struct Writing {
     /// store may then list other files than the inventory does.
     pub(super) may_delete: bool,
     pub(super) inflow: Inflow,
-    /// The times from which the next steps keep to their rates.
+    /// The earliest times for the next steps of compaction and of scrubbing, which limit their rates.
     pub(super) compact_at: Duration,
     pub(super) scrub_at: Duration,
 }
 
-/// The parts of series that are staged under one number.
+/// The archivable parts that are staged for one checkpoint of a shard, in the wrapped store or in files.
 #[derive(Default)]
 pub(super) struct Staged {
     pub(super) in_store: Selection,
@@ -111,11 +114,12 @@ pub(super) struct Staged {
 
 /// The background work of one shard.
 pub(super) struct ShardWork {
-    /// Files for the next switch to list.
+    /// New archive files that the shard's next checkpoint will list.
     pub(super) ready: Vec<NewFile>,
-    /// Bytes of series that were put into the store since the last search for them began.
+    /// Bytes of archivable parts that were put into the store since the last search for parts to move
+    /// began.
     pub(super) unmoved_bytes: u64,
-    /// The last key that this search has passed; `None` between two searches.
+    /// The last key that the search for parts to move has passed; `None` between two searches.
     pub(super) moved_up_to: Option<Bytes>,
     /// Bytes that have moved to files, but that the store counts until it has swept them.
     pub(super) unswept_bytes: u64,
@@ -129,7 +133,8 @@ pub(super) struct ShardWork {
     pub(super) unsaved_scrub_bytes: Option<u64>,
 }
 
-/// One walk through the extents of a shard.
+/// The progress of one compaction pass over a shard's extents, the records that locate its archived
+/// parts.
 #[derive(Default)]
 pub(super) struct Compaction {
     /// The files whose extents are rewritten.
@@ -142,7 +147,8 @@ pub(super) struct Compaction {
 }
 
 impl Archive {
-    /// The budget, if parts may leave the store.
+    /// The size above which parts are moved from the wrapped store into archive files; `None` if there
+    /// is no such limit, or the cluster's format doesn't support the archive.
     pub(super) fn budget_bytes(&self) -> Option<u64> {
         self.options.budget_bytes.filter(|_| (self.format)().has(Feature::Archive))
     }
@@ -157,7 +163,8 @@ impl Archive {
         FileWriter::create(&self.shared.files, self.shared.inventory.claim(file), &self.options)
     }
 
-    /// As [`Archive::create_file`], for work that can wait for space.
+    /// As [`Archive::create_file`], creates an archive file, but fails if the disk is short of space.
+    /// For background work that can wait.
     pub(super) fn create_job_file(&self, shard: ShardId) -> io::Result<FileWriter> {
         if self.shared.files.free_bytes() < self.options.free_bytes_min() {
             return Err(io::ErrorKind::StorageFull.into());
@@ -169,7 +176,8 @@ impl Archive {
         file.finish(&self.shared.files, self.clock.wall_ms())
     }
 
-    /// Completes a job's file, and leaves it to the shard's next switch.
+    /// Completes a file that background work has written, and queues it for the shard's next checkpoint
+    /// to list.
     pub(super) fn offer(
         &self,
         shard: ShardId,
@@ -192,7 +200,8 @@ impl Archive {
         }
     }
 
-    /// Refuses a number as the wrapped store would, before anything is written for it.
+    /// Refuses a checkpoint number that the wrapped store would refuse, before anything is written for
+    /// it.
     pub(super) fn check_number(
         &self,
         shard: ShardId,
@@ -207,7 +216,8 @@ impl Archive {
         }
     }
 
-    /// The time at which work of this size is paid for, at a rate. A pause earns a second at most.
+    /// Rate limiting: the time at which work of this size is paid for at the given rate. An idle period
+    /// earns at most one second of credit.
     pub(super) fn paced(&self, before: Duration, bytes: u64, bytes_per_second: u64) -> Duration {
         let earliest = self.clock.monotonic().saturating_sub(Duration::from_secs(1));
         before.max(earliest) + Duration::from_micros(bytes * 1_000_000 / bytes_per_second)

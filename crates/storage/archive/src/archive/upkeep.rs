@@ -138,7 +138,8 @@ impl Archive {
         Ok(true)
     }
 
-    /// Has the next sweeps delete the strays that meet a condition.
+    /// Releases for deletion those stray files (files that no checkpoint lists) for which `meets` is
+    /// true. The next sweeps delete them.
     pub(super) fn give_up_strays(&self, writing: &mut Writing, meets: impl Fn(&FileId) -> bool) {
         for file in writing.strays.extract_if(.., |file| meets(file)) {
             drop(self.shared.inventory.claim(file));

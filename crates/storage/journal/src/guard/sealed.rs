@@ -16,13 +16,13 @@ use crate::error::{Damage, DiskError, IoContext};
 
 const HEADER_BYTES: usize = 24;
 
-/// The type of a file: what it begins with.
+/// The type of a checksummed file: the magic bytes and the format version in its header.
 pub(crate) struct Kind {
     pub(crate) magic: [u8; 8],
     pub(crate) version: u32,
 }
 
-/// Encodes a file.
+/// Encodes a file: a header with magic bytes, checksum, version and length, then `body`.
 pub(crate) fn seal(kind: &Kind, body: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len());
     bytes.extend_from_slice(&kind.magic);

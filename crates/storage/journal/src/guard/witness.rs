@@ -24,7 +24,8 @@ use crate::types::{LogId, Position};
 pub(crate) const FILE: &str = "witness";
 pub(crate) const KIND: Kind = Kind { magic: *b"WEIRWITN", version: 2 };
 
-/// Contents of the witness file.
+/// The contents of the witness file, a record of the journal's progress that is kept outside the journal
+/// so that lost journal data is detected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Witness {
     /// The journal is synced up to this position.

@@ -15,7 +15,7 @@ pub(crate) fn key(version: Version, sequence: u32) -> Vec<u8> {
     version::key(KIND, version, sequence)
 }
 
-/// The common prefix of a version's drops.
+/// The common key prefix of the records that list the prefixes which a checkpoint version has dropped.
 pub(crate) fn prefix(version: Version) -> Vec<u8> {
     version::prefix(KIND, version)
 }

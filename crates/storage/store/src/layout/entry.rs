@@ -23,7 +23,7 @@ pub(crate) const KIND: u8 = 5;
 const PART: u8 = 1;
 const META: u8 = 2;
 
-/// The name of a part.
+/// The name under which a checkpoint's part is stored: a kind byte, then the part's key.
 pub(crate) fn part_name(key: &[u8]) -> Vec<u8> {
     let mut name = Vec::with_capacity(1 + key.len());
     name.push(PART);

@@ -1,4 +1,5 @@
-//! The error of every decoder.
+//! `FormatError`: the error that every decoder of the store's keys and records returns for invalid
+//! bytes.
 
 /// Why stored bytes are invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

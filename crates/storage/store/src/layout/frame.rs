@@ -16,7 +16,8 @@ pub(crate) fn frame(key: &[u8], payload: &[u8]) -> Vec<u8> {
     frame_as(FORMAT, key, payload)
 }
 
-/// As [`frame`], with another format byte.
+/// As [`frame`], prefixes `payload` with a format byte and a checksum, but the caller chooses the format
+/// byte.
 pub(super) fn frame_as(format: u8, key: &[u8], payload: &[u8]) -> Vec<u8> {
     let mut value = Vec::with_capacity(FRAME_BYTES + payload.len());
     value.push(format);

@@ -39,7 +39,8 @@ impl Contents {
         }
     }
 
-    /// Without orphans and forgotten shards.
+    /// Estimates the bytes that all shards take in the store, without chunks that no entry refers to and
+    /// without forgotten shards.
     pub(super) fn stored_bytes(&self) -> u64 {
         let tallies = self.shards.values().map(|shard_writer| &shard_writer.tally);
         tallies.map(|tally| tally.chunks_bytes + tally.sum.count * RECORD_BYTES).sum()
@@ -52,7 +53,8 @@ impl Contents {
         Ok(())
     }
 
-    /// A crash may lose the last call. The sum only decides how soon a copy is made.
+    /// Adds to the stored total of orphaned chunks, those that no entry refers to. A crash may lose the
+    /// last addition, but the total only decides how soon the store is copied to shrink it.
     pub(super) fn add_orphans(&mut self, bytes: u64) -> Result<(), Error> {
         if bytes == 0 {
             return Ok(());

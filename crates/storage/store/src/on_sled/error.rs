@@ -48,7 +48,8 @@ pub(super) enum FailedWrite {
 }
 
 impl FailedWrite {
-    /// `None` if the error has left the store as it was.
+    /// Classifies an error as damage or as a fault of the machine; `None` if it has left the store as it
+    /// was.
     pub(super) fn of(error: &Error) -> Option<Self> {
         match error {
             Error::Misuse(_) => None,

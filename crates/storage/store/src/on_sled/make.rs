@@ -180,7 +180,7 @@ fn make(dir: &Path, options: Options) -> Result<(), Error> {
     Ok(())
 }
 
-/// The name of the store in `dir` until it is complete.
+/// The temporary directory in which the store for `dir` is built until it is complete.
 pub(super) fn making(dir: &Path) -> PathBuf {
     beside(dir, "making")
 }

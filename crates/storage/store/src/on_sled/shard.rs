@@ -55,7 +55,8 @@ impl ShardReader {
         self.oldest_observed() < current
     }
 
-    /// Starts to observe the current version, if there is one.
+    /// Registers a reader of the shard's current checkpoint version; `None` if the shard has no
+    /// checkpoint.
     pub(super) fn observe(shard: &Arc<Self>) -> Option<Observer> {
         let mut views = shard.views.lock();
         let view = views.current.clone()?;
@@ -159,7 +160,8 @@ impl Observer {
         Ok(keys)
     }
 
-    /// Takes each value from the record that lists its key, and seeks past unwanted ranges.
+    /// Reads a page of the parts whose keys start with `prefix` and sort after `after`. Takes each value
+    /// from the record that lists its key, and seeks past unwanted ranges.
     pub(super) fn parts(
         &self,
         prefix: &[u8],

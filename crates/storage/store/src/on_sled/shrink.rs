@@ -38,7 +38,8 @@ use shard_copy::CopyError;
 use survey::Survey;
 use trigger::{Need, Sizes, Trigger};
 
-/// The state of shrinking. A crash loses it, and the work begins again.
+/// The state of shrinking the store's file by copying its live parts. A crash loses this state, and the
+/// work begins again.
 #[derive(Debug, Default)]
 pub(super) struct Shrinker {
     phase: Phase,
@@ -69,7 +70,8 @@ impl Shrinker {
         Self { is_mounted, ..Self::default() }
     }
 
-    /// Takes note of a switch that has become visible.
+    /// Tells the copy that shrinks the store, if one is running, that a shard has switched to a new
+    /// checkpoint. The copy is given up if too much has changed.
     pub(super) fn follow(&mut self, shard: ShardId, switch: &Switch) -> Result<(), Error> {
         if let Phase::Copying(copy) = &mut self.phase
             && !copy.follow(shard, switch)?

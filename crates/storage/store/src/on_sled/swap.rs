@@ -34,7 +34,8 @@ fn claim_of(dir: &Path) -> PathBuf {
     beside(dir, "shrinking")
 }
 
-/// Makes the names of the copy and of the old store the node's own, durably.
+/// Durably creates the marker file which says that the directories `store.copy` and `store.old` belong
+/// to the node, and not to an operator.
 pub(super) fn claim_names(dir: &Path) -> io::Result<()> {
     fs::File::create(claim_of(dir))?;
     sync_dir(parent(dir))

@@ -26,19 +26,20 @@ pub(super) struct ShardWriter {
     pub(super) throttle: Arc<Throttle>,
     /// Checkpoint numbers with staged parts.
     open: BTreeMap<u64, OpenCheckpoint>,
-    /// The attempt for numbers staged from now on: above that of any leftover version.
+    /// The attempt counter for checkpoints that are staged from now on. It is higher than that of any
+    /// version left over from an earlier attempt.
     pub(super) next_attempt: u32,
     /// Versions that will never become current and may have records.
     pub(super) abandoned: BTreeSet<Version>,
-    /// Drops that aren't swept yet.
+    /// The key prefixes that checkpoints have dropped, and whose records are not deleted yet.
     pub(super) drops: BTreeMap<(Version, u32), Bytes>,
-    /// The last key swept for the first of them.
+    /// The last key that the sweep has deleted under the first prefix in `drops`.
     pub(super) drop_swept: Option<Vec<u8>>,
     /// While this is set, the sweep leaves the chunks of versions up to this one as orphans.
     pub(super) orphans_upto: Option<Version>,
     /// The trees that the shard had before it was forgotten.
     pub(super) old: Vec<sled::Tree>,
-    /// Readers that may still use those trees.
+    /// Readers that may still use the sled trees in `old`, which the shard had before it was forgotten.
     pub(super) retired: Vec<Weak<ShardReader>>,
     /// The view of the last switch, to be published once it is synced.
     next_view: Option<View>,

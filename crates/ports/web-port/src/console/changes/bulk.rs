@@ -1,5 +1,6 @@
-//! Redrives or deletes all dead letters that match, one bounded step for each request. The page of
-//! a step has the form for the next, so the node keeps nothing, and closing it stops the work.
+//! Redrives or deletes all dead letters that match a filter, one bounded step per HTTP request. Each
+//! step's page holds the form for the next step, so the node keeps no state, and closing the page stops
+//! the work.
 
 use base::EntryId;
 use bytes::Bytes;

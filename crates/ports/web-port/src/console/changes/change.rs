@@ -1,4 +1,5 @@
-//! `Change`: an action that is one command. If it has a question, it waits for the answer.
+//! `Change`: a console action that proposes a single command. If it has a confirmation question, it runs
+//! only after the user has confirmed.
 
 use port_common::backend::Backend;
 use port_common::failure::CallFailure;
@@ -13,7 +14,7 @@ use crate::console::view::link::Link;
 use crate::console::view::routes::Done;
 use crate::console::visit::Visit;
 
-/// What the browser gets for a form.
+/// The response that the browser gets after it has submitted a form.
 pub(crate) enum Next {
     Show(Page),
     GoTo(Link),
@@ -41,7 +42,8 @@ impl Change {
     }
 }
 
-/// Fails if the caller may not propose the command, so nobody confirms what is then denied.
+/// Returns the backend that will propose `command`. Fails if the caller may not propose it, so that no
+/// user is asked to confirm a change that is then denied.
 pub(super) fn backend_for(
     visit: &Visit<'_>,
     operation: Operation,

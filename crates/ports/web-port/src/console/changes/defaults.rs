@@ -1,4 +1,4 @@
-//! The changes of the defaults by key prefix.
+//! Handles the console's forms that change the default limits for streams with a given key prefix.
 
 use port_common::failure::CallFailure;
 use port_common::permit::Permit;

@@ -1,4 +1,4 @@
-//! The changes of single entries and dead letters.
+//! Handles the console's forms that change single stream entries and dead letters.
 
 use bytes::Bytes;
 use port_common::append::{self, Entries, RequestName};

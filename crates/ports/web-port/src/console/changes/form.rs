@@ -17,13 +17,15 @@ pub(super) fn is_checked(visit: &Visit<'_>, param: &'static str) -> bool {
     visit.params.get(param) == Some("1")
 }
 
-/// A name that somebody has typed, without the spaces that a phone adds.
+/// The name that a user has typed into the form field `param`, without the surrounding spaces that a
+/// phone's keyboard adds.
 pub(super) fn new_name(visit: &Visit<'_>, param: &'static str) -> Option<Bytes> {
     let text = visit.params.get(param)?.trim();
     (!text.is_empty()).then(|| names::bytes(text))
 }
 
-/// A length of time, if the field has one. Some mean "at once" by 0, and others "never".
+/// Parses the form field `param` as a duration in milliseconds; `None` if it is empty. Zero is refused,
+/// because some users mean "at once" by it, and others "never".
 pub(super) fn span_above_zero(
     visit: &Visit<'_>,
     param: &'static str,

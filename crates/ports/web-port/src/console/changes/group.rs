@@ -1,4 +1,4 @@
-//! The changes of a consumer group, its consumers and its pending entries.
+//! Handles the console's forms that change a consumer group, its consumers and its pending entries.
 
 use base::EntryId;
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! The changes of a node.
+//! Handles the console's forms that act on a node of the cluster.
 
 use base::NodeId;
 use port_common::failure::CallFailure;

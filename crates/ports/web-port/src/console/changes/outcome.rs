@@ -1,5 +1,5 @@
-//! Tells the page after a change what that has done. The URL names the outcome, and can't choose
-//! its words. No I/O.
+//! Passes the result of a change to the page that is shown next. The URL carries only a keyword and
+//! counts, so a link can't make the page show arbitrary text. No I/O.
 
 use streams::reply::{Deleted, Entry, Reply};
 
@@ -10,9 +10,9 @@ use crate::params::Params;
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct Tally {
-    /// The things that were changed.
+    /// How many items, such as entries, the change has affected.
     pub(super) count: u64,
-    /// The dead letters that a redrive has had to leave.
+    /// How many dead letters a redrive has left in place, because their entry or group no longer exists.
     pub(super) kept: u64,
 }
 
@@ -50,12 +50,12 @@ impl Tally {
     }
 }
 
-/// A link to a page that shows the outcome.
+/// Adds the result of a change to the link `page`, so that the page can report it.
 pub(super) fn link(page: Link, done: Done, tally: Tally) -> Link {
     tally.added_to(page.with("done", done.word()))
 }
 
-/// The sentence for the outcome that a [`link`] names.
+/// The message for the user, such as "Saved.", for the result that [`link`] has put into a URL.
 pub(super) fn sentence(params: &Params) -> Option<String> {
     let done = Done::of_word(params.get("done")?)?;
     let Tally { count, kept } = Tally::of_params(params);

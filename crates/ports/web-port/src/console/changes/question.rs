@@ -1,4 +1,4 @@
-//! The page that asks before something is destroyed, and then sends the form again.
+//! The confirmation page for a destructive change. Confirming submits the original form again.
 
 use axum::http::StatusCode;
 use base::EntryId;
@@ -22,12 +22,13 @@ impl Question {
         Self { text, pinned: None }
     }
 
-    /// For a field such as `1h ago`, which would mean something else by the time of the answer.
+    /// Fixes the value that the confirmed form sends for `param`. A relative time such as `1h ago` would
+    /// otherwise mean a later moment by the time the user confirms.
     pub(super) fn pinning(self, param: &'static str, value: impl ToString) -> Self {
         Self { pinned: Some((param, value.to_string())), ..self }
     }
 
-    /// The page that asks; `None` if the form is the answer.
+    /// Renders the confirmation page; `None` if the submitted form is already confirmed.
     pub(super) fn page(&self, visit: &Visit<'_>, cancel: &Link) -> Option<Page> {
         if form::is_checked(visit, "confirmed") {
             return None;
@@ -58,7 +59,7 @@ impl Question {
     }
 }
 
-/// An id for a question, with its time if it has one.
+/// Formats an entry id for a confirmation question, with its time in UTC if the id is a timestamp.
 pub(super) fn place(id: EntryId, now_ms: u64) -> String {
     let time = units::time(id.ms);
     match (time.is_empty(), id.ms > now_ms) {

@@ -1,4 +1,4 @@
-//! The changes of a whole stream.
+//! Handles the console's forms that change a whole stream.
 
 use base::EntryId;
 use bytes::Bytes;

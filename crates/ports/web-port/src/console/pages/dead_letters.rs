@@ -1,4 +1,5 @@
-//! Dead letters: the streams that have some, and those of one stream by reason, with their stories.
+//! The console's pages for dead letters: the streams that have some, and one stream's dead letters by
+//! reason, each with who gave it up and after how many deliveries.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

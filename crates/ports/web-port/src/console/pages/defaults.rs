@@ -1,4 +1,4 @@
-//! The defaults by key prefix.
+//! The console's page that lists the default limits for streams, by key prefix.
 
 use maud::{Markup, html};
 use port_common::failure::CallFailure;

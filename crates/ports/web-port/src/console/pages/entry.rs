@@ -1,4 +1,5 @@
-//! One entry: its fields, its story if it is a dead letter, and where it stands in each group.
+//! The console's page for one stream entry: its fields, how it became a dead letter if it is one, and
+//! its delivery state in each consumer group.
 
 use acl::Object;
 use base::{EntryId, Feature};

@@ -78,7 +78,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     Ok(page.below(Link::stream(&group.key), &group.key).live(true))
 }
 
-/// The entries that a group has yet to read.
+/// The number of entries that a consumer group has yet to read.
 pub(super) fn lag(group: &GroupStatus) -> u64 {
     group.info.lag.or(group.info.unread).unwrap_or(0)
 }

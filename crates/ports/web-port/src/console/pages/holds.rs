@@ -1,5 +1,5 @@
-//! What holds a group back, as parts of the pages of groups and entries: a pause, MAXPENDING, and
-//! the order by key.
+//! Renders why a consumer group withholds deliveries, for the pages of groups and entries: a pause, the
+//! MAXPENDING limit, or the ordering of entries by key.
 
 use base::EntryId;
 use bytes::Bytes;
@@ -23,18 +23,21 @@ const COLUMNS: [Column; 3] =
 const LARGEST_COLUMNS: [Column; 3] =
     [Column::text("Key"), Column::number("Blocked entries"), Column::number("Pending entries")];
 
-/// Whether an entry that a group has read past, and that is not pending, is blocked.
+/// Whether an entry waits behind a pending entry with the same ordering key. Applies to an entry that
+/// the group has read past and that is not pending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Blocked {
     Behind(EntryId),
-    /// Its key is free.
+    /// No pending entry holds this entry's ordering key, so it only waits for its turn.
     InLine,
     No,
-    /// Its key is not among those that are listed, and further entries are blocked.
+    /// Unknown: the entry's ordering key is not among the listed blocking keys, but the list doesn't
+    /// account for all blocked entries.
     Perhaps,
 }
 
-/// The holds of a group, with blocking keys only if the visitor may see those.
+/// Reads what withholds a group's deliveries. The result lists up to `keys_max` ordering keys that block
+/// entries, but only if the caller may use XGROUP HOLDS.
 pub(super) async fn read(
     visit: &Visit<'_>,
     key: &Bytes,
@@ -48,7 +51,7 @@ pub(super) async fn read(
     }
 }
 
-/// The field of ORDERBY or FAIRBY.
+/// The name of the entry field by which the group orders deliveries (option ORDERBY or FAIRBY), if any.
 pub(super) fn order_field(group: &GroupStatus) -> Option<&Bytes> {
     group.policy.as_ref()?.key_field()
 }
@@ -117,7 +120,8 @@ fn end_of_pause(pause: Pause) -> Option<String> {
     }
 }
 
-/// The keys that block most. Empty for a group without ORDERBY or FAIRBY.
+/// Renders the tables of the ordering keys with the largest backlog and with the most blocked entries.
+/// Empty for a group without ORDERBY or FAIRBY.
 pub(super) fn card(visit: &Visit<'_>, key: &[u8], group: &GroupStatus, holds: &Holds) -> Markup {
     let Some(field) = order_field(group) else { return Markup::default() };
     let largest = holds.largest.as_deref().unwrap_or_default();
@@ -158,7 +162,8 @@ fn row(key: &[u8], field: &[u8], blocking: &BlockingKey) -> Markup {
     }
 }
 
-/// Finds an entry's key among the blocking ones. `field` is that of ORDERBY.
+/// Finds out whether an entry is blocked, by looking up its ordering key among the blocking keys in
+/// `holds`. `field` is the entry field that the group's ORDERBY names.
 pub(super) fn blocked(holds: &Holds, field: &[u8], id: EntryId, entry: &Texts) -> Blocked {
     let Some((_, value)) = fields::pairs(entry).find(|(name, _)| *name == field) else {
         return Blocked::No;

@@ -271,7 +271,7 @@ fn entry_tools(visit: &Visit<'_>, key: &[u8], scanned: &Scanned) -> Markup {
     }
 }
 
-/// `2 matches in 20,000 entries so far`.
+/// Renders the summary of a search, such as `2 matches in 20,000 entries so far`.
 pub(super) fn search_result(scanned: &Scanned) -> Markup {
     let matches = units::counted(scanned.found.len() as u64, "match", "matches");
     html! {

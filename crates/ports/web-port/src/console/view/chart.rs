@@ -1,4 +1,4 @@
-//! A line over the last seconds, as SVG.
+//! Draws a line chart of the last minute's values as SVG.
 
 use std::time::Duration;
 
@@ -17,7 +17,8 @@ const HEIGHT: f64 = 80.0;
 /// The top of a chart, as a multiple of its peak.
 const HEADROOM: f64 = 1.15;
 
-/// `points` are values with their ages, the oldest first. `shown` gives a value its unit.
+/// Renders a line chart. `points` are values with their ages, oldest first. `shown` formats a value with
+/// its unit.
 pub(crate) fn chart(title: &str, points: &[(Duration, f64)], shown: fn(f64) -> String) -> Markup {
     let peak = points.iter().map(|(_, value)| *value).fold(0.0, f64::max);
     let span = points.first().map_or(SPAN_MIN, |(age, _)| SPAN_MIN.max(*age));

@@ -1,4 +1,5 @@
-//! The fields of an entry: a line for lists, and all of them with JSON indented and binary as hex.
+//! Renders the fields of a stream entry: as one line for lists, or in full, with JSON indented and
+//! binary values as hex.
 
 use std::fmt::Write;
 
@@ -23,7 +24,7 @@ const HEX_COLUMNS: usize = 3 * HEX_LINE_BYTES;
 /// Deeper JSON is indented no further: the spaces would outgrow the value.
 const DEPTH_MAX: usize = 16;
 
-/// The names with their values.
+/// Iterates over an entry's fields as pairs of name and value.
 pub(crate) fn pairs(fields: &Texts) -> impl Iterator<Item = (&[u8], &[u8])> {
     let mut texts = fields.iter();
     std::iter::from_fn(move || texts.next().zip(texts.next()))

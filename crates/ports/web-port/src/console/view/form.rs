@@ -1,11 +1,11 @@
-//! Forms and their inputs. All work without the script.
+//! Renders the console's HTML forms and their inputs. All of them work without JavaScript.
 
 use base::EntryId;
 use maud::{Markup, Render, html};
 
 use super::link::Link;
 
-/// A labelled line of text.
+/// A single-line text input with its label.
 pub(crate) struct Input {
     label: &'static str,
     name: &'static str,
@@ -23,7 +23,7 @@ impl Input {
         Self { value: value.map(|it| it.to_string()), ..self }
     }
 
-    /// Shown while the input is empty.
+    /// Sets the placeholder: an example that is shown while the input is empty.
     pub(crate) fn example(self, example: impl Into<String>) -> Self {
         Self { example: Some(example.into()), ..self }
     }
@@ -72,7 +72,7 @@ pub(crate) fn delete_button(target: &Link) -> Markup {
     }
 }
 
-/// A form that leads to `target` with its inputs as further parameters.
+/// Renders a search form that loads the page `target`, with the inputs as further query parameters.
 pub(crate) fn search(target: &Link, inputs: impl Render) -> Markup {
     html! {
         form.search #search role="search" action=(target.page) {
@@ -83,7 +83,7 @@ pub(crate) fn search(target: &Link, inputs: impl Render) -> Markup {
     }
 }
 
-/// The input for the text that entries must have.
+/// The input of a search form for the text that an entry's fields must contain.
 pub(crate) fn search_in_fields(text: Option<&str>) -> Input {
     Input::new("Search in fields", "q").value(text).example("text, or name=value")
 }
@@ -97,7 +97,7 @@ pub(crate) fn checkbox(label: &str, name: &str, is_checked: bool) -> Markup {
     }
 }
 
-/// The box that selects a row.
+/// Renders the checkbox that selects the table row of the entry `id`.
 pub(crate) fn selector(id: EntryId) -> Markup {
     html! { input type="checkbox" name="id" value=(id) aria-label={ "Select " (id) }; }
 }

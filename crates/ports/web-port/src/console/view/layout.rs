@@ -1,4 +1,4 @@
-//! The frame around every page.
+//! The HTML that surrounds the content of every console page, such as the navigation.
 
 use axum::http::StatusCode;
 use maud::{DOCTYPE, Markup, html};
@@ -29,20 +29,20 @@ pub(crate) struct Page {
     body: Markup,
 }
 
-/// What is the same on all pages of one visit.
+/// The data for the HTML that surrounds a page's content, whichever page the request asks for.
 pub(crate) struct Frame<'a> {
     pub(crate) cluster: &'a str,
     pub(crate) node: base::NodeId,
     pub(crate) visitor: Visitor<'a>,
     pub(crate) problems_count: usize,
-    /// What the last change has done.
+    /// The message, such as "Saved.", that reports the result of the user's last change.
     pub(crate) done: Option<String>,
 }
 
 pub(crate) enum Visitor<'a> {
-    /// Sees the login alone.
+    /// A visitor who is not authenticated, and sees only the login page.
     Stranger,
-    /// Is `default` without a password.
+    /// A visitor who acts as the user `default` without having given a password.
     Anonymous {
         may_log_in: bool,
     },

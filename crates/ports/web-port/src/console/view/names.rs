@@ -1,5 +1,5 @@
-//! Any bytes as text that a URL, a form and a reader all keep apart: `\xff` for a byte that is not
-//! UTF-8 or would be invisible, and `\\` for a backslash.
+//! Escapes arbitrary bytes as text, so that different names stay different in a URL, in a form and on
+//! screen: `\xff` for a byte that is not UTF-8 or would be invisible, and `\\` for a backslash.
 
 use std::fmt::Write;
 
@@ -52,7 +52,7 @@ pub(crate) fn short(name: &[u8]) -> String {
     cut(name, SHOWN_BYTES_MAX)
 }
 
-/// At most so many bytes of a name, as text. It ends before a character that doesn't fit whole.
+/// The first `bytes_max` bytes of a name at most, as text. A character is never cut in the middle.
 pub(crate) fn cut(name: &[u8], bytes_max: usize) -> String {
     if name.len() <= bytes_max {
         return text(name);

@@ -1,4 +1,4 @@
-//! The parts that pages are made of.
+//! Small HTML building blocks that the console's pages share, such as cards and links.
 
 use maud::{Markup, html};
 use port_common::failure::{CallFailure, Outcome};
@@ -7,7 +7,8 @@ use port_common::metrics::figures::ProblemFigures;
 use super::link::Link;
 use super::names;
 
-/// A titled box. The script replaces those of a live page one by one, by their ids.
+/// Renders a box with a title. On a page that refreshes itself, the console's script replaces each such
+/// box by its `id`.
 pub(crate) fn card(id: &str, title: &str, body: Markup) -> Markup {
     html! {
         section.card id=(id) {
@@ -31,7 +32,7 @@ pub(crate) fn figures(all: &[(&str, String)]) -> Markup {
     }
 }
 
-/// Says that there is nothing, and what to type to change that.
+/// Renders the placeholder for an empty list: `text`, and optionally a command that would fill the list.
 pub(crate) fn empty(text: &str, command: Option<String>) -> Markup {
     html! {
         div.empty {
@@ -51,7 +52,7 @@ pub(crate) fn named_link(target: &Link, name: &[u8]) -> Markup {
     html! { a href=(target) { (names::shown(name)) } }
 }
 
-/// `billing of orders`, with a link to the group.
+/// Renders the names of a group and its stream, such as `billing of orders`, with a link to the group.
 pub(crate) fn group_of_stream(key: &[u8], group: &[u8]) -> Markup {
     html! {
         (named_link(&Link::group(key, group), group))
@@ -59,7 +60,7 @@ pub(crate) fn group_of_stream(key: &[u8], group: &[u8]) -> Markup {
     }
 }
 
-/// The parameters of a link as inputs of a form.
+/// Renders the query parameters of a link as hidden inputs of a form.
 pub(crate) fn hidden(link: &Link) -> Markup {
     html! {
         @for (name, value) in &link.params { input type="hidden" name=(name) value=(value); }

@@ -1,4 +1,5 @@
-//! The inputs for a group's policy, one for each option of the table, and reading them back.
+//! Renders the form inputs for a consumer group's policy, one per option, and parses the submitted
+//! values.
 
 use base::{Feature, Format};
 use maud::{Markup, html};

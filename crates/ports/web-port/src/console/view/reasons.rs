@@ -1,4 +1,5 @@
-//! Why an entry has failed. A reason is often a stack trace, of which lists and filters show one line.
+//! Renders the reason for which an entry's processing has failed. A reason is often a stack trace, of
+//! which lists and filters show one line.
 
 use maud::{Markup, html};
 
@@ -16,7 +17,8 @@ fn lines(reason: &[u8]) -> impl Iterator<Item = &[u8]> {
     reason.trim_ascii().split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_end)
 }
 
-/// The line that says most, shortened. Dead letters are counted and filtered by it.
+/// Summarises a failure reason in one shortened line: its first line, or the last line of a traceback.
+/// Dead letters are counted and filtered by this summary.
 pub(crate) fn headline(reason: &[u8]) -> String {
     let mut lines = lines(reason);
     let first = lines.next().unwrap_or_default();
@@ -27,7 +29,7 @@ pub(crate) fn headline(reason: &[u8]) -> String {
     names::cut(&line, HEADLINE_BYTES_MAX)
 }
 
-/// All of a reason, with its lines and tabs.
+/// Renders a failure reason in full, keeping its line breaks and tabs.
 pub(crate) fn whole(reason: &[u8]) -> Markup {
     let with_tabs =
         |line: &[u8]| Vec::from_iter(line.split(|byte| *byte == b'\t').map(names::text)).join("\t");

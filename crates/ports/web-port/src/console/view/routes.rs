@@ -1,4 +1,4 @@
-//! What a URL of the console can name, and the word for each.
+//! The pages and actions that a URL of the console can name, and the keyword that stands for each.
 
 /// Declares an enum whose variants each have a word in URLs.
 macro_rules! worded {

@@ -102,7 +102,7 @@ pub(crate) fn policy(policy: Option<&Policy>) -> String {
     Vec::from_iter(rules.into_iter().flatten()).join(" · ")
 }
 
-/// What a stream keeps.
+/// Describes in words which entries a stream keeps under this retention.
 pub(crate) fn retention(retention: Retention) -> String {
     let mut limits = Vec::new();
     limits.extend(retention.age_ms.map(units::exact_span));

@@ -2,7 +2,8 @@
 
 use maud::{Markup, html};
 
-/// The head of a column. Its cells carry the same classes: `number` and `wide`.
+/// The header of a table column. The column's cells must carry the same CSS classes: `number` and
+/// `wide`.
 #[derive(Clone, Copy)]
 pub(crate) struct Column {
     title: &'static str,
@@ -31,7 +32,7 @@ impl Column {
     }
 }
 
-/// Each of `rows` is the cells of one row.
+/// Renders an HTML table. Each item of `rows` holds the cells of one row.
 pub(crate) fn table(columns: &[Column], rows: impl IntoIterator<Item = Markup>) -> Markup {
     html! {
         table {

@@ -26,14 +26,14 @@ const SIZE_UNITS: [(u64, &str); 5] = [
     (1 << 10, "KiB"),
 ];
 
-/// With all its digits.
+/// Formats a number with all its digits and with thousands separators, such as `20,000`.
 pub(crate) fn count(number: u64) -> String {
     let digits = number.to_string();
     let groups = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy);
     groups.collect::<Vec<_>>().join(",")
 }
 
-/// `1 entry`, `2 entries`.
+/// Formats a number with the singular or the plural of a noun: `1 entry`, `2 entries`.
 pub(crate) fn counted(number: u64, one: &str, many: &str) -> String {
     format!("{} {}", count(number), if number == 1 { one } else { many })
 }
@@ -46,7 +46,8 @@ pub(crate) fn size(bytes: u64) -> String {
     ByteSize(bytes).to_string()
 }
 
-/// A rough length of time. Minutes, hours and days begin at two: "1 h" could be nearly twice that.
+/// Formats a duration roughly. Minutes, hours and days are used only from two on, because "1 h" could
+/// stand for nearly two hours.
 pub(crate) fn span(ms: u64) -> String {
     match ms {
         _ if ms < SECOND_MS => format!("{ms} ms"),
@@ -57,7 +58,7 @@ pub(crate) fn span(ms: u64) -> String {
     }
 }
 
-/// `2026-01-31 12:00:00`, in UTC; empty if the number is no time.
+/// Formats Unix milliseconds in UTC, as `2026-01-31 12:00:00`; empty if `ms` is no plausible timestamp.
 pub(crate) fn time(ms: u64) -> String {
     if !TIMES_MS.contains(&ms) {
         return String::new();
@@ -66,12 +67,12 @@ pub(crate) fn time(ms: u64) -> String {
     rfc3339.to_string().replace('T', " ").replace('Z', "")
 }
 
-/// `5 s ago`.
+/// Formats an age in milliseconds, such as `5 s ago`.
 pub(crate) fn ago(ms: u64) -> String {
     if ms < SECOND_MS { "just now".to_owned() } else { format!("{} ago", span(ms)) }
 }
 
-/// How long ago an id was made; empty if it is no time.
+/// Formats the age of an entry id, such as `5 s ago`; empty if the id is no plausible timestamp.
 pub(crate) fn age(id: EntryId, now_ms: u64) -> String {
     if TIMES_MS.contains(&id.ms) { ago(now_ms.saturating_sub(id.ms)) } else { String::new() }
 }
@@ -86,7 +87,7 @@ pub(crate) fn exact_span(ms: u64) -> String {
     }
 }
 
-/// `1s, 10s, 1m`.
+/// Formats a list of durations exactly, such as `1s, 10s, 1m`.
 pub(crate) fn exact_spans(all_ms: &[u64]) -> String {
     let spans: Vec<String> = all_ms.iter().copied().map(exact_span).collect();
     spans.join(", ")
@@ -100,7 +101,8 @@ pub(crate) fn exact_size(bytes: u64) -> String {
     }
 }
 
-/// Less than a millisecond is refused: it would become 0, which means "no limit".
+/// Parses a duration with its unit, such as `30s`, into milliseconds. A duration between zero and one
+/// millisecond is refused: it would become 0, which means "no limit".
 pub(crate) fn parse_ms(what: &str, text: &str) -> Result<u64, CallFailure> {
     let unreadable = || invalid(what, text, "a time with its unit, such as 500ms, 30s, 5m or 7d");
     let duration = node_config::units::duration(text).ok_or_else(unreadable)?;
@@ -110,13 +112,14 @@ pub(crate) fn parse_ms(what: &str, text: &str) -> Result<u64, CallFailure> {
     u64::try_from(duration.as_millis()).map_err(|_| unreadable())
 }
 
-/// A bare number is refused: meant as megabytes, it would remove nearly everything.
+/// Parses a size with its unit, such as `500 MiB`. A bare number is refused: if the user meant
+/// megabytes, a limit of that many bytes would remove nearly everything.
 pub(crate) fn parse_bytes(what: &str, text: &str) -> Result<u64, CallFailure> {
     node_config::units::size_with_unit(text)
         .ok_or_else(|| invalid(what, text, "a size with its unit, such as 500 MiB"))
 }
 
-/// An id, a date or a time in UTC, or a length of time before now.
+/// Parses a position in a stream: an entry id, a date or time in UTC, or an age such as `15m ago`.
 pub(crate) fn parse_place(what: &str, text: &str, now_ms: u64) -> Result<EntryId, CallFailure> {
     let text = text.trim();
     if let Some(ms) = parse_date_ms(text) {
@@ -131,7 +134,7 @@ pub(crate) fn parse_place(what: &str, text: &str, now_ms: u64) -> Result<EntryId
     Ok(EntryId::new(now_ms.saturating_sub(ago_ms), 0))
 }
 
-/// A time in UTC that has yet to come, or a length of time from now.
+/// Parses a moment in the future: a time in UTC, or a duration from now.
 pub(crate) fn parse_when(what: &str, text: &str, now_ms: u64) -> Result<When, CallFailure> {
     let text = text.trim();
     match parse_date_ms(text) {

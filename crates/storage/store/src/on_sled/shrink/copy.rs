@@ -29,9 +29,9 @@ pub(super) struct StoreCopy {
     contents: Contents,
     shards: BTreeMap<ShardId, ShardCopy>,
     pub(super) copied_bytes: u64,
-    /// What the survey has found.
+    /// The size of the store's live parts, as measured before the copy began.
     pub(super) live_bytes: u64,
-    /// The steps in which the copy was complete, but had to wait for staged parts.
+    /// How many steps have found the copy complete, but could not finish because parts were staged.
     pub(super) waits_count: u32,
 }
 
@@ -56,7 +56,8 @@ impl StoreCopy {
         self.shards.contains_key(&shard)
     }
 
-    /// Notes a switch of the old store. Returns false if starting again costs less than following it.
+    /// Notes that a shard of the old store has switched to a new checkpoint. Returns false if starting
+    /// the copy again costs less than catching up.
     pub(super) fn follow(&mut self, shard: ShardId, switch: &Switch) -> Result<bool, Error> {
         let Some(copy) = self.shards.get_mut(&shard) else { return Ok(true) };
         let is_replaced = switch.dropped_prefixes.iter().any(|prefix| prefix.is_empty());

@@ -24,7 +24,7 @@ use crate::on_sled::write::{OpenCheckpoint, ShardWriter};
 /// lowest version of all is of no use: its key is the bound [`entry::after`].
 const COPIED: Version = Version { number: 0, attempt: 1 };
 
-/// Why a step has failed, by the store that is at fault.
+/// Why a step of copying a shard has failed: an error of the source store, or of the target store.
 pub(super) enum CopyError {
     Source(Error),
     Target(Error),
@@ -46,7 +46,8 @@ pub(super) struct ShardCopy {
 type Records = BTreeMap<sled::IVec, sled::IVec>;
 
 impl ShardCopy {
-    /// `source` must have a checkpoint, and `target` no record.
+    /// Starts to copy a shard into a new store. `source` must have a checkpoint, and `target` must be
+    /// empty.
     pub(super) fn new(source: Arc<ShardReader>, mut target: ShardWriter) -> Self {
         target.next_attempt = COPIED.attempt + 1;
         Self {
@@ -60,7 +61,8 @@ impl ShardCopy {
         }
     }
 
-    /// Notes what the source's last switch has changed. Must precede the next sweep.
+    /// Notes what the source shard's newest checkpoint has changed, so that the copy can catch up. Must
+    /// be called before the source's next sweep.
     pub(super) fn follow(&mut self, switch: &Switch) -> Result<(), Error> {
         let version = self.source.view().expect("the shard has a checkpoint").version;
         self.dropped.extend(switch.dropped_prefixes.iter().cloned());
@@ -73,7 +75,7 @@ impl ShardCopy {
         Ok(())
     }
 
-    /// The noted keys and prefixes that the copy still has to follow.
+    /// How many changed keys and dropped prefixes of the source the copy has yet to catch up with.
     pub(super) fn changes_count(&self) -> usize {
         self.dropped.len() + self.changed.len()
     }

@@ -16,7 +16,8 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    /// Counts some parts. Returns the sum once all are counted.
+    /// Measures the next batch of the store's live parts. Returns their total size once all are
+    /// measured.
     pub(super) fn step(
         &mut self,
         shards: &BTreeMap<ShardId, ShardWriter>,

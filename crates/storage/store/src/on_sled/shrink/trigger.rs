@@ -13,7 +13,7 @@ const LIVE_PER_ORPHAN: u64 = 2;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Sizes {
     pub(super) file_bytes: u64,
-    /// An estimate, which includes garbage that is not swept yet.
+    /// The estimated size of the data in the store, including garbage that is not swept yet.
     pub(super) stored_bytes: u64,
     pub(super) orphans_bytes: u64,
 }
@@ -68,7 +68,8 @@ impl Trigger {
         self.surveyed = Some((now, live_bytes));
     }
 
-    /// A fresh copy is as small as its file gets, whatever the estimates say.
+    /// Records the sizes of a store that was just replaced by its copy. A fresh copy's file can't get
+    /// smaller, whatever the estimates say.
     pub(super) fn copied(&mut self, now: Sizes) {
         self.surveyed(now, now.stored_bytes.max(now.file_bytes / FILE_BYTES_PER_STORED_MAX));
     }

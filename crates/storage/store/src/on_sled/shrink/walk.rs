@@ -13,12 +13,12 @@ use crate::on_sled::error::{catching_panic, damaged, read_error};
 use crate::on_sled::shard::{ShardReader, dropped};
 use crate::on_sled::view::View;
 
-/// How far the parts of a shard are listed.
+/// The position of an iteration over a shard's live parts.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) enum Walk {
     #[default]
     Start,
-    /// Up to and including this name.
+    /// The parts up to and including this name have been listed.
     After(Vec<u8>),
     End,
 }
@@ -26,7 +26,7 @@ pub(super) enum Walk {
 pub(super) struct LivePart {
     pub(super) key: Bytes,
     pub(super) version: Version,
-    /// What it takes in a store, with its record.
+    /// The bytes that the part takes in a store, including its record.
     pub(super) bytes: u64,
 }
 
