@@ -7,33 +7,26 @@
 
 mod arguments;
 pub(crate) mod batch;
-mod clock;
-pub(crate) mod collections;
+mod collections;
 mod command;
 mod controls;
-mod defaults;
 mod descriptions;
-mod lists;
-mod long_range;
-mod lost;
+mod encoded;
 mod policy_values;
 pub(crate) mod primitives;
 mod query;
-mod quotas;
 mod reads;
 mod refusal;
-pub(crate) mod reply;
-pub(crate) mod restore;
+mod reply;
 mod schedule;
 mod scripting;
-pub(crate) mod split;
+mod split;
 mod strings;
 mod tags;
 
-pub(crate) use arguments::{read_fields, read_settings};
+pub(crate) use arguments::read_fields;
 pub(crate) use controls::{put_reasons, read_reasons};
-pub(crate) use policy_values::{put_policy, put_retention, read_policy, read_retention};
-pub(crate) use schedule::{put_repeat, read_repeat};
+pub(crate) use encoded::Encoded;
 
 #[cfg(test)]
 pub(crate) mod fuzz;

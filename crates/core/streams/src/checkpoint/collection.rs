@@ -15,7 +15,7 @@ use crate::api::id::StreamNumber;
 use crate::data::part_key::PartKey;
 use crate::data::values::collection::{Collection, Content, Element};
 use crate::data::values::list;
-use crate::encoding::collections::{put_score, read_score};
+use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
 
 const VERSION: u8 = 1;
@@ -63,7 +63,7 @@ fn put_elements(elements: &[(&Bytes, &Element)]) -> Bytes {
             }
             Content::Score(score) => {
                 to.put_bytes(name);
-                put_score(to, *score);
+                score.put(to);
             }
             Content::Item(item) => to.put_bytes(item),
         }
@@ -82,13 +82,15 @@ pub(super) fn read_elements(
             return Err(from.damaged("number of an element"));
         }
         let (name, content) = match of_type {
-            CollectionType::Hash => (read_copy(from)?, Content::Text(read_copy(from)?)),
-            CollectionType::Set => (read_copy(from)?, Content::Nothing),
-            CollectionType::SortedSet => (read_copy(from)?, Content::Score(read_score(from)?)),
+            CollectionType::Hash => (from.copied_bytes()?, Content::Text(from.copied_bytes()?)),
+            CollectionType::Set => (from.copied_bytes()?, Content::Nothing),
+            CollectionType::SortedSet => {
+                (from.copied_bytes()?, Content::Score(Encoded::read(from)?))
+            }
             CollectionType::List if number < list::NUMBER_MIN => {
                 return Err(from.damaged("number of an item"));
             }
-            CollectionType::List => (list::name_of(number), Content::Item(read_copy(from)?)),
+            CollectionType::List => (list::name_of(number), Content::Item(from.copied_bytes()?)),
         };
         Ok((name, Element { number, content }))
     };
@@ -96,8 +98,4 @@ pub(super) fn read_elements(
         let elements = from.list(read_element)?;
         if elements.is_empty() { Err(from.damaged("no elements")) } else { Ok(elements) }
     })
-}
-
-fn read_copy(from: &mut Decoder) -> Result<Bytes, Fault> {
-    Ok(Bytes::copy_from_slice(&from.bytes()?))
 }

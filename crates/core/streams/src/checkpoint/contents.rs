@@ -23,6 +23,7 @@ use crate::data::groups::group::GroupNumber;
 use crate::data::part_key::{PartKey, TimetablePart};
 use crate::data::timetable::page::{self, Kind};
 use crate::data::timetable::record::{Fields, Record};
+use crate::encoding::Encoded;
 
 /// The blocks whose entries are hashed one by one: about 100,000 entries, in 2.4 MB.
 const DETAILED_BLOCKS_MAX: usize = 1000;
@@ -195,7 +196,7 @@ impl Contents {
         };
         let mut when = Vec::new();
         match &record.repeat {
-            Some(repeat) => crate::encoding::put_repeat(&mut when, repeat),
+            Some(repeat) => repeat.put(&mut when),
             None => when.extend(due_ms.to_le_bytes()),
         }
         let hash = hash_of(&[&record.name(), &fields_hash.to_le_bytes(), &when]);

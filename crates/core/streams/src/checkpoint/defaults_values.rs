@@ -8,8 +8,8 @@
 use bytes::Bytes;
 
 use crate::api::error::Fault;
+use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
-use crate::encoding::{put_retention, read_retention};
 use crate::shard::defaults::{Covering, IdleLimit, ShardDefaults};
 
 pub(super) fn put_defaults(to: &mut Vec<u8>, defaults: &ShardDefaults) {
@@ -17,7 +17,7 @@ pub(super) fn put_defaults(to: &mut Vec<u8>, defaults: &ShardDefaults) {
     to.put_size(defaults.by_prefix.len());
     for (prefix, covering) in &defaults.by_prefix {
         to.put_bytes(prefix);
-        put_retention(to, covering.retention);
+        covering.retention.put(to);
         to.put_option(covering.idle, |to, idle| {
             to.put_number(idle.ms);
             to.put_number(idle.since_ms);
@@ -32,8 +32,8 @@ pub(super) fn read_defaults(from: &mut Decoder) -> Result<ShardDefaults, Fault> 
 }
 
 fn read_prefix(from: &mut Decoder) -> Result<(Bytes, Covering), Fault> {
-    let prefix = Bytes::copy_from_slice(&from.bytes()?);
-    let retention = read_retention(from)?;
+    let prefix = from.copied_bytes()?;
+    let retention = Encoded::read(from)?;
     let idle =
         from.option(|from| Ok(IdleLimit { ms: from.number()?, since_ms: from.number()? }))?;
     Ok((prefix, Covering { retention, idle }))

@@ -32,8 +32,8 @@ use crate::data::groups::claim_order::{Promise, Turn};
 use crate::data::groups::grace::{Grace, OUTAGES_MAX};
 use crate::data::groups::group::{Consumer, Group, GroupNumber};
 use crate::data::groups::pending::{ConsumerNumber, Marks, Owner, Pending};
+use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
-use crate::encoding::{put_policy, read_policy};
 
 use super::order_values::{put_id_after, read_id_after};
 use super::values::{VERSION, version_of};
@@ -82,7 +82,7 @@ pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
     to.put_option(group.entries_read, Put::put_number);
     to.put_number(group.consumer_next);
     if version >= VERSION_POLICY {
-        to.put_option(group.policy.as_deref(), put_policy);
+        to.put_option(group.policy.as_deref(), |to, policy| policy.put(to));
         let leaving: Vec<ConsumerNumber> = group.leaving.iter().copied().collect();
         to.put_list(&leaving, |to, number| to.put_number(number.0));
     }
@@ -108,7 +108,7 @@ pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
 pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, Group), Fault> {
     let version = version_of(value, VERSION_CALLS);
     Decoder::decode(value, "group", version, |from| {
-        let name = Bytes::copy_from_slice(&from.bytes()?);
+        let name = from.copied_bytes()?;
         let mut group = Group {
             number,
             last_id: from.id()?,
@@ -118,7 +118,7 @@ pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, G
             ..Group::default()
         };
         if version >= VERSION_POLICY {
-            group.policy = from.option(read_policy)?.map(Arc::new);
+            group.policy = from.option(Encoded::read)?.map(Arc::new);
             let leaving = from.list(|from| from.number().map(ConsumerNumber))?;
             group.leaving = leaving.into_iter().collect();
         }
@@ -187,7 +187,7 @@ fn put_dead_letter(to: &mut Vec<u8>, (key, id): &(Bytes, EntryId)) {
 }
 
 fn read_dead_letter(from: &mut Decoder) -> Result<Box<(Bytes, EntryId)>, Fault> {
-    Ok(Box::new((Bytes::copy_from_slice(&from.bytes()?), from.id()?)))
+    Ok(Box::new((from.copied_bytes()?, from.id()?)))
 }
 
 pub(crate) fn put_consumer_chunk(chunk: &[(ConsumerNumber, Consumer)]) -> Bytes {
@@ -208,7 +208,7 @@ pub(crate) fn read_consumer_chunk(value: &Bytes) -> Result<Vec<(ConsumerNumber, 
 fn read_consumer(from: &mut Decoder) -> Result<(ConsumerNumber, Consumer), Fault> {
     let number = ConsumerNumber(from.number()?);
     let consumer = Consumer {
-        name: Bytes::copy_from_slice(&from.bytes()?),
+        name: from.copied_bytes()?,
         seen_ms: from.number()?,
         active_ms: from.option(Decoder::number)?,
         ..Consumer::default()

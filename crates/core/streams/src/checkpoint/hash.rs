@@ -15,10 +15,8 @@ use crate::data::groups::pending::{Owner, Pending};
 use crate::data::idempotence::Idempotence;
 use crate::data::stream::Stream;
 use crate::data::values::key_value::KeyValue;
-use crate::encoding::collections::COLLECTION_TYPES;
+use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
-use crate::encoding::reply::put_reply;
-use crate::encoding::{put_policy, put_retention};
 use crate::shard::listed::Listed;
 use crate::shard::restoring::Restoring;
 use crate::shard::slots::Ownership;
@@ -91,7 +89,7 @@ impl State {
             hasher.buffer.put_number(session.last_applied);
             hasher.buffer.put_size(session.kept.len());
             for reply in &session.kept {
-                put_reply(&mut hasher, reply);
+                reply.put(&mut hasher);
                 hasher.drain();
             }
         }
@@ -224,7 +222,7 @@ impl Hasher {
         }
         if stream.retention.is_set() {
             self.buffer.put_raw(b"retention");
-            put_retention(&mut self.buffer, stream.retention);
+            stream.retention.put(&mut self.buffer);
         }
         if let Some(timetable) = &stream.timetable {
             timetable::put_hashed(&mut self.buffer, timetable);
@@ -245,7 +243,7 @@ impl Hasher {
             }
             KeyValue::Collection(collection) => {
                 self.buffer.put_raw(b"collection");
-                self.buffer.put_choice(&COLLECTION_TYPES, &collection.of_type);
+                collection.of_type.put(&mut self.buffer);
                 self.buffer.put_u64_le(collection.hash());
             }
         }
@@ -339,7 +337,7 @@ impl Hasher {
         to.put_number(group.consumer_next);
         if let Some(policy) = &group.policy {
             to.put_raw(b"policy");
-            put_policy(to, policy);
+            policy.put(to);
         }
         if group.lost_count > 0 {
             to.put_raw(b"lost");
@@ -441,10 +439,10 @@ mod tests {
         let texts = [7, 1 << 20, 0, 1 << 20, 9].map(|bytes| Reply::Text(vec![1; bytes].into()));
         let reply = Reply::<Entry>::Transaction(texts.into());
         let mut encoded = Vec::new();
-        put_reply(&mut encoded, &reply);
+        reply.put(&mut encoded);
         let mut hasher =
             Hasher { hash: Some(Box::default()), sums_blocks: false, buffer: Vec::new() };
-        put_reply(&mut hasher, &reply);
+        reply.put(&mut hasher);
         assert!(hasher.buffer.capacity() <= DRAIN_BYTES, "{}", hasher.buffer.capacity());
         assert_eq!(hasher.finish(), xxh3_64(&encoded));
     }

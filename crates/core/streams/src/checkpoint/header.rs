@@ -23,9 +23,8 @@ use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
 use crate::api::split::SplitProgress;
 use crate::data::clamp::Lowering;
+use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
-use crate::encoding::read_settings;
-use crate::encoding::split::read_slot;
 use crate::shard::defaults::ShardDefaults;
 use crate::shard::slots::Ownership;
 use crate::shard::state::State;
@@ -140,7 +139,7 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
         let stream_next = from.number()?;
         let settings = match version {
             VERSION => ShardSettings::default(),
-            _ => read_settings(from)?,
+            _ => Encoded::read(from)?,
         };
         let rules = if version >= VERSION_RULES { from.choice(&Rules::ALL)? } else { Rules::V1 };
         let defaults = (version >= VERSION_DEFAULTS).then(|| read_defaults(from)).transpose()?;
@@ -148,7 +147,7 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
         let lowering = if version >= VERSION_LOWERED { from.option(read_lowering)? } else { None };
         Ok(Counters { clock_ms, lowering, stream_next, settings, rules, defaults })
     };
-    let read_range = |from: &mut Decoder| Ok(read_slot(from)?..=read_slot(from)?);
+    let read_range = |from: &mut Decoder| Ok(Encoded::read(from)?..=Encoded::read(from)?);
     Decoder::decode(value, "header", version, |from| {
         let counters = read_counters(from)?;
         if version < VERSION_SLOTS {

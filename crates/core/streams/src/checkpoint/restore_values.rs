@@ -8,8 +8,8 @@ use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::api::restore::Piece;
+use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
-use crate::encoding::restore::{put_piece, read_piece};
 use crate::shard::restoring::{RestoredSoFar, Restoring};
 
 const VERSION: u8 = 1;
@@ -19,14 +19,15 @@ const VERSION: u8 = 1;
 pub(super) fn put_restored(now_ms: u64, attempt: u64, piece: &Piece) -> Bytes {
     let mut to = vec![VERSION];
     to.put_number(now_ms);
-    put_piece(&mut to, attempt, piece);
+    to.put_number(attempt);
+    piece.put(&mut to);
     Bytes::from(to)
 }
 
 pub(super) fn read_restored(value: &Bytes) -> Result<(u64, u64, Piece), Fault> {
     Decoder::decode(value, "restored piece", VERSION, |from| {
         let now_ms = from.number()?;
-        read_piece(from).map(|(attempt, piece)| (now_ms, attempt, piece))
+        Ok((now_ms, from.number()?, Piece::read(from)?))
     })
 }
 
@@ -46,12 +47,12 @@ pub(super) fn put_progress(key: &[u8], restoring: &Restoring, progress: &Restore
 /// restore without its pieces and blocks.
 pub(super) fn read_progress(value: &Bytes) -> Result<(Bytes, Restoring), Fault> {
     Decoder::decode(value, "restore", VERSION, |from| {
-        let key = Bytes::copy_from_slice(&from.bytes()?);
+        let key = from.copied_bytes()?;
         let attempt = from.number()?;
         let touched_ms = from.number()?;
         let progress = Some(RestoredSoFar {
             pieces_count: from.number()?,
-            last_name: Bytes::copy_from_slice(&from.bytes()?),
+            last_name: from.copied_bytes()?,
             balance: from.u64_le()?,
             changed: false,
         });

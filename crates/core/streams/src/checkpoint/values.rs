@@ -31,10 +31,8 @@ use crate::data::idempotence::{Addition, Idempotence};
 use crate::data::stream::{Changed, Stream};
 use crate::data::values::collection::Collection;
 use crate::data::values::key_value::KeyValue;
-use crate::encoding::collections::COLLECTION_TYPES;
+use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
-use crate::encoding::reply::{put_reply, read_reply};
-use crate::encoding::{put_retention, read_retention};
 use crate::shard::session::Session;
 
 pub(super) const VERSION: u8 = 1;
@@ -82,7 +80,7 @@ pub(crate) fn put_stream(stream: &Stream) -> Bytes {
             .for_each(|number| to.put_number(number));
     }
     if retention {
-        put_retention(&mut to, stream.retention);
+        stream.retention.put(&mut to);
     }
     Bytes::from(to)
 }
@@ -93,7 +91,7 @@ fn put_key_value(key: &Bytes, value: &KeyValue) -> Bytes {
         KeyValue::String(value) => to.put_tagged(VERSION_STRING, &[key, value]),
         KeyValue::Collection(collection) => {
             to.put_tagged(VERSION_COLLECTION, &[key]);
-            to.put_choice(&COLLECTION_TYPES, &collection.of_type);
+            collection.of_type.put(&mut to);
         }
     }
     to.into()
@@ -102,12 +100,12 @@ fn put_key_value(key: &Bytes, value: &KeyValue) -> Bytes {
 pub(crate) fn read_stream(number: StreamNumber, value: &Bytes) -> Result<Stream, Fault> {
     let version = version_of(value, VERSION_COLLECTION);
     Decoder::decode(value, "stream", version, |from| {
-        let key = Bytes::copy_from_slice(&from.bytes()?);
+        let key = from.copied_bytes()?;
         let changed = Changed { stored: true, ..Changed::default() };
         if version >= VERSION_STRING {
             let value = Some(match version {
-                VERSION_STRING => KeyValue::String(Bytes::copy_from_slice(&from.bytes()?)),
-                _ => KeyValue::Collection(Collection::new(from.choice(&COLLECTION_TYPES)?).into()),
+                VERSION_STRING => KeyValue::String(from.copied_bytes()?),
+                _ => KeyValue::Collection(Collection::new(Encoded::read(from)?).into()),
             });
             return Ok(Stream { number, key, changed, value, ..Stream::default() });
         }
@@ -128,7 +126,7 @@ pub(crate) fn read_stream(number: StreamNumber, value: &Bytes) -> Result<Stream,
             stream.idempotence = read_idempotence(from)?;
         }
         if version >= VERSION_RETENTION {
-            stream.retention = read_retention(from)?;
+            stream.retention = Encoded::read(from)?;
         }
         Ok(stream)
     })
@@ -163,8 +161,8 @@ pub(crate) fn read_producer_chunk(value: &Bytes) -> Result<Vec<(u64, Addition)>,
             let number = from.number()?;
             let addition = Addition {
                 added_ms: from.number()?,
-                producer: Bytes::copy_from_slice(&from.bytes()?),
-                id: Bytes::copy_from_slice(&from.bytes()?),
+                producer: from.copied_bytes()?,
+                id: from.copied_bytes()?,
                 entry: from.id()?,
             };
             Ok((number, addition))
@@ -214,7 +212,7 @@ pub(crate) fn put_session(session: &Session) -> Bytes {
     to.put_number(session.last_applied);
     to.put_size(session.kept.len());
     for reply in &session.kept {
-        put_reply(&mut to, reply);
+        reply.put(&mut to);
     }
     Bytes::from(to)
 }
@@ -224,7 +222,7 @@ pub(crate) fn read_session(value: &Bytes) -> Result<Session, Fault> {
         let incarnation = Incarnation { count: from.number()?, random: from.u64_le()? };
         let mut session =
             Session { incarnation, last_applied: from.number()?, ..Session::default() };
-        for reply in from.list(read_reply)? {
+        for reply in from.list(Encoded::read)? {
             session.push(reply);
         }
         if session.kept.len() as u64 > session.last_applied {

@@ -21,7 +21,7 @@ use crate::api::error::Fault;
 use crate::api::rules::Rules;
 use crate::api::session::{Origin, Seat};
 
-use super::command::{put_command, read_command};
+use super::encoded::Encoded;
 use super::primitives::{Decoder, Put};
 
 const VERSION: u8 = 1;
@@ -165,7 +165,7 @@ fn put_run(buffer: &mut Vec<u8>, run: &CommandRun, version: u8) {
     if version >= VERSION_SEATS {
         buffer.put_option(run.origin.seat, |to, seat| to.put_number(seat.0.into()));
     }
-    buffer.put_list(&run.commands, put_command);
+    run.commands.put(buffer);
 }
 
 fn read_run(reader: &mut Decoder, version: u8) -> Result<CommandRun, Fault> {
@@ -177,7 +177,7 @@ fn read_run(reader: &mut Decoder, version: u8) -> Result<CommandRun, Fault> {
     let splits = if version >= VERSION_SPLITS { reader.u16()? } else { 0 };
     let seat = if version >= VERSION_SEATS { reader.option(Decoder::u16)? } else { None };
     let origin = Origin { node, seat: seat.map(Seat), incarnation };
-    let commands = reader.list(read_command)?;
+    let commands = reader.list(Command::read)?;
     let run = CommandRun { origin, first, lowest_unanswered, skips, splits, commands };
     if run.first.checked_add(run.commands.len() as u64).is_none() {
         return Err(reader.damaged("sequence"));

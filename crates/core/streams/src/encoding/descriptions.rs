@@ -1,35 +1,78 @@
 //! The descriptions of streams, groups, consumers and pending entries in replies, as bytes.
 
+use crate::api::clock::{AheadPage, TimeAhead};
 use crate::api::error::Fault;
 use crate::api::policy::{Due, Fate};
 use crate::api::reply::{
     ConsumerFullInfo, ConsumerInfo, GroupFullInfo, GroupInfo, GroupStatus, IdempotenceInfo, Page,
-    PendingDetail, PendingEntry, PendingStatus, StreamStatus, StreamSummary,
+    PendingDetail, PendingEntry, PendingStatus, PendingSummary, StreamStatus, StreamSummary,
 };
 
-use super::policy_values::{put_policy, put_retention, read_policy, read_retention};
+use super::encoded::{Encoded, numbered, records};
 use super::primitives::{Decoder, Put};
 use super::tags::ReplyTag as Tag;
 
-pub(super) fn read_pending(
-    from: &mut Decoder,
-    idle_ms: impl FnOnce(&mut Decoder) -> Result<Option<u64>, Fault>,
-) -> Result<PendingEntry, Fault> {
-    Ok(PendingEntry {
-        id: from.id()?,
-        consumer: from.bytes()?,
-        idle_ms: idle_ms(from)?,
-        deliveries: from.number()?,
-    })
+records! {
+    AheadPage { ahead_ms, wrong_ms, keys, next }
+    ConsumerFullInfo { name, seen_ms, active_ms, pending_count, pending }
+    ConsumerInfo { name, pending_count, idle_ms, inactive_ms }
+    Due { in_ms, fate }
+    IdempotenceInfo { duration_ms, ids_max, producers_count, ids_count, added, duplicates, dropped }
+    PendingDetail { id, consumer, delivered_ms, deliveries }
+    PendingStatus { id, consumer, idle_ms, deliveries, due }
+    PendingSummary { total, range, consumers }
+    StreamStatus { key, length, bytes, last_id, groups_count, retention }
 }
 
-pub(super) fn read_consumer(from: &mut Decoder) -> Result<ConsumerInfo, Fault> {
-    Ok(ConsumerInfo {
-        name: from.bytes()?,
-        pending_count: from.number()?,
-        idle_ms: from.number()?,
-        inactive_ms: from.option(Decoder::number)?,
-    })
+numbered! {
+    Fate, "unknown Fate" {
+        0 => DeliverAgain,
+        1 => DeliverLast,
+        2 => GiveUp,
+    }
+}
+
+impl Encoded for TimeAhead {
+    fn put(&self, to: &mut impl Put) {
+        to.put_choice(&Self::ALL, self);
+    }
+
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
+        from.choice(&Self::ALL)
+    }
+}
+
+/// The oldest form has an idle time for every entry. A released entry has none, and needs the later tag.
+pub(super) fn put_pending(to: &mut impl Put, list: &[PendingEntry]) {
+    let has_released = list.iter().any(|pending| pending.idle_ms.is_none());
+    to.put_tag(if has_released { Tag::PendingReleased } else { Tag::Pending });
+    to.put_list(list, |to, pending| {
+        to.put_id(pending.id);
+        to.put_bytes(&pending.consumer);
+        match pending.idle_ms {
+            Some(idle_ms) if !has_released => to.put_number(idle_ms),
+            idle_ms => idle_ms.put(to),
+        }
+        to.put_number(pending.deliveries);
+    });
+}
+
+pub(super) fn read_pending(
+    from: &mut Decoder,
+    has_released: bool,
+) -> Result<Vec<PendingEntry>, Fault> {
+    let list = from.list(|from| {
+        Ok(PendingEntry {
+            id: from.id()?,
+            consumer: from.bytes()?,
+            idle_ms: if has_released { Encoded::read(from)? } else { Some(from.number()?) },
+            deliveries: from.number()?,
+        })
+    })?;
+    if has_released && list.iter().all(|entry| entry.idle_ms.is_some()) {
+        return Err(from.damaged("pending entries tagged as released, and none is"));
+    }
+    Ok(list)
 }
 
 /// A summary behind one of two tags, which says whether it describes producers.
@@ -43,9 +86,7 @@ pub(super) fn put_summary(to: &mut impl Put, [plain, extended]: [Tag; 2], summar
     to.put_number(summary.entries_added);
     to.put_id(summary.first_id);
     if let Some(known) = &summary.idempotence {
-        let bounds = [known.duration_ms, known.ids_max, known.producers_count, known.ids_count];
-        let counts = [known.added, known.duplicates, known.dropped];
-        bounds.into_iter().chain(counts).for_each(|number| to.put_number(number));
+        known.put(to);
     }
 }
 
@@ -58,19 +99,7 @@ pub(super) fn read_summary(from: &mut Decoder, extended: bool) -> Result<StreamS
         max_deleted_id: from.id()?,
         entries_added: from.number()?,
         first_id: from.id()?,
-        idempotence: if extended { Some(read_idempotence(from)?) } else { None },
-    })
-}
-
-fn read_idempotence(from: &mut Decoder) -> Result<IdempotenceInfo, Fault> {
-    Ok(IdempotenceInfo {
-        duration_ms: from.number()?,
-        ids_max: from.number()?,
-        producers_count: from.number()?,
-        ids_count: from.number()?,
-        added: from.number()?,
-        duplicates: from.number()?,
-        dropped: from.number()?,
+        idempotence: if extended { Some(IdempotenceInfo::read(from)?) } else { None },
     })
 }
 
@@ -102,65 +131,15 @@ pub(super) fn read_group(from: &mut Decoder, extended: bool) -> Result<GroupInfo
 
 pub(super) fn put_group_full(to: &mut impl Put, group: &GroupFullInfo, extended: bool) {
     put_group(to, &group.info, extended);
-    to.put_list(&group.pending, put_detail);
-    to.put_list(&group.consumers, |to, consumer| {
-        to.put_bytes(&consumer.name);
-        to.put_number(consumer.seen_ms);
-        to.put_option(consumer.active_ms, Put::put_number);
-        to.put_number(consumer.pending_count);
-        to.put_list(&consumer.pending, put_detail);
-    });
+    group.pending.put(to);
+    group.consumers.put(to);
 }
 
 pub(super) fn read_group_full(from: &mut Decoder, extended: bool) -> Result<GroupFullInfo, Fault> {
     Ok(GroupFullInfo {
         info: read_group(from, extended)?,
-        pending: from.list(read_detail)?,
-        consumers: from.list(|from| {
-            Ok(ConsumerFullInfo {
-                name: from.bytes()?,
-                seen_ms: from.number()?,
-                active_ms: from.option(Decoder::number)?,
-                pending_count: from.number()?,
-                pending: from.list(read_detail)?,
-            })
-        })?,
-    })
-}
-
-fn put_detail(to: &mut impl Put, detail: &PendingDetail) {
-    to.put_id(detail.id);
-    to.put_bytes(&detail.consumer);
-    to.put_number(detail.delivered_ms);
-    to.put_number(detail.deliveries);
-}
-
-fn read_detail(from: &mut Decoder) -> Result<PendingDetail, Fault> {
-    Ok(PendingDetail {
-        id: from.id()?,
-        consumer: from.bytes()?,
-        delivered_ms: from.number()?,
-        deliveries: from.number()?,
-    })
-}
-
-pub(super) fn put_stream_status(to: &mut impl Put, stream: &StreamStatus) {
-    to.put_bytes(&stream.key);
-    to.put_number(stream.length);
-    to.put_number(stream.bytes);
-    to.put_id(stream.last_id);
-    to.put_number(stream.groups_count);
-    put_retention(to, stream.retention);
-}
-
-pub(super) fn read_stream_status(from: &mut Decoder) -> Result<StreamStatus, Fault> {
-    Ok(StreamStatus {
-        key: from.bytes()?,
-        length: from.number()?,
-        bytes: from.number()?,
-        last_id: from.id()?,
-        groups_count: from.number()?,
-        retention: read_retention(from)?,
+        pending: Encoded::read(from)?,
+        consumers: Encoded::read(from)?,
     })
 }
 
@@ -193,7 +172,7 @@ fn has_losses(page: &Page<GroupStatus>) -> bool {
 
 fn put_group_status(to: &mut impl Put, group: &GroupStatus) {
     put_group(to, &group.info, true);
-    to.put_option(group.policy.as_ref(), put_policy);
+    group.policy.put(to);
     to.put_number(group.dead_letters_count);
     to.put_bool(group.is_dead_letter_blocked);
 }
@@ -201,7 +180,7 @@ fn put_group_status(to: &mut impl Put, group: &GroupStatus) {
 pub(super) fn read_group_status(from: &mut Decoder) -> Result<GroupStatus, Fault> {
     Ok(GroupStatus {
         info: read_group(from, true)?,
-        policy: from.option(read_policy)?,
+        policy: Encoded::read(from)?,
         dead_letters_count: from.number()?,
         is_dead_letter_blocked: from.bool()?,
         lost_count: 0,
@@ -224,27 +203,4 @@ pub(super) fn read_page<T>(
     read: impl FnMut(&mut Decoder) -> Result<T, Fault>,
 ) -> Result<Page<T>, Fault> {
     Ok(Page { items: from.list(read)?, next: from.option(Decoder::bytes)? })
-}
-
-const FATES: [Fate; 3] = [Fate::DeliverAgain, Fate::DeliverLast, Fate::GiveUp];
-
-pub(super) fn put_pending_status(to: &mut impl Put, status: &PendingStatus) {
-    to.put_id(status.id);
-    to.put_bytes(&status.consumer);
-    to.put_option(status.idle_ms, Put::put_number);
-    to.put_number(status.deliveries);
-    to.put_option(status.due, |to, due| {
-        to.put_number(due.in_ms);
-        to.put_choice(&FATES, &due.fate);
-    });
-}
-
-pub(super) fn read_pending_status(from: &mut Decoder) -> Result<PendingStatus, Fault> {
-    Ok(PendingStatus {
-        id: from.id()?,
-        consumer: from.bytes()?,
-        idle_ms: from.option(Decoder::number)?,
-        deliveries: from.number()?,
-        due: from.option(|from| Ok(Due { in_ms: from.number()?, fate: from.choice(&FATES)? }))?,
-    })
 }

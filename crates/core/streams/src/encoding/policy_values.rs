@@ -17,8 +17,12 @@ use crate::api::error::Fault;
 use crate::api::limits::POLICY_STEPS_MAX;
 use crate::api::policy::{Policy, PolicyOption, PolicyPatch, Range, Retention, Value};
 
+use super::encoded::{Encoded, records};
 use super::primitives::{Decoder, Put};
-use super::quotas::positive;
+
+records! {
+    Retention { age_ms, bytes, entries }
+}
 
 /// The flags in a policy. Before controls, their byte was the truth value of PROTECT.
 const PROTECTS: u8 = 1;
@@ -43,68 +47,70 @@ fn flags_of(policy: &Policy) -> u8 {
         | flag(!further_options(policy).is_empty(), FURTHER_FOLLOW)
 }
 
-pub(crate) fn put_policy(to: &mut impl Put, policy: &Policy) {
-    to.put_option(policy.ack_wait_ms, Put::put_number);
-    to.put_list(&policy.backoff_ms, |to, step_ms| to.put_number(*step_ms));
-    let limit = policy.deliveries_max.zip(policy.dead_letter_stream.as_ref());
-    to.put_option(limit, |to, (deliveries_max, stream)| {
-        to.put_number(deliveries_max);
-        to.put_bytes(stream);
-    });
-    let flags = flags_of(policy);
-    to.put_u8(flags);
-    if flags & CONTROLS_FOLLOW != 0 {
-        to.put_option(policy.order_by.as_deref(), Put::put_bytes);
-        to.put_option(policy.pending_max, Put::put_number);
-        to.put_u8(u8::try_from(policy.jitter_percent.unwrap_or(0)).unwrap_or(u8::MAX));
-    }
-    if flags & QUOTAS_FOLLOW != 0 {
-        to.put_option(policy.fair_by.as_ref(), |to, field| {
-            to.put_bytes(field);
-            to.put_option(policy.per_key, Put::put_number);
+impl Encoded for Policy {
+    fn put(&self, to: &mut impl Put) {
+        to.put_option(self.ack_wait_ms, Put::put_number);
+        to.put_list(&self.backoff_ms, |to, step_ms| to.put_number(*step_ms));
+        let limit = self.deliveries_max.zip(self.dead_letter_stream.as_ref());
+        to.put_option(limit, |to, (deliveries_max, stream)| {
+            to.put_number(deliveries_max);
+            to.put_bytes(stream);
         });
-        to.put_option(policy.rate(), |to, rate| {
-            to.put_number(rate.deliveries);
-            to.put_number(rate.window_ms);
-        });
-        to.put_option(policy.backlog_max, Put::put_number);
+        let flags = flags_of(self);
+        to.put_u8(flags);
+        if flags & CONTROLS_FOLLOW != 0 {
+            to.put_option(self.order_by.as_deref(), Put::put_bytes);
+            to.put_option(self.pending_max, Put::put_number);
+            to.put_u8(u8::try_from(self.jitter_percent.unwrap_or(0)).unwrap_or(u8::MAX));
+        }
+        if flags & QUOTAS_FOLLOW != 0 {
+            to.put_option(self.fair_by.as_ref(), |to, field| {
+                to.put_bytes(field);
+                to.put_option(self.per_key, Put::put_number);
+            });
+            to.put_option(self.rate(), |to, rate| {
+                to.put_number(rate.deliveries);
+                to.put_number(rate.window_ms);
+            });
+            to.put_option(self.backlog_max, Put::put_number);
+        }
+        if flags & FURTHER_FOLLOW != 0 {
+            to.put_list(&further_options(self), |to, (option, value)| {
+                option.put(to);
+                put_value(to, value);
+            });
+        }
     }
-    if flags & FURTHER_FOLLOW != 0 {
-        to.put_list(&further_options(policy), |to, (option, value)| {
-            to.put_choice(PolicyOption::ALL, option);
-            put_value(to, value);
-        });
-    }
-}
 
-pub(crate) fn read_policy(from: &mut Decoder) -> Result<Policy, Fault> {
-    let mut policy = Policy {
-        ack_wait_ms: from.option(Decoder::number)?,
-        backoff_ms: from.list(Decoder::number)?,
-        ..Policy::default()
-    };
-    if policy.backoff_ms.len() > POLICY_STEPS_MAX {
-        return Err(from.damaged("steps of a policy"));
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
+        let mut policy = Policy {
+            ack_wait_ms: from.option(Decoder::number)?,
+            backoff_ms: from.list(Decoder::number)?,
+            ..Policy::default()
+        };
+        if policy.backoff_ms.len() > POLICY_STEPS_MAX {
+            return Err(from.damaged("steps of a policy"));
+        }
+        if from.bool()? {
+            policy.deliveries_max = Some(from.number()?);
+            policy.dead_letter_stream = Some(from.bytes()?);
+        }
+        let flags = from.u8()?;
+        if flags > PROTECTS | CONTROLS_FOLLOW | QUOTAS_FOLLOW | FURTHER_FOLLOW {
+            return Err(from.damaged("unknown flags of a policy"));
+        }
+        policy.protect = flags & PROTECTS != 0;
+        if flags & CONTROLS_FOLLOW != 0 {
+            read_controls(from, &mut policy)?;
+        }
+        if flags & QUOTAS_FOLLOW != 0 {
+            read_quotas(from, &mut policy)?;
+        }
+        if flags & FURTHER_FOLLOW != 0 {
+            read_further(from, &mut policy)?;
+        }
+        if flags == flags_of(&policy) { Ok(policy) } else { Err(from.damaged("flags of a policy")) }
     }
-    if from.bool()? {
-        policy.deliveries_max = Some(from.number()?);
-        policy.dead_letter_stream = Some(from.bytes()?);
-    }
-    let flags = from.u8()?;
-    if flags > PROTECTS | CONTROLS_FOLLOW | QUOTAS_FOLLOW | FURTHER_FOLLOW {
-        return Err(from.damaged("unknown flags of a policy"));
-    }
-    policy.protect = flags & PROTECTS != 0;
-    if flags & CONTROLS_FOLLOW != 0 {
-        read_controls(from, &mut policy)?;
-    }
-    if flags & QUOTAS_FOLLOW != 0 {
-        read_quotas(from, &mut policy)?;
-    }
-    if flags & FURTHER_FOLLOW != 0 {
-        read_further(from, &mut policy)?;
-    }
-    if flags == flags_of(&policy) { Ok(policy) } else { Err(from.damaged("flags of a policy")) }
 }
 
 fn read_controls(from: &mut Decoder, policy: &mut Policy) -> Result<(), Fault> {
@@ -118,20 +124,20 @@ fn read_controls(from: &mut Decoder, policy: &mut Policy) -> Result<(), Fault> {
 fn read_quotas(from: &mut Decoder, policy: &mut Policy) -> Result<(), Fault> {
     if from.bool()? {
         policy.fair_by = Some(from.bytes()?);
-        policy.per_key = from.option(positive)?;
+        policy.per_key = from.option(Decoder::positive)?;
     }
     if from.bool()? {
         let deliveries = read_value(from, PolicyOption::RateDeliveries)?;
         policy.set(PolicyOption::RateDeliveries, Some(deliveries));
-        policy.rate_window_ms = Some(positive(from)?);
+        policy.rate_window_ms = Some(from.positive()?);
     }
-    policy.backlog_max = from.option(positive)?;
+    policy.backlog_max = from.option(Decoder::positive)?;
     Ok(())
 }
 
 fn read_further(from: &mut Decoder, policy: &mut Policy) -> Result<(), Fault> {
     let further = from.list(|from| {
-        let option = from.choice(PolicyOption::ALL)?;
+        let option = PolicyOption::read(from)?;
         Ok((option, read_value(from, option)?))
     })?;
     further.iter().for_each(|(option, value)| policy.set(*option, Some(value.clone())));
@@ -144,14 +150,14 @@ fn read_further(from: &mut Decoder, policy: &mut Policy) -> Result<(), Fault> {
 
 pub(super) fn put_patch(to: &mut impl Put, patch: &PolicyPatch) {
     to.put_list(&Vec::from_iter(patch.changes()), |to, (option, value)| {
-        to.put_choice(PolicyOption::ALL, option);
+        option.put(to);
         to.put_option(value.as_ref(), put_value);
     });
 }
 
 pub(super) fn read_patch(from: &mut Decoder) -> Result<PolicyPatch, Fault> {
     let changes = from.list(|from| {
-        let option = from.choice(PolicyOption::ALL)?;
+        let option = PolicyOption::read(from)?;
         Ok((option, from.option(|from| read_value(from, option))?))
     })?;
     let patch = PolicyPatch::from_iter(changes.clone());
@@ -186,13 +192,12 @@ fn in_range(from: &Decoder, option: PolicyOption, value: Value) -> Result<Value,
     row.range.check(&value).map(|()| value).map_err(|_| from.damaged(row.name))
 }
 
-pub(crate) fn put_retention(to: &mut impl Put, retention: Retention) {
-    for limit in [retention.age_ms, retention.bytes, retention.entries] {
-        to.put_option(limit, Put::put_number);
+impl Encoded for PolicyOption {
+    fn put(&self, to: &mut impl Put) {
+        to.put_choice(Self::ALL, self);
     }
-}
 
-pub(crate) fn read_retention(from: &mut Decoder) -> Result<Retention, Fault> {
-    let mut limit = || from.option(Decoder::number);
-    Ok(Retention { age_ms: limit()?, bytes: limit()?, entries: limit()? })
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
+        from.choice(Self::ALL)
+    }
 }

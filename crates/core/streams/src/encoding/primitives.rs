@@ -164,6 +164,13 @@ impl Decoder {
         Ok(value)
     }
 
+    pub(crate) fn positive(&mut self) -> Result<u64, Fault> {
+        match self.number()? {
+            0 => Err(self.damaged("0 in place of a positive number")),
+            number => Ok(number),
+        }
+    }
+
     pub(crate) fn signed(&mut self) -> Result<i64, Fault> {
         let value = self.number()?;
         Ok((value >> 1).cast_signed() ^ -(value & 1).cast_signed())
@@ -208,6 +215,11 @@ impl Decoder {
     pub(crate) fn bytes(&mut self) -> Result<Bytes, Fault> {
         let length = self.size()?;
         self.raw(length)
+    }
+
+    /// A byte string in memory of its own, so that keeping it doesn't keep the whole buffer.
+    pub(crate) fn copied_bytes(&mut self) -> Result<Bytes, Fault> {
+        Ok(Bytes::copy_from_slice(&self.bytes()?))
     }
 
     /// A list of byte strings, as one slice.

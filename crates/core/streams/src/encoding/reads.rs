@@ -1,12 +1,23 @@
 //! The arguments of reads, as commands and queries encode them.
 
-use crate::api::command::GroupStart;
 use crate::api::delivery::Fetch;
 use crate::api::error::Fault;
 use crate::api::read::{CallId, ReadFrom, ReadGroup, ReadLimits, Receiver};
 
+use super::encoded::{Encoded, numbered, records};
 use super::primitives::{Decoder, Put};
 use super::tags::CommandTag;
+
+records! {
+    ReadLimits { entries, bytes }
+}
+
+numbered! {
+    ReadFrom, "unknown position of a group read" {
+        1 => New,
+        2 => History(id),
+    }
+}
 
 /// The tags of a group read's forms.
 pub(super) struct ReadTags<T> {
@@ -20,7 +31,7 @@ pub(super) struct ReadTags<T> {
 }
 
 /// Writes a group read in the oldest form that can express it.
-pub(super) fn put_tagged_read<T: Into<u8>>(to: &mut Vec<u8>, read: &ReadGroup, tags: ReadTags<T>) {
+pub(super) fn put_tagged_read<T: Into<u8>>(to: &mut impl Put, read: &ReadGroup, tags: ReadTags<T>) {
     if read.receiver == Receiver::OwnReply && !has_limits(read) {
         to.put_tag(tags.plain);
         return put_group_read(to, read);
@@ -31,12 +42,12 @@ pub(super) fn put_tagged_read<T: Into<u8>>(to: &mut Vec<u8>, read: &ReadGroup, t
         Receiver::Call(_) => tags.in_call,
     });
     put_group_read(to, read);
-    put_read_limits(to, read.limits);
+    read.limits.put(to);
     to.put_option(read.claim_idle_ms, Put::put_number);
     put_call(to, read.receiver);
 }
 
-pub(super) fn put_fetch(to: &mut Vec<u8>, fetch: &Fetch) {
+pub(super) fn put_fetch(to: &mut impl Put, fetch: &Fetch) {
     let tag = match fetch.receiver {
         Receiver::OwnReply => CommandTag::Fetch,
         Receiver::SharedReply => CommandTag::FetchDeferring,
@@ -63,7 +74,7 @@ pub(super) fn read_fetch(
 }
 
 /// Writes nothing unless the receiver is a call.
-fn put_call(to: &mut Vec<u8>, receiver: Receiver) {
+fn put_call(to: &mut impl Put, receiver: Receiver) {
     if let Receiver::Call(id) = receiver {
         to.put_number(CallId::number(id));
     }
@@ -93,35 +104,17 @@ pub(super) fn read_deferring_group_read(from: &mut Decoder) -> Result<ReadGroup,
 
 fn read_with_limits(from: &mut Decoder) -> Result<ReadGroup, Fault> {
     let read = read_group_read(from)?;
-    let limits = read_read_limits(from)?;
+    let limits = ReadLimits::read(from)?;
     let claim_idle_ms = from.option(Decoder::number)?;
     Ok(ReadGroup { limits, claim_idle_ms, ..read })
 }
 
-pub(super) fn put_read_limits(to: &mut Vec<u8>, limits: ReadLimits) {
-    to.put_option(limits.entries, Put::put_number);
-    to.put_option(limits.bytes, Put::put_number);
-}
-
-pub(super) fn read_read_limits(from: &mut Decoder) -> Result<ReadLimits, Fault> {
-    Ok(ReadLimits { entries: from.option(Decoder::number)?, bytes: from.option(Decoder::number)? })
-}
-
-fn put_group_read(to: &mut Vec<u8>, read: &ReadGroup) {
+fn put_group_read(to: &mut impl Put, read: &ReadGroup) {
     to.put_bytes(&read.group);
     to.put_bytes(&read.consumer);
     to.put_number(read.count);
     to.put_bool(read.no_ack);
-    to.put_list(&read.streams, |to, (key, from)| {
-        to.put_bytes(key);
-        match from {
-            ReadFrom::New => to.put_u8(1),
-            ReadFrom::History(id) => {
-                to.put_u8(2);
-                to.put_id(*id);
-            }
-        }
-    });
+    read.streams.put(to);
 }
 
 pub(super) fn read_group_read(from: &mut Decoder) -> Result<ReadGroup, Fault> {
@@ -133,33 +126,6 @@ pub(super) fn read_group_read(from: &mut Decoder) -> Result<ReadGroup, Fault> {
         no_ack: from.bool()?,
         claim_idle_ms: None,
         receiver: Receiver::OwnReply,
-        streams: from.list(|from| {
-            let key = from.bytes()?;
-            let wanted = match from.u8()? {
-                1 => ReadFrom::New,
-                2 => ReadFrom::History(from.id()?),
-                _ => return Err(from.damaged("unknown position of a group read")),
-            };
-            Ok((key, wanted))
-        })?,
+        streams: Encoded::read(from)?,
     })
-}
-
-/// Writes where a group begins to read.
-pub(super) fn put_start(to: &mut Vec<u8>, start: GroupStart) {
-    match start {
-        GroupStart::Last => to.put_u8(1),
-        GroupStart::After(id) => {
-            to.put_u8(2);
-            to.put_id(id);
-        }
-    }
-}
-
-pub(super) fn read_start(from: &mut Decoder) -> Result<GroupStart, Fault> {
-    match from.u8()? {
-        1 => Ok(GroupStart::Last),
-        2 => Ok(GroupStart::After(from.id()?)),
-        _ => Err(from.damaged("unknown start")),
-    }
 }

@@ -7,8 +7,8 @@ use crate::api::schedule::{
 };
 
 use super::arguments::read_fields;
+use super::encoded::{Encoded, records};
 use super::primitives::{Decoder, Put};
-use super::quotas::positive;
 use super::tags::ReplyTag;
 
 const IN: u8 = 1;
@@ -23,50 +23,52 @@ const REQUEST: u8 = 4;
 /// Stands before the form of the name.
 const NO_OVERLAP: u8 = 5;
 
-pub(super) fn put_schedule(to: &mut Vec<u8>, schedule: &Schedule) {
-    to.put_bytes(&schedule.key);
-    match &schedule.when {
-        When::InMs(ms) => put_ms(to, IN, *ms),
-        When::AtMs(ms) => put_ms(to, AT, *ms),
-        When::EveryMs(ms) => put_ms(to, EVERY, *ms),
-        When::Cron(time) => {
-            to.put_u8(CRON);
-            put_cron_time(to, time);
+impl Encoded for Schedule {
+    fn put(&self, to: &mut impl Put) {
+        to.put_bytes(&self.key);
+        match &self.when {
+            When::InMs(ms) => put_ms(to, IN, *ms),
+            When::AtMs(ms) => put_ms(to, AT, *ms),
+            When::EveryMs(ms) => put_ms(to, EVERY, *ms),
+            When::Cron(time) => {
+                to.put_u8(CRON);
+                time.put(to);
+            }
         }
+        if self.no_overlap {
+            to.put_u8(NO_OVERLAP);
+        }
+        match &self.naming {
+            Naming::Made => to.put_u8(MADE),
+            Naming::Given(name) => to.put_tagged(GIVEN, &[name]),
+            Naming::Replacing(name) => to.put_tagged(REPLACING, &[name]),
+            Naming::Request(name) => to.put_tagged(REQUEST, &[name]),
+        }
+        to.put_texts(&self.fields);
     }
-    if schedule.no_overlap {
-        to.put_u8(NO_OVERLAP);
-    }
-    match &schedule.naming {
-        Naming::Made => to.put_u8(MADE),
-        Naming::Given(name) => to.put_tagged(GIVEN, &[name]),
-        Naming::Replacing(name) => to.put_tagged(REPLACING, &[name]),
-        Naming::Request(name) => to.put_tagged(REQUEST, &[name]),
-    }
-    to.put_texts(&schedule.fields);
-}
 
-pub(super) fn read_schedule(from: &mut Decoder) -> Result<Schedule, Fault> {
-    let key = from.bytes()?;
-    let when = match from.u8()? {
-        IN => When::InMs(from.number()?),
-        AT => When::AtMs(from.number()?),
-        EVERY => When::EveryMs(positive(from)?),
-        CRON => When::Cron(Box::new(read_cron_time(from)?)),
-        _ => return Err(from.damaged("unknown form of a due time")),
-    };
-    let (no_overlap, form) = match from.u8()? {
-        NO_OVERLAP => (true, from.u8()?),
-        form => (false, form),
-    };
-    let naming = match form {
-        MADE => Naming::Made,
-        GIVEN => Naming::Given(from.bytes()?),
-        REPLACING => Naming::Replacing(from.bytes()?),
-        REQUEST => Naming::Request(from.bytes()?),
-        _ => return Err(from.damaged("unknown form of a name")),
-    };
-    Ok(Schedule { key, when, naming, no_overlap, fields: read_fields(from)? })
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
+        let key = from.bytes()?;
+        let when = match from.u8()? {
+            IN => When::InMs(from.number()?),
+            AT => When::AtMs(from.number()?),
+            EVERY => When::EveryMs(from.positive()?),
+            CRON => When::Cron(Encoded::read(from)?),
+            _ => return Err(from.damaged("unknown form of a due time")),
+        };
+        let (no_overlap, form) = match from.u8()? {
+            NO_OVERLAP => (true, from.u8()?),
+            form => (false, form),
+        };
+        let naming = match form {
+            MADE => Naming::Made,
+            GIVEN => Naming::Given(from.bytes()?),
+            REPLACING => Naming::Replacing(from.bytes()?),
+            REQUEST => Naming::Request(from.bytes()?),
+            _ => return Err(from.damaged("unknown form of a name")),
+        };
+        Ok(Schedule { key, when, naming, no_overlap, fields: read_fields(from)? })
+    }
 }
 
 pub(super) fn put_scheduled_page(to: &mut impl Put, page: &ScheduledPage) {
@@ -84,7 +86,7 @@ pub(super) fn put_scheduled_page(to: &mut impl Put, page: &ScheduledPage) {
     to.put_option(page.next, Put::put_id);
     to.put_number(page.total);
     if has_repeats {
-        page.entries.iter().for_each(|entry| to.put_option(entry.repeat.as_ref(), put_repeat));
+        page.entries.iter().for_each(|entry| entry.repeat.put(to));
     }
     if has_skips(page) {
         page.entries.iter().for_each(|entry| to.put_option(entry.skipped_count, Put::put_number));
@@ -115,7 +117,7 @@ pub(super) fn read_scheduled_page(from: &mut Decoder) -> Result<ScheduledPage, F
 pub(super) fn read_page_with_repeats(from: &mut Decoder) -> Result<ScheduledPage, Fault> {
     let mut page = read_scheduled_page(from)?;
     for entry in &mut page.entries {
-        entry.repeat = from.option(read_repeat)?;
+        entry.repeat = Encoded::read(from)?;
     }
     let has_repeats = page.entries.iter().any(|entry| entry.repeat.is_some());
     if has_repeats { Ok(page) } else { Err(from.damaged("a page without repeats")) }
@@ -134,41 +136,40 @@ fn put_ms(to: &mut impl Put, tag: u8, ms: u64) {
     to.put_number(ms);
 }
 
-pub(crate) fn put_repeat(to: &mut impl Put, repeat: &Repeat) {
-    match repeat {
-        Repeat::EveryMs(ms) => put_ms(to, EVERY, *ms),
-        Repeat::Cron(cron) => {
-            to.put_u8(CRON);
-            put_cron(to, cron);
+impl Encoded for Repeat {
+    fn put(&self, to: &mut impl Put) {
+        match self {
+            Repeat::EveryMs(ms) => put_ms(to, EVERY, *ms),
+            Repeat::Cron(cron) => {
+                to.put_u8(CRON);
+                cron.put(to);
+            }
+        }
+    }
+
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
+        match from.u8()? {
+            EVERY => from.positive().map(Repeat::EveryMs),
+            CRON => Cron::read(from).map(Repeat::Cron),
+            _ => Err(from.damaged("unknown form of a repeat")),
         }
     }
 }
 
-pub(crate) fn read_repeat(from: &mut Decoder) -> Result<Repeat, Fault> {
-    match from.u8()? {
-        EVERY => positive(from).map(Repeat::EveryMs),
-        CRON => read_cron(from).map(Repeat::Cron),
-        _ => Err(from.damaged("unknown form of a repeat")),
+impl Encoded for Cron {
+    fn put(&self, to: &mut impl Put) {
+        to.put_bytes(self.expression.as_bytes());
+        to.put_bytes(self.zone.as_bytes());
+    }
+
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
+        let mut text =
+            || String::from_utf8(from.bytes()?.into()).map_err(|_| from.damaged("text of CRON"));
+        let cron = Cron { expression: text()?, zone: text()? };
+        if cron.bytes() <= CRON_BYTES_MAX { Ok(cron) } else { Err(from.damaged("length of CRON")) }
     }
 }
 
-pub(super) fn put_cron(to: &mut impl Put, cron: &Cron) {
-    to.put_bytes(cron.expression.as_bytes());
-    to.put_bytes(cron.zone.as_bytes());
-}
-
-pub(super) fn read_cron(from: &mut Decoder) -> Result<Cron, Fault> {
-    let mut text =
-        || String::from_utf8(from.bytes()?.into()).map_err(|_| from.damaged("text of CRON"));
-    let cron = Cron { expression: text()?, zone: text()? };
-    if cron.bytes() <= CRON_BYTES_MAX { Ok(cron) } else { Err(from.damaged("length of CRON")) }
-}
-
-pub(super) fn put_cron_time(to: &mut impl Put, time: &CronTime) {
-    put_cron(to, &time.cron);
-    to.put_option(time.next_ms, Put::put_number);
-}
-
-pub(super) fn read_cron_time(from: &mut Decoder) -> Result<CronTime, Fault> {
-    Ok(CronTime { cron: read_cron(from)?, next_ms: from.option(Decoder::number)? })
+records! {
+    CronTime { cron, next_ms }
 }

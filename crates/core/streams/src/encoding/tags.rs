@@ -257,7 +257,7 @@ tags! {
         Crons = 204,
         Reasons = 205,
         ScheduledWithSkips = 210,
-        HoldsOf14 = 211,
+        HoldsWithLargest = 211,
     }
 }
 

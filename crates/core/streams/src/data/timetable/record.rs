@@ -17,8 +17,9 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::schedule::Repeat;
 use crate::api::texts::Texts;
+use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
-use crate::encoding::{put_repeat, read_fields, read_repeat};
+use crate::encoding::read_fields;
 
 use super::page::{self, Kind, VERSION};
 use super::parts::PartRef;
@@ -72,7 +73,7 @@ impl Record {
         let position = position_of(key).ok_or_else(|| from.damaged("position"))?;
         let given_name = from.option(Decoder::bytes)?;
         let (repeat, place) = match from.u8()? {
-            REPEATS => (Some(read_repeat(&mut from)?), from.u8()?),
+            REPEATS => (Some(Encoded::read(&mut from)?), from.u8()?),
             place => (None, place),
         };
         let (guard, place) = match place {
@@ -98,7 +99,7 @@ impl Record {
         to.put_option(self.given_name.as_deref(), Put::put_bytes);
         if let Some(repeat) = &self.repeat {
             to.put_u8(REPEATS);
-            put_repeat(&mut to, repeat);
+            repeat.put(&mut to);
         }
         match self.guard {
             Guard::None => {}

@@ -29,7 +29,7 @@ const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.tx
 const NEW_IN_REPLIES: [(&str, u8, Feature); 7] = [
     ("refusal", RefusalTag::PolicyIncomplete as u8, Feature::PolicyPatches),
     ("reply", ReplyTag::ScheduledWithSkips as u8, Feature::ScheduleGuards),
-    ("reply", ReplyTag::HoldsOf14 as u8, Feature::RulesV14),
+    ("reply", ReplyTag::HoldsWithLargest as u8, Feature::RulesV14),
     ("KeyType", 6, Feature::Lists),
     ("CollectionRefusal", 6, Feature::Lists),
     ("CollectionRefusal", 7, Feature::Decimals),
