@@ -16,7 +16,6 @@ use futures::future::join_all;
 use port_common::linger::Linger;
 use resp::RequestParser;
 use shard_api::Pipeline;
-use shard_api::memory::MemoryShare;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -25,7 +24,6 @@ use crate::limits;
 use crate::session::ClientState;
 use crate::shared::inbox::CloseReason;
 use crate::shared::port::PortState;
-use crate::table::Row;
 
 mod appends;
 mod joining;
@@ -39,14 +37,17 @@ mod requests;
 mod route;
 mod share;
 pub(crate) mod socket;
+mod states;
 mod transactions;
 mod users;
 
 use appends::JoinedRequests;
 use long_range::RangeBroken;
+use output::OutputFlow;
 use reply_queue::ReplyQueue;
 use share::Share;
 use socket::Socket;
+use states::{NextRequest, Phase, Users};
 
 /// Why a connection ended before its client closed it.
 #[derive(Debug, thiserror::Error)]
@@ -67,64 +68,38 @@ enum Ended {
     RangeBroken(#[from] RangeBroken),
 }
 
-/// The phase of a connection. It only moves forward.
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Phase {
-    Serving,
-    /// The node stops. Requests are accepted for [`limits::DRAIN_ACCEPTING`], then the connection
-    /// closes.
-    Draining {
-        since: Instant,
-    },
-    /// Nothing more is read. The connection ends once every buffered request has its reply.
-    Closing,
-}
-
-/// A parsed request that can't start yet. Its arguments are in [`Connection::args`].
-struct WaitingRequest {
-    row: &'static Row,
-    /// When CLIENT PAUSE or the wait for current users ends; `None` if it waits for earlier
-    /// requests.
-    paused_until: Option<Instant>,
-}
-
 struct Connection<S> {
     port: Arc<PortState>,
     stream: S,
     session: ClientState,
+
+    phase: Phase,
+    next: NextRequest,
+    users: Users,
+    /// Since when the client has had no login. It must authenticate within a limit.
+    unauthenticated_since: Option<Instant>,
+
     parser: RequestParser,
     input: BytesMut,
-    output: BytesMut,
-    /// The arguments of the latest request.
-    args: Vec<Bytes>,
-    waiting: Option<WaitingRequest>,
-    /// The appends that are being joined. `None` outside of [`Connection::start_requests`].
-    joined: Option<JoinedRequests>,
-    replies: ReplyQueue,
-    pipeline: Pipeline,
-    share: Share,
-    phase: Phase,
-    /// When a stopping node gives up on pending requests.
-    drain_deadline: Option<Instant>,
     /// The input buffer may hold requests that had no room under the limits.
     has_buffered_requests: bool,
-    unauthenticated_since: Option<Instant>,
-    /// Since when requests wait because this node's users are not current.
-    held_since: Option<Instant>,
-    /// This node's users were not current when last checked. No messages are pushed meanwhile.
-    lacks_users: bool,
-    /// Since when the client has read nothing although there is output.
-    output_stalled_since: Option<Instant>,
-    /// The bytes that the client has sent since all its replies had left.
-    pipelined_bytes: usize,
-    /// The connection's part of [`shard_api::ReplyMemory`].
-    reply_memory: MemoryShare,
+    /// The arguments of the latest request.
+    args: Vec<Bytes>,
+
+    /// The appends that are being joined. `None` outside of [`Connection::start_requests`].
+    joined: Option<JoinedRequests>,
+    pipeline: Pipeline,
+    share: Share,
+    replies: ReplyQueue,
+
+    output: BytesMut,
+    flow: OutputFlow,
 }
 
 impl<S: Socket> Connection<S> {
     fn new(port: Arc<PortState>, stream: S, session: ClientState) -> Self {
         Self {
-            reply_memory: MemoryShare::of(&port.shards.reply_memory().total),
+            flow: OutputFlow::new(&port),
             replies: ReplyQueue::new(&port),
             pipeline: Pipeline::default(),
             share: Share::of(&port.held_back_count),
@@ -135,16 +110,12 @@ impl<S: Socket> Connection<S> {
             input: BytesMut::new(),
             output: BytesMut::new(),
             args: Vec::new(),
-            waiting: None,
+            next: NextRequest::Unparsed,
             joined: None,
             phase: Phase::Serving,
-            drain_deadline: None,
+            users: Users::Current,
             has_buffered_requests: false,
             unauthenticated_since: None,
-            held_since: None,
-            lacks_users: false,
-            output_stalled_since: None,
-            pipelined_bytes: 0,
         }
     }
 
@@ -164,21 +135,20 @@ impl<S: Socket> Connection<S> {
                 }
                 self.pipeline.note_caught_up();
             } else if self.pipeline.is_overdue() && self.replies.awaits_write() {
-                self.waiting = None;
-                self.quit();
+                self.abandon_requests();
             }
             if self.should_close() {
                 if self.has_new_input().await? {
                     continue;
                 }
-                self.phase = Phase::Closing;
+                self.phase.close();
             }
             self.flush()?;
             let has_push = self.may_push() && self.session.client.inbox.has_messages();
             if has_push || (self.has_buffered_requests && self.has_room()) {
                 continue;
             }
-            if self.phase == Phase::Closing && self.is_idle() && self.output.is_empty() {
+            if self.phase.is_closing() && self.is_idle() && self.output.is_empty() {
                 let mut linger = Linger::default();
                 return Ok(poll_fn(|context| linger.poll(&mut self.stream, context)).await?);
             }
@@ -208,8 +178,7 @@ impl<S: Socket> Connection<S> {
         if self.is_paused() && self.stream.has_ended() {
             // The client may have repeated the request on another connection: after the pause both
             // would be executed.
-            self.waiting = None;
-            self.quit();
+            self.abandon_requests();
         }
         if !self.replies.has_exclusive() {
             return;
@@ -218,9 +187,9 @@ impl<S: Socket> Connection<S> {
             self.replies.unblock(how);
         }
         if self.is_input_full() && self.stream.has_ended() {
-            self.phase = Phase::Closing;
+            self.phase.close();
         }
-        if self.phase == Phase::Closing && self.replies.is_blocked() {
+        if self.phase.is_closing() && self.replies.is_blocked() {
             // Nobody waits for the requests behind the blocking one.
             self.quit();
         }
@@ -231,8 +200,14 @@ impl<S: Socket> Connection<S> {
 
     /// Ignores all further requests.
     fn quit(&mut self) {
-        self.phase = Phase::Closing;
+        self.phase.close();
         self.session.is_quitting = true;
+    }
+
+    /// Ignores all further requests, and also the one that is parsed and has not started.
+    fn abandon_requests(&mut self) {
+        self.next = NextRequest::Unparsed;
+        self.quit();
     }
 
     /// Starts requests and writes replies until neither makes progress.
@@ -249,12 +224,11 @@ impl<S: Socket> Connection<S> {
             let has_killed = self.wait_for_killed().await;
             if self.session.client.are_replies_withheld() {
                 self.output.clear();
-                self.waiting = None;
-                self.quit();
+                self.abandon_requests();
             }
             let client = &self.session.client;
             self.port.clients.set_blocked_on(client, self.replies.blocked_read());
-            self.reply_memory.set(self.unsent_bytes());
+            self.flow.memory.set(self.unsent_bytes());
             if !(has_written || has_finished_exec || has_killed) {
                 break;
             }
@@ -290,8 +264,8 @@ impl<S: Socket> Connection<S> {
                 self.receive()?;
             }
             () = self.session.client.inbox.woken() => {}
-            () = self.port.options.access.current(), if self.lacks_users => {}
-            () = stopped, if self.drain_deadline.is_none() => self.drain(),
+            () = self.port.options.access.current(), if !self.users.are_current() => {}
+            () = stopped, if self.phase.drain_deadline().is_none() => self.phase.drain(Instant::now()),
             () = tokio::time::sleep_until(at), if deadline.is_some() => {
                 if let Some((_, Some(ended))) = deadline {
                     let is_too_big = matches!(ended, Ended::OutputTooBig);
@@ -303,38 +277,24 @@ impl<S: Socket> Connection<S> {
         Ok(())
     }
 
-    /// The node stops.
-    fn drain(&mut self) {
-        let now = Instant::now();
-        self.drain_deadline = Some(now + limits::DRAIN_WITHIN);
-        if self.phase == Phase::Serving {
-            self.phase = Phase::Draining { since: now };
-        }
-    }
-
     /// The next deadline. It ends the connection for the given reason; without one, it only makes
     /// the loop check its conditions again.
     fn deadline(&self) -> Option<(Instant, Option<Ended>)> {
         let now = Instant::now();
-        let accepting_until = match self.phase {
-            Phase::Draining { since } => Some(since + limits::DRAIN_ACCEPTING),
-            Phase::Serving | Phase::Closing => None,
-        };
-        let paused_until = self.waiting.as_ref().and_then(|waiting| waiting.paused_until);
-        let stalled = |within| self.output_stalled_since.map(|since| since + within);
+        let stalled = |within| self.flow.stalled_since.map(|since| since + within);
         let is_too_large = self.is_output_too_large();
         let checks_disconnect = self.is_input_full() || self.is_paused();
         [
-            (accepting_until.filter(|until| *until > now), None),
-            (paused_until, None),
+            (self.phase.accepting_until().filter(|until| *until > now), None),
+            (self.next.paused_until(), None),
             (self.pipeline.refuses_until().filter(|_| self.is_caught_up()), None),
-            (self.drain_deadline, Some(Ended::NotDrained)),
+            (self.phase.drain_deadline(), Some(Ended::NotDrained)),
             (
                 stalled(limits::OUTPUT_STALLED_FULL_MAX).filter(|_| is_too_large),
                 Some(Ended::OutputTooBig),
             ),
             (stalled(self.port.output_stalled_max()), Some(Ended::OutputStalled)),
-            (self.output_stalled_since.map(|_| now + limits::OUTPUT_CHECK_EVERY), None),
+            (self.flow.stalled_since.map(|_| now + limits::OUTPUT_CHECK_EVERY), None),
             (checks_disconnect.then(|| now + limits::DISCONNECT_CHECK_EVERY), None),
             (
                 self.unauthenticated_since.map(|since| since + limits::AUTHENTICATE_WITHIN),
@@ -348,12 +308,10 @@ impl<S: Socket> Connection<S> {
 
     /// Whether the connection reads from its socket now.
     fn reads_input(&self) -> bool {
-        let accepts = match self.phase {
-            Phase::Serving => true,
-            Phase::Draining { since } => since.elapsed() < limits::DRAIN_ACCEPTING,
-            Phase::Closing => false,
-        };
-        accepts && self.waiting.is_none() && self.has_room() && !self.is_input_full()
+        self.phase.accepts_input()
+            && !self.next.is_parsed()
+            && self.has_room()
+            && !self.is_input_full()
     }
 
     /// Whether an exclusive request is pending and the client has sent so much behind it that
@@ -364,12 +322,12 @@ impl<S: Socket> Connection<S> {
 
     /// Whether CLIENT PAUSE or the wait for current users holds back the next request.
     fn is_paused(&self) -> bool {
-        self.waiting.as_ref().is_some_and(|waiting| waiting.paused_until.is_some())
+        self.next.paused_until().is_some()
     }
 
     /// Whether every parsed request has its reply written.
     fn is_idle(&self) -> bool {
-        self.replies.is_empty() && self.waiting.is_none()
+        self.replies.is_empty() && !self.next.is_parsed()
     }
 
     /// Whether all that was read from the socket has its reply written.
@@ -381,8 +339,8 @@ impl<S: Socket> Connection<S> {
     /// the client then sees the end before it sends its next request. A client that sends nothing
     /// for [`limits::DRAIN_ACCEPTING`] is closed without one.
     fn should_close(&self) -> bool {
-        let Phase::Draining { since } = self.phase else { return false };
-        let is_late = since.elapsed() >= limits::DRAIN_ACCEPTING;
+        let Some(until) = self.phase.accepting_until() else { return false };
+        let is_late = Instant::now() >= until;
         self.is_idle() && (is_late || (self.input.is_empty() && !self.output.is_empty()))
     }
 

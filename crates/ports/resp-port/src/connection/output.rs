@@ -4,11 +4,30 @@ use std::io;
 
 use bytes::{Buf, BytesMut};
 use resp::{Protocol, Writer};
+use shard_api::memory::MemoryShare;
 use tokio::time::Instant;
 
+use super::Connection;
 use super::socket::Socket;
-use super::{Connection, Phase};
 use crate::limits;
+use crate::shared::port::PortState;
+
+/// How well a client keeps up with its replies.
+pub(super) struct OutputFlow {
+    /// Since when the client has read nothing although there is output.
+    pub(super) stalled_since: Option<Instant>,
+    /// The bytes that the client has sent since all its replies had left.
+    pub(super) pipelined_bytes: usize,
+    /// The connection's part of [`shard_api::ReplyMemory`].
+    pub(super) memory: MemoryShare,
+}
+
+impl OutputFlow {
+    pub(super) fn new(port: &PortState) -> Self {
+        let memory = MemoryShare::of(&port.shards.reply_memory().total);
+        Self { stalled_since: None, pipelined_bytes: 0, memory }
+    }
+}
 
 impl<S: Socket> Connection<S> {
     /// Writes push messages to the output, as many as [`Connection::may_push`] allows.
@@ -27,7 +46,7 @@ impl<S: Socket> Connection<S> {
         let is_resp3 = self.session.protocol == Protocol::Resp3;
         (self.replies.is_empty() || (is_resp3 && !self.replies.has_written()))
             && self.output.len() < limits::OUTPUT_BYTES_SOFT
-            && !self.lacks_users
+            && self.users.are_current()
     }
 
     /// Bytes of written replies that are not sent, those behind pending answers included.
@@ -41,7 +60,9 @@ impl<S: Socket> Connection<S> {
         if self.port.is_reply_memory_full() {
             return 0;
         }
-        self.pipelined_bytes.min(self.port.output_bytes_max(self.session.is_authenticated()) / 2)
+        self.flow
+            .pipelined_bytes
+            .min(self.port.output_bytes_max(self.session.is_authenticated()) / 2)
     }
 
     /// Whether the output has room for further replies.
@@ -57,7 +78,7 @@ impl<S: Socket> Connection<S> {
     /// Writes output to the socket until it accepts no more.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         let before = self.output.len();
-        if self.phase == Phase::Closing && self.replies.is_empty() && before > 0 {
+        if self.phase.is_closing() && self.replies.is_empty() && before > 0 {
             // The last reply and the end of the connection travel in one packet.
             self.stream.hold_for_the_end()?;
         }
@@ -71,15 +92,15 @@ impl<S: Socket> Connection<S> {
             }
         }
         let sent = before - self.output.len();
-        self.reply_memory.set(self.unsent_bytes());
+        self.flow.memory.set(self.unsent_bytes());
         self.port.counters.output_bytes.add(sent);
         if self.output.is_empty() {
-            self.output_stalled_since = None;
+            self.flow.stalled_since = None;
             if self.is_caught_up() {
-                self.pipelined_bytes = 0;
+                self.flow.pipelined_bytes = 0;
             }
-        } else if sent > 0 || self.output_stalled_since.is_none() {
-            self.output_stalled_since = Some(Instant::now());
+        } else if sent > 0 || self.flow.stalled_since.is_none() {
+            self.flow.stalled_since = Some(Instant::now());
         }
         Ok(())
     }

@@ -20,10 +20,11 @@ use streams::query::Query;
 use tokio::io::{AsyncReadExt, ReadBuf};
 use tokio::time::Instant;
 
+use super::Connection;
 use super::pending_request::{PendingRequest, memory_of};
 use super::route::{Route, check_command, route};
 use super::socket::Socket;
-use super::{Connection, Phase, WaitingRequest};
+use super::states::NextRequest;
 use crate::dispatch::blocking_read::StreamRead;
 use crate::dispatch::defaults::DefaultsRequest;
 use crate::dispatch::{PendingAnswer, proposes_at_once};
@@ -69,10 +70,10 @@ impl<S: Socket> Connection<S> {
     pub(super) fn receive(&mut self) -> io::Result<()> {
         match self.read_socket()? {
             None => {}
-            Some(0) => self.phase = Phase::Closing,
+            Some(0) => self.phase.close(),
             Some(bytes) => {
                 self.port.counters.input_bytes.add(bytes);
-                self.pipelined_bytes = self.pipelined_bytes.saturating_add(bytes);
+                self.flow.pipelined_bytes = self.flow.pipelined_bytes.saturating_add(bytes);
                 self.session.client.set_active(self.port.now_ms());
             }
         }
@@ -102,31 +103,28 @@ impl<S: Socket> Connection<S> {
     /// Starts every complete request in the input buffer that the limits and the order allow.
     pub(super) fn start_requests(&mut self) {
         let mut started = 0;
-        if let Some(waiting) = &mut self.waiting {
-            waiting.paused_until = None;
-        }
+        self.next.unpause();
         // Requests behind an exclusive one aren't parsed yet: see [`PendingAnswer::is_exclusive`].
         while !self.session.is_quitting && self.has_room() && !self.replies.has_exclusive() {
-            let waiting = self.waiting.take().map(|waiting| waiting.row);
-            let Some(row) = waiting.or_else(|| self.next_request()) else { break };
+            let Some(row) = self.next.take().or_else(|| self.next_request()) else { break };
             if self.join(row) {
                 started += 1;
                 continue;
             }
             self.end_joining();
             if !self.replies.may_start(row, self.proposes_at_once(row)) {
-                self.waiting = Some(WaitingRequest { row, paused_until: None });
+                self.next = NextRequest::Waiting(row);
                 break;
             }
-            let is_current = self.follow_users();
-            if let Some(until) = self.held_until(is_current).or_else(|| self.paused_until(row)) {
-                self.waiting = Some(WaitingRequest { row, paused_until: Some(until) });
+            self.follow_users();
+            if let Some(until) = self.users.hold_request().or_else(|| self.paused_until(row)) {
+                self.next = NextRequest::Paused { row, until };
                 break;
             }
 
             self.session.client.update_info(|info| info.last_command = Some(&row.spec));
             let uncached = self.session.refuse_if_cached(&row.spec, &self.args);
-            match self.authorize(&row.spec, is_current).and(uncached) {
+            match self.authorize(&row.spec).and(uncached) {
                 Ok(()) => {
                     started += 1;
                     self.start(row);
@@ -164,9 +162,9 @@ impl<S: Socket> Connection<S> {
     fn note_limits(&mut self) {
         self.has_buffered_requests = !self.session.is_quitting && !self.has_room();
         // A client that reads no replies waits for itself, and must not slow the others.
-        self.share.set_held_back(self.has_its_share() && self.output_stalled_since.is_none());
+        self.share.set_held_back(self.has_its_share() && self.flow.stalled_since.is_none());
         if self.session.is_quitting {
-            self.phase = Phase::Closing;
+            self.phase.close();
         }
         // RESET also ends the authentication.
         self.unauthenticated_since = if self.session.is_authenticated() {

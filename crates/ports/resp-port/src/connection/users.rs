@@ -5,9 +5,8 @@ use acl::{Denial, User};
 use bytes::Bytes;
 use dialect::protocol::error::SyntaxError;
 use dialect::spec::Spec;
-use port_common::access::{CURRENT_WITHIN, audit};
+use port_common::access::audit;
 use streams::command::Command;
-use tokio::time::Instant;
 
 use super::Connection;
 use super::socket::Socket;
@@ -18,25 +17,21 @@ use crate::shared::subscriptions::ChannelKind;
 use crate::table::{by_path, permissions};
 
 impl<S: Socket> Connection<S> {
-    /// Adopts the newest rules of the connection's user. Returns whether they are current.
-    pub(super) fn follow_users(&mut self) -> bool {
+    /// Adopts the newest rules of the connection's user.
+    pub(super) fn follow_users(&mut self) {
         let access = &self.port.options.access;
-        let is_current = access.is_current();
-        self.lacks_users = !is_current;
-        if !is_current {
+        self.users.note(access.is_current());
+        if !self.users.are_current() {
             self.replies.unblock(Unblock::Denied);
-        } else {
-            self.held_since = None;
-            if std::mem::take(&mut self.session.is_provisional) {
-                self.session.set_login(&self.port, access.anonymous());
-            }
+        } else if std::mem::take(&mut self.session.is_provisional) {
+            self.session.set_login(&self.port, access.anonymous());
         }
         let Some(old) = self
             .session
             .login()
             .filter(|login| access.is_outdated(login) && !self.session.is_provisional)
         else {
-            return is_current;
+            return;
         };
         let login = access.refreshed(old).filter(|login| self.may_listen(&login.user));
         match &login {
@@ -50,8 +45,7 @@ impl<S: Socket> Connection<S> {
                 self.port.channels.unsubscribe_all(&self.session.client);
                 self.session.client.inbox.clear();
                 self.replies.unblock(Unblock::Denied);
-                self.waiting = None;
-                self.quit();
+                self.abandon_requests();
             }
             // The client repeats its read, and is then denied.
             Some(login)
@@ -65,7 +59,6 @@ impl<S: Socket> Connection<S> {
             Some(_) => {}
         }
         self.session.set_login(&self.port, login);
-        is_current
     }
 
     /// Whether a user may go on receiving the messages that this connection has asked for.
@@ -82,17 +75,6 @@ impl<S: Socket> Connection<S> {
                 .is_none_or(|row| permissions::check(user, &row.spec, &[Bytes::new()]).is_ok())
     }
 
-    /// Until when the next request waits for current users. Once that time has passed, requests are
-    /// refused without waiting.
-    pub(super) fn held_until(&mut self, is_current: bool) -> Option<Instant> {
-        if is_current {
-            return None;
-        }
-        let since = *self.held_since.get_or_insert_with(Instant::now);
-        let until = since + CURRENT_WITHIN;
-        (until > Instant::now()).then_some(until)
-    }
-
     /// Whether the user may make the request in `args`. A denial is not recorded.
     pub(super) fn is_permitted(&self, spec: &Spec) -> bool {
         self.session
@@ -101,8 +83,8 @@ impl<S: Socket> Connection<S> {
     }
 
     /// Checks whether the request in `args` may start.
-    pub(super) fn authorize(&self, spec: &Spec, is_current: bool) -> Result<(), SyntaxError> {
-        if !is_current && !matches!(spec.name, "QUIT" | "DISCARD") {
+    pub(super) fn authorize(&self, spec: &Spec) -> Result<(), SyntaxError> {
+        if !self.users.are_current() && !matches!(spec.name, "QUIT" | "DISCARD") {
             return Err(SyntaxError::UsersNotCurrent);
         }
         if !self.session.is_authenticated() && !spec.flags.no_auth {
