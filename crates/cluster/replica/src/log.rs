@@ -37,6 +37,23 @@ impl LogStore {
         Self { journal, node, shard, fatal }
     }
 
+    /// Raises the vote to the term of the log, which may be later after a copy of a peer's checkpoint.
+    /// openraft compares only votes, so it would otherwise accept entries from a deposed leader.
+    ///
+    /// The new vote is for this node, which has cast none in that term and never counts this one. The
+    /// real leader of the term outranks it. Nothing waits for the write: it precedes all later writes,
+    /// and a start after a crash repeats it.
+    pub fn raise_vote_to_log(&self) {
+        let state = self.journal.log_state(self.shard);
+        // `read_vote` reports a vote that doesn't decode.
+        let Ok(vote) = state.vote.as_deref().map(decode_vote).transpose() else { return };
+        let term = state.last.map_or(0, |last| last.term);
+        if term > vote.map_or(0, |vote| vote.leader_id.term) {
+            let vote = encode_vote(&Vote::new(term, self.node.0));
+            self.journal.save_vote(self.shard, vote, Box::new(drop));
+        }
+    }
+
     /// Whether this node has won the current vote. Only planted defects call this.
     fn leads(&self) -> bool {
         let vote = self.journal.log_state(self.shard).vote.and_then(|vote| decode_vote(&vote).ok());

@@ -25,7 +25,6 @@ use topology::WriteOff;
 
 use crate::fork::{Fork, ForkStatus};
 use crate::holds::Holds;
-use crate::lineage::Lineage;
 use crate::log::to_journal;
 use crate::machine::data::{ReplicaMachine, Source, load_state};
 use crate::machine::{Broken, Contents, Dirty, OnBroken};
@@ -33,6 +32,7 @@ use crate::parts::with_all_parts;
 use crate::root_meta::RootMeta;
 use crate::runtime::offload::Offload;
 use crate::runtime::types::{Applied, Entry, LogId, SnapshotMeta, StoredMembership, is_quorum};
+use crate::term_history::TermHistory;
 
 mod write_offs;
 
@@ -70,7 +70,7 @@ pub struct Replica<M: ?Sized = dyn ReplicaMachine> {
     /// The status of the fork in `writing`, which can be read without waiting for the disk.
     fork_status: Mutex<Option<ForkStatus>>,
     /// Changed under the lock of `state`. It has its own, so that no heartbeat waits for that one.
-    lineage: Mutex<Lineage>,
+    term_history: Mutex<TermHistory>,
     format: InUse,
     fatal: OnBroken,
     broken: Once,
@@ -173,7 +173,7 @@ impl<M: ReplicaMachine> Replica<M> {
             writing: Mutex::default(),
             fork_status: Mutex::default(),
             state: Mutex::new(state),
-            lineage: Mutex::default(),
+            term_history: Mutex::default(),
             format: setup.format,
             fatal: setup.fatal,
             broken: Once::new(),
@@ -213,8 +213,8 @@ impl Replica {
         self.state.lock().applied
     }
 
-    pub fn with_lineage<T>(&self, read: impl FnOnce(&Lineage) -> T) -> T {
-        read(&self.lineage.lock())
+    pub fn with_term_history<T>(&self, read: impl FnOnce(&TermHistory) -> T) -> T {
+        read(&self.term_history.lock())
     }
 
     /// Ends the node permanently, because the leader's log contradicts what this replica has applied.
@@ -405,7 +405,7 @@ impl Replica {
             }
         };
         state.applied = Some(entry.log_id);
-        self.lineage.lock().add(entry.log_id, proposed.as_deref());
+        self.term_history.lock().add(entry.log_id, proposed.as_deref());
         state.apply_due_write_offs()?;
         let dirty = state.machine.dirty().bytes + state.in_progress_bytes;
         drop(state);
@@ -428,8 +428,8 @@ impl Replica {
         state.in_progress = Some(number);
         state.in_progress_bytes = state.machine.dirty().bytes;
         let contents = state.machine.checkpoint();
-        let meta = if self.format.has(Feature::Lineages) {
-            RootMeta::encode_with(&self.lineage.lock(), &state.membership, &contents.header)
+        let meta = if self.format.has(Feature::TermHistories) {
+            RootMeta::encode_with(&self.term_history.lock(), &state.membership, &contents.header)
         } else {
             RootMeta::encode(&state.snapshot_meta(), &contents.header)
         };
@@ -536,7 +536,7 @@ impl Replica {
     /// Records that the machine has the state of a checkpoint.
     fn note_loaded(&self, state: &mut ReplicaState, number: CheckpointNumber, meta: RootMeta) {
         state.applied = meta.snapshot.last_log_id;
-        *self.lineage.lock() = meta.lineage;
+        *self.term_history.lock() = meta.term_history;
         state.membership = meta.snapshot.last_membership.clone();
         state.in_progress = None;
         state.in_progress_bytes = 0;

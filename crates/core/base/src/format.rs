@@ -98,7 +98,7 @@ pub enum Feature {
     OldestEntries,
     /// A checkpoint records the last Raft terms of its log, and a follower asks its leader for those
     /// terms.
-    Lineages,
+    TermHistories,
     /// The meta group keeps the time of the last good backup, and a record of the last restore.
     BackupRecords,
     /// Backups in a repository are compressed.
@@ -176,7 +176,7 @@ impl Feature {
             | Self::StandingReads => const { Format::supported(12) },
             Self::RulesV13
             | Self::OldestEntries
-            | Self::Lineages
+            | Self::TermHistories
             | Self::BackupRecords
             | Self::CompressedBackups
             | Self::Quotas

@@ -80,12 +80,11 @@ impl DurabilityChecks {
         }
         self.started.insert((node, shard.shard), shard.voted_term);
         assert!(shard.term >= before.voted_term, "{node} forgot a vote: {before:?} {shard:?}");
+        assert!(shard.term >= shard.checkpoint_term, "{node} has a vote behind its log: {shard:?}");
         // A leader may truncate entries of earlier leaders, never its own.
         let stays = before.synced.0 == before.voted_term && before.voted_term == shard.term;
-        // A copy of a peer's checkpoint replaces the log, and leaves the vote as it was.
-        let has_later_copy = shard.checkpoint_term > before.synced.0;
         assert!(
-            !stays || shard.last_index >= before.synced.1 || has_later_copy,
+            !stays || shard.last_index >= before.synced.1,
             "{node} forgot entries: {before:?} {shard:?}"
         );
     }
@@ -142,7 +141,8 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_of_a_later_term_may_replace_synced_entries() {
+    #[should_panic(expected = "a vote behind its log")]
+    fn a_copied_checkpoint_of_a_later_term_than_the_vote_is_found() {
         restart_with_checkpoint_of_term(3);
     }
 }

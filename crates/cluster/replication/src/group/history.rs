@@ -2,12 +2,12 @@
 //! openraft assumes that every local log entry up to its commit index matches the leader's. It would
 //! acknowledge entries that it lacks, and install a snapshot over entries that only this replica has.
 //!
-//! The ids in each message are compared with the replica's [`Lineage`]. From format 13 on, each new
+//! The ids in each message are compared with the replica's [`TermHistory`]. From format 13 on, each new
 //! leader is also asked for its own, which covers purged log entries and two leaders in one term.
 //!
 //! ```text
 //! request  empty
-//! reply    the term in which the node leads, or 0: u64, its last index u64, its lineage
+//! reply    the term in which the node leads, or 0: u64, its last index u64, its term history
 //! ```
 
 use std::cmp;
@@ -18,8 +18,8 @@ use std::time::Duration;
 use base::{Feature, NodeId};
 use bytes::{BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
-use replica::lineage::Lineage;
 use replica::runtime::types::{DecodeError, FieldReader, LogId, Vote};
+use replica::term_history::TermHistory;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
@@ -36,7 +36,7 @@ pub struct HistoryCheck {
     timeout: Duration,
     /// The vote of the last leader that was heard, and when.
     heard: Mutex<Option<(Vote, Instant)>>,
-    /// Set once a leader's lineage has agreed. A replica that has just started waits for that. Later
+    /// Set once a leader's term history has agreed. A replica that has just started waits for that. Later
     /// leaders are asked in the background, so that a failover takes no longer.
     agreed: OnceCell<()>,
     is_contradicted: AtomicBool,
@@ -55,12 +55,12 @@ enum Sender {
 }
 
 /// A node's reply to `Method::History`: the term in which it leads, its last log index, and its
-/// lineage.
+/// term history.
 #[derive(Debug, PartialEq, Eq)]
 pub struct History {
     leading_term: Option<u64>,
     last_index: u64,
-    lineage: Lineage,
+    term_history: TermHistory,
 }
 
 impl HistoryCheck {
@@ -86,7 +86,7 @@ impl HistoryCheck {
         let entries = append.entries.iter().map(|entry| entry.log_id);
         let ids = committed.into_iter().chain(append.prev_log_id).chain(entries);
         self.check_ids(group, append.vote, ids, committed)?;
-        if !self.router.format.has(Feature::Lineages) {
+        if !self.router.format.has(Feature::TermHistories) {
             return Ok(());
         }
         if !self.agreed.initialized() {
@@ -111,7 +111,7 @@ impl HistoryCheck {
             return Ok(());
         }
         self.check_ids(group, vote, last.into_iter(), last)?;
-        if self.router.format.has(Feature::Lineages) {
+        if self.router.format.has(Feature::TermHistories) {
             self.compare(group, leader_of(vote)).await?;
         }
         Ok(())
@@ -145,7 +145,7 @@ impl HistoryCheck {
     }
 
     /// `ids` are in the leader's log, and committed up to `committed`. One that is not committed proves
-    /// nothing, since its leader may be deposed. After a refill, openraft may not know that.
+    /// nothing, since its leader may be deposed.
     fn check_ids(
         &self,
         group: &RaftGroup,
@@ -153,7 +153,7 @@ impl HistoryCheck {
         mut ids: impl Iterator<Item = LogId>,
         committed: Option<LogId>,
     ) -> Result<(), ServeError> {
-        match group.replica.with_lineage(|own| ids.find(|id| own.excludes(*id))) {
+        match group.replica.with_term_history(|own| ids.find(|id| own.excludes(*id))) {
             None => Ok(()),
             Some(id) if committed.is_some_and(|committed| id.index <= committed.index) => {
                 Err(self.end_node(group, leader_of(vote)))
@@ -166,7 +166,7 @@ impl HistoryCheck {
     /// Asks the leader for its history. Fails if it differs, or if there is no answer.
     async fn compare(&self, group: &RaftGroup, leader: NodeId) -> Result<(), ServeError> {
         // From before the answer, which then covers all of it.
-        let own = group.replica.with_lineage(Lineage::clone);
+        let own = group.replica.with_term_history(TermHistory::clone);
         if own.last().is_none() {
             return Ok(());
         }
@@ -195,22 +195,22 @@ impl History {
         Self {
             last_index: group.replica.last_index(),
             leading_term: group.leading_term(),
-            lineage: group.replica.with_lineage(Lineage::clone),
+            term_history: group.replica.with_term_history(TermHistory::clone),
         }
     }
 
     /// A leader has every log entry of its own term.
-    fn contradicts(&self, applied: &Lineage) -> bool {
+    fn contradicts(&self, applied: &TermHistory) -> bool {
         let is_lacked =
             |id: LogId| Some(id.leader_id.term) == self.leading_term && id.index > self.last_index;
-        applied.last().is_some_and(is_lacked) || applied.differs_from(&self.lineage)
+        applied.last().is_some_and(is_lacked) || applied.differs_from(&self.term_history)
     }
 
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_u64_le(self.leading_term.unwrap_or(0));
         out.put_u64_le(self.last_index);
-        self.lineage.encode(&mut out);
+        self.term_history.encode(&mut out);
         out.freeze()
     }
 
@@ -218,9 +218,9 @@ impl History {
         let mut reader = FieldReader::new("history", bytes);
         let leading_term = Some(reader.u64()?).filter(|term| *term > 0);
         let last_index = reader.u64()?;
-        let lineage = Lineage::decode(&mut reader)?;
+        let term_history = TermHistory::decode(&mut reader)?;
         reader.end()?;
-        Ok(Self { leading_term, last_index, lineage })
+        Ok(Self { leading_term, last_index, term_history })
     }
 }
 
@@ -232,10 +232,10 @@ mod tests {
 
     #[test]
     fn a_leader_that_lacks_applied_entries_of_its_own_term_contradicts_them() {
-        let applied = Lineage::at(Some(log_id(5, 120)));
+        let applied = TermHistory::at(Some(log_id(5, 120)));
         let contradicts = |leading_term, last_index| {
-            let lineage = Lineage::at(Some(log_id(5, 101)));
-            let history = History { leading_term, last_index, lineage };
+            let term_history = TermHistory::at(Some(log_id(5, 101)));
+            let history = History { leading_term, last_index, term_history };
             History::decode(&history.encode()).unwrap().contradicts(&applied)
         };
         assert!(contradicts(Some(5), 119));

@@ -128,6 +128,7 @@ impl RaftGroup {
         let eager = EagerFollowers::default();
         let network = Network { router, replica: replica.clone(), timeout, eager };
         let log = LogStore::new(journal, node, shard, fatal);
+        log.raise_vote_to_log();
         let machine = StateMachine(replica.clone());
         let raft = Raft::new(node.0, Arc::new(config), network, log, machine).await;
         let raft = raft.map_err(|fatal| StartError::Load(Box::new(fatal)))?;

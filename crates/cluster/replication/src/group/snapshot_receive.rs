@@ -339,11 +339,14 @@ async fn commit_if_in_log(
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
     use openraft::EntryPayload;
+    use replica::repair;
     use replica::rig::{
         NodeStorage, Process, SHARD, at, chunks, entry, hash_at, last_log_id, receive,
     };
-    use replica::runtime::types::{Entry, log_id};
+    use replica::runtime::offload::Offload;
+    use replica::runtime::types::{Entry, encode_vote, log_id};
     use replica::snapshot::ranges::BlockRanges;
 
     use super::*;
@@ -393,6 +396,43 @@ mod tests {
             let wait = group.raft.wait(Some(Duration::from_secs(30)));
             wait.applied_index(Some(15), "all entries are applied").await.unwrap();
             assert_eq!(group.replica.hash(), (last, hash_at(15)));
+        });
+    }
+
+    #[test]
+    fn a_replica_with_a_copied_checkpoint_refuses_leaders_of_earlier_terms() {
+        let (chunks, meta) = chunks(&at(&NodeStorage::new(1), 90));
+        assert_eq!(meta.last_log_id.map(|id| id.leader_id.term), Some(3));
+        let node = NodeStorage::new(2);
+        let leader_in = |term| Vote::new_committed(term, PEER.0);
+        {
+            let (journal, mut committer) = node.journal();
+            journal.save_vote(SHARD, encode_vote(&leader_in(1)), Box::new(drop));
+            let store = Arc::new(node.store.clone());
+            let mut writer = repair::begin(store, SHARD, Offload::inline()).unwrap();
+            chunks.iter().for_each(|chunk| writer.accept(chunk).unwrap());
+            let mut copy = Box::pin(repair::install(&journal, SHARD, writer.finish().unwrap()));
+            while copy.as_mut().now_or_never().transpose().unwrap().is_none() {
+                committer.step().unwrap();
+            }
+        }
+        let mut process = node.start();
+        let heartbeat = |term| wire::Append {
+            vote: leader_in(term),
+            prev_log_id: None,
+            entries: Vec::new(),
+            leader_commit: None,
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        runtime.block_on(async {
+            let group = group_of(&process).await;
+            tokio::spawn(async move {
+                while process.committer.step().is_ok() {
+                    tokio::task::yield_now().await;
+                }
+            });
+            assert!(!group.raft.append_entries(heartbeat(2)).await.unwrap().is_success());
+            assert!(group.raft.append_entries(heartbeat(3)).await.unwrap().is_success());
         });
     }
 

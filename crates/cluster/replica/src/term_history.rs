@@ -1,9 +1,9 @@
-//! The last terms of a replica's applied log, which outlive the log entries. Two replicas whose lineages
+//! The last terms of a replica's applied log, which outlive the log entries. Two replicas whose term histories
 //! disagree have different histories: Raft rules that out, unless a node has started from an old copy of
 //! its data. Pure.
 //!
 //! ```text
-//! lineage   last log id, terms u8, each: term u64, first index u64, 0 | 1 + checksum u32
+//! term history   last log id, terms u8, each: term u64, first index u64, 0 | 1 + checksum u32
 //! ```
 
 use std::collections::VecDeque;
@@ -18,7 +18,7 @@ const TERMS_MAX: u8 = 32;
 
 /// What a replica knows of the log that it has applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Lineage {
+pub struct TermHistory {
     last: Option<LogId>,
     /// In order, without a gap, up to that of `last`. Empty if the beginning of that term is unknown.
     terms: VecDeque<Term>,
@@ -32,8 +32,8 @@ struct Term {
     checksum: Option<u32>,
 }
 
-impl Lineage {
-    /// The lineage of a checkpoint that knows only its position.
+impl TermHistory {
+    /// The term history of a checkpoint that knows only its position.
     pub fn at(last: Option<LogId>) -> Self {
         Self { last, terms: VecDeque::new() }
     }
@@ -71,7 +71,7 @@ impl Lineage {
         }
     }
 
-    /// Whether the two logs have diverged, as far as their lineages show: neither is a prefix of the
+    /// Whether the two logs have diverged, as far as their term histories show: neither is a prefix of the
     /// other.
     pub fn differs_from(&self, other: &Self) -> bool {
         let has_other_proposal = |own: &Term| {
@@ -100,13 +100,13 @@ impl Lineage {
     }
 
     pub fn decode(reader: &mut FieldReader<'_>) -> Result<Self, DecodeError> {
-        let mut lineage = Self::at(reader.log_id()?);
+        let mut term_history = Self::at(reader.log_id()?);
         for _ in 0..reader.u8()? {
             let first = log_id(reader.u64()?, reader.u64()?);
             let checksum = (reader.u8()? != 0).then(|| reader.u32()).transpose()?;
-            lineage.terms.push_back(Term { first, checksum });
+            term_history.terms.push_back(Term { first, checksum });
         }
-        Ok(lineage)
+        Ok(term_history)
     }
 }
 
@@ -123,16 +123,16 @@ mod tests {
     /// The term and the proposal of each log entry.
     type Log = Vec<(u64, u64)>;
 
-    /// The lineage after loading a checkpoint of an earlier format with the first `unseen` entries.
-    fn lineage(log: &[(u64, u64)], unseen: usize) -> Lineage {
+    /// The term history after loading a checkpoint of an earlier format with the first `unseen` entries.
+    fn term_history(log: &[(u64, u64)], unseen: usize) -> TermHistory {
         let ids = Vec::from_iter(log.iter().zip(0..).map(|((term, _), at)| log_id(*term, at)));
-        let mut lineage = Lineage::at(ids[..unseen].last().copied());
+        let mut term_history = TermHistory::at(ids[..unseen].last().copied());
         for (id, (_, proposal)) in ids.iter().zip(log).skip(unseen) {
-            lineage.add(*id, Some(&proposal.to_le_bytes()));
+            term_history.add(*id, Some(&proposal.to_le_bytes()));
         }
         let mut bytes = BytesMut::new();
-        lineage.encode(&mut bytes);
-        Lineage::decode(&mut FieldReader::new("lineage", &bytes)).unwrap()
+        term_history.encode(&mut bytes);
+        TermHistory::decode(&mut FieldReader::new("term history", &bytes)).unwrap()
     }
 
     /// Adds up to `count_max` entries. The first begins a term if `is_elected`.
@@ -153,7 +153,7 @@ mod tests {
             let log = continued(&Log::new(), &by, true, 300);
             let any = || {
                 let applied = by.below(log.len() as u64 + 1);
-                lineage(&log[..applied as usize], by.below(applied + 1) as usize)
+                term_history(&log[..applied as usize], by.below(applied + 1) as usize)
             };
             let one = any();
             assert!(!one.differs_from(&any()), "seed {seed}");
@@ -167,8 +167,8 @@ mod tests {
         for seed in 0..500 {
             let by = SeededEntropy::new(seed);
             let common = continued(&Log::new(), &by, true, 200);
-            let one = lineage(&continued(&common, &by, seed % 2 == 0, 20), 0);
-            let other = lineage(&continued(&common, &by, true, 20), 0);
+            let one = term_history(&continued(&common, &by, seed % 2 == 0, 20), 0);
+            let other = term_history(&continued(&common, &by, true, 20), 0);
             assert!(one.differs_from(&other) && other.differs_from(&one), "seed {seed}");
         }
     }
