@@ -19,6 +19,8 @@ pub struct Cost {
     pub to_node: u64,
     pub from_node: u64,
     pub to_bucket: u64,
+    /// `to_bucket` without the requests that were repeated, as they are if the bucket is slow.
+    pub to_bucket_distinct: u64,
     pub from_bucket: u64,
     pub printed: String,
 }
@@ -38,9 +40,19 @@ pub fn measure(deployment: &Deployment, bucket: &Bucket, line: &str) -> Result<C
     ensure!(output.status.success(), "weir {line}: {}", String::from_utf8_lossy(&output.stderr));
     let [to_node, from_node] = node_proxy.take_counts();
     let [to_bucket, from_bucket] = bucket_proxy.take_counts();
+    let to_bucket_distinct = bucket_proxy.distinct_request_bytes();
     let node_read = read_bytes(pid)? - read_before;
     let printed = String::from_utf8(output.stdout)?;
-    Ok(Cost { time, node_read, to_node, from_node, to_bucket, from_bucket, printed })
+    Ok(Cost {
+        time,
+        node_read,
+        to_node,
+        from_node,
+        to_bucket,
+        to_bucket_distinct,
+        from_bucket,
+        printed,
+    })
 }
 
 fn read_bytes(pid: u32) -> Result<u64> {

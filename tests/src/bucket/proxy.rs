@@ -1,9 +1,10 @@
 //! Proxies on loopback that count bytes. One knows HTTP, and spoils single requests.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::wait;
@@ -37,7 +38,17 @@ pub struct Proxy {
 struct Shared {
     to_server: AtomicU64,
     from_server: AtomicU64,
+    /// The size of the largest HTTP request with each first line.
+    request_bytes: Mutex<BTreeMap<String, u64>>,
     has_ended: AtomicBool,
+}
+
+impl Shared {
+    fn note_request(&self, line: &str, bytes: u64) {
+        let mut sizes = self.request_bytes.lock().expect("no thread panics with the lock");
+        let size = sizes.entry(line.to_owned()).or_default();
+        *size = bytes.max(*size);
+    }
 }
 
 impl Proxy {
@@ -61,6 +72,7 @@ impl Proxy {
         Self::start(move |mut client, shared| {
             let (line, request) = read_message(&client, true)?;
             shared.to_server.fetch_add(request.len() as u64, Ordering::SeqCst);
+            shared.note_request(&line, request.len() as u64);
             let fate = fate(&line);
             match fate {
                 Fate::Lost => return Ok(()),
@@ -107,6 +119,11 @@ impl Proxy {
 
     pub fn address(&self) -> String {
         self.address.to_string()
+    }
+
+    /// The bytes of all HTTP requests so far. Requests with the same method and URL count once.
+    pub fn distinct_request_bytes(&self) -> u64 {
+        self.shared.request_bytes.lock().expect("no thread panics with the lock").values().sum()
     }
 
     /// The bytes to the server and from it since the last call.

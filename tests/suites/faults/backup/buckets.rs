@@ -91,11 +91,10 @@ fn a_second_backup_reads_and_sends_what_is_new() {
         |options| measure(&deployment, &bucket, &format!("backup {URL} {options}")).unwrap();
     append(&deployment, 1, history).unwrap();
     let first = back_up("");
-    assert!(first.from_node > history && first.to_bucket > history / 4, "{first:?}");
-    // Hexadecimal digits compress to about half. The proxy also counts uploads that are repeated.
-    let listed = measure(&deployment, &bucket, &format!("backups list {URL} --json")).unwrap();
-    let listed: serde_json::Value = serde_json::from_str(&listed.printed).unwrap();
-    assert!(listed["uploaded_bytes"].as_u64().unwrap() < history * 2 / 3, "{listed}");
+    // The entries are hexadecimal digits, which compress to about half.
+    let compressed_history = history / 4..history * 2 / 3;
+    assert!(first.from_node > history, "{first:?}");
+    assert!(compressed_history.contains(&first.to_bucket_distinct), "{first:?}");
     append(&deployment, 1, APPENDED).unwrap();
     let second = back_up("--keep-last 1");
     let bytes_max = APPENDED + ROOM + history / 2000;
@@ -108,7 +107,8 @@ fn a_second_backup_reads_and_sends_what_is_new() {
     assert_eq!(client(&other).text("XLEN s0"), client(&deployment).text("XLEN s0"));
     let third = measure(&other, &bucket, &format!("backup {URL}")).unwrap();
     assert!(third.from_node + third.to_bucket < 200_000 + history / 2000, "{third:?}");
-    assert!(back_up("--full").to_bucket > history / 4);
+    let full = back_up("--full");
+    assert!(compressed_history.contains(&full.to_bucket_distinct), "{full:?}");
 }
 
 #[test]
