@@ -79,6 +79,9 @@ async function openItsGroup(page) {
 
 /** @param {Page} page */
 async function cancelAReview(page) {
+  await follow(page, "Groups");
+  await see(page.locator("#list"), "billing");
+  await checkAccessibility(page);
   await follow(page, "Streams");
   await follow(page, "emails");
   await follow(page, "Show all");

@@ -246,7 +246,7 @@ impl From<Rejection> for CallFailure {
 }
 
 /// Turns the failure for a missing stream or group into `None`.
-pub(crate) fn if_found<T>(outcome: Result<T, CallFailure>) -> Result<Option<T>, CallFailure> {
+pub fn if_found<T>(outcome: Result<T, CallFailure>) -> Result<Option<T>, CallFailure> {
     match outcome {
         Err(failure) if failure.code() == NotFound => Ok(None),
         outcome => outcome.map(Some),

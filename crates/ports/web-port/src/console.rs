@@ -258,6 +258,7 @@ async fn render(visit: &Visit<'_>, view: View) -> Result<Page, CallFailure> {
         View::Entry => pages::entry::show(visit).await,
         View::Scheduled => pages::scheduled::show(visit).await,
         View::Defaults => pages::defaults::show(visit).await,
+        View::Groups => pages::groups::show(visit).await,
         View::Group => pages::group::show(visit).await,
         View::DeadLetters => pages::dead_letters::show(visit).await,
         View::Users => pages::users::show(visit),

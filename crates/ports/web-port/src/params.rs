@@ -40,6 +40,11 @@ impl Params {
         self.get(name).is_some()
     }
 
+    /// Whether a form was sent with the checkbox `name` selected.
+    pub(super) fn is_checked(&self, name: &'static str) -> bool {
+        self.get(name) == Some("1")
+    }
+
     pub(super) fn number(&self, name: &'static str) -> Result<Option<u64>, CallFailure> {
         let parse =
             |text: &str| text.trim().parse().map_err(|_| invalid(name, text, "a whole number"));

@@ -70,3 +70,37 @@ fn a_key_of_another_type_is_not_called_missing() {
         super::curl(&[&format!("http://{}/stream?key=prices", cluster.nodes[0].http())]);
     assert!(page.contains("it is not a stream"), "{page}");
 }
+
+#[test]
+#[ignore = "needs curl"]
+fn the_list_of_groups_has_each_group_once_with_its_marks_and_keeps_to_permissions() {
+    let (cluster, _) = super::one_node("");
+    let mut client = cluster.client(0);
+    let many = (0..60).map(|number| format!("XGROUP CREATE a g{number:02} 0 MKSTREAM"));
+    client.ask_all(many).unwrap();
+    let lines = [
+        "XADD b 1-0 f v",
+        "XGROUP CREATE b billing 0",
+        "XGROUP SETPOLICY b billing ACKWAIT 600000 MAXPENDING 1",
+        "XREADGROUP GROUP billing ann STREAMS b >",
+        "XGROUP PAUSE b billing",
+    ];
+    client.ask_all(lines.map(str::to_owned)).unwrap();
+    let get = |query: &str| {
+        super::curl(&[&format!("http://{}/groups{query}", cluster.nodes[0].http())]).1
+    };
+
+    let first = get("");
+    assert!(first.contains("group=g49") && !first.contains("group=billing"), "{first}");
+    assert!(first.contains("from=a&amp;group=g50") && !first.contains(">paused<"), "{first}");
+    let second = get("?from=a&group=g50");
+    for text in ["group=g50", "group=g59", "group=billing", ">paused<", ">full<"] {
+        assert!(second.contains(text), "{text}: {second}");
+    }
+    assert!(!second.contains("group=g49") && !second.contains("Next page"), "{second}");
+
+    client.ask_all(["ACL SETUSER ann on >secret ~b +@read".to_owned()]).unwrap();
+    let url = format!("http://{}/groups", cluster.nodes[0].http());
+    let (_, own) = super::curl(&["--user", "ann:secret", &url]);
+    assert!(own.contains("group=billing") && !own.contains("group=g00"), "{own}");
+}

@@ -224,8 +224,9 @@ fn patched(key: &Bytes, base: &Policy, patch: &PolicyPatch) -> Policy {
     policy
 }
 
-/// A key in the slot of `key`, which may have a tag in braces already.
-fn usual_dead_letter_stream(key: &[u8]) -> Bytes {
+/// The default dead-letter stream for the stream `key`. It is in the slot of `key`, which may have a tag
+/// in braces already.
+pub fn usual_dead_letter_stream(key: &[u8]) -> Bytes {
     let parts: &[&[u8]] =
         if key.contains(&b'}') { &[key, b":dead"] } else { &[b"{", key, b"}:dead"] };
     parts.concat().into()

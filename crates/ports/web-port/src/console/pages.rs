@@ -5,6 +5,7 @@ pub(super) mod dead_letters;
 pub(super) mod defaults;
 pub(super) mod entry;
 pub(super) mod group;
+pub(super) mod groups;
 mod holds;
 pub(super) mod overview;
 pub(super) mod scheduled;

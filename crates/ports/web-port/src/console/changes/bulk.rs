@@ -102,7 +102,7 @@ impl<'a> Job<'a> {
     fn of(visit: &'a Visit<'a>, bulk: Bulk) -> Result<Self, CallFailure> {
         let key = visit.name("key")?;
         let until = visit.params.id("until")?.ok_or_else(|| form::missing("until"))?;
-        Ok(Self { visit, bulk, key, until, add_missing: form::is_checked(visit, "add_missing") })
+        Ok(Self { visit, bulk, key, until, add_missing: visit.params.is_checked("add_missing") })
     }
 
     fn command(&self, ids: Vec<EntryId>) -> Command {

@@ -138,7 +138,7 @@ pub(super) fn discard(visit: &Visit<'_>) -> Result<Change, CallFailure> {
 pub(super) fn redrive(visit: &Visit<'_>) -> Result<Change, CallFailure> {
     let key = visit.name("key")?;
     let ids = form::selected(visit, REDRIVE_ENTRIES_MAX)?;
-    let add_missing = form::is_checked(visit, "add_missing");
+    let add_missing = visit.params.is_checked("add_missing");
     Ok(Change {
         operation: Operation::Redrive,
         question: None,

@@ -13,10 +13,6 @@ pub(super) fn missing(param: &str) -> CallFailure {
     CallFailure::invalid("BAD_PARAMETER", format!("`{param}` is missing"))
 }
 
-pub(super) fn is_checked(visit: &Visit<'_>, param: &'static str) -> bool {
-    visit.params.get(param) == Some("1")
-}
-
 /// The name that a user has typed into the form field `param`, without the surrounding spaces that a
 /// phone's keyboard adds.
 pub(super) fn new_name(visit: &Visit<'_>, param: &'static str) -> Option<Bytes> {

@@ -22,7 +22,7 @@ pub(super) async fn create(visit: &Visit<'_>) -> Result<Next, CallFailure> {
     let key = visit.name("key")?;
     let nameless = || CallFailure::invalid("NO_GROUP", "the group needs a name");
     let group = form::new_name(visit, "group").ok_or_else(nameless)?;
-    let start = if form::is_checked(visit, "end") {
+    let start = if visit.params.is_checked("end") {
         GroupStart::Last
     } else {
         GroupStart::After(EntryId::MIN)

@@ -4,7 +4,6 @@ use axum::http::StatusCode;
 use base::EntryId;
 use maud::html;
 
-use super::form;
 use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
 use crate::console::view::routes::Endpoint;
@@ -30,7 +29,7 @@ impl Question {
 
     /// Renders the confirmation page; `None` if the submitted form is already confirmed.
     pub(super) fn page(&self, visit: &Visit<'_>, cancel: &Link) -> Option<Page> {
-        if form::is_checked(visit, "confirmed") {
+        if visit.params.is_checked("confirmed") {
             return None;
         }
         let body = html! {

@@ -59,12 +59,11 @@ pub(super) fn order_field(group: &GroupStatus) -> Option<&Bytes> {
 /// A notice for each reason why the group delivers no new entries, or refuses appends.
 pub(super) fn notices(group: &GroupStatus, holds: &Holds) -> Markup {
     let usage = holds.quotas.unwrap_or_default();
-    let reached_max = reached_pending_max(group).filter(|_| holds.is_pending_full != Some(false));
     html! {
         @if let Some(end) = end_of_pause(holds.pause) {
             p.notice.warn #paused { strong { "Paused" } " " (end) ". No entries are delivered." }
         }
-        @if let Some(count) = reached_max {
+        @if let Some(count) = reached_max(group, holds) {
             p.notice.warn #full {
                 strong { "Full: MAXPENDING reached." } " With " (units::entries(count))
                 " pending, no new one is delivered."
@@ -86,6 +85,20 @@ pub(super) fn notices(group: &GroupStatus, holds: &Holds) -> Markup {
             }
         }
     }
+}
+
+/// The short form of [`notices`], for a row of a list.
+pub(super) fn tags(group: &GroupStatus, holds: &Holds) -> Markup {
+    html! {
+        @if holds.pause != Pause::None { " " span.tag.warn { "paused" } }
+        @if reached_max(group, holds).is_some() { " " span.tag.warn { "full" } }
+        @if holds.quotas.is_some_and(|it| it.is_full) { " " span.tag.bad { "backlog full" } }
+    }
+}
+
+/// The group's MAXPENDING, if that limit withholds new entries now.
+fn reached_max(group: &GroupStatus, holds: &Holds) -> Option<u64> {
+    reached_pending_max(group).filter(|_| holds.is_pending_full != Some(false))
 }
 
 /// The sentence to add for an entry that the pause or the rate of its group holds back.

@@ -11,6 +11,9 @@ use super::{names, units};
 
 const PREVIEW_FIELDS_MAX: usize = 8;
 
+/// A list shows a longer binary value by its size, instead of its escaped bytes.
+const PREVIEW_BINARY_BYTES_MAX: usize = 32;
+
 /// A page shows this much of an entry. An export has all.
 const FIELDS_MAX: usize = 200;
 const VALUE_BYTES_MAX: usize = 64 << 10;
@@ -35,9 +38,19 @@ pub(crate) fn preview(fields: &Texts) -> Markup {
     html! {
         div.preview {
             @for (name, value) in pairs(fields).take(PREVIEW_FIELDS_MAX) {
-                span { bdi.label { (names::short(name)) } " " bdi { (names::short(value)) } } " "
+                span { bdi.label { (names::short(name)) } " " (value_preview(value)) } " "
             }
             @if more > 0 { span.label { "and " (more) " more" } }
+        }
+    }
+}
+
+fn value_preview(value: &[u8]) -> Markup {
+    html! {
+        @if value.len() > PREVIEW_BINARY_BYTES_MAX && as_text(value).is_none() {
+            span.muted { "binary, " (units::size(value.len() as u64)) }
+        } @else {
+            bdi { (names::short(value)) }
         }
     }
 }
@@ -68,9 +81,7 @@ fn value_box(value: &[u8]) -> Markup {
 
 /// A value as text, and how many of its bytes that shows.
 fn readable(value: &[u8]) -> (String, usize) {
-    let is_binary =
-        |text: &&str| text.contains(|it: char| it.is_control() && !it.is_ascii_whitespace());
-    match str::from_utf8(value).ok().filter(|text| !is_binary(text)) {
+    match as_text(value) {
         Some(text) if text.len() <= VALUE_BYTES_MAX && is_json(text) => {
             (indented(text), text.len())
         }
@@ -83,6 +94,12 @@ fn readable(value: &[u8]) -> (String, usize) {
             (hex(&value[..end]), end)
         }
     }
+}
+
+/// `None` for a binary value: one that is not UTF-8, or has control characters other than white space.
+fn as_text(value: &[u8]) -> Option<&str> {
+    let is_binary = |it: char| it.is_control() && !it.is_ascii_whitespace();
+    str::from_utf8(value).ok().filter(|text| !text.contains(is_binary))
 }
 
 fn is_json(text: &str) -> bool {
@@ -150,6 +167,17 @@ mod tests {
 }"#;
         assert_eq!(readable(json).0, expected);
         assert_eq!(readable(b"{no json").0, "{no json");
+    }
+
+    #[test]
+    fn a_list_shows_a_long_binary_value_by_its_size_and_the_entry_shows_its_bytes() {
+        let image = "\0".repeat(2_000_000);
+        let note = "n".repeat(100);
+        let fields = Texts::of(["image", image.as_str(), "flag", "\u{1}", "note", note.as_str()]);
+        let shown = preview(&fields).into_string();
+        assert!(shown.contains("binary, 1.9 MiB") && !shown.contains(r"\x00"), "{shown}");
+        assert!(shown.contains(r"\x01") && shown.contains(&note), "{shown}");
+        assert!(all(&fields).into_string().contains("0000  00 00 00"));
     }
 
     #[test]

@@ -8,9 +8,10 @@ use super::routes::{Endpoint, View};
 use super::{form, names, units};
 
 /// The entries of the navigation: their pages and their names.
-const SECTIONS: [(View, &str); 5] = [
+const SECTIONS: [(View, &str); 6] = [
     (View::Overview, "Overview"),
     (View::Streams, "Streams"),
+    (View::Groups, "Groups"),
     (View::DeadLetters, "Dead letters"),
     (View::Cluster, "Cluster"),
     (View::Users, "Users"),

@@ -4,6 +4,7 @@
 use base::{Feature, Format};
 use maud::{Markup, html};
 use port_common::failure::CallFailure;
+use port_common::group::declare::usual_dead_letter_stream;
 use streams::policy::{Policy, PolicyOption, PolicyPatch, Range, Value};
 
 use super::form::{self, Input};
@@ -22,7 +23,7 @@ fn wording(option: PolicyOption, key: &[u8]) -> (&'static str, String) {
         PolicyOption::Backoff => ("Retry delays (BACKOFF)", "none, or 1s, 10s, 1m"),
         PolicyOption::MaxDeliver => ("Most deliveries of an entry (MAXDELIVER)", "no limit"),
         PolicyOption::DeadLetter => {
-            return ("Dead-letter stream", format!("{{{}}}:dead", names::short(key)));
+            return ("Dead-letter stream", names::short(&usual_dead_letter_stream(key)));
         }
         PolicyOption::Protect => ("Keep unhandled entries from retention (PROTECT)", ""),
         PolicyOption::OrderBy => ("Keep the order by this field (ORDERBY)", "none, or customer"),
@@ -82,7 +83,7 @@ fn typed(params: &Params, option: PolicyOption) -> Result<Option<Value>, CallFai
     let Some(text) = params.get(name) else { return Ok(None) };
     let span = |text| units::parse_ms(name, text);
     Ok(match option.row().range {
-        Range::Flag => (text == "1").then_some(Value::Flag),
+        Range::Flag => params.is_checked(name).then_some(Value::Flag),
         Range::Count(_) | Range::Percent => params.number(name)?.map(Value::Number),
         Range::Millis => Some(Value::Number(span(text)?)),
         Range::Steps => Some(Value::Steps(text.split(',').map(span).collect::<Result<_, _>>()?)),

@@ -35,6 +35,7 @@ worded! {
         Entry = "entry",
         Scheduled = "scheduled",
         Defaults = "defaults",
+        Groups = "groups",
         Group = "group",
         DeadLetters = "dead-letters",
         Cluster = "cluster",
