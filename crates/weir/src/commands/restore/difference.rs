@@ -166,7 +166,56 @@ fn continues(saved: &Outline, present: &Outline, first_id: Option<EntryId>) -> b
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+    use streams::command::{Add, Command, Stamp};
+    use streams::{Exporter, NoBlocks, State, Texts};
+
     use super::*;
+
+    /// The pieces of a stream that has had the entries `1-0` to `last-0`, and lost those below `first-0`.
+    fn pieces(first: u64, last: u64) -> Vec<Piece> {
+        let key = Bytes::from("s");
+        let mut state = State::default();
+        for now_ms in 1..=last {
+            let add = Add { key: key.clone(), fields: Texts::of(["f", "v"]), ..Add::default() };
+            state.apply(&NoBlocks, Stamp { now_ms }, &Command::Add(add)).unwrap();
+        }
+        let ids = (1..first).map(|ms| EntryId::new(ms, 0)).collect();
+        let delete = Command::DeleteEntries { key, ids };
+        state.apply(&NoBlocks, Stamp { now_ms: last }, &delete).unwrap();
+
+        let mut parts = Vec::from_iter(state.checkpoint().put);
+        parts.sort();
+        let mut exporter = Exporter::default();
+        let mut pieces = Vec::new();
+        for (key, value) in parts {
+            if exporter.wants(&key) {
+                pieces.extend(exporter.add(&key, value).unwrap());
+            }
+        }
+        pieces.extend(exporter.finish());
+        pieces
+    }
+
+    /// How a stream with the entries `first..=last` differs from a saved one with 1 to 5.
+    fn difference(first: u64, last: u64, trims: bool) -> Difference {
+        let mut saved = KeySummary::default();
+        pieces(1, 5).iter().for_each(|piece| saved.add(piece));
+        let mut present = saved.counterpart();
+        pieces(first, last).iter().for_each(|piece| present.add(piece));
+        Difference::of(&saved, &present, Upkeep { trims, now_ms: last })
+    }
+
+    #[test]
+    fn every_difference_is_named_and_only_entries_that_no_retention_explains_are_a_loss() {
+        let named = |text: &str, is_loss| Difference { texts: vec![text.to_owned()], is_loss };
+        assert_eq!(difference(1, 5, false), Difference::default());
+        assert_eq!(difference(1, 7, false), named("has 7 entries, and 5 in the backup", false));
+        let lacks = "lacks entries: 2 of the backup's 5";
+        assert_eq!(difference(3, 5, false), named(lacks, true));
+        let trimmed = format!("{lacks}, and its retention removes old ones");
+        assert_eq!(difference(3, 5, true), named(&trimmed, false));
+    }
 
     /// Whether a stream with the ids `first..=last` continues one with 11 to 20, of 20 ever added.
     fn is_continuation(first: u64, last: u64, entries_added: u64) -> bool {
