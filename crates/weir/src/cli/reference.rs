@@ -2,15 +2,9 @@
 //! test write that part. It is built from the definitions, because rendered help depends on the terminal
 //! and shows the values of environment variables.
 
-use std::fs;
-use std::path::Path;
-
 use clap::{Arg, Args, Command, CommandFactory};
 
 use super::{Cli, Cluster};
-
-/// The line of the page above which people write, and below which `scripts/fix` does.
-const MARK: &str = "<!-- scripts/fix writes everything below this line from the code -->\n";
 
 fn reference() -> String {
     let mut connection = Cluster::augment_args(Command::new("connection"));
@@ -74,12 +68,5 @@ fn meaning(argument: &Arg) -> String {
 
 #[test]
 fn the_reference_is_what_the_help_says() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/command-line.md");
-    let page = fs::read_to_string(&path).unwrap();
-    let (head, written) = page.split_once(MARK).expect("the page has its mark");
-    if test_size::updates_files() {
-        fs::write(path, format!("{head}{MARK}{}", reference())).unwrap();
-    } else {
-        assert!(written == reference(), "docs/command-line.md is out of date: run scripts/fix");
-    }
+    test_size::check_reference("command-line.md", &reference());
 }
