@@ -40,20 +40,20 @@ const TELL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node that has answered as a member of another cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Stranger {
+pub(crate) struct ForeignNode {
     pub(crate) cluster: ClusterId,
     /// Whether that cluster knows that it is fenced.
     pub(crate) is_fenced: bool,
 }
 
-/// The other clusters that this node has met.
+/// The nodes of other clusters that this node has met.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Strangers {
+pub(crate) struct ForeignNodes {
     /// The members of this cluster whose last answer named another cluster, even if they are silent
     /// now.
-    pub(crate) members: BTreeMap<NodeId, Stranger>,
+    pub(crate) members: BTreeMap<NodeId, ForeignNode>,
     /// The nodes of the former cluster that have answered in the last round.
-    pub(crate) former: BTreeMap<NodeId, Stranger>,
+    pub(crate) former: BTreeMap<NodeId, ForeignNode>,
 }
 
 /// Learns of fences and of other clusters, and keeps the lineage on disk and on all members.
@@ -63,7 +63,7 @@ pub(crate) struct LineageKeeper {
     router: Arc<Router>,
     data_dir: Arc<DataDir>,
     fatal: Arc<FatalSignal>,
-    strangers: Mutex<Strangers>,
+    foreign_nodes: Mutex<ForeignNodes>,
     /// The lineage that each connected member has confirmed.
     told: Mutex<BTreeMap<NodeId, Arc<Lineage>>>,
     /// Held while the lineage is changed and saved, so that the file gets the changes in their order.
@@ -80,14 +80,14 @@ impl LineageKeeper {
             router: parts.router.clone(),
             data_dir: parts.data_dir.clone(),
             fatal: parts.fatal.clone(),
-            strangers: Mutex::default(),
+            foreign_nodes: Mutex::default(),
             told: Mutex::default(),
             changing: Mutex::default(),
         }
     }
 
-    pub(crate) fn strangers(&self) -> Strangers {
-        self.strangers.lock().clone()
+    pub(crate) fn foreign_nodes(&self) -> ForeignNodes {
+        self.foreign_nodes.lock().clone()
     }
 
     /// Checks for fences and other clusters in repeated rounds, until the node stops.
@@ -136,15 +136,15 @@ impl LineageKeeper {
     async fn ask_members(&self, members: &BTreeMap<NodeId, String>) {
         let is_absent =
             |node: &NodeId| members.contains_key(node) && !self.router.is_connected(*node);
-        self.strangers.lock().members.retain(|node, _| is_absent(node));
+        self.foreign_nodes.lock().members.retain(|node, _| is_absent(node));
         let absent = members.iter().filter(|(node, _)| is_absent(node));
         join_all(absent.map(|(node, address)| self.ask_member(*node, address))).await;
     }
 
     async fn ask_member(&self, node: NodeId, address: &str) {
-        let Some((stranger, theirs)) = self.ask(node, address).await else { return };
-        if self.strangers.lock().members.insert(node, stranger) != Some(stranger) {
-            let cluster = stranger.cluster;
+        let Some((foreign_node, theirs)) = self.ask(node, address).await else { return };
+        if self.foreign_nodes.lock().members.insert(node, foreign_node) != Some(foreign_node) {
+            let cluster = foreign_node.cluster;
             tracing::warn!(%node, %cluster, "a member now belongs to another cluster");
         }
         let own = self.router.me().cluster;
@@ -153,7 +153,7 @@ impl LineageKeeper {
         let Some(member) = meta.nodes().get(&node) else { return };
         let resp = member.addresses.resp.clone();
         let grpc = member.addresses.grpc.clone();
-        let successor = Successor { cluster: stranger.cluster, node, resp, grpc };
+        let successor = Successor { cluster: foreign_node.cluster, node, resp, grpc };
         let fence = Fence { id, cluster: own, successor, is_lifted: false };
         self.change(|lineage| lineage.add_fence(fence));
     }
@@ -163,18 +163,18 @@ impl LineageKeeper {
         let nodes = lineage.left_behind().into_iter().flat_map(|former| &former.nodes);
         let answers = nodes.map(async |(id, node)| Some((*id, self.ask(*id, &node.peer).await?.0)));
         let answers = join_all(answers).await;
-        self.strangers.lock().former = answers.into_iter().flatten().collect();
+        self.foreign_nodes.lock().former = answers.into_iter().flatten().collect();
     }
 
     /// The cluster of a node with its lineage, if the node answers and belongs to another cluster.
-    async fn ask(&self, node: NodeId, address: &str) -> Option<(Stranger, Lineage)> {
+    async fn ask(&self, node: NodeId, address: &str) -> Option<(ForeignNode, Lineage)> {
         let answer = self.router.link.affiliation_of(node, address).await.ok()?;
         if answer.cluster == ClusterId(0) || answer.cluster == self.router.me().cluster {
             return None;
         }
         let lineage = Lineage::decode(&answer.lineage).ok()?;
         let is_fenced = lineage.successor().is_some();
-        Some((Stranger { cluster: answer.cluster, is_fenced }, lineage))
+        Some((ForeignNode { cluster: answer.cluster, is_fenced }, lineage))
     }
 
     /// Sends this node's lineage to the connected members that lack it.

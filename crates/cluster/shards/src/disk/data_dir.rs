@@ -13,7 +13,7 @@ use replica::repair;
 use replication::peers::router::Router;
 use topology::lineage::Lineage;
 
-use crate::disk::volume;
+use crate::disk::{lineage_file, volume};
 use crate::environment::Environment;
 use crate::fatal::{FatalCause, FatalSignal};
 use crate::options::Options;
@@ -85,12 +85,11 @@ impl DataDir {
     /// The saved lineage of this node's cluster.
     pub(crate) fn lineage(&self) -> Result<Lineage, FatalCause> {
         let Some(identity) = self.identity() else { return Ok(Lineage::default()) };
-        let saved = guard::load_lineage(&*self.disk, &self.path, Lineage::decode)?;
-        Ok(saved.unwrap_or_default().of_cluster(identity.cluster))
+        Ok(lineage_file::load(&*self.disk, &self.path)?.of_cluster(identity.cluster))
     }
 
     pub(crate) fn save_lineage(&self, lineage: &Lineage) -> Result<(), FatalCause> {
-        Ok(guard::save_lineage(&*self.disk, &self.path, &lineage.encode())?)
+        Ok(lineage_file::save(&*self.disk, &self.path, lineage)?)
     }
 
     pub(crate) fn save_empty_witness(&self) -> Result<(), FatalCause> {

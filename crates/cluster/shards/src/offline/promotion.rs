@@ -30,10 +30,10 @@ use topology::lineage::{FenceId, FormerCluster, Lineage};
 use super::checkpoint;
 use super::directory::{Directory, OfflineEnvironment, Purpose, identity_of};
 use super::finding::Finding;
-use super::lineage;
 use super::promotion_plan::{Obstacle, Plan, plan};
 use super::replay;
 use super::stopped_nodes::StoppedNodes;
+use crate::disk::lineage_file;
 
 /// Only a vote and a position for each shard are written. The node begins a segment of its own size.
 const SEGMENT_BYTES: u64 = 1 << 20;
@@ -52,7 +52,7 @@ pub struct Promotion {
     old_meta: Meta,
     plan: Plan,
     left_out: Vec<ShardId>,
-    /// That of the new cluster.
+    /// The lineage that the promotion saves for the new cluster.
     lineage: Lineage,
 }
 
@@ -111,7 +111,7 @@ impl PromotionSurvey {
 
     /// The saved lineage, with the present cluster as a former one.
     fn new_lineage(&self, directory: &Directory) -> Result<Lineage, GuardError> {
-        let saved = lineage::load(&*self.environment.disk, &directory.path)?;
+        let saved = lineage_file::load(&*self.environment.disk, &directory.path)?;
         // The interrupted promotion has recorded the former cluster, and has drawn the present id.
         if self.findings().iter().any(|it| matches!(it, Finding::HalfPromoted { .. })) {
             return Ok(saved);
@@ -190,7 +190,7 @@ impl Promotion {
         let cluster = ClusterId::draw(entropy);
         let identity = Identity { cluster, forming: Forming::Formed, ..identity_of(&*disk, &dir)? };
         if self.has_fences() {
-            lineage::save(&*disk, &dir, &self.lineage)?;
+            lineage_file::save(&*disk, &dir, &self.lineage).map_err(GuardError::from)?;
         }
         identity.save_as_promoting(&*disk, &dir).map_err(GuardError::from)?;
 

@@ -2,25 +2,33 @@
 //! it, or one node has the only copy of the data.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use base::NodeId;
+use shard_api::ProposeError;
 use shard_api::problem::{self, Problem, ProblemKind, named};
 use topology::Meta;
 use topology::lineage::{Lineage, Successor};
 
-use crate::lineage::{Stranger, Strangers};
+use crate::lineage::{ForeignNode, ForeignNodes};
 
-pub(super) fn problems(meta: &Meta, lineage: &Lineage, strangers: &Strangers) -> Vec<Problem> {
+pub(super) fn problems(
+    meta: &Meta,
+    lineage: &Lineage,
+    foreign_nodes: &ForeignNodes,
+) -> Vec<Problem> {
     let successor = lineage.successor();
     let mut problems = Vec::from_iter(successor.map(fenced));
-    // The fence says all about the node that has put it.
-    let departed =
-        strangers.members.iter().filter(|(node, _)| successor.is_none_or(|it| it.node != **node));
+    // The problem `fenced` already names the promoted node, so that node is not reported again.
+    let departed = foreign_nodes
+        .members
+        .iter()
+        .filter(|(node, _)| successor.is_none_or(|it| it.node != **node));
     problems.extend(departed.map(|(node, it)| problem::of_departed(*node, it.cluster)));
 
-    let mut former_nodes: BTreeMap<Stranger, Vec<NodeId>> = BTreeMap::new();
-    for (node, stranger) in &strangers.former {
-        former_nodes.entry(*stranger).or_default().push(*node);
+    let mut former_nodes: BTreeMap<ForeignNode, Vec<NodeId>> = BTreeMap::new();
+    for (node, foreign_node) in &foreign_nodes.former {
+        former_nodes.entry(*foreign_node).or_default().push(*node);
     }
     problems.extend(former_nodes.iter().map(|(it, nodes)| at_former_nodes(lineage, *it, nodes)));
     problems.extend(meta.lone_survivor().map(only_copy));
@@ -28,16 +36,15 @@ pub(super) fn problems(meta: &Meta, lineage: &Lineage, strangers: &Strangers) ->
 }
 
 fn fenced(successor: &Successor) -> Problem {
-    let cause =
-        format!("this cluster is fenced and accepts no writes: it was replaced by {successor}");
+    let cause = ProposeError::Fenced(Arc::new(successor.clone())).to_string();
     let next_step = "save its last writes with `weir backup`, then stop its nodes: see \"When the old \
                      region returns\" in regions.md. If the fence is a mistake, run `weir unfence`";
     ProblemKind::Fenced.at(None, cause, next_step)
 }
 
 /// Another cluster runs on nodes of the cluster from which this one was promoted.
-fn at_former_nodes(lineage: &Lineage, stranger: Stranger, nodes: &[NodeId]) -> Problem {
-    let Stranger { cluster, is_fenced } = stranger;
+fn at_former_nodes(lineage: &Lineage, foreign_node: ForeignNode, nodes: &[NodeId]) -> Problem {
+    let ForeignNode { cluster, is_fenced } = foreign_node;
     let nodes = named("node", nodes);
     if lineage.former.iter().all(|it| it.id != cluster) {
         let cause = format!(

@@ -81,8 +81,8 @@ impl Diagnoser {
 
     pub(crate) fn diagnose(&self, status: &NodeStatus) -> Diagnosis {
         let mut problems = self.board.of(self.me);
-        let strangers = self.lineage.strangers();
-        for peer in status.peers.iter().filter(|it| !strangers.members.contains_key(&it.node)) {
+        let foreign_nodes = self.lineage.foreign_nodes();
+        for peer in status.peers.iter().filter(|it| !foreign_nodes.members.contains_key(&it.node)) {
             problems.extend(self.unreachable(status, peer));
             problems.extend(loopback(status, peer));
             problems.extend(self.disk(peer));
@@ -101,7 +101,7 @@ impl Diagnoser {
         problems.extend(problem::of_full_shards(&status.shards));
         let meta = self.groups.meta().unwrap_or_default();
         problems.extend(zones::problems(&meta));
-        problems.extend(clusters::problems(&meta, &status.lineage, &strangers));
+        problems.extend(clusters::problems(&meta, &status.lineage, &foreign_nodes));
         if let Some(shards) = self.groups.shards() {
             let placements = status.all_shards();
             problems.extend(few_replicas(status, &placements));
