@@ -1,6 +1,6 @@
 //! `weir archive`: checks the nodes' archives, and removes the entries that every replica has lost.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use weir_client::{Client, EntryId, Error, LostEntries, Node};
 
@@ -123,12 +123,10 @@ async fn write_off(args: &WriteOff) -> Result<(), CommandError> {
     last_of(failures)
 }
 
+/// Appends the ranges that `all` lacks, in their order.
 fn add_new(all: &mut Vec<LostEntries>, more: Vec<LostEntries>) {
-    for entries in more {
-        if !all.contains(&entries) {
-            all.push(entries);
-        }
-    }
+    let mut known: HashSet<LostEntries> = all.iter().cloned().collect();
+    all.extend(more.into_iter().filter(|entries| known.insert(entries.clone())));
 }
 
 fn text_of(lost: &LostEntries) -> String {

@@ -127,11 +127,12 @@ fn is_command_of_weir(path: &str) -> bool {
 /// fourth skip this check. It comes before any parsing, so that a later version of Weir, which may have
 /// the command, replays the script with the same result.
 pub(crate) fn check_known(edition: Edition, words: &[Bytes]) -> Result<(), SyntaxError> {
+    if edition < Edition::Fourth {
+        return Ok(());
+    }
     let name = words.first().map_or(&[][..], |name| name);
     match path_of(name, words.get(1).map(|word| &word[..])) {
-        Some(path) if edition >= Edition::Fourth && !is_in(edition, &path) => {
-            Err(SyntaxError::CallUnknown(shown(&path)))
-        }
+        Some(path) if !is_in(edition, &path) => Err(SyntaxError::CallUnknown(shown(&path))),
         Some(_) | None => Ok(()),
     }
 }

@@ -42,8 +42,10 @@ fn patch_of(
 }
 
 fn value(policy: &v1::Policy, option: PolicyOption) -> Result<Option<Value>, CallFailure> {
-    let controls = policy.controls.clone().unwrap_or_default();
-    let quotas = policy.quotas.clone().unwrap_or_default();
+    let no_controls = Default::default();
+    let no_quotas = Default::default();
+    let controls = policy.controls.as_ref().unwrap_or(&no_controls);
+    let quotas = policy.quotas.as_ref().unwrap_or(&no_quotas);
     let name = |reason, text, bytes| {
         convert::name_with_bytes_twin(option.row().name, reason, text, bytes).map(Value::Name)
     };
@@ -56,10 +58,14 @@ fn value(policy: &v1::Policy, option: PolicyOption) -> Result<Option<Value>, Cal
             name("TWO_STREAMS", text, policy.dead_letter_stream_bytes.clone())?
         }
         PolicyOption::Protect => return Ok(policy.protect.then_some(Value::Flag)),
-        PolicyOption::OrderBy => name("TWO_NAMES", controls.order_by, controls.order_by_bytes)?,
+        PolicyOption::OrderBy => {
+            name("TWO_NAMES", controls.order_by.clone(), controls.order_by_bytes.clone())?
+        }
         PolicyOption::MaxPending => Value::Number(controls.pending_max),
         PolicyOption::Jitter => Value::Number(controls.jitter_percent.into()),
-        PolicyOption::FairBy => name("TWO_NAMES", quotas.fair_by, quotas.fair_by_bytes)?,
+        PolicyOption::FairBy => {
+            name("TWO_NAMES", quotas.fair_by.clone(), quotas.fair_by_bytes.clone())?
+        }
         PolicyOption::PerKey => Value::Number(quotas.per_key),
         PolicyOption::RateDeliveries => Value::Number(quotas.rate_deliveries),
         PolicyOption::RateWindow => Value::Number(quotas.rate_window_ms),

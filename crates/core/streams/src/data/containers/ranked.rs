@@ -33,6 +33,11 @@ impl<T: Ord> Ranked<T> {
         self.chunks[..chunk].iter().map(Vec::len).sum::<usize>() + offset
     }
 
+    /// All items. Unlike [`Self::range`], this reaches either end without visiting the other chunks.
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &T> + use<'_, T> {
+        self.chunks.iter().flatten().inspect(|_| steps::count())
+    }
+
     /// The items with these ranks, as far as they exist.
     pub(crate) fn range(
         &self,

@@ -260,6 +260,13 @@ impl Collection {
         self.by_number.range(ranks).map(|(_, name)| self.named(name))
     }
 
+    /// All elements, in the order of their numbers.
+    pub(super) fn all_in_order(
+        &self,
+    ) -> impl DoubleEndedIterator<Item = (&Bytes, &Element)> + use<'_> {
+        self.by_number.iter().map(|(_, name)| self.named(name))
+    }
+
     /// At most `count` elements, from a number on.
     pub(crate) fn numbered_from(
         &self,

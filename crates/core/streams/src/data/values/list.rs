@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::api::collection::End;
 
-use super::collection::{Collection, beginning_at, size};
+use super::collection::{Collection, Element, beginning_at, size};
 
 /// The first item of a list gets a number beside this one, which leaves room in both directions.
 const MIDDLE: u64 = 1 << 60;
@@ -32,16 +32,19 @@ pub(super) fn number_of(name: &[u8]) -> u64 {
     u64::from_be_bytes(name.try_into().expect("`name_of` has made the name"))
 }
 
+fn item_of<'a>((name, element): (&'a Bytes, &'a Element)) -> Option<Item<'a>> {
+    element.content.text().map(|value| Item { name, value })
+}
+
 impl Collection {
     /// The items with these ranks, from left to right.
     pub(crate) fn items(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = Item<'_>> {
-        self.in_order(ranks)
-            .filter_map(|(name, element)| element.content.text().map(|value| Item { name, value }))
+        self.in_order(ranks).filter_map(item_of)
     }
 
     /// All items, beginning at one end.
     pub(crate) fn items_from(&self, end: End) -> impl Iterator<Item = Item<'_>> {
-        beginning_at(end, self.items(0..self.len()))
+        beginning_at(end, self.all_in_order().filter_map(item_of))
     }
 
     /// The item at this index of the list. A negative index counts from the right.
