@@ -25,8 +25,9 @@ pub trait Host {
     /// A reason to end the run at once. No `pcall` catches it.
     type Stop;
 
-    /// Runs a command. The first word is its name, in lower case, from one of
-    /// [`Program::calls`](crate::Program::calls). A command that fails returns [`Value::Error`].
+    /// Runs a command. The first word is its name, in lower case. The script has either spelled the
+    /// name out (see [`Program::calls`](crate::Program::calls)), or computed it, which is allowed only for
+    /// PUBLISH and SPUBLISH. A command that fails returns [`Value::Error`].
     ///
     /// The reply is charged to the run only after it exists, so the host bounds the size of a single
     /// reply. It takes from `steps_left` what a command costs beyond an ordinary one.

@@ -30,7 +30,8 @@ pub async fn ask_voters(
         let answer = match transport::affiliation_at(*id, &node.peer, tls, scale).await {
             Ok(found) if found.cluster == former.id => Ok(()),
             Ok(_) => Err(Absence::OtherCluster),
-            // In doubt, a node that runs there belongs to that cluster.
+            // A node runs at this address, but doesn't name its cluster. The safe assumption is that it
+            // still belongs to the former cluster.
             Err(DialError::NoAffiliation) => Ok(()),
             Err(error) => Err(Absence::Unreachable(error)),
         };

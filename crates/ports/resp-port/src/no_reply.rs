@@ -24,7 +24,7 @@ pub(crate) fn propose_error_text(error: &ProposeError, kind: RequestKind) -> Cow
             "DISKFULL disk space is low on node {node}: less than this node's limits.disk_free_min is free; \
              only commands that free space are accepted"
         )),
-        // Sentinel's clients ask for the master again after this word.
+        // The error code READONLY makes a Sentinel client look up the master's address again.
         (ProposeError::Fenced(_), _) => Cow::Owned(format!("READONLY {error}")),
         (ProposeError::NeedsFormat { .. }, _) => Cow::Borrowed(
             "ERR nodes of an older version can't apply this: upgrade all nodes, then run `weir upgrade \

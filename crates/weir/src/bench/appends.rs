@@ -30,7 +30,7 @@ impl Appends {
         Ok(report)
     }
 
-    /// Runs the benchmark over gRPC. Its streams remain, because the gRPC API cannot delete them.
+    /// Runs the benchmark over gRPC. Unlike the benchmark over RESP, it doesn't delete its streams.
     pub(crate) async fn run_grpc(&self, login: &Login) -> Result<Report, CommandError> {
         let turn = self.turn(0);
         let open = async |index| grpc::open(self, login, index);

@@ -153,15 +153,15 @@ fn add(args: &Add) -> Result<(), CommandError> {
 }
 
 async fn remove(client: &Client, args: &Cluster, id: u64) -> Result<String, Error> {
-    let fate = fate_of_data(args, &client.status().await?, id).await;
+    let advice = data_dir_advice(args, &client.status().await?, id).await;
     client.remove_node(id).await?;
     watch(client, |status| leaving(status, id)).await?;
-    Ok(format!("node {id} is removed; {fate}"))
+    Ok(format!("node {id} is removed; {advice}"))
 }
 
 /// What may be done with the data directory of a node after its removal. A node that is not connected
 /// may have been promoted, and then has the only copy of another cluster.
-async fn fate_of_data(args: &Cluster, status: &NodeStatus, id: u64) -> String {
+async fn data_dir_advice(args: &Cluster, status: &NodeStatus, id: u64) -> String {
     let Some(node) = status.nodes.iter().find(|node| node.id == id && !node.connected) else {
         return "its data directory may be deleted".to_owned();
     };

@@ -80,7 +80,7 @@ async fn prepare<'a>(
     let mut comparison = target.filter(|_| args.dry_run && args.resume).map(Comparison::new);
     let is_whole_in_repository = args.stream.is_empty() && input.is_in_repository();
     if is_whole_in_repository && !args.partial && comparison.is_none() {
-        input.skim();
+        input.skip_history();
     }
     let tally = plan.check_all(&mut input, comparison.as_mut()).await?;
     let goes_on = is_whole_in_repository || args.partial;

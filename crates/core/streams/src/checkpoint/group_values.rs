@@ -28,7 +28,7 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::read::CallId;
 use crate::data::groups::calls::STALLED_MAX;
-use crate::data::groups::claim_order::{Promise, Turn};
+use crate::data::groups::claim_order::{PromisedAckWait, RetryTurn};
 use crate::data::groups::grace::{Grace, OUTAGES_MAX};
 use crate::data::groups::group::{Consumer, Group, GroupNumber};
 use crate::data::groups::pending::{ConsumerNumber, Marks, Owner, Pending};
@@ -295,14 +295,14 @@ pub(super) fn has_marks(pending_chunk: &Bytes) -> bool {
 pub(super) fn put_marks(to: &mut Vec<u8>, pending: &Pending) {
     to.put_number(CallId::number(pending.call));
     to.put_u8(pending.marks.bits());
-    to.put_choice(&Turn::ALL, &pending.turn);
+    to.put_choice(&RetryTurn::ALL, &pending.turn);
     to.put_number(pending.promise.0.into());
 }
 
 fn read_marks(from: &mut Decoder, pending: &mut Pending) -> Result<(), Fault> {
     pending.call = CallId::of(from.number()?);
     pending.marks = Marks::from_bits(from.u8()?).ok_or_else(|| from.damaged("marks"))?;
-    pending.turn = from.choice(&Turn::ALL)?;
-    pending.promise = Promise(from.u32()?);
+    pending.turn = from.choice(&RetryTurn::ALL)?;
+    pending.promise = PromisedAckWait(from.u32()?);
     Ok(())
 }

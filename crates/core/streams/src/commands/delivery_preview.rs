@@ -12,7 +12,7 @@ use crate::api::error::Refusal;
 use crate::api::limits::{CLAIM_DELETED_MAX, ORDER_SCAN_MAX};
 use crate::api::policy::Fate;
 use crate::api::rules::Rules;
-use crate::data::groups::claim_order::{ClaimPosition, Turn};
+use crate::data::groups::claim_order::{ClaimPosition, RetryTurn};
 use crate::data::groups::deadlines::{Choice, Claiming, is_retry};
 use crate::data::groups::group::Group;
 use crate::data::groups::pending::ConsumerNumber;
@@ -38,8 +38,9 @@ pub(crate) fn redeliveries(
     // Once a call holds anything else, it can't take a suspect until all of that is settled.
     let goes_first =
         move |fate, it: ClaimPosition| offer.shares_last && offer.isolates(fate, it.is_suspect);
-    let is_taken =
-        move |fate, it: ClaimPosition| offer.takes(fate, it.is_suspect) && it.turn != Turn::Awaited;
+    let is_taken = move |fate, it: ClaimPosition| {
+        offer.takes(fate, it.is_suspect) && it.turn != RetryTurn::Awaited
+    };
     let mut all = Vec::new();
     if offer.shares_last && offer.takes_suspect {
         all = chosen(group, rules, read, now_ms, count, move |fate, it| {
@@ -62,7 +63,7 @@ pub(super) fn unqueued_retries(
     if !group.lines_up_retries(rules) {
         return Vec::new();
     }
-    let is_unqueued = |fate, it: ClaimPosition| is_retry(fate, it) && it.turn == Turn::None;
+    let is_unqueued = |fate, it: ClaimPosition| is_retry(fate, it) && it.turn == RetryTurn::None;
     chosen(
         group,
         rules,

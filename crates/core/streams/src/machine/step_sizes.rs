@@ -77,7 +77,7 @@ impl State {
                     change.texts().into_iter().map(|text| ELEMENT_OVERHEAD_BYTES + text.len());
                 Charges::of_collection(key, texts.sum())
             }
-            // The item's own charge only changes lists, but a new target is charged as a key.
+            // The item's charge passes from the source to the target, so only a new target key adds memory.
             Step::Command(Command::MoveItem(request)) => Charges::of_collection(&request.target, 0),
             Step::Command(Command::Copy { key, to, .. }) => {
                 self.loaded(key).map(|source| source.charges_as(to)).unwrap_or_default()

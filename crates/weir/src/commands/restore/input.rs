@@ -128,7 +128,7 @@ impl Input {
     }
 
     /// Skips the history of streams if the backup is in a repository, which saves its download.
-    pub(super) fn skim(&mut self) {
+    pub(super) fn skip_history(&mut self) {
         if let Pieces::Repository(_, reader) = &mut self.reader {
             reader.spans = Spans::None;
         }

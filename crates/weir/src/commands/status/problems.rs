@@ -124,7 +124,7 @@ fn silent(survey: &Survey, node: &Node) -> Option<Problem> {
     let is_joining = state_of(&survey.first, *id) == Some("joining");
     Some(match survey.silent.get(id)? {
         Silence::OutOfReach => return None,
-        // The fence says all about the node that has put it.
+        // This node belongs to the successor cluster, which the problem `fenced` already reports.
         Silence::OtherCluster(cluster) if survey.first.successor_cluster_id.as_ref() == Some(cluster) => {
             return None;
         }

@@ -15,7 +15,7 @@ use crate::api::limits::ORDER_BLOCKED_MAX;
 
 use super::order::{Discipline, Key, Order, Stage};
 use crate::data::blocks::block::{Blocks, RawEntry};
-use crate::data::groups::claim_order::Turn;
+use crate::data::groups::claim_order::RetryTurn;
 use crate::data::groups::group::Group;
 use crate::data::groups::pending::{Mark, Pending};
 use crate::data::reading::budget::BlockBudget;
@@ -125,7 +125,7 @@ impl Group {
         let before = std::mem::replace(&mut self.last_id, last_id);
         self.changed = true;
         while let Some(id) = self.last_in_order().filter(|id| *id > last_id) {
-            self.set_turn(id, Turn::None);
+            self.set_turn(id, RetryTurn::None);
             let stage = self.stage_of(id);
             self.order_mut().remove(id, stage);
         }
@@ -151,8 +151,8 @@ impl Group {
         before: Option<&Pending>,
         after: &Pending,
     ) {
-        let awaits_turn = after.turn == Turn::Awaited;
-        if awaits_turn != before.is_some_and(|before| before.turn == Turn::Awaited) {
+        let awaits_turn = after.turn == RetryTurn::Awaited;
+        if awaits_turn != before.is_some_and(|before| before.turn == RetryTurn::Awaited) {
             self.order_mut().set_retry(id, awaits_turn);
         }
         // Strict order needs the key for as long as a worker may be busy with the entry.
@@ -172,8 +172,8 @@ impl Group {
 
     /// Forgets all keys, after ORDERBY or FAIRBY was set, changed or removed. Blocked entries stay.
     pub(in crate::data) fn reorder(&mut self) {
-        for id in self.pending_with(|pending| pending.turn != Turn::None) {
-            self.set_turn(id, Turn::None);
+        for id in self.pending_with(|pending| pending.turn != RetryTurn::None) {
+            self.set_turn(id, RetryTurn::None);
         }
         let key = if self.order_field().is_some() { Key::Unknown } else { Key::Missing };
         if let Some(mut order) = self.order.take() {
@@ -214,7 +214,7 @@ impl Group {
     /// Derives the queues from the keys of a checkpoint. Returns `false` if a key contradicts the
     /// group.
     pub(in crate::data) fn link_order(&mut self) -> bool {
-        let retries = self.pending_with(|pending| pending.turn == Turn::Awaited);
+        let retries = self.pending_with(|pending| pending.turn == RetryTurn::Awaited);
         let Some(order) = &self.order else { return retries.is_empty() };
         let entries =
             Vec::from_iter(order.keys.iter().map(|(id, key)| (*id, *key, self.stage_of(*id))));

@@ -60,7 +60,7 @@ pub(crate) enum Kind {
 /// Whether a retry in a group with FAIRBY waits for its key's turn, or has got it: see
 /// [`super::retry_line`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Turn {
+pub(crate) enum RetryTurn {
     None,
     /// The entry is due, and waits for the turn of its key.
     Awaited,
@@ -69,7 +69,7 @@ pub(crate) enum Turn {
     Granted,
 }
 
-impl Turn {
+impl RetryTurn {
     /// In the order of the numbers by which they are encoded.
     pub(crate) const ALL: [Self; 3] = [Self::None, Self::Awaited, Self::Granted];
 }
@@ -77,9 +77,9 @@ impl Turn {
 /// The ACKWAIT, in milliseconds, that an entry's owner had before the group's ACKWAIT was shortened. The
 /// current delivery keeps this longer timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Promise(pub(crate) u32);
+pub(crate) struct PromisedAckWait(pub(crate) u32);
 
-impl Promise {
+impl PromisedAckWait {
     pub(crate) const NONE: Self = Self(0);
     /// The owner was told that the group has no ACKWAIT.
     pub(super) const UNLIMITED: Self = Self(u32::MAX);
@@ -97,8 +97,8 @@ pub(crate) struct ClaimPosition {
     pub(crate) count: DeliveryCount,
     /// See [`Pending::is_suspect`](super::pending::Pending::is_suspect).
     pub(crate) is_suspect: bool,
-    pub(crate) turn: Turn,
-    pub(crate) promise: Promise,
+    pub(crate) turn: RetryTurn,
+    pub(crate) promise: PromisedAckWait,
     /// For a released entry, the `turn` of `Owner::Released`; for an owned entry, its delivery time.
     pub(crate) at: u64,
     pub(crate) id: EntryId,
@@ -247,8 +247,8 @@ mod tests {
             kind,
             count: DeliveryCount::of(deliveries),
             is_suspect: false,
-            turn: Turn::None,
-            promise: Promise::NONE,
+            turn: RetryTurn::None,
+            promise: PromisedAckWait::NONE,
             at,
             id: EntryId::new(ms, 0),
         }

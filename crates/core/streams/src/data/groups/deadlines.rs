@@ -8,7 +8,7 @@ use crate::api::policy::{Due, Fate, Policy};
 use crate::api::rules::Rules;
 
 use super::claim_order::{
-    ClaimOrder, ClaimPosition, DeliveryCount, Kind, Promise, Tier, Turn, merge,
+    ClaimOrder, ClaimPosition, DeliveryCount, Kind, PromisedAckWait, RetryTurn, Tier, merge,
 };
 use super::grace::Grace;
 
@@ -66,7 +66,7 @@ impl<'a> Deadlines<'a> {
     /// Whether a worker holds the entry at `now_ms`: it has an owner, whose time is not up.
     pub(super) fn is_held(self, position: ClaimPosition, now_ms: u64) -> bool {
         position.kind == Kind::Delivered
-            && position.turn == Turn::None
+            && position.turn == RetryTurn::None
             && self.timeout_ms(position).is_none_or(|timeout_ms| now_ms < timeout_ms)
     }
 
@@ -212,13 +212,14 @@ impl<'a> Deadlines<'a> {
     /// Whether an entry in this position has a deadline.
     fn falls_due(self, position: ClaimPosition) -> bool {
         position.kind == Kind::Released
-            || position.turn != Turn::None
+            || position.turn != RetryTurn::None
             || self.timeout_ms(position).is_some()
     }
 
     /// When the time of a delivered entry's owner is up; `None` is never.
     fn timeout_ms(self, position: ClaimPosition) -> Option<u64> {
-        let wait_ms = self.policy.ack_wait_ms.filter(|_| position.promise != Promise::UNLIMITED)?;
+        let wait_ms =
+            self.policy.ack_wait_ms.filter(|_| position.promise != PromisedAckWait::UNLIMITED)?;
         let wait_ms = if is_planted(Bug::DueEarly) { wait_ms / 2 } else { wait_ms };
         let timeout_ms = position.at.saturating_add(wait_ms.max(position.promise.0.into()));
         Some(self.grace.map_or(timeout_ms, |grace| grace.postpone(timeout_ms)))
@@ -230,7 +231,7 @@ impl<'a> Deadlines<'a> {
             // The turn of a released entry is its deadline.
             Kind::Released => position.at,
             // It was due when it joined the line, and no later policy takes that back.
-            Kind::Delivered if position.turn != Turn::None => position.at,
+            Kind::Delivered if position.turn != RetryTurn::None => position.at,
             Kind::Delivered => self
                 .timeout_ms(position)
                 .map_or(u64::MAX, |timeout_ms| timeout_ms.saturating_add(self.delay_ms(position))),

@@ -14,7 +14,7 @@ use crate::api::error::Fault;
 use crate::api::lost::LostEntries;
 use crate::api::rules::Rules;
 
-use super::claim_order::Turn;
+use super::claim_order::RetryTurn;
 use super::group::Group;
 use super::pending::{Mark, Pending};
 use crate::data::blocks::block::Blocks;
@@ -155,7 +155,7 @@ impl Stream {
             let Some(group) = self.group_mut(&name) else { continue };
             for id in ids {
                 group.change_pending(id, |it| Pending {
-                    turn: Turn::None,
+                    turn: RetryTurn::None,
                     ..it.with(Mark::Removed)
                 });
             }

@@ -7,7 +7,7 @@ use base::EntryId;
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::read::CallId;
 
-use super::claim_order::{ClaimPosition, DeliveryCount, Kind, Promise, Turn};
+use super::claim_order::{ClaimPosition, DeliveryCount, Kind, PromisedAckWait, RetryTurn};
 
 /// The number of a consumer in its group. Never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,8 +87,8 @@ pub(crate) struct Pending {
     /// The `Consume` call that holds the entry, if any.
     pub(crate) call: Option<CallId>,
     pub(crate) marks: Marks,
-    pub(crate) turn: Turn,
-    pub(crate) promise: Promise,
+    pub(crate) turn: RetryTurn,
+    pub(crate) promise: PromisedAckWait,
 }
 
 impl Pending {
@@ -107,8 +107,8 @@ impl Pending {
             token: None,
             call: None,
             marks: Marks::default(),
-            turn: Turn::None,
-            promise: Promise::NONE,
+            turn: RetryTurn::None,
+            promise: PromisedAckWait::NONE,
         }
     }
 
@@ -125,14 +125,14 @@ impl Pending {
     pub(crate) fn needs_rules_14(&self) -> bool {
         self.call.is_some()
             || self.marks != Marks::default()
-            || self.turn != Turn::None
-            || self.promise != Promise::NONE
+            || self.turn != RetryTurn::None
+            || self.promise != PromisedAckWait::NONE
     }
 
     /// This pending entry after its owner has asked for more time: its delivery time becomes `now_ms`.
     pub(crate) fn extended(self, now_ms: u64) -> Self {
         let marks = Marks(self.marks.0 & !(Mark::Excused as u8));
-        Self { delivered_ms: now_ms, marks, turn: Turn::None, ..self }
+        Self { delivered_ms: now_ms, marks, turn: RetryTurn::None, ..self }
     }
 
     pub(crate) fn is_owned(&self) -> bool {

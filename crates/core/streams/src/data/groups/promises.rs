@@ -5,7 +5,7 @@ use base::planted::{Bug, is_planted};
 
 use crate::api::clock::Outage;
 
-use super::claim_order::Promise;
+use super::claim_order::PromisedAckWait;
 use super::grace::OUTAGES_MAX;
 use super::group::Group;
 use super::pending::Pending;
@@ -40,10 +40,10 @@ impl Group {
             return 0;
         }
         let promise_of = |pending: &Pending| match wait_ms {
-            Some(wait_ms) => pending.promise.max(Promise::of(wait_ms)),
+            Some(wait_ms) => pending.promise.max(PromisedAckWait::of(wait_ms)),
             // Only the reply to a fetch says how long the owner may be silent.
-            None if pending.token.is_some() && pending.promise == Promise::NONE => {
-                Promise::UNLIMITED
+            None if pending.token.is_some() && pending.promise == PromisedAckWait::NONE => {
+                PromisedAckWait::UNLIMITED
             }
             None => pending.promise,
         };

@@ -9,7 +9,7 @@ use base::planted::{Bug, is_planted};
 use crate::api::policy::Fate;
 use crate::api::rules::Rules;
 
-use super::claim_order::{ClaimPosition, Turn};
+use super::claim_order::{ClaimPosition, RetryTurn};
 use super::group::Group;
 use super::pending::{Mark, Pending};
 use crate::data::by_key::order::Key;
@@ -26,7 +26,7 @@ impl Group {
     /// Whether an entry in this position needs a turn before it is delivered again. Only for a group
     /// that [keeps marks](Group::keeps_marks).
     pub(super) fn awaits_turn(&self, position: ClaimPosition) -> bool {
-        self.lines_up_retries(Rules::V14) && position.turn != Turn::Granted
+        self.lines_up_retries(Rules::V14) && position.turn != RetryTurn::Granted
     }
 
     /// Whether a due entry can only be delivered in its key's turn. An entry without a key needs no
@@ -34,18 +34,18 @@ impl Group {
     pub(crate) fn needs_turn(&self, rules: Rules, id: EntryId) -> bool {
         self.lines_up_retries(rules)
             && self.key_in_order(id).is_some()
-            && self.pending.get(&id).is_some_and(|pending| pending.turn != Turn::Granted)
+            && self.pending.get(&id).is_some_and(|pending| pending.turn != RetryTurn::Granted)
     }
 
     /// Puts a due entry into the queue of its key to wait for a turn. Does nothing if the key is not
     /// known.
     pub(crate) fn line_up(&mut self, id: EntryId) {
         if let Some(Key::Hash(_)) = self.key_in_order(id) {
-            self.set_turn(id, Turn::Awaited);
+            self.set_turn(id, RetryTurn::Awaited);
         }
     }
 
-    pub(crate) fn set_turn(&mut self, id: EntryId, turn: Turn) {
+    pub(crate) fn set_turn(&mut self, id: EntryId, turn: RetryTurn) {
         if self.pending.get(&id).is_some_and(|pending| pending.turn != turn) {
             self.change_pending(id, |pending| Pending { turn, ..pending });
         }
