@@ -125,8 +125,13 @@ export class Nodes {
     return new Promise((resolve, reject) => {
       const options = { deadline: Date.now() + Math.ceil(timeoutMs) };
       const call = attempt(node, this.metadata, options, (error, response) => (error ? reject(error) : resolve(response as T)));
-      if (call instanceof EventEmitter) call.once("metadata", (said: Metadata) => this.#noteCluster(said));
+      if (call instanceof EventEmitter) this.watch(call);
     });
+  }
+
+  /** Learns from the headers of a call's response, whether the call is unary or streaming. Returns the call. */
+  watch<Call extends EventEmitter>(call: Call): Call {
+    return call.once("metadata", (said: Metadata) => this.#noteCluster(said));
   }
 
   /** Learns which cluster has answered. The clusters that it has fenced will refuse this client's calls. */

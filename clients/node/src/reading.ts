@@ -17,7 +17,7 @@ export async function* responses<T>(
     try {
       await nodes.probe(node);
       if (signal?.aborted) return;
-      for await (const response of cancelledAtEnd(start(node), signal)) {
+      for await (const response of cancelledAtEnd(nodes.watch(start(node)), signal)) {
         failingSince = undefined;
         yield response;
       }

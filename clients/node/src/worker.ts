@@ -153,7 +153,7 @@ export class Worker {
 
   async #consumeAt(node: Node): Promise<void> {
     const creditEntries = this.#options.concurrency - this.#runs.placesCount;
-    this.#call = node.groups.consume(this.nodes.metadata);
+    this.#call = this.nodes.watch(node.groups.consume(this.nodes.metadata));
     this.#call.write({ ...this.names, consumer: this.#options.name, creditEntries, messageBytesMax: MESSAGE_BYTES_MAX });
     try {
       for await (const response of cancelledAtEnd(this.#call, this.#overdue.signal)) {
