@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._entry import id_of
-from ._errors import Error, UnknownOutcome
+from ._errors import Error, identified_by
 from ._nodes import Attempts, Node, Nodes, log
 from .v1 import streams_pb2
 
@@ -140,11 +140,8 @@ class Appender:
     def _send_alone(self, append: _Append) -> str:
         request = append.request
         attempts = Attempts(may_have_happened=append.may_have_happened)
-        try:
+        with identified_by(producer=request.producer, request_id=request.request_id):
             return id_of(self._nodes.call(lambda node: node.streams.Append, request, repeatable=True, attempts=attempts).id)
-        except UnknownOutcome as error:
-            error.metadata.update(producer=request.producer, request_id=request.request_id)
-            raise
 
 
 def _append_many(node: Node) -> Any:  # noqa: ANN401

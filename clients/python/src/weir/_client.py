@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 
 from ._appender import Appender
 from ._entry import Fields, field_messages, id_message, id_of
-from ._errors import UnknownOutcome
+from ._errors import UnknownOutcome, identified_by
 from ._group import Group
 from ._nodes import MESSAGE_BYTES_MAX, Method, Node, Nodes, Tls
 from ._reading import Entries
@@ -74,11 +74,8 @@ class Client:
         if not messages:
             return []
         request = streams_pb2.AppendAllRequest(stream=stream, entries=messages, producer=producer, request_id=request_id)
-        try:
+        with identified_by(producer=producer, request_id=request_id):
             return [id_of(it) for it in self.call(lambda node: node.streams.AppendAll, request, repeatable=True).ids]
-        except UnknownOutcome as error:
-            error.metadata.update(producer=producer, request_id=request_id)
-            raise
 
     def _append_request(self, stream: str, fields: Fields, request_id: str | None, producer: str) -> streams_pb2.AppendRequest:
         producer, request_id = self._once(producer, request_id)

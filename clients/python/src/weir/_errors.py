@@ -1,6 +1,7 @@
 """The errors of a call, and what they say about repeating it."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Self
 
 import grpc
@@ -45,6 +46,16 @@ class Unavailable(Error):
 
 class UnknownOutcome(Error):
     """The write may have happened, or may still happen."""
+
+
+@contextmanager
+def identified_by(**identifiers: str) -> Iterator[None]:
+    """Adds to the metadata of an `UnknownOutcome` what the caller needs to repeat the write safely."""
+    try:
+        yield
+    except UnknownOutcome as error:
+        error.metadata.update(identifiers)
+        raise
 
 
 def error_of(failure: grpc.RpcError) -> Error:
