@@ -206,8 +206,9 @@ impl Config {
         (!is_listed).then(|| ConfigError::new(self.cluster.file.display(), text))
     }
 
-    /// The addresses by which others reach this node: those of its name or its `[[node]]`, or, where it
-    /// is not listed, those on which it listens.
+    /// The addresses by which others reach this node. They follow from its host name if it is
+    /// configured by name, else from its `[[node]]` table. A node without either advertises those on
+    /// which it listens.
     pub fn advertised(&self) -> Member {
         let listed = self.cluster.members.iter().find(|member| member.id == self.node.id);
         let listen = &self.node.listen;

@@ -145,7 +145,8 @@ impl Backend {
         }
     }
 
-    /// The reasons of the pending entries from the first to the last of some ascending ids.
+    /// The reasons that workers gave when they last returned pending entries. It covers every pending
+    /// entry between the first and the last of `ids`, which must be in ascending order.
     pub async fn reasons(
         &self,
         key: &Bytes,

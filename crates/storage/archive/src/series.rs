@@ -30,8 +30,8 @@ impl Series {
         Self::split(key).filter(|_| is_in_series(key))
     }
 
-    /// The series and the range of numbers whose keys start with `prefix`. `None` unless the prefix
-    /// consists of the name of a series and at least one byte of a number.
+    /// Which keys start with `prefix`: the name of their series, and the range of their final numbers.
+    /// `None` unless the prefix has a whole name and at least one byte of the number.
     pub(crate) fn of_prefix(
         prefix: &[u8],
         is_in_series: IsInSeries,

@@ -64,7 +64,8 @@ impl Replay {
         Ok(())
     }
 
-    /// Compares the votes with the witness's once the replay has reached the witness's position.
+    /// Compares the replayed votes with those in the witness, the small file that records how far the
+    /// journal was synced. Does nothing until the replay has reached that position.
     pub(crate) fn check_votes(
         &self,
         witness: &Witness,

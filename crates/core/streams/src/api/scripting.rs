@@ -40,8 +40,8 @@ pub struct Message {
 pub enum Edition {
     /// Format 11.
     First,
-    /// From format 12 on: collections, PUBLISH, patterns and JSON. XSCHEDULE refuses the options of
-    /// XADD.
+    /// From format 12 on, scripts may also use collections, PUBLISH, patterns and JSON. When they call
+    /// XSCHEDULE, it refuses the options of XADD.
     Second,
     /// From format 13 on: quotas, EVERY and REASON. An error in a policy shows the right form.
     Third,

@@ -156,8 +156,9 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
     }
 }
 
-/// Whether a piece has a group with a dead-letter stream. The group's own stream must not appear
-/// before the restore of the dead-letter stream has begun.
+/// Whether this piece of a stream's backup has a group with a dead-letter stream. A restore must then
+/// begin with the dead-letter stream before it finishes this stream, whose group could otherwise create
+/// it.
 pub fn names_dead_letter(piece: &Piece) -> bool {
     piece.parts.iter().any(|(name, value)| match part_named(name) {
         Some(PartKey::Group(_, group)) => group_values::read_group(group, value)

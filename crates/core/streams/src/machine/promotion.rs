@@ -37,7 +37,8 @@ pub enum PromotedSlots {
     /// The shard keeps the slots that it owns. A split is cancelled if it has not reached its cut, and
     /// ended if it has.
     Keep,
-    /// The shard's split is cut and ended, because the new shard exists already.
+    /// The shard gives up the slots of its split and ends the split, because the node already has the
+    /// new shard that owns them.
     Cut,
     /// The shard's split stays at the cut, and gets `number` as its number. The new cluster creates
     /// the new shard.

@@ -20,7 +20,8 @@ pub(super) struct Checked {
     pub(super) sum: Sum,
     pub(super) root: Option<RootRecord>,
     pub(super) drops: BTreeMap<(Version, u32), Bytes>,
-    /// Versions that may have records and aren't swept.
+    /// The checkpoint numbers under which the tree may still have records, because the background
+    /// removal of outdated records has not finished with them.
     pub(super) versions: BTreeSet<Version>,
     /// Bytes of the chunks that entries refer to.
     pub(super) chunks_bytes: u64,

@@ -47,7 +47,7 @@ pub(super) struct ShardWriter {
     meta_entry: bool,
 }
 
-/// A checkpoint number with staged parts.
+/// A checkpoint that is being written: some of its parts are in the tree, and it is not committed yet.
 #[derive(Debug)]
 pub(super) struct OpenCheckpoint {
     version: Version,

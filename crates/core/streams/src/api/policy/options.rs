@@ -151,7 +151,8 @@ pub enum OutOfRange {
         found: u64,
         allowed: RangeInclusive<u64>,
     },
-    /// The number of steps in a list, or of bytes in a name.
+    /// A list of times, such as the delays of BACKOFF, has too few or too many items, or a name too few
+    /// or too many bytes.
     Length {
         found: usize,
         allowed: RangeInclusive<usize>,
