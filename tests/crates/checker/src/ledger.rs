@@ -14,11 +14,8 @@ const HEAD: &str = "date,commit,campaign,first,cases,faults,operations,violation
 /// Relative to the repository's root.
 const PATH: &str = "tests/data/ledger.csv";
 
-/// What the program is built from, as git's paths. A campaign in several parts stays on one commit while
-/// its results are committed, or a test is mended.
-const PRODUCT: [&str; 4] = [":/crates", ":/proto", ":/Cargo.toml", ":/Cargo.lock"];
-
-/// All but the ledger and the documents.
+/// The product and its checks, as git's paths: all but the ledger and the documents. A campaign in several
+/// parts thus stays on one commit while its results are committed.
 const CODE: [&str; 4] = [":/", ":!/tests/data/ledger.csv", ":!/docs", ":!/*.md"];
 
 /// The result of one run of a campaign.
@@ -42,8 +39,8 @@ pub struct Ledger {
 
 impl Ledger {
     /// Finds the ledger of the repository that contains `inside`. Call this before a campaign
-    /// starts: it remembers the last commit that changed the product (with `+` if any code is uncommitted), because
-    /// later commits or changes aren't what is tested.
+    /// starts: it remembers the last commit that changed any code (with `+` if code is uncommitted), because
+    /// the campaign can be repeated at that commit.
     ///
     /// # Errors
     /// There is no ledger above `inside`, or git fails.
@@ -159,7 +156,7 @@ impl Drop for Run {
 
 fn commit(dir: &Path) -> io::Result<String> {
     let commit =
-        git(dir, &[&["log", "-1", "--abbrev=7", "--format=%h", "--"], &PRODUCT[..]].concat())?;
+        git(dir, &[&["log", "-1", "--abbrev=7", "--format=%h", "--"], &CODE[..]].concat())?;
     let changes = git(dir, &[&["status", "--porcelain", "--"], &CODE[..]].concat())?;
     Ok(if changes.is_empty() { commit } else { format!("{commit}+") })
 }
@@ -257,14 +254,17 @@ mod tests {
 
     #[test]
     #[ignore = "needs git"]
-    fn results_tests_and_documents_are_no_change_of_the_product() {
+    fn a_mended_check_is_a_new_commit_but_results_and_documents_are_not() {
         let dir = repository();
         let before = Ledger::find(dir.path()).unwrap();
         add(&before, "kills", 1, 100);
-        fs::write(dir.path().join("tests/mended.rs"), "").unwrap();
         commit_all(dir.path());
         fs::create_dir(dir.path().join("docs")).unwrap();
         fs::write(dir.path().join("docs/rate.svg"), "").unwrap();
         assert_eq!(Ledger::find(dir.path()).unwrap().commit, before.commit);
+
+        fs::write(dir.path().join("tests/mended.rs"), "").unwrap();
+        commit_all(dir.path());
+        assert_ne!(Ledger::find(dir.path()).unwrap().commit, before.commit);
     }
 }
