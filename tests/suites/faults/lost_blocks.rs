@@ -95,6 +95,13 @@ fn a_scrub_finds_a_lost_block_writes_are_refused_for_it_and_a_write_off_removes_
         assert!(client.text(&line).starts_with("-DAMAGED"), "{line}");
     }
     assert_eq!(client.text("SET works 1"), "+OK");
+    let joined = format!(
+        "XADD beside * f v\r\nXADD history MAXLEN {length} * f v\r\nXADD beside MAXLEN 9 * f v\r\n"
+    );
+    client.send(joined.as_bytes()).unwrap();
+    let replies = [(); 3].map(|()| client.reply().unwrap().to_string());
+    assert!(replies[1].starts_with("-DAMAGED"), "{replies:?}");
+    assert_eq!(client.text("XLEN beside"), ":2", "each of joined appends is judged alone");
 
     let (_, question) = refused(&cluster, &["archive", "write-off"], b"");
     assert!(question.contains("add --yes"), "{question}");

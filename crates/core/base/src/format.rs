@@ -133,6 +133,8 @@ pub enum Feature {
     Lists,
     /// The command HINCRBYFLOAT, which adds a decimal number to a field of a hash.
     Decimals,
+    /// XADDs that are joined into one command may have a trim or a request id.
+    JoinedOptions,
 }
 
 impl Feature {
@@ -191,7 +193,8 @@ impl Feature {
             | Self::ScheduleGuards
             | Self::Fences
             | Self::Lists
-            | Self::Decimals => const { Format::supported(14) },
+            | Self::Decimals
+            | Self::JoinedOptions => const { Format::supported(14) },
         }
     }
 }

@@ -5,6 +5,7 @@
 //! reused. Decoding accepts any input: it fails with a [`Fault`](crate::error::Fault) and never
 //! panics.
 
+mod appends;
 mod arguments;
 pub(crate) mod batch;
 mod collections;

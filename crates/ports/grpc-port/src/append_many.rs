@@ -12,37 +12,28 @@
 //! A stopping node reads no more messages and answers all that it has read. Appends without a
 //! result were therefore never proposed.
 
-use std::iter::Peekable;
 use std::sync::Arc;
 
-use base::{Feature, ShardId};
 use futures::Stream;
 use port_common::deadline::{Deadline, reply_before};
 use port_common::failure::{CallFailure, Code, LazyStatus};
-use shard_api::{Pending, Pipeline};
-use streams::command::{Add, Appends, Command};
+use shard_api::Pipeline;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tonic::{Status, Streaming};
 use weir_proto::v1;
 use weir_proto::v1::append_result::Result as AppendOutcome;
 
+use super::joining::{Place, Proposed, propose};
 use super::limits::{APPENDS_MAX, DETAILS_BYTES_MAX, WAITING_BYTES_MAX, WAITING_MESSAGES_MAX};
 use super::streams::StreamsService;
 use super::{convert, tonic_errors};
 
 /// The proposed appends of one request message.
 struct Batch {
-    appends: Vec<Result<Proposed, CallFailure>>,
+    appends: Proposed,
     /// The call's deadline; `None` if the batch was read too close to it or after it.
     deadline: Option<Deadline>,
     permit: OwnedSemaphorePermit,
-}
-
-/// One command, for one append or for joined ones.
-struct Proposed {
-    shard: ShardId,
-    count: usize,
-    pending: Pending,
 }
 
 /// The responses to `requests`, one for each message.
@@ -74,11 +65,11 @@ pub(super) fn responses(
 /// [`DETAILS_BYTES_MAX`].
 async fn results(
     service: &StreamsService,
-    appends: Vec<Result<Proposed, CallFailure>>,
+    appends: Proposed,
     deadline: Option<Deadline>,
 ) -> Vec<v1::AppendResult> {
     let mut details_left = DETAILS_BYTES_MAX;
-    let mut results = Vec::with_capacity(appends.len());
+    let mut results = Vec::with_capacity(appends.places.len());
     for appended in responses_to(service, appends, deadline).await {
         let outcome = match appended {
             Ok(response) => AppendOutcome::Appended(response),
@@ -101,78 +92,21 @@ async fn results(
 /// Waits for each append until shortly before the deadline.
 async fn responses_to(
     service: &StreamsService,
-    appends: Vec<Result<Proposed, CallFailure>>,
+    appends: Proposed,
     deadline: Option<Deadline>,
 ) -> Vec<Result<v1::AppendResponse, CallFailure>> {
     let status = LazyStatus::of(&*service.backend.shards);
-    let mut responses = Vec::new();
-    for proposed in appends {
-        match proposed {
-            Ok(Proposed { shard, count, pending }) => {
-                let outcome = reply_before(pending, deadline).await;
-                responses.extend((0..count).map(|place| {
-                    let own =
-                        outcome.as_ref().map(|reply| reply.of_append(place)).map_err(Clone::clone);
-                    service
-                        .append_response(shard, own, &status)
-                        .map_err(|it| it.at_deadline(deadline))
-                }));
-            }
-            Err(failure) => responses.push(Err(failure)),
-        }
+    let mut outcomes = Vec::with_capacity(appends.commands.len());
+    for (shard, pending) in appends.commands {
+        outcomes.push((shard, reply_before(pending, deadline).await));
     }
-    responses
-}
-
-/// Proposes the appends of a message in their order. Consecutive plain ones of a shard are joined.
-fn propose(
-    service: &StreamsService,
-    pipeline: &Pipeline,
-    appends: Vec<v1::AppendRequest>,
-) -> Vec<Result<Proposed, CallFailure>> {
-    let shards = &service.backend.shards;
-    let may_join = shards.format().has(Feature::JoinedAppends);
-    let mut admitted = appends.into_iter().map(|append| service.admit(append)).peekable();
-    let mut all = Vec::new();
-    while let Some(next) = admitted.next() {
-        all.push(next.map(|(shard, command)| {
-            let command = match command {
-                Command::Add(first) if may_join && first.is_plain() => {
-                    join(shard, first, &mut admitted)
-                }
-                other => other,
-            };
-            Proposed {
-                shard,
-                count: command.requests_count(),
-                pending: shards.write_next(pipeline, shard, command),
-            }
-        }));
-    }
-    all
-}
-
-/// The command for a plain append, and for those at the front of `rest` that can join it.
-fn join(
-    shard: ShardId,
-    first: Add,
-    rest: &mut Peekable<impl Iterator<Item = Result<(ShardId, Command), CallFailure>>>,
-) -> Command {
-    let mut bytes = first.fields.encoded_bytes();
-    let mut joined = vec![first];
-    let can_join = |next: &Result<_, _>| matches!(next, Ok((of, Command::Add(add))) if *of == shard && add.is_plain());
-    while Appends::have_room(joined.len(), bytes)
-        && let Some(Ok((_, Command::Add(add)))) = rest.next_if(can_join)
-    {
-        bytes += add.fields.encoded_bytes();
-        joined.push(add);
-    }
-    match <[Add; 1]>::try_from(joined) {
-        Ok([alone]) => Command::Add(alone),
-        Err(joined) => {
-            Command::AddEach(Appends::of(joined.iter().map(|add| (&add.key, add.fields.iter()))))
-        }
-    }
+    let response = |place: Result<Place, CallFailure>| {
+        let Place { command, append } = place?;
+        let (shard, outcome) = &outcomes[command];
+        let own = outcome.as_ref().map(|reply| reply.of_append(append)).map_err(Clone::clone);
+        service.append_response(*shard, own, &status).map_err(|it| it.at_deadline(deadline))
+    };
+    appends.places.into_iter().map(response).collect()
 }
 
 /// Reads and proposes appends until the client ends its stream, the call ends, or the node stops.
@@ -208,7 +142,8 @@ async fn read(
             break CallFailure::refused(Code::ResourceExhausted, "OVERLOADED", message).into();
         }
         let Some(permit) = permit(&unanswered_bytes, &message, &batches).await else { return };
-        let appends = propose(&service, &pipeline, message.appends);
+        let admitted = message.appends.into_iter().map(|append| service.admit(append));
+        let appends = propose(&*service.backend.shards, &pipeline, admitted);
         // Only the client ends its call. Messages that arrive at or after the deadline get the
         // node's own request timeout.
         let deadline = deadline.filter(|deadline| !deadline.is_near());

@@ -21,6 +21,7 @@ mod fences;
 mod go_away;
 mod groups;
 mod health;
+mod joining;
 pub mod limits;
 mod list;
 mod lobby;

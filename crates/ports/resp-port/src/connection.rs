@@ -86,8 +86,9 @@ struct Connection<S> {
     /// The arguments of the latest request.
     args: Vec<Bytes>,
 
-    /// The appends that are being joined. `None` outside of [`Connection::start_requests`].
-    joined: Option<JoinedRequests>,
+    /// The appends that are being joined. `None` outside of [`Connection::start_requests`], and boxed
+    /// so that they cost an idle connection no memory.
+    joined: Option<Box<JoinedRequests>>,
     pipeline: Pipeline,
     share: Share,
     replies: ReplyQueue,

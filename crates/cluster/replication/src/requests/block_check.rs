@@ -9,7 +9,7 @@ use archive::Archive;
 use base::Feature;
 use replica::machine::data::Proposing;
 use shard_api::format::InUse;
-use streams::command::Command;
+use streams::command::{Add, Command};
 use streams::id::StreamNumber;
 use streams::{Batch, Unapplied, lost_with_part};
 use tokio::time::{Instant, sleep};
@@ -35,6 +35,23 @@ pub struct BlockCheck {
     patient_until: Option<Instant>,
 }
 
+/// Where a request stands in a log entry.
+struct Place {
+    run: usize,
+    command: usize,
+    /// The index among joined appends, each of which is judged alone.
+    append: Option<usize>,
+}
+
+impl Place {
+    fn refuse(self, batch: &mut Batch) {
+        match (&mut batch.runs[self.run].commands[self.command], self.append) {
+            (Command::AddEach(appends), Some(append)) => appends.mark_damaged(append),
+            (command, _) => *command = Command::Damaged,
+        }
+    }
+}
+
 impl BlockCheck {
     pub fn new(group: DataGroup, archive: Arc<Archive>, format: InUse) -> Self {
         Self { group, archive, format, in_flight: VecDeque::new(), patient_until: None }
@@ -52,9 +69,7 @@ impl BlockCheck {
             };
             let (refused, own) = self.check(batch, damaged);
             if refused.is_empty() || !self.may_wait() {
-                for (run, at) in refused {
-                    batch.runs[run].commands[at] = Command::Damaged;
-                }
+                refused.into_iter().for_each(|place| place.refuse(batch));
                 return self.in_flight.push_back(own);
             }
             sleep(RETRY).await;
@@ -67,11 +82,7 @@ impl BlockCheck {
     }
 
     /// The places of the commands to refuse, and what all commands do.
-    fn check(
-        &mut self,
-        batch: &Batch,
-        damaged: BTreeSet<StreamNumber>,
-    ) -> (Vec<(usize, usize)>, Unapplied) {
+    fn check(&mut self, batch: &Batch, damaged: BTreeSet<StreamNumber>) -> (Vec<Place>, Unapplied) {
         if damaged.is_empty() {
             self.patient_until = None;
         }
@@ -81,14 +92,25 @@ impl BlockCheck {
         let mut proposing = Proposing { stamp: batch.stamp, earlier: &earlier, own, damaged };
         let replica = &self.group.replica;
         let mut refused = Vec::new();
+        let mut check = |command: &Command, place| {
+            match replica.with(|data| data.can_read_for(&mut proposing, command)) {
+                Ok(true) => {}
+                Ok(false) => refused.push(place),
+                // The node ends. Its peers may well be able to apply the command.
+                Err(broken) => drop(replica.break_with(&broken)),
+            }
+        };
         for (run, commands) in batch.runs.iter().map(|run| &run.commands).enumerate() {
             for (at, command) in commands.iter().enumerate().filter(|(_, it)| it.may_read_blocks())
             {
-                match replica.with(|data| data.can_read_for(&mut proposing, command)) {
-                    Ok(true) => {}
-                    Ok(false) => refused.push((run, at)),
-                    // The node ends. Its peers may well be able to apply the command.
-                    Err(broken) => drop(replica.break_with(&broken)),
+                let Command::AddEach(appends) = command else {
+                    check(command, Place { run, command: at, append: None });
+                    continue;
+                };
+                for (append, key, trim) in appends.trims() {
+                    // Which blocks a trim reads doesn't depend on the fields.
+                    let alone = Add { key: key.clone(), trim: Some(trim), ..Add::default() };
+                    check(&Command::Add(alone), Place { run, command: at, append: Some(append) });
                 }
             }
         }

@@ -3,7 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 use streams::Texts;
-use streams::command::{Add, AddId, Command, Producer};
+use streams::command::{Add, AddId, AddOptions, Command, Producer, Trim};
 
 use super::xtrim::TrimOptions;
 use crate::protocol::arguments::{Args, Sequence, id as parse_id, id_parts, is_word};
@@ -17,18 +17,40 @@ pub static DOC: Doc = Doc {
     complexity: "O(1), plus O(N) in the number of trimmed entries",
 };
 
-/// Whether an XADD request is plain: it is valid, has the automatic id `*`, and has no option.
-pub fn is_plain(args: Args<'_>) -> bool {
-    let [_, _, id, fields @ ..] = args else { return false };
-    id[..] == *b"*" && !fields.is_empty() && fields.len().is_multiple_of(2)
+/// An XADD request, but for its key and its fields.
+struct Head {
+    id: AddId,
+    must_exist: bool,
+    trim: Option<Trim>,
+    producer: Option<Producer>,
+    last_id: Option<EntryId>,
+    /// The index of the first field's name among the arguments.
+    fields_at: usize,
 }
 
-/// The key, and the field names and values, of an XADD request for which [`is_plain`] is true.
-pub fn parts_of_plain(args: Args<'_>) -> (&Bytes, &[Bytes]) {
-    (&args[1], &args[3..])
+/// The options of an XADD request that can be joined with others, and the index of its first field.
+/// `None` if the request is invalid, or has to stay alone.
+pub fn for_joining(args: Args<'_>) -> Option<(AddOptions, usize)> {
+    let Head { id: AddId::Auto, must_exist: false, last_id: None, trim, producer, fields_at } =
+        parse_head(args).ok()?
+    else {
+        return None;
+    };
+    Some((AddOptions { trim, producer, is_damaged: false }, fields_at))
 }
 
 pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
+    let Head { id, must_exist, trim, producer, last_id, fields_at } = parse_head(args)?;
+    let key = args[1].clone();
+    let fields = Texts::of(&args[fields_at..]);
+    let add = Add { key, id, fields, must_exist, trim, producer };
+    Ok(match last_id {
+        Some(last_id) => Command::AddIfLast { last_id, add },
+        None => Command::Add(add),
+    })
+}
+
+fn parse_head(args: Args<'_>) -> Result<Head, SyntaxError> {
     let mut trim = TrimOptions::default();
     let mut must_exist = false;
     let mut id = None;
@@ -72,13 +94,7 @@ pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
         return Err(SyntaxError::AddZero);
     }
     let producer = producer.map(|producer| producer.with_fields(fields));
-    let key = args[1].clone();
-    let fields = Texts::of(fields);
-    let add = Add { key, id, fields, must_exist, trim, producer };
-    Ok(match last_id {
-        Some(last_id) => Command::AddIfLast { last_id, add },
-        None => Command::Add(add),
-    })
+    Ok(Head { id, must_exist, trim, producer, last_id, fields_at: at })
 }
 
 /// The options of idempotent producers: IDMP and IDMPAUTO.

@@ -1,13 +1,16 @@
-//! Plain appends that travel as one command, in one buffer. An append is *plain* if it has an automatic
-//! id and no option. They are not atomic: each has the effect and the reply that it would have alone.
+//! Appends that travel as one command, in one buffer. Each has an automatic id. An append is *plain* if
+//! it has no option; from format 14 on, it may also have a trim and a request id. The appends are not
+//! atomic: each has the effect and the reply that it would have alone.
 //!
 //! ```text
 //! each append: place of its key | count of its texts | their bytes, counted | the texts, as in a block
 //! ```
 
+use base::Feature;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
+use super::command::{Add, AddId, Producer, Trim};
 use super::number::{read_number, write_number};
 use super::texts::{Texts, encoded_bytes, write_texts};
 
@@ -19,13 +22,49 @@ const BYTES_MAX: usize = 128 << 10;
 /// list usually needs no allocation.
 pub(crate) type PerKey<T> = SmallVec<[T; 4]>;
 
-/// Plain appends to any streams of one shard, in their order.
+/// Appends to any streams of one shard, in their order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Appends {
     /// The distinct keys of the appends, in the order of their first use.
     keys: PerKey<Bytes>,
     count: usize,
     encoded: Bytes,
+    /// One item for each append. Empty if all are plain.
+    options: Vec<AddOptions>,
+}
+
+/// The options of one of joined appends. The default is that of a plain append.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AddOptions {
+    pub trim: Option<Trim>,
+    pub producer: Option<Producer>,
+    /// The leader has found that the trim needs a lost block. The append is then refused.
+    pub is_damaged: bool,
+}
+
+impl AddOptions {
+    pub const PLAIN: Self = Self { trim: None, producer: None, is_damaged: false };
+
+    pub fn is_plain(&self) -> bool {
+        matches!(self, Self { trim: None, producer: None, is_damaged: false })
+    }
+
+    /// The feature that a cluster needs before such an append may be joined with others.
+    pub fn feature(&self) -> Feature {
+        if self.is_plain() { Feature::JoinedAppends } else { Feature::JoinedOptions }
+    }
+}
+
+impl Add {
+    /// The options with which this append can be joined with others; `None` if it has to stay alone.
+    pub fn options_for_joining(&self) -> Option<AddOptions> {
+        let Self { key: _, fields: _, id, must_exist, trim, producer } = self;
+        (*id == AddId::Auto && !must_exist).then(|| AddOptions {
+            trim: *trim,
+            producer: producer.clone(),
+            is_damaged: false,
+        })
+    }
 }
 
 impl Appends {
@@ -56,7 +95,15 @@ impl Appends {
             write_texts(&mut encoded, texts);
             count += 1;
         }
-        Self { keys, count, encoded: encoded.into() }
+        Self { keys, count, encoded: encoded.into(), options: Vec::new() }
+    }
+
+    /// Gives the first appends these options. The others are plain.
+    #[must_use]
+    pub fn with_options(self, mut options: Vec<AddOptions>) -> Self {
+        let is_plain = options.iter().all(AddOptions::is_plain);
+        options.resize(if is_plain { 0 } else { self.count }, AddOptions::PLAIN);
+        Self { options, ..self }
     }
 
     /// Builds a batch from its encoded form. `None` unless `encoded` consists of complete appends to
@@ -72,7 +119,7 @@ impl Appends {
             }
             count += 1;
         }
-        Some(Self { keys, count, encoded })
+        Some(Self { keys, count, encoded, options: Vec::new() })
     }
 
     pub(crate) fn encoded(&self) -> &[u8] {
@@ -81,6 +128,37 @@ impl Appends {
 
     pub(crate) fn keys(&self) -> &[Bytes] {
         &self.keys
+    }
+
+    /// The options of each append. Empty if all are plain.
+    pub(crate) fn options(&self) -> &[AddOptions] {
+        &self.options
+    }
+
+    /// The options of the append at index `at`.
+    pub(crate) fn options_at(&self, at: usize) -> &AddOptions {
+        static PLAIN: AddOptions = AddOptions::PLAIN;
+        self.options.get(at).unwrap_or(&PLAIN)
+    }
+
+    pub(crate) fn feature(&self) -> Feature {
+        if self.options.is_empty() { Feature::JoinedAppends } else { Feature::JoinedOptions }
+    }
+
+    /// The index, the key and the trim of each append that trims its stream.
+    pub fn trims(&self) -> impl Iterator<Item = (usize, &Bytes, Trim)> {
+        let all = self.options.iter().zip(self.iter()).enumerate();
+        all.filter_map(|(at, (options, (key, _)))| Some((at, key, options.trim?)))
+    }
+
+    /// Has the append at index `at` refused, because its trim needs a lost block.
+    pub fn mark_damaged(&mut self, at: usize) {
+        self.options[at].is_damaged = true;
+    }
+
+    /// The fields of one of these appends, as a slice of their shared buffer.
+    pub(crate) fn share(&self, fields: &Texts<&[u8]>) -> Texts {
+        Texts::of_encoded(fields.count(), self.encoded.slice_ref(fields.encoded()))
     }
 
     pub fn count(&self) -> usize {
@@ -101,8 +179,10 @@ impl Appends {
     /// A new batch with only the appends whose keys satisfy `is_kept`.
     #[must_use]
     pub fn only(&self, is_kept: impl Fn(&Bytes) -> bool) -> Self {
-        let kept = Vec::from_iter(self.iter().filter(|(key, _)| is_kept(key)));
-        Self::of(kept.iter().map(|(key, fields)| (*key, fields.iter())))
+        let all = self.iter().enumerate();
+        let kept = Vec::from_iter(all.filter(|(_, (key, _))| is_kept(key)));
+        let options = kept.iter().map(|(at, _)| self.options_at(*at).clone()).collect();
+        Self::of(kept.iter().map(|(_, (key, fields))| (*key, fields.iter()))).with_options(options)
     }
 }
 

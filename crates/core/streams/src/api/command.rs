@@ -22,7 +22,7 @@ use super::texts::Texts;
 pub(crate) mod properties;
 mod table;
 
-pub use super::appends::Appends;
+pub use super::appends::{AddOptions, Appends};
 pub use super::key::{ExpireCondition, ExpireTime};
 pub use super::read::{CallId, GroupReadEffect, ReadFrom, ReadGroup, ReadLimits, Receiver};
 
@@ -429,21 +429,4 @@ impl Step {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stamp {
     pub now_ms: u64,
-}
-
-impl Add {
-    /// Whether this XADD has an automatic id and no option, so that it can be batched into [`Appends`].
-    pub fn is_plain(&self) -> bool {
-        matches!(
-            self,
-            Self {
-                key: _,
-                fields: _,
-                id: AddId::Auto,
-                must_exist: false,
-                trim: None,
-                producer: None
-            }
-        )
-    }
 }

@@ -106,6 +106,13 @@ impl Stream {
         Keep::From(blocked.min().unwrap_or(from))
     }
 
+    /// Whether the trim of an append will certainly remove nothing. With `~` that holds for most appends,
+    /// because only whole blocks are removed.
+    pub(crate) fn is_untouched_after_append(&self, trim: &Trim) -> bool {
+        let Some(head @ Section::Block(_)) = self.head() else { return false };
+        trim.references == References::Keep && trim.decide(&head, self.length + 1, 0) == Head::Keep
+    }
+
     /// Trims the stream. Returns the number of entries removed.
     pub(super) fn trim(
         &mut self,

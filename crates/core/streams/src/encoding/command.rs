@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 
-use crate::api::command::{Add, Appends, Command, Nack, Receiver, Step, Transaction};
+use crate::api::command::{Add, Command, Nack, Receiver, Step, Transaction};
 use crate::api::error::Fault;
 use crate::api::policy::{Policy, PolicyPatch, ReleasedPatch};
 use crate::api::query::Query;
 use crate::api::scripting::Edition;
 
+use super::appends::{put_appends, read_appends, read_appends_with_options};
 use super::arguments::{put_nack, read_nack};
 use super::encoded::{Encoded, records, tagged};
 use super::policy_values::{put_patch, read_patch};
@@ -48,7 +49,6 @@ tagged! {
         AckDelete { key, group, ids, references },
         Add(add),
         AddAll(add),
-        AddEach(appends),
         AutoClaim(claim),
         Claim(claim),
         ClampTimes,
@@ -100,6 +100,7 @@ tagged! {
         WriteOff(lost),
     }
     put(to) {
+        Self::AddEach(appends) => put_appends(to, appends),
         Self::AddIfLast { last_id, add } => {
             to.put_tag(Tag::AddIfLast);
             to.put_id(*last_id);
@@ -114,6 +115,8 @@ tagged! {
         Self::UpdatePolicy { key, group, patch } => put_policy_update(to, key, group, patch),
     }
     read(from) {
+        Tag::AddEach => Self::AddEach(read_appends(from)?),
+        Tag::AddEachWithOptions => Self::AddEach(read_appends_with_options(from)?),
         Tag::AddIfLast => {
             let last_id = from.id()?;
             from.expect_tag(Tag::Add)?;
@@ -181,18 +184,6 @@ impl Encoded for Step {
             2 => Query::read(from).map(Step::Query),
             _ => Err(from.damaged("unknown step")),
         }
-    }
-}
-
-impl Encoded for Appends {
-    fn put(&self, to: &mut impl Put) {
-        to.put_list(self.keys(), |to, key| to.put_bytes(key));
-        to.put_bytes(self.encoded());
-    }
-
-    fn read(from: &mut Decoder) -> Result<Self, Fault> {
-        let keys = (0..from.number()?).map(|_| from.bytes()).collect::<Result<_, _>>()?;
-        Self::of_encoded(keys, from.bytes()?).ok_or_else(|| from.damaged("appends"))
     }
 }
 

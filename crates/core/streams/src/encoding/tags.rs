@@ -110,6 +110,7 @@ tags! {
         ReadGroupInCall = 211,
         FetchInCall = 212,
         MoveItem = 213,
+        AddEachWithOptions = 214,
     }
 }
 

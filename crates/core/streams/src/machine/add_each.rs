@@ -5,7 +5,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::appends::PerKey;
-use crate::api::command::{Add, AddId, Appends, Command, Stamp};
+use crate::api::command::{Add, AddId, AddOptions, Appends, Command, Stamp};
 use crate::api::error::Fault;
 use crate::api::event::Event;
 use crate::api::id::StreamNumber;
@@ -34,13 +34,20 @@ impl State {
         let mut events = Vec::with_capacity(appends.count());
         for (turn, (place, fields)) in appends.by_place().enumerate() {
             let key = appends.keys()[place].clone();
-            if let Some(id) = ready[place].and_then(|number| self.append_to(number, &fields)) {
+            let options = appends.options_at(turn);
+            if let Some(id) = ready[place].and_then(|it| self.append_to(it, &fields, options)) {
                 ids.push(id);
                 events.push(Event::Added { key, id });
                 continue;
             }
-            let add = Add { key, fields: Texts::of(fields.iter()), ..Add::default() };
-            let applied = self.apply(blocks, stamp, &Command::Add(add))?;
+            let alone = match options.clone() {
+                AddOptions { is_damaged: true, .. } => Command::Damaged,
+                AddOptions { trim, producer, is_damaged: false } => {
+                    let fields = appends.share(&fields);
+                    Command::Add(Add { key, fields, trim, producer, ..Add::default() })
+                }
+            };
+            let applied = self.apply(blocks, stamp, &alone)?;
             events.extend(applied.events);
             match applied.reply {
                 Reply::Added(id) => ids.push(id),
@@ -68,11 +75,21 @@ impl State {
         (!needs_check).then_some(stream.number)
     }
 
-    /// `None` if the stream has no id left.
-    fn append_to(&mut self, number: StreamNumber, fields: &Texts<&[u8]>) -> Option<EntryId> {
+    /// Appends without any further check. `None` if the options have work to do, or if the stream has no
+    /// id left.
+    fn append_to(
+        &mut self,
+        number: StreamNumber,
+        fields: &Texts<&[u8]>,
+        options: &AddOptions,
+    ) -> Option<EntryId> {
         let settings = self.settings;
         let now_ms = self.clock.now_ms;
+        let AddOptions { trim, producer: None, is_damaged: false } = options else { return None };
         let stream = self.numbered_mut(number)?;
+        if trim.is_some_and(|trim| !stream.is_untouched_after_append(&trim)) {
+            return None;
+        }
         let id = next_id(stream.last_id, now_ms, AddId::Auto).ok()?;
         if stream.append(id, fields, &settings) {
             self.dirty.parts += dirty::SEALED_BLOCK_PARTS;

@@ -49,10 +49,12 @@ impl Unapplied {
 }
 
 impl Command {
-    /// Whether [`FetchForecast::add_command`] may add anything for this command. The check needs no state.
+    /// Whether [`FetchForecast::add_command`] may add anything for this command, or for one of its joined
+    /// appends. The check needs no state.
     pub fn may_read_blocks(&self) -> bool {
         match self {
             Self::Add(add) | Self::AddIfLast { add, .. } => add.trim.is_some(),
+            Self::AddEach(appends) => appends.trims().next().is_some(),
             Self::Trim { .. }
             | Self::Retain { .. }
             | Self::DeleteEntries { .. }

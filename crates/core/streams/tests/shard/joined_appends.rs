@@ -2,7 +2,9 @@
 
 use base::{Entropy, EntryId, SeededEntropy};
 use bytes::Bytes;
-use streams::command::{Add, Appends, Command, Stamp};
+use streams::command::{
+    Add, AddOptions, Appends, Command, Keep, Producer, References, Stamp, Trim,
+};
 use streams::error::Refusal;
 use streams::reply::Reply;
 use streams::{Rules, Texts};
@@ -21,8 +23,29 @@ const OBSTACLES: [&str; 7] = [
     "xadd K 18446744073709551615-18446744073709551613 f v",
 ];
 
-pub(crate) fn joined(keys: &[Bytes], value: &str) -> Command {
-    Command::AddEach(Appends::of(keys.iter().map(|key| (key, ["f", value].into_iter()))))
+pub(crate) fn joined(keys: &[Bytes], value: &str, options: Vec<AddOptions>) -> Command {
+    let appends = Appends::of(keys.iter().map(|key| (key, ["f", value].into_iter())));
+    Command::AddEach(appends.with_options(options))
+}
+
+/// Any trim and any request id, or none. Ids repeat, and the limits are near the streams' ends.
+fn random_options(entropy: &dyn Entropy, now_ms: u64) -> AddOptions {
+    let keep = match entropy.below(2) {
+        0 => Keep::Newest(entropy.below(12)),
+        _ => Keep::From(EntryId::new(now_ms.saturating_sub(entropy.below(8)), 0)),
+    };
+    let trim = Trim {
+        keep,
+        approximate: entropy.below(4) > 0,
+        limit: (entropy.below(4) == 0).then(|| entropy.below(5)),
+        references: if entropy.below(8) == 0 { References::Acked } else { References::Keep },
+    };
+    let producer = Producer::new("p".into(), entropy.below(5).to_string().into());
+    AddOptions {
+        trim: (entropy.below(2) == 0).then_some(trim),
+        producer: (entropy.below(4) == 0).then_some(producer),
+        is_damaged: entropy.below(40) == 0,
+    }
 }
 
 #[test]
@@ -33,11 +56,14 @@ fn joined_appends_equal_single_ones_whatever_their_keys_hold() {
     single.state.adopt_rules(Rules::V14);
     together.state.adopt_rules(Rules::V14);
     let mut mixed_count = 0;
-    for now_ms in 1..1000 {
+    for now_ms in 1..2000 {
         let stamp = Stamp { now_ms };
-        let obstacle =
-            command(&OBSTACLES[entropy.below(OBSTACLES.len() as u64) as usize].replace('K', key()));
-        assert_eq!(single.apply(stamp, &obstacle), together.apply(stamp, &obstacle));
+        // In half of the time, streams are left alone and grow long enough to be trimmed.
+        if now_ms % 100 < 50 {
+            let obstacle = OBSTACLES[entropy.below(OBSTACLES.len() as u64) as usize];
+            let obstacle = command(&obstacle.replace('K', key()));
+            assert_eq!(single.apply(stamp, &obstacle), together.apply(stamp, &obstacle));
+        }
         match entropy.below(8) {
             0 => together.reload(),
             1 => together.evict_streams(),
@@ -46,11 +72,16 @@ fn joined_appends_equal_single_ones_whatever_their_keys_hold() {
 
         let keys = Vec::from_iter((0..=entropy.below(8)).map(|_| Bytes::from(key())));
         let value = "v".repeat(entropy.below(2000) as usize);
-        let (reply, events) = together.apply_with_events(stamp, &joined(&keys, &value));
+        let options = Vec::from_iter(keys.iter().map(|_| random_options(&entropy, now_ms)));
+        let (reply, events) =
+            together.apply_with_events(stamp, &joined(&keys, &value, options.clone()));
         let mut single_events = Vec::new();
-        for (place, key) in keys.into_iter().enumerate() {
-            let add = Add { key, fields: Texts::of(["f", &value]), ..Add::default() };
-            let (expected, events) = single.apply_with_events(stamp, &Command::Add(add));
+        for (place, (key, options)) in keys.into_iter().zip(options).enumerate() {
+            let AddOptions { trim, producer, is_damaged } = options;
+            let fields = Texts::of(["f", &value]);
+            let add = Command::Add(Add { key, fields, trim, producer, ..Add::default() });
+            let alone = if is_damaged { Command::Damaged } else { add };
+            let (expected, events) = single.apply_with_events(stamp, &alone);
             assert_eq!(reply.of_append(place), expected, "at {now_ms}");
             single_events.extend(events);
         }
@@ -58,7 +89,7 @@ fn joined_appends_equal_single_ones_whatever_their_keys_hold() {
         assert_eq!(together.state.hash(), single.state.hash(), "at {now_ms}");
         mixed_count += u32::from(matches!(reply, Reply::Transaction(_)));
     }
-    assert!((100..900).contains(&mixed_count), "{mixed_count}");
+    assert!((200..1800).contains(&mixed_count), "{mixed_count}");
 }
 
 /// Nodes of format 13 leave the clock where it is, and all replicas must agree.
@@ -74,4 +105,27 @@ fn an_append_that_maxbacklog_refuses_moves_the_clock_only_from_format_14_on() {
         let added = shard.apply(Stamp { now_ms: 2 }, &command("xadd b * f v"));
         assert_eq!(added, Reply::Added(next_id));
     }
+}
+
+/// The second append has every option, and the third none.
+pub(crate) fn sample_with_options() -> Command {
+    let trim = Trim {
+        keep: Keep::Newest(9),
+        approximate: true,
+        limit: None,
+        references: References::Keep,
+    };
+    let producer =
+        Producer { former_name: Some("o".into()), ..Producer::new("p".into(), "1".into()) };
+    let all = AddOptions { trim: Some(trim), producer: Some(producer), is_damaged: true };
+    joined(&["a", "b", "a"].map(Bytes::from), "v", vec![AddOptions::PLAIN, all])
+}
+
+#[test]
+fn an_append_keeps_its_options_when_a_split_divides_its_command() {
+    let Command::AddEach(appends) = sample_with_options() else { unreachable!() };
+    let trimmed = |key: &str| {
+        Vec::from_iter(appends.only(|it| it == key).trims().map(|(at, key, _)| (at, key.clone())))
+    };
+    assert_eq!((trimmed("a"), trimmed("b")), (vec![], vec![(0, Bytes::from("b"))]));
 }

@@ -75,9 +75,10 @@ pub(crate) fn commands() -> Vec<Command> {
         collections::commands(),
         rules_13::commands(),
         quotas::commands(),
-        vec![crate::joined_appends::joined(&["a", "b", "a"].map(b), "v")],
+        vec![crate::joined_appends::joined(&["a", "b", "a"].map(b), "v", Vec::new())],
         rules_14::commands(),
         lists::commands(),
+        vec![crate::joined_appends::sample_with_options()],
     ]
     .concat()
 }

@@ -1,19 +1,17 @@
-//! Plain XADD requests of a pipeline that are joined into one command for their shard, and how the
-//! shard's answer becomes a reply to each request. The module `joining` decides which requests are
-//! joined.
+//! XADD requests of a pipeline that are joined into one command for each shard, and how the shards'
+//! answers become a reply to each request. The module `joining` decides which requests are joined.
 
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use base::ShardId;
 use bytes::{Bytes, BytesMut};
-use dialect::commands::xadd;
 use dialect::protocol::reply::{self, ReplyForm};
 use dialect::spec::Spec;
 use resp::{Protocol, Writer};
-use shard_api::{Outcome, Pending};
+use shard_api::{Outcome, Pending, ProposeError};
 use smallvec::SmallVec;
-use streams::command::{Appends, Command};
+use streams::command::{AddOptions, Appends, Command};
 
 use super::pending_request::poll_into;
 use crate::no_reply::{RequestKind, propose_error_text};
@@ -23,79 +21,144 @@ use crate::shared::port::PortState;
 /// The length of a usual pipeline. Its requests get their room at once.
 const USUAL_COUNT: usize = 16;
 
-/// The arguments of an append with one field.
-const USUAL_ARGS: usize = 5;
+/// A list with one item for each shard. Most clusters have one, and the list then needs no allocation.
+pub(super) type PerShard<T> = SmallVec<[T; 1]>;
 
-/// Requests that are [plain](xadd::is_plain), to streams of one shard.
+/// What a connection knows about an XADD request that can be joined with others.
+pub(super) struct Joinable {
+    pub(super) shard: ShardId,
+    pub(super) options: AddOptions,
+    /// The index of the first field's name among the arguments.
+    pub(super) fields_at: usize,
+}
+
+/// Consecutive XADD requests, to streams of any shards.
 pub(super) struct JoinedRequests {
     pub(super) spec: &'static Spec,
-    pub(super) shard: ShardId,
-    /// The arguments of all, and how many belong to each.
+    /// The arguments of all.
     args: Vec<Bytes>,
-    args_counts: SmallVec<[usize; USUAL_COUNT]>,
+    requests: SmallVec<[Request; USUAL_COUNT]>,
+    /// In the order of each shard's first request.
+    parts: PerShard<Part>,
+}
+
+struct Request {
+    args_count: usize,
+    fields_at: usize,
+    /// The index in [`JoinedRequests::parts`].
+    part: usize,
+}
+
+/// The requests that become the command for one shard.
+struct Part {
+    shard: ShardId,
+    count: usize,
     /// The memory that they take.
-    pub(super) bytes: usize,
+    bytes: usize,
+    /// The options of each, up to the last one that has any.
+    options: Vec<AddOptions>,
 }
 
 impl JoinedRequests {
-    pub(super) fn new(spec: &'static Spec, shard: ShardId) -> Self {
-        Self { spec, shard, args: Vec::new(), args_counts: SmallVec::new(), bytes: 0 }
+    pub(super) fn new(spec: &'static Spec) -> Self {
+        Self { spec, args: Vec::new(), requests: SmallVec::new(), parts: PerShard::new() }
     }
 
     pub(super) fn count(&self) -> usize {
-        self.args_counts.len()
+        self.requests.len()
     }
 
-    /// Takes the arguments of a further request.
-    pub(super) fn push(&mut self, args: &mut Vec<Bytes>, bytes: usize) {
-        // The first request often stays alone, as in a pipeline that alternates between shards.
-        if self.count() == 1 {
-            self.args.reserve(USUAL_COUNT * USUAL_ARGS);
+    /// The memory that all requests take.
+    pub(super) fn bytes(&self) -> usize {
+        self.parts.iter().map(|part| part.bytes).sum()
+    }
+
+    /// Whether the command for a shard has room for a further request; `None` if there is no such command.
+    pub(super) fn has_room_for(&self, shard: ShardId) -> Option<bool> {
+        let part = self.parts.iter().find(|part| part.shard == shard)?;
+        Some(Appends::have_room(part.count, part.bytes))
+    }
+
+    /// Takes the arguments of a further request, which take `bytes` of memory.
+    pub(super) fn push(&mut self, request: Joinable, args: &mut Vec<Bytes>, bytes: usize) {
+        let Joinable { shard, options, fields_at } = request;
+        let at = self.parts.iter().position(|part| part.shard == shard).unwrap_or_else(|| {
+            self.parts.push(Part { shard, count: 0, bytes: 0, options: Vec::new() });
+            self.parts.len() - 1
+        });
+        let part = &mut self.parts[at];
+        if !options.is_plain() {
+            part.options.resize(part.count, AddOptions::PLAIN);
+            part.options.push(options);
         }
-        self.args_counts.push(args.len());
+        part.count += 1;
+        part.bytes += bytes;
+        // The first request often stays alone, as in a pipeline that alternates between commands.
+        if self.count() == 1 {
+            self.args.reserve(USUAL_COUNT * args.len());
+        }
+        self.requests.push(Request { args_count: args.len(), fields_at, part: at });
         self.args.append(args);
-        self.bytes += bytes;
     }
 
-    pub(super) fn command(&self) -> Command {
-        let appends = self.each().map(xadd::parts_of_plain);
-        Command::AddEach(Appends::of(appends.map(|(key, fields)| (key, fields.iter()))))
+    /// Passes the command for each shard to `propose`, and returns what that has returned.
+    pub(super) fn propose<T>(
+        &mut self,
+        mut propose: impl FnMut(ShardId, Command) -> T,
+    ) -> PerShard<T> {
+        let count = self.parts.len();
+        let of_part = |at: usize| {
+            let options = std::mem::take(&mut self.parts[at].options);
+            let own = self.each().filter(|(request, _)| request.part == at);
+            let own = own.map(|(request, args)| (&args[1], args[request.fields_at..].iter()));
+            propose(self.parts[at].shard, Command::AddEach(Appends::of(own).with_options(options)))
+        };
+        (0..count).map(of_part).collect()
     }
 
-    /// The arguments of each request.
-    fn each(&self) -> impl Iterator<Item = &[Bytes]> + Clone {
-        self.args_counts.iter().scan(&self.args[..], |rest, count| rest.split_off(..*count))
+    /// Each request with its arguments.
+    fn each(&self) -> impl Iterator<Item = (&Request, &[Bytes])> + Clone {
+        self.requests.iter().scan(&self.args[..], |rest, request| {
+            Some((request, rest.split_off(..request.args_count)?))
+        })
     }
 }
 
-/// Joined requests that their shard has yet to answer.
+/// Joined requests that their shards have yet to answer.
 pub(super) struct PendingAppends {
-    pub(super) requests: JoinedRequests,
-    pub(super) answer: Pending,
+    pub(super) requests: Box<JoinedRequests>,
+    /// The answer of each shard, and its outcome once it has arrived.
+    pub(super) answers: PerShard<(Pending, Option<Outcome>)>,
     pub(super) protocol: Protocol,
     /// By the monotonic clock.
     pub(super) started_at: Duration,
-    pub(super) outcome: Option<Outcome>,
 }
 
 impl PendingAppends {
+    /// Ready once all shards have answered, so that the replies leave in one write to the socket.
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        poll_into(&mut self.outcome, &mut self.answer, context)
+        for (answer, outcome) in &mut self.answers {
+            ready!(poll_into(outcome, answer, context));
+        }
+        Poll::Ready(())
     }
 
     /// Writes the reply to each request.
     pub(super) fn write(self, output: &mut BytesMut, port: &PortState, client: &Client) {
-        let Self { requests, protocol, started_at, outcome: Some(outcome), .. } = self else {
-            return;
-        };
-        let mut out = Writer::new(output, protocol);
-        let outcome = outcome.map_err(|error| {
+        let Self { requests, answers, protocol, started_at } = self;
+        let explained = |error: ProposeError| {
             error
                 .explained(propose_error_text(&error, RequestKind::Write), || port.shards.missing())
-        });
+        };
+        let outcomes = answers.into_iter().map(|(_, outcome)| outcome.expect("all were polled"));
+        let outcomes: PerShard<_> = outcomes.map(|outcome| outcome.map_err(explained)).collect();
+        let mut written_counts: PerShard<usize> = outcomes.iter().map(|_| 0).collect();
+        let mut out = Writer::new(output, protocol);
         let mut failed_count = 0;
-        for place in 0..requests.count() {
-            let error = match &outcome {
+        for request in &requests.requests {
+            let place = written_counts[request.part];
+            written_counts[request.part] += 1;
+            let error = match &outcomes[request.part] {
                 Ok(reply) => reply::write(&mut out, &reply.of_append(place), ReplyForm::NullString),
                 Err(text) => {
                     out.error(text);
@@ -109,6 +172,7 @@ impl PendingAppends {
         }
         port.counters.changes.add(requests.count() - failed_count);
         let took = port.clock.monotonic() - started_at;
-        port.record_each(requests.spec, requests.each(), failed_count, took, client);
+        let args = requests.each().map(|(_, args)| args);
+        port.record_each(requests.spec, args, failed_count, took, client);
     }
 }

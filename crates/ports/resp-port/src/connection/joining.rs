@@ -1,70 +1,76 @@
-//! Joins consecutive plain XADD requests in the input buffer into one command. No request waits for a
-//! later one to arrive.
+//! Joins consecutive XADD requests in the input buffer into one command for each shard. No request waits
+//! for a later one to arrive.
 //!
-//! The first request passes every check. The checks of the connection and the shard then hold for the
-//! following requests too, so only their permission and size are checked.
+//! The first request passes every check. The checks of the connection then hold for the following
+//! requests too, so only their permission and size are checked, and the route of each further shard.
 
-use base::{Feature, ShardId};
 use bytes::Bytes;
 use dialect::commands::xadd;
-use streams::command::Appends;
 
 use super::Connection;
-use super::appends::{JoinedRequests, PendingAppends};
+use super::appends::{Joinable, JoinedRequests, PendingAppends};
+use super::route::route;
 use super::socket::Socket;
 use crate::session::ReplyMode;
 use crate::table::Row;
 
 impl<S: Socket> Connection<S> {
-    /// The shard of the request in `args`, if that is a plain append which later requests may join.
-    pub(super) fn shard_to_join_for(&self, row: &Row) -> Option<ShardId> {
+    /// The request in `args`, if it is an append that later requests may join.
+    pub(super) fn first_to_join(&self, row: &Row) -> Option<Joinable> {
         if self.input.is_empty() || self.session.reply_mode != ReplyMode::On {
             return None;
         }
-        let shard = self.shard_of_plain_append(row)?;
-        self.port.shards.format().has(Feature::JoinedAppends).then_some(shard)
+        self.joinable(row)
     }
 
     /// Makes the request in `args` the first of joined appends.
-    pub(super) fn begin_joining(&mut self, row: &'static Row, shard: ShardId) {
-        let joined = self.joined.insert(JoinedRequests::new(&row.spec, shard));
-        self.replies.join(joined, &mut self.args);
+    pub(super) fn begin_joining(&mut self, row: &'static Row, request: Joinable) {
+        let joined = self.joined.insert(Box::new(JoinedRequests::new(&row.spec)));
+        self.replies.join(joined, request, &mut self.args);
     }
 
     /// Takes the request in `args` if it can follow the appends that are being joined.
     pub(super) fn join(&mut self, row: &'static Row) -> bool {
-        let fits = self.joined.as_ref().is_some_and(|joined| {
-            Appends::have_room(joined.count(), joined.bytes)
-                && self.shard_of_plain_append(row) == Some(joined.shard)
-                && self.is_permitted(&row.spec)
-        });
-        if fits && let Some(joined) = &mut self.joined {
-            self.port.show_to_monitors(&row.spec, &self.session.client, &self.args);
-            self.replies.join(joined, &mut self.args);
-        }
-        fits
+        let Some(request) = self.next_to_join(row) else { return false };
+        let Some(joined) = &mut self.joined else { return false };
+        self.port.show_to_monitors(&row.spec, &self.session.client, &self.args);
+        self.replies.join(joined, request, &mut self.args);
+        true
     }
 
     /// Proposes the joined appends. It must come before any later request starts or gets a reply.
     pub(super) fn end_joining(&mut self) {
-        let Some(requests) = self.joined.take() else { return };
-        self.session.add_written(std::iter::once(requests.shard));
+        let Some(mut requests) = self.joined.take() else { return };
+        let answers = requests.propose(|shard, command| {
+            self.session.add_written(std::iter::once(shard));
+            (self.port.shards.write_next(&self.pipeline, shard, command), None)
+        });
         self.replies.push_joined(PendingAppends {
-            answer: self.port.shards.write_next(&self.pipeline, requests.shard, requests.command()),
             requests,
+            answers,
             protocol: self.session.protocol,
             started_at: self.port.clock.monotonic(),
-            outcome: None,
         });
     }
 
-    /// `None` for any other request in `args`, and for an entry that is too large.
-    fn shard_of_plain_append(&self, row: &Row) -> Option<ShardId> {
-        if row.spec.name != "XADD" || !xadd::is_plain(&self.args) {
+    fn next_to_join(&self, row: &Row) -> Option<Joinable> {
+        let joined = self.joined.as_ref()?;
+        let request = self.joinable(row)?;
+        let is_routed = || route(&self.port, &self.session, row, &self.args).is_ok();
+        let fits = joined.has_room_for(request.shard).unwrap_or_else(is_routed);
+        (fits && self.is_permitted(&row.spec)).then_some(request)
+    }
+
+    /// `None` unless the request in `args` is an append that the cluster's format allows to join, and
+    /// whose entry is not too large.
+    fn joinable(&self, row: &Row) -> Option<Joinable> {
+        if row.spec.name != "XADD" {
             return None;
         }
-        let (key, fields) = xadd::parts_of_plain(&self.args);
-        let bytes: usize = fields.iter().map(Bytes::len).sum();
-        (bytes <= self.port.options.entry_bytes_max).then(|| self.port.shards.shard_of(key))
+        let (options, fields_at) = xadd::for_joining(&self.args)?;
+        let bytes: usize = self.args[fields_at..].iter().map(Bytes::len).sum();
+        let shards = &self.port.shards;
+        (bytes <= self.port.options.entry_bytes_max && shards.format().has(options.feature()))
+            .then(|| Joinable { shard: shards.shard_of(&self.args[1]), options, fields_at })
     }
 }

@@ -10,7 +10,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use shard_api::Shards;
 use shard_api::memory::MemoryShare;
 
-use super::appends::{JoinedRequests, PendingAppends};
+use super::appends::{Joinable, JoinedRequests, PendingAppends};
 use super::long_range::{LongRange, RangeBroken};
 use super::pending_request::{PendingRequest, memory_of};
 use super::publishing;
@@ -231,9 +231,14 @@ impl ReplyQueue {
     }
 
     /// Adds a request to joined appends. It counts against the limits from now on.
-    pub(super) fn join(&mut self, joined: &mut JoinedRequests, args: &mut Vec<Bytes>) {
+    pub(super) fn join(
+        &mut self,
+        joined: &mut JoinedRequests,
+        request: Joinable,
+        args: &mut Vec<Bytes>,
+    ) {
         let bytes = memory_of(args);
-        joined.push(args, bytes);
+        joined.push(request, args, bytes);
         self.request_bytes += bytes;
         self.writes += 1;
         self.further_appends += 1;
@@ -294,7 +299,7 @@ impl ReplyQueue {
                     self.write_answered(*request, output, port, client);
                 }
                 Some(PendingReply::Appends(appends)) => {
-                    self.request_bytes -= appends.requests.bytes;
+                    self.request_bytes -= appends.requests.bytes();
                     self.request_memory.set(self.request_bytes);
                     self.writes -= appends.requests.count();
                     self.further_appends -= appends.requests.count() - 1;

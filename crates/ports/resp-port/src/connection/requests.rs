@@ -272,8 +272,8 @@ impl<S: Socket> Connection<S> {
         let request = match (route(&self.port, &self.session, row, &self.args), &row.handler) {
             (Err(error), _) => Err(error),
             (Ok(_), Handler::Local(run)) => return self.run_local(&row.spec, *run),
-            (Ok(route), _) => match self.shard_to_join_for(row) {
-                Some(shard) => return self.begin_joining(row, shard),
+            (Ok(route), _) => match self.first_to_join(row) {
+                Some(request) => return self.begin_joining(row, request),
                 None => self.shard_request(row, route),
             },
         };

@@ -1,6 +1,6 @@
 //! The order of requests and replies on one connection while shards are slow.
 
-use shard_api::ProposeError;
+use shard_api::{ClusterView, ProposeError};
 
 use crate::client::{Client, request};
 use crate::test_server::TestServer;
@@ -184,5 +184,55 @@ async fn debezium_gets_no_error_that_it_would_take_for_a_success_but_loses_its_c
         server.shards.fail(Some(error));
         sink.send("XADD s * a 1\r\nPING\r\nXADD s * a 2\r\n").await;
         assert_eq!(sink.reply().await, None);
+    }
+}
+
+/// A server whose format allows joined appends, and a key of another shard than that of the key `a`.
+fn server_that_joins() -> (TestServer, &'static str) {
+    let server = TestServer::open();
+    server.shards.update_status(|status| status.format = base::Format::NEWEST);
+    let shard_of = |key: &str| server.shards.shard_of(key.as_bytes());
+    let other = ["b", "c", "d"].into_iter().find(|key| shard_of(key) != shard_of("a")).unwrap();
+    (server, other)
+}
+
+#[tokio::test]
+async fn appends_with_trims_and_request_ids_become_one_command_for_each_shard() {
+    let (server, other) = server_that_joins();
+    let mut client = server.client().await;
+    // Behind these ids, each stream numbers its entries by itself.
+    client.call("XADD a 7000000000000-0 f v").await;
+    client.call(&format!("XADD {other} 8000000000000-0 f v")).await;
+    server.shards.hold();
+    let pipeline = [
+        "XADD a MAXLEN 1 * f v".to_owned(),
+        format!("XADD {other} IDMP p 1 * f v"),
+        "XADD a * f v".to_owned(),
+        format!("XADD {other} IDMP p 1 * f v"),
+        "XLEN a".to_owned(),
+        "XADD a * f v".to_owned(),
+    ];
+    client.send(pipeline.map(|words| request(&words).to_vec()).concat()).await;
+    server.wait_for_held(2).await;
+    assert_eq!(server.shards.held_count(), 2);
+    server.shards.release_newest_first();
+    let [a1, a2, a3] = ["'7000000000000-1'", "'7000000000000-2'", "'7000000000000-3'"];
+    let once = "'8000000000000-1'";
+    expect_replies(&mut client, &[a1, once, a2, once, ":2", a3]).await;
+}
+
+#[tokio::test]
+async fn a_shard_that_fails_costs_only_its_own_of_the_joined_appends() {
+    let (server, other) = server_that_joins();
+    let mut client = server.client().await;
+    server.shards.hold();
+    let pipeline = ["a", other, "a", other].map(|key| request(&format!("XADD {key} * f v")));
+    client.send(pipeline.concat()).await;
+    server.wait_for_held(2).await;
+    server.shards.answer_held_with(server.shards.shard_of(b"a"), Err(ProposeError::Unknown));
+    server.shards.release();
+    for beginning in ["-UNKNOWN", "'", "-UNKNOWN", "'"] {
+        let reply = client.reply_text().await;
+        assert!(reply.starts_with(beginning), "{reply}");
     }
 }

@@ -132,6 +132,11 @@ impl Cursors {
             Command::Add(Add { key, trim: Some(trim), .. })
             | Command::AddIfLast { add: Add { key, trim: Some(trim), .. }, .. }
             | Command::Trim { key, trim } => self.note_trimmed(key, !trim.approximate),
+            Command::AddEach(appends) => {
+                appends
+                    .trims()
+                    .for_each(|(_, key, trim)| self.note_trimmed(key, !trim.approximate));
+            }
             Command::Retain { key, retention, .. } => {
                 self.note_trimmed(key, retention.age_ms.is_some());
             }

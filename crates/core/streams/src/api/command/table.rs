@@ -18,7 +18,7 @@ use crate::api::request_size::{fields_bytes, producer_bytes};
 use crate::api::scripting::Effect;
 
 use super::properties::{Properties, Reach, Routing, changes, grows};
-use super::{Add, Command, Nack, Producer};
+use super::{Add, Appends, Command, Nack, Producer};
 
 impl Command {
     #[expect(clippy::too_many_lines, reason = "a table with one row for each command")]
@@ -27,8 +27,9 @@ impl Command {
             // Entries
             Self::Add(add) => appends(Streams, add),
             Self::AddIfLast { add, .. } => appends(Policies, add),
-            Self::AddEach(appends) => grows(Feature::JoinedAppends, Many(appends.keys()))
-                .with_bytes(appends.encoded().len()),
+            Self::AddEach(appends) => {
+                grows(appends.feature(), Many(appends.keys())).with_bytes(joined_bytes(appends))
+            }
             Self::AddAll(add) => {
                 grows(unless_renamed(AtomicAppends, add.producer.as_ref()), One(&add.key))
                     .creating(&add.key)
@@ -191,6 +192,12 @@ fn appends(feature: Feature, add: &Add) -> Properties<'_> {
         .creating(&add.key)
         .appending(slice::from_ref(&add.fields))
         .with_bytes(fields_bytes(&add.fields) + producer_bytes(add.producer.as_ref()))
+}
+
+/// The size of the fields and the request ids of joined appends.
+fn joined_bytes(appends: &Appends) -> usize {
+    let producers = appends.options().iter().map(|it| producer_bytes(it.producer.as_ref()));
+    appends.encoded().len() + producers.sum::<usize>()
 }
 
 /// The feature of an append, unless its producer has a former name.
