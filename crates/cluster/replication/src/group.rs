@@ -10,6 +10,7 @@ pub mod history;
 pub mod leadership;
 pub mod loss;
 pub mod network;
+pub mod pulse;
 pub mod refills;
 pub mod serve;
 pub mod sessions;

@@ -19,7 +19,7 @@ use tokio::time::{Instant, Sleep};
 use transport::{Lane, Message};
 
 use crate::group::commit_notice::CommitNotice;
-use crate::group::spares::{EagerFollowers, Spare};
+use crate::group::spares::{Followers, Spare};
 use crate::limits::time_on_slowest_line;
 use crate::peers::router::{Router, kind};
 use crate::peers::wire::{Append, Appended, encode_append};
@@ -75,10 +75,10 @@ where
 {
     /// Opens no session yet: the first request does. openraft backs off only after an error that
     /// the stream yields. An earlier error would make it retry at once, for ever.
-    pub(crate) fn new(target: Target, eager: &EagerFollowers, input: S) -> Self {
+    pub(crate) fn new(target: Target, followers: &Followers, input: S) -> Self {
         let deadline = Box::pin(tokio::time::sleep(target.timeout));
         let may_delay = target.lane == Lane::Log && !target.shard.is_meta();
-        let spare = may_delay.then(|| Spare::new(eager.clone(), target.peer));
+        let spare = may_delay.then(|| Spare::new(followers.clone(), target.peer));
         Self {
             target,
             session: None,
@@ -109,6 +109,7 @@ where
     }
 
     fn send(&mut self, append: &Append) -> Result<(), RPCError<TypeConfig>> {
+        self.target.router.batching.note_append(self.target.shard, append);
         let (head, body) = encode_append(append);
         let message = Message {
             shard: self.target.shard,
@@ -136,7 +137,6 @@ where
         if let (Some(spare), Ok(Some(matched))) = (&mut self.spare, appended) {
             let me = self.target.router.me().node;
             let replica = &self.target.replica;
-            spare.note_load(replica.last_index(), replica.applied().map_or(0, |it| it.index));
             spare.acknowledged(matched.index, |faster| {
                 replica.is_quorum(|node| node == me || faster.contains(&node))
             });
@@ -192,7 +192,9 @@ where
         while self.has_room() {
             let Some(input) = self.input.as_mut() else { break };
             let next = match (Pin::new(input).poll_next(context), &mut self.notice) {
-                (Poll::Ready(Some(append)), Some(notice)) => notice.pass(append),
+                (Poll::Ready(Some(append)), Some(notice)) => {
+                    notice.pass(append, self.target.router.batching.delay())
+                }
                 (Poll::Ready(Some(append)), None) => Some(append),
                 (Poll::Ready(None), notice) => {
                     self.input = None;
@@ -201,7 +203,7 @@ where
                 (Poll::Pending, notice) => {
                     let due = notice.as_mut().and_then(|notice| notice.take_due(context));
                     if has_sent_entries && let Some(spare) = &mut self.spare {
-                        spare.sent_all();
+                        spare.sent_all(self.target.router.batching.delay());
                     }
                     if let Some(append) = due {
                         self.send(&append)?;
@@ -296,7 +298,7 @@ mod tests {
     use replica::runtime::types::log_id;
 
     use super::*;
-    use crate::group::commit_notice::DELAY_MAX;
+    use crate::peers::batching::DELAY;
     use crate::peers::wire::encode_appended;
     use crate::rig::{PEER, appended, arrive, router_connected_to, router_with_peer};
 
@@ -320,7 +322,7 @@ mod tests {
                 Append { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
             AppendStream::new(
                 target.clone(),
-                &EagerFollowers::default(),
+                &Followers::default(),
                 futures::stream::iter([append]),
             )
         };
@@ -352,7 +354,7 @@ mod tests {
         let vote = replica::runtime::types::Vote::new(1, 1);
         let append = Append { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
         let appends = futures::stream::iter([append]).chain(futures::stream::pending());
-        let mut answers = AppendStream::new(target, &EagerFollowers::default(), appends);
+        let mut answers = AppendStream::new(target, &Followers::default(), appends);
         assert!(answers.next().now_or_never().is_none());
         let session = link.sent.lock()[0].session;
         let head = encode_appended(&Ok(Some(log_id(1, matched))));
@@ -395,7 +397,7 @@ mod tests {
         let appends = futures::stream::iter([append(3 << 20), append(100)]);
         let mut answers = AppendStream::new(
             target,
-            &EagerFollowers::default(),
+            &Followers::default(),
             appends.chain(futures::stream::pending()),
         );
         assert!(answers.next().now_or_never().is_none());
@@ -421,7 +423,7 @@ mod tests {
         let target = Target { router, peer: PEER, shard, lane: Lane::Log, timeout, replica };
         let (requests, mut input) = mpsc::unbounded_channel();
         let input = futures::stream::poll_fn(move |context| input.poll_recv(context));
-        let mut answers = AppendStream::new(target, &EagerFollowers::default(), input);
+        let mut answers = AppendStream::new(target, &Followers::default(), input);
         for (index, gap) in (1..).zip(gaps) {
             for entries in [vec![replica::rig::entry(index)], Vec::new()] {
                 let vote = replica::runtime::types::Vote::new(1, 1);
@@ -435,8 +437,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_commit_has_a_message_of_its_own_only_if_no_log_entry_follows_at_once() {
-        let short = DELAY_MAX / 5;
-        let long = 2 * DELAY_MAX;
+        let short = DELAY / 5;
+        let long = 2 * DELAY;
         assert_eq!(sent_with(&[short, short, short, short]).await, [1, 0, 1, 1, 1]);
         assert_eq!(sent_with(&[short, short, short, long]).await, [1, 0, 1, 1, 1, 0]);
         assert_eq!(sent_with(&[long, long, short]).await, [1, 0, 1, 0, 1, 0]);

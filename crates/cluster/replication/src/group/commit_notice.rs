@@ -13,11 +13,6 @@ use tokio::time::{Instant, Sleep};
 
 use crate::peers::wire::Append;
 
-/// The longest time for which an append request that only announces a commit is held back. Such requests
-/// are held only if the last two requests with log entries were less than this apart, so followers learn
-/// of single writes at once.
-pub(super) const DELAY_MAX: Duration = Duration::from_millis(5);
-
 /// Holds back one session's append request that only announces a commit, in case a request with log
 /// entries follows soon.
 pub(super) struct CommitNotice {
@@ -29,17 +24,20 @@ pub(super) struct CommitNotice {
 
 impl CommitNotice {
     pub(super) fn new() -> Self {
-        let due = Box::pin(tokio::time::sleep(DELAY_MAX));
+        let due = Box::pin(tokio::time::sleep(Duration::ZERO));
         Self { held: None, last_entries_at: None, expects_entries: false, due }
     }
 
     /// Returns `append` if it must be sent now, or holds it back and returns `None`. Either way,
     /// `append` supersedes any request that was held before.
-    pub(super) fn pass(&mut self, append: Append) -> Option<Append> {
+    ///
+    /// A request is held for `delay` at most, and only if the last two with log entries were less than
+    /// `delay` apart. So followers learn of single writes at once.
+    pub(super) fn pass(&mut self, append: Append, delay: Duration) -> Option<Append> {
         let now = Instant::now();
         let was_holding = self.held.take().is_some();
         if !append.entries.is_empty() {
-            self.expects_entries = self.last_entries_at.is_some_and(|at| now < at + DELAY_MAX);
+            self.expects_entries = self.last_entries_at.is_some_and(|at| now < at + delay);
             self.last_entries_at = Some(now);
             return Some(append);
         }
@@ -47,7 +45,7 @@ impl CommitNotice {
             return Some(append);
         }
         if !was_holding {
-            self.due.as_mut().reset(now + DELAY_MAX);
+            self.due.as_mut().reset(now + delay);
         }
         self.held = Some(append);
         None

@@ -23,7 +23,7 @@ use transport::Lane;
 
 use crate::group::append::{AppendStream, Target};
 use crate::group::snapshot_send;
-use crate::group::spares::EagerFollowers;
+use crate::group::spares::Followers;
 use crate::peers::router::Router;
 use crate::peers::router::call::{CallError, Content, Method};
 use crate::peers::wire::{self, Append, Appended};
@@ -44,7 +44,7 @@ pub(crate) struct Network {
     /// to a heartbeat would renew nothing, and a candidate would have started another election by
     /// then.
     pub timeout: Duration,
-    pub(crate) eager: EagerFollowers,
+    pub(crate) followers: Followers,
 }
 
 /// A network client for one peer.
@@ -56,12 +56,12 @@ pub(crate) struct Client {
     lane: Lane,
     /// See [`Network::timeout`].
     timeout: Duration,
-    eager: EagerFollowers,
+    followers: Followers,
 }
 
 impl Network {
     fn client(&self, target: u64, lane: Lane) -> Client {
-        let Self { router, replica, timeout, eager } = self.clone();
+        let Self { router, replica, timeout, followers } = self.clone();
         Client {
             router,
             shard: replica.shard(),
@@ -69,7 +69,7 @@ impl Network {
             peer: NodeId(target),
             lane,
             timeout,
-            eager,
+            followers,
         }
     }
 }
@@ -131,7 +131,7 @@ impl NetStreamAppend<TypeConfig> for Client {
             },
             replica: self.replica.clone(),
         };
-        let stream: BoxStream<'s, _> = Box::pin(AppendStream::new(target, &self.eager, input));
+        let stream: BoxStream<'s, _> = Box::pin(AppendStream::new(target, &self.followers, input));
         Box::pin(std::future::ready(Ok(stream)))
     }
 }

@@ -28,7 +28,7 @@ use crate::group::history::HistoryCheck;
 use crate::group::leadership::Leadership;
 use crate::group::network::Network;
 use crate::group::slots::Slots;
-use crate::group::spares::EagerFollowers;
+use crate::group::spares::Followers;
 use crate::peers::router::Router;
 
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
@@ -71,6 +71,7 @@ pub struct RaftGroup {
     pub leadership: Leadership,
     pub elector: Elector,
     pub history: Arc<HistoryCheck>,
+    pub(crate) followers: Followers,
     /// The thread on which the group was started. Tasks that serve it run there.
     pub thread: Thread,
 }
@@ -125,8 +126,9 @@ impl RaftGroup {
         let elector = Elector::new(router.clone(), times);
         let timeout = times.election.1;
         let history = HistoryCheck::new(router.clone(), timeout);
-        let eager = EagerFollowers::default();
-        let network = Network { router, replica: replica.clone(), timeout, eager };
+        let followers = Followers::default();
+        let network =
+            Network { router, replica: replica.clone(), timeout, followers: followers.clone() };
         let log = LogStore::new(journal, node, shard, fatal);
         log.raise_vote_to_log();
         let machine = StateMachine(replica.clone());
@@ -156,6 +158,7 @@ impl RaftGroup {
             leadership,
             elector,
             history,
+            followers,
             thread,
         })
     }

@@ -1,57 +1,55 @@
 //! Sends log entries in batches to *spare* followers: those that the majority does without, because
 //! others acknowledge first. A message and a sync cost the same for one log entry as for several.
 //!
-//! A spare follower gets everything, at most [`INTERVAL`] later than the others. If one of those
-//! stalls, the spare's acknowledgement commits the log entries, and the two change roles. No
-//! follower is spare unless log entries overlap, so a single client never waits for this timer.
+//! A spare follower gets everything, at most one [delay](crate::peers::batching) later than the others. If
+//! one of those stalls, the spare's acknowledgement commits the log entries, and the two change roles.
+//! Log entries that are further apart than the delay are never held back.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Context;
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use base::NodeId;
 use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep};
 
-/// The shortest time between two batches for a spare follower. A stall of another follower delays
-/// commits by this much. Log entries that are further apart are never delayed.
-pub(super) const INTERVAL: Duration = Duration::from_millis(5);
-
-/// For how many log entries a shard counts as busy after two were in flight at once.
-const BUSY_ENTRIES: u64 = 32;
-
-/// The followers of one shard that are sent each log entry at once instead of in batches, with the last
-/// index that each has acknowledged.
+/// What the append sessions of one shard know about each other.
 #[derive(Clone, Default)]
-pub(crate) struct EagerFollowers(Arc<Mutex<BTreeMap<NodeId, u64>>>);
+pub(crate) struct Followers(Arc<Mutex<Roles>>);
+
+#[derive(Default)]
+struct Roles {
+    /// The followers that are sent each log entry at once, with the last index that each has acknowledged.
+    eager: BTreeMap<NodeId, u64>,
+    /// The spare followers that wait for their next batch, each with the task that has found that out.
+    paused: BTreeMap<NodeId, Option<Waker>>,
+}
+
+impl Followers {
+    /// Has the next batch sent to each spare follower now, because a client waits for it.
+    pub(crate) fn end_pauses(&self) {
+        let paused = std::mem::take(&mut self.0.lock().paused);
+        paused.into_values().flatten().for_each(Waker::wake);
+    }
+}
 
 /// Tracks whether the follower of one append session is spare (not needed for the majority, so it gets
 /// log entries in batches), and when its next batch is due.
 pub(super) struct Spare {
-    eager: EagerFollowers,
+    followers: Followers,
     peer: NodeId,
     acknowledged: u64,
-    /// The index up to which the shard counts as busy.
-    busy_until: u64,
     is_spare: bool,
-    is_paused: bool,
     due: Pin<Box<Sleep>>,
 }
 
 impl Spare {
     /// Creates the state for a follower that starts as eager: it is sent each log entry at once.
-    pub(super) fn new(eager: EagerFollowers, peer: NodeId) -> Self {
+    pub(super) fn new(followers: Followers, peer: NodeId) -> Self {
         let due = Box::pin(tokio::time::sleep(Duration::ZERO));
-        Self { eager, peer, acknowledged: 0, busy_until: 0, is_spare: false, is_paused: false, due }
-    }
-
-    /// Notes the indexes of the leader's last log entry and of its last applied one.
-    pub(super) fn note_load(&mut self, last: u64, applied: u64) {
-        if last > applied + 1 {
-            self.busy_until = last + BUSY_ENTRIES;
-        }
+        Self { followers, peer, acknowledged: 0, is_spare: false, due }
     }
 
     /// Notes that the follower has the log entries up to `index`. It is spare if eager followers
@@ -63,59 +61,63 @@ impl Spare {
         }
         let before = self.acknowledged;
         self.acknowledged = index;
-        let mut eager = self.eager.0.lock();
+        let Roles { eager, paused } = &mut *self.followers.0.lock();
         eager.remove(&self.peer);
         let faster: Vec<NodeId> =
             eager.iter().filter(|(_, has)| **has > before).map(|(node, _)| *node).collect();
-        self.is_spare = index <= self.busy_until && !faster.is_empty() && is_quorum(&faster);
+        self.is_spare = !faster.is_empty() && is_quorum(&faster);
         if !self.is_spare {
             eager.insert(self.peer, index);
-            self.is_paused = false;
+            paused.remove(&self.peer);
         }
     }
 
-    /// Notes that the follower has been sent all log entries.
-    pub(super) fn sent_all(&mut self) {
+    /// Notes that the follower has been sent all log entries. A spare one then pauses for `delay`.
+    pub(super) fn sent_all(&mut self, delay: Duration) {
         if self.is_spare {
-            self.is_paused = true;
-            self.due.as_mut().reset(Instant::now() + INTERVAL);
+            self.followers.0.lock().paused.insert(self.peer, None);
+            self.due.as_mut().reset(Instant::now() + delay);
         }
     }
 
     /// Whether further log entries for this follower must wait for its next batch. The task is woken
     /// when that batch is due.
     pub(super) fn is_paused(&mut self, context: &mut Context<'_>) -> bool {
-        if self.is_paused {
-            self.is_paused = self.due.as_mut().poll(context).is_pending();
+        let paused = &mut self.followers.0.lock().paused;
+        let is_paused =
+            paused.remove(&self.peer).is_some() && self.due.as_mut().poll(context).is_pending();
+        if is_paused {
+            paused.insert(self.peer, Some(context.waker().clone()));
         }
-        self.is_paused
+        is_paused
     }
 }
 
 impl Drop for Spare {
     fn drop(&mut self) {
-        self.eager.0.lock().remove(&self.peer);
+        self.followers.0.lock().eager.remove(&self.peer);
+        // The majority may need a spare follower now.
+        self.followers.end_pauses();
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::task::Waker;
+    use std::task::Poll;
 
     use super::*;
+    use crate::peers::batching::DELAY;
 
-    /// The followers of a busy group with `N + 1` voters.
+    /// The followers of a group with `N + 1` voters.
     fn followers<const N: usize>() -> [Spare; N] {
-        let eager = EagerFollowers::default();
-        let mut all = std::array::from_fn(|at| Spare::new(eager.clone(), NodeId(at as u64 + 2)));
-        all.iter_mut().for_each(|follower: &mut Spare| follower.note_load(2, 0));
-        all
+        let followers = Followers::default();
+        std::array::from_fn(|at| Spare::new(followers.clone(), NodeId(at as u64 + 2)))
     }
 
     /// Whether a follower pauses after it has acknowledged `index` and got the next log entry.
     fn pauses_after(follower: &mut Spare, index: u64, voters: usize) -> bool {
         follower.acknowledged(index, |faster| 2 * (faster.len() + 1) > voters);
-        follower.sent_all();
+        follower.sent_all(DELAY);
         follower.is_paused(&mut Context::from_waker(Waker::noop()))
     }
 
@@ -129,10 +131,10 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_pause_ends_after_the_interval() {
+    async fn a_pause_ends_after_the_delay() {
         let [mut fast, mut slow] = followers();
         assert!(!pauses_after(&mut fast, 1, 3) && pauses_after(&mut slow, 1, 3));
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(DELAY).await;
         assert!(!slow.is_paused(&mut Context::from_waker(Waker::noop())));
     }
 
@@ -147,13 +149,17 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn no_follower_pauses_for_a_single_client() {
-        let [mut first, mut second] = followers();
-        for index in 1..2 * BUSY_ENTRIES {
-            second.note_load(index + 1, index);
-            assert!(!pauses_after(&mut first, index, 3));
-            assert_eq!(pauses_after(&mut second, index, 3), index <= 2 + BUSY_ENTRIES);
-        }
+    async fn a_pause_ends_at_once_when_a_client_waits_for_the_follower() {
+        let [mut fast, mut slow] = followers();
+        assert!(!pauses_after(&mut fast, 1, 3) && pauses_after(&mut slow, 1, 3));
+        let began = Instant::now();
+        let resumed = tokio::spawn(std::future::poll_fn(move |context| {
+            if slow.is_paused(context) { Poll::Pending } else { Poll::Ready(()) }
+        }));
+        tokio::task::yield_now().await;
+        fast.followers.end_pauses();
+        resumed.await.unwrap();
+        assert_eq!(began.elapsed(), Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]

@@ -29,6 +29,7 @@ use transport::{
     Affiliation, Envelope, Frame, Greeting, Lane, Link, LinkHandler, Message, Rejection, SendError,
 };
 
+use crate::peers::batching::Batching;
 use crate::peers::router::call::{
     CallError, Content, IncomingCall, Method, Responder, send_with_retries,
 };
@@ -77,6 +78,7 @@ pub struct Router {
     /// The cluster's format version.
     pub format: InUse,
     pub fence: Arc<FenceGate>,
+    pub(crate) batching: Batching,
     /// The checksums of `[cluster]` sections that differ from this node's only in the number of shards:
     /// see `Options::related_checksums` in the crate `shards`.
     pub related_checksums: OnceLock<BTreeSet<u32>>,
@@ -119,6 +121,7 @@ impl Router {
             leaving: AtomicBool::new(false),
             format: InUse::default(),
             fence: Arc::default(),
+            batching: Batching::default(),
             related_checksums: OnceLock::new(),
             peers: Mutex::default(),
             reports: watch::Sender::default(),
@@ -474,6 +477,7 @@ impl Router {
     fn deliver_append(&self, from: NodeId, message: Message) -> Result<(), Violation> {
         let bytes = message.bytes();
         let append = wire::decode_append(&message.head, message.body)?;
+        self.batching.note_append(message.shard, &append);
         let session = AppendSession { from, shard: message.shard, session: message.session };
         let arrived = IncomingAppend { append, bytes };
         let is_accepted = match self.host() {

@@ -61,7 +61,7 @@ pub struct Proposer {
     format: InUse,
     fence: Arc<FenceGate>,
     outages: OutageWatch,
-    /// The rules that the shard is known to have applied.
+    /// The version of `apply`'s behaviour that the shard is known to use already.
     rules: Rules,
     refusals: u32,
 }

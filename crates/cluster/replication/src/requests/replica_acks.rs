@@ -119,6 +119,9 @@ async fn count(group: &RaftGroup, wanted: usize, timeout: Duration) -> Result<Ac
         return Err(Unavailable::NotLeader);
     }
     let index = group.status(false).applied_index;
+    if wanted > group.voters().len() / 2 {
+        group.followers.end_pauses();
+    }
     let mut metrics = group.raft.metrics();
     loop {
         drop(metrics.borrow_and_update());

@@ -10,12 +10,12 @@ use futures::future::join_all;
 use replica::fetch::{Fetcher, Unanswered};
 use replica::machine::Broken;
 use replica::machine::data::Data;
-use shard_api::format::InUse;
 use streams::command::Command;
 use streams::reply::Reply;
 use streams::{Rules, UpkeepPosition};
 
 use crate::peers::clock::LeaderClock;
+use crate::peers::router::Router;
 use crate::requests::gateway::handle::{Handle, Request};
 use crate::requests::outages::OutageWatch;
 use crate::requests::routing::Routing;
@@ -46,14 +46,14 @@ pub async fn run(
     clock: Arc<LeaderClock>,
     gateway: Handle,
     routing: Arc<Routing>,
-    format: InUse,
+    router: Arc<Router>,
     outages: OutageWatch,
 ) {
     // A gateway must send nothing before the node knows how often its shard has been split.
     drop(routing.count().wait_for(|count| *count > 0).await);
     let mut position = UpkeepPosition::default();
     while let Some(due) =
-        search(&shard, &clock, &outages, Rules::of(format.get()), &mut position).await
+        search(&shard, &clock, &outages, Rules::of(router.format.get()), &mut position).await
     {
         // All are sent before any is awaited, so that they share a log entry.
         let send = |command| {
@@ -67,7 +67,7 @@ pub async fn run(
         // More may be due than one search finds, so search again at once. After a failure, or if
         // nothing was done, wait first.
         if !has_progress {
-            tokio::time::sleep(due.pause).await;
+            tokio::time::sleep(router.until_multiple_of(due.pause)).await;
         }
     }
 }

@@ -12,6 +12,7 @@ use replica::machine::OnBroken;
 use replica::machine::data::{EventReceiver, ReplicaMachine};
 use replica::state::Replica;
 use replica::{read_ahead, state_machine};
+use replication::group::pulse;
 use replication::group::shard::{GroupSetup, RaftGroup, Times};
 use replication::group::typed::{DataGroup, GroupOf};
 use replication::peers::clock::LeaderClock;
@@ -142,13 +143,14 @@ impl GroupStarter {
         tasks: &Tasks,
     ) -> Result<GroupOf<M>, FatalCause> {
         let Self { options, router, .. } = self;
+        let times = Times { heartbeat: options.heartbeat, election: options.election };
         let setup = GroupSetup {
             node: options.node,
             map,
             replica: replica.clone(),
             journal: self.journal.clone(),
             router: router.clone(),
-            times: Times { heartbeat: options.heartbeat, election: options.election },
+            times,
             fatal: self.on_broken.clone(),
             quiet: restarted,
         };
@@ -157,6 +159,7 @@ impl GroupStarter {
             .map_err(|error| FatalCause::unlocated(NodeError::Untrusted(error.to_string())))?;
         tasks.spawn(state_machine::follow(group.raft.clone(), group.replica.positions()));
         tasks.spawn(group.elector.clone().run(group.clone()));
+        tasks.spawn(pulse::run(group.clone(), router.clone(), times));
         Ok(GroupOf { group, replica })
     }
 
@@ -215,8 +218,14 @@ impl GroupStarter {
             gateway: gateway.clone(),
         };
         tasks.spawn(timer.run(routing.clone()));
-        let format = router.format.clone();
-        tasks.spawn(upkeep::run(shard, clock.clone(), gateway, routing.clone(), format, outages));
+        tasks.spawn(upkeep::run(
+            shard,
+            clock.clone(),
+            gateway,
+            routing.clone(),
+            router.clone(),
+            outages,
+        ));
     }
 }
 

@@ -71,7 +71,7 @@ async fn measure(cluster: &Cluster, connections: usize, pipeline: usize, turns: 
 fn appends_cost_no_more_syncs_frames_and_allocations_than_they_did() {
     scenario_with(fast, async |cluster| {
         for (connections, pipeline, turns, limits) in [
-            (1, 1, 300, Costs { syncs: 3.2, frames: 4.5, allocations: 152.0 }),
+            (1, 1, 300, Costs { syncs: 2.6, frames: 3.3, allocations: 135.0 }),
             (50, 1, 60, Costs { syncs: 0.27, frames: 0.6, allocations: 37.0 }),
             (50, 16, 10, Costs { syncs: 0.03, frames: 0.04, allocations: 4.2 }),
         ] {
@@ -135,5 +135,25 @@ fn a_stall_of_either_follower_delays_appends_by_milliseconds_only() {
         let longest = longest.into_iter().max().unwrap();
         println!("the longest append took {longest:?}");
         assert!(longest < STALL / 4, "{longest:?}");
+    });
+}
+
+#[test]
+fn the_shards_of_a_node_send_their_heartbeats_at_the_same_moments() {
+    let many_shards = |options: &mut Options| {
+        fast(options);
+        options.shards = 24;
+    };
+    scenario_with(many_shards, async |cluster| {
+        sleep(Duration::from_secs(5)).await;
+        let mut busy_ms = 0;
+        for _ in 0..1000 {
+            let before = cluster.net.frames_sent();
+            sleep(Duration::from_millis(1)).await;
+            busy_ms += u32::from(cluster.net.frames_sent() > before);
+        }
+        // Ten heartbeats of three nodes, each with a few steps. Alone, 25 groups would fill most of the second.
+        println!("frames leave in {busy_ms} ms of an idle second");
+        assert!((10..200).contains(&busy_ms), "{busy_ms}");
     });
 }

@@ -134,7 +134,7 @@ fn a_store_that_does_not_open_is_set_aside_and_refilled_before_its_node_votes() 
 }
 
 #[test]
-fn a_store_without_a_checkpoint_is_rebuilt_from_the_journal() {
+fn a_store_without_a_checkpoint_of_its_data_is_rebuilt_from_the_journal() {
     scenario(async |cluster| {
         let node = cluster.other(cluster.leader(ShardId(0)));
         let writes = Mutex::<Writes>::default();
@@ -142,7 +142,9 @@ fn a_store_without_a_checkpoint_is_rebuilt_from_the_journal() {
             write(&cluster.node(node), value, &writes).await;
         }
         let status = cluster.node(node).status();
-        assert!(status.shards.iter().all(|shard| shard.checkpoint_index == 0), "{status:#?}");
+        // The meta group saves its members soon after the cluster has formed.
+        let mut of_data = status.shards.iter().filter(|shard| !shard.shard.is_meta());
+        assert!(of_data.all(|shard| shard.checkpoint_index == 0), "{status:#?}");
         let store = cluster.machines[&node].store.clone();
         cluster.crash(node);
         store.make_unreadable();

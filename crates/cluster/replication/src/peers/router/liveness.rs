@@ -35,6 +35,13 @@ const GREETING_KEPT: Duration = Duration::from_millis(250);
 const STEADY_AFTER: Duration = Duration::from_millis(300);
 
 impl Router {
+    /// The time until the node's monotonic clock next shows a multiple of `period`. Tasks that sleep for
+    /// that long wake together, which costs less than waking each alone.
+    pub fn until_multiple_of(&self, period: Duration) -> Duration {
+        let into_period = self.clock.monotonic().as_nanos() % period.as_nanos().max(1);
+        period - Duration::from_nanos(into_period as u64)
+    }
+
     /// Greets a peer whose connection has just closed, until it is connected again or gone.
     pub async fn check_liveness(self: Arc<Self>, peer: NodeId) {
         if !self.format.has(Feature::QuickElections) {
