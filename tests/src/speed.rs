@@ -16,6 +16,7 @@ pub mod measured;
 pub mod production;
 pub mod queue;
 pub mod range;
+pub mod scale;
 pub mod side;
 pub mod table;
 pub mod volume;

@@ -13,26 +13,27 @@ const PORTS_OF_CLUSTER: u16 = 60;
 const FIRST: u16 = 12_000;
 const LAST: u16 = 32_000;
 
-/// A locked block of ports.
+/// Locked blocks of ports.
 pub struct Ports {
     first: u16,
-    _lock: Lock,
+    _locks: Vec<Lock>,
     _slot: Slot,
 }
 
 impl Ports {
-    /// Waits for a slot, and locks a free block for this many nodes.
+    /// Waits for a slot, and locks as many adjacent blocks as this many nodes need.
     ///
     /// # Errors
     /// All blocks are in use, or the disk is nearly full.
     pub fn take(nodes: u64) -> anyhow::Result<Self> {
         let needed = u16::try_from(nodes)? * PORTS_OF_NODE;
-        anyhow::ensure!(needed <= PORTS_OF_CLUSTER, "too many nodes for one block of ports");
         let slot = Slot::take()?;
-        for first in (FIRST..LAST).step_by(usize::from(PORTS_OF_CLUSTER)) {
-            let Some(lock) = Lock::try_take(&first.to_string())? else { continue };
+        for first in (FIRST..LAST - needed).step_by(usize::from(PORTS_OF_CLUSTER)) {
+            let blocks = (first..first + needed).step_by(usize::from(PORTS_OF_CLUSTER));
+            let locks = blocks.map(|block| Lock::try_take(&block.to_string()));
+            let Some(locks) = locks.collect::<Result<Option<_>, _>>()? else { continue };
             if (first..first + needed).all(is_free) {
-                return Ok(Self { first, _lock: lock, _slot: slot });
+                return Ok(Self { first, _locks: locks, _slot: slot });
             }
         }
         anyhow::bail!("no free ports from {FIRST} to {LAST}")
@@ -46,7 +47,7 @@ impl Ports {
         let block = port - (port - FIRST) % PORTS_OF_CLUSTER;
         let lock = Lock::take(&block.to_string(), QUEUE_LIMIT)?;
         // The slot comes second, so that a test in the queue for the block keeps no other from running.
-        Ok(Self { first: port, _lock: lock, _slot: Slot::take()? })
+        Ok(Self { first: port, _locks: vec![lock], _slot: Slot::take()? })
     }
 
     /// The first port of node `id`; ids start at 1.

@@ -26,6 +26,8 @@ pub struct Appends {
     pub pipeline: usize,
     pub payload_bytes: usize,
     pub streams: usize,
+    /// What each XADD has between its key and its fields.
+    pub id_and_options: &'static str,
 }
 
 impl Appends {
@@ -49,9 +51,10 @@ impl Appends {
             return vec![Rc::new([Step::default().request("append", |_| true)])];
         }
         let streams = (0..self.streams).map(stream_of).cycle();
-        let lines = Vec::from_iter(
-            streams.zip(events).map(|(stream, event)| format!("XADD {stream} * data {event}")),
-        );
+        let lines =
+            Vec::from_iter(streams.zip(events).map(|(stream, event)| {
+                format!("XADD {stream} {} data {event}", self.id_and_options)
+            }));
         let turn = |lines: &[String]| -> Turn {
             let step = lines.iter().fold(Step::default(), |step, line| step.request(line, is_text));
             Rc::new([step.replicated(side)])

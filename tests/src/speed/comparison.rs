@@ -8,7 +8,12 @@ use super::{Measured, Plan, Side, Table, cycle, range};
 /// What a load does on each connection.
 #[derive(Clone, Copy)]
 enum Work {
-    Appends { pipeline: usize, payload_bytes: usize },
+    Appends {
+        pipeline: usize,
+        payload_bytes: usize,
+    },
+    /// Pipelines of appends with `MAXLEN ~`, as most applications send them.
+    TrimmingAppends,
     Cycle,
     Range,
 }
@@ -24,12 +29,14 @@ const fn appends(pipeline: usize, payload_bytes: usize) -> Work {
     Work::Appends { pipeline, payload_bytes }
 }
 
-const CASES: [Case; 7] = [
+const CASES: [Case; 9] = [
     Case { connections: 0, work: appends(1, 100) },
     Case { connections: 1, work: appends(1, 100) },
     Case { connections: 4, work: appends(1, 100) },
     Case { connections: 4, work: appends(16, 100) },
+    Case { connections: 4, work: Work::TrimmingAppends },
     Case { connections: 1, work: appends(1, 1024) },
+    Case { connections: 0, work: Work::Cycle },
     Case { connections: 1, work: Work::Cycle },
     Case { connections: 1, work: Work::Range },
 ];
@@ -45,6 +52,7 @@ impl Case {
             Work::Appends { pipeline, payload_bytes } => {
                 format!("{connections} x {pipeline}, {payload_bytes} B")
             }
+            Work::TrimmingAppends => format!("{connections} x 16, MAXLEN ~"),
             Work::Cycle => format!("{connections} x 1, cycle"),
             Work::Range => format!("{connections} x 1, range of 100"),
         }
@@ -52,13 +60,15 @@ impl Case {
 
     fn measure(&self, plan: &Plan<'_>, side: &Side) -> anyhow::Result<Option<Measured>> {
         let connections = self.connections(plan);
+        let append = |pipeline, payload_bytes, id_and_options| {
+            let streams = plan.streams;
+            let appends = Appends { connections, pipeline, payload_bytes, streams, id_and_options };
+            Ok(Some(appends.measure(side, &appends.load(side, plan.limit), |_| true)?.0))
+        };
         match self.work {
-            Work::Appends { pipeline, payload_bytes } => {
-                let appends =
-                    Appends { connections, pipeline, payload_bytes, streams: plan.streams };
-                Ok(Some(appends.measure(side, &appends.load(side, plan.limit), |_| true)?.0))
-            }
+            Work::Appends { pipeline, payload_bytes } => append(pipeline, payload_bytes, "*"),
             _ if side.protocol != Protocol::Resp => Ok(None),
+            Work::TrimmingAppends => append(16, 100, "MAXLEN ~ 10000 *"),
             Work::Cycle => cycle::measure(plan, side, connections, 1),
             // A read waits for no replica, so one row of Redis is enough.
             Work::Range if side.wait == Some(Wait::Synced) => Ok(None),

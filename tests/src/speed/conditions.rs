@@ -39,6 +39,7 @@ fn appends(plan: &Plan<'_>) -> Appends {
         pipeline: 1,
         payload_bytes: 100,
         streams: plan.streams,
+        id_and_options: "*",
     }
 }
 

@@ -1,5 +1,7 @@
 //! The servers that are compared: Weir's nodes, a Redis primary whose clients wait for a replica, NATS or etcd.
 
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -165,18 +167,38 @@ const TICKS: f64 = 100.0;
 
 /// User and system time of a process.
 pub(super) fn cpu_seconds(pid: u32) -> Option<f64> {
-    let [user, system] = stat_fields(pid, [11, 12])?;
+    seconds_in(&directory_of(pid))
+}
+
+/// User and system time of the threads of a process. Threads with the same name count together.
+pub(super) fn thread_seconds(pid: u32) -> BTreeMap<String, f64> {
+    let mut all = BTreeMap::new();
+    for thread in std::fs::read_dir(directory_of(pid).join("task")).into_iter().flatten().flatten()
+    {
+        let name = std::fs::read_to_string(thread.path().join("comm")).unwrap_or_default();
+        *all.entry(name.trim_end().to_owned()).or_default() +=
+            seconds_in(&thread.path()).unwrap_or(0.0);
+    }
+    all
+}
+
+fn directory_of(pid: u32) -> PathBuf {
+    Path::new("/proc").join(pid.to_string())
+}
+
+fn seconds_in(directory: &Path) -> Option<f64> {
+    let [user, system] = stat_fields(directory, [11, 12])?;
     Some((user + system) as f64 / TICKS)
 }
 
 /// The page faults of a process that have needed no disk.
 pub(super) fn page_faults(pid: u32) -> Option<u64> {
-    stat_fields(pid, [7]).map(|[faults]| faults)
+    stat_fields(&directory_of(pid), [7]).map(|[faults]| faults)
 }
 
 /// Numbers by their places after the name of a process in `proc_pid_stat(5)`.
-fn stat_fields<const N: usize>(pid: u32, places: [usize; N]) -> Option<[u64; N]> {
-    let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+fn stat_fields<const N: usize>(directory: &Path, places: [usize; N]) -> Option<[u64; N]> {
+    let text = std::fs::read_to_string(directory.join("stat")).ok()?;
     let fields: Vec<&str> = text.rsplit_once(')')?.1.split_whitespace().collect();
     let numbers = places.iter().map(|at| fields.get(*at)?.parse().ok());
     numbers.collect::<Option<Vec<u64>>>()?.try_into().ok()

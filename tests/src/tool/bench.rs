@@ -14,7 +14,7 @@ use tests::speed::history::{self, History, Kind};
 use tests::speed::side::Wait;
 use tests::speed::{
     Plan, Side, Table, chart, commands, comparison, conditions, cycle, groups, libraries,
-    long_stream, production, queue, range, tell, volume, wake,
+    long_stream, production, queue, range, scale, tell, volume, wake,
 };
 
 /// Compare Weir with Redis: appends, queue cycles, wake-ups, ranges, many groups, and every stream command
@@ -24,13 +24,13 @@ use tests::speed::{
 /// JetStream and etcd, which take part in the comparison of appends, as does Redis with `WAITAOF`. Progress goes to stderr, tables to stdout.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// What to measure, separated by commas [default: all but history, volume and libraries]
+    /// What to measure, separated by commas [default: all but history, volume, scale and libraries]
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<What>,
     /// Measure only commands with these prefixes, such as XINFO, separated by commas
     #[arg(long, value_name = "PREFIX", value_delimiter = ',')]
     command: Vec<String>,
-    /// Compare only loads whose names contain this, such as "x 16"; may be repeated
+    /// Compare only loads whose names contain this, such as "x 16", or for scale "8 shards"; may be repeated
     #[arg(long, value_name = "TEXT")]
     load: Vec<String>,
     /// Rounds; each measures every system, and the tables show medians
@@ -111,6 +111,8 @@ enum What {
     History,
     /// The first gigabyte of a cluster at full speed, by XADD, XADDALL and gRPC.
     Volume,
+    /// What more shards, nodes and threads gain, and what idle shards cost.
+    Scale,
     /// Many groups on one stream.
     Groups,
     /// Every stream command.
@@ -124,8 +126,8 @@ enum What {
 impl Arguments {
     fn wants(&self, what: What) -> bool {
         match self.only.as_slice() {
-            // They take gigabytes of disk, or need Python and Node.js.
-            [] => !matches!(what, What::History | What::Volume | What::Libraries),
+            // They take gigabytes of disk, start clusters of their own, or need Python and Node.js.
+            [] => !matches!(what, What::History | What::Volume | What::Scale | What::Libraries),
             only => only.contains(&what),
         }
     }
@@ -152,6 +154,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     match arguments.only[..] {
         [What::History] => return Ok(show(&measure_history(arguments)?, arguments.json)?),
         [What::Volume] => return Ok(show(&volume::run(arguments.bytes_or(1.0))?, arguments.json)?),
+        [What::Scale] => return measure_scale(arguments),
         _ => {}
     }
     let redis = if arguments.alone { None } else { Some(Redis::start()?) };
@@ -186,6 +189,10 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             What::LongStream => long_stream::run(&plan, arguments.entries)?,
             What::History => measure_history(arguments)?,
             What::Volume => volume::run(arguments.bytes_or(1.0))?,
+            What::Scale => {
+                measure_scale(arguments)?;
+                continue;
+            }
             What::Groups => groups::run(&plan)?,
             What::Commands if arguments.at_leader => {
                 let sides: Vec<Side> = sides.iter().map(Side::at_leader).collect();
@@ -205,6 +212,16 @@ fn measure_history(arguments: &Arguments) -> anyhow::Result<Table> {
     anyhow::ensure!(matches!(nodes, 1 | 3), "--nodes must be 1 or 3");
     let bytes = arguments.bytes_or(4.0);
     history::run(&arguments.plan(&[]), History { nodes, bytes, kind })
+}
+
+fn measure_scale(arguments: &Arguments) -> anyhow::Result<()> {
+    let plan = arguments.plan(&[]);
+    show(&scale::clusters(&plan, &arguments.load)?, arguments.json)?;
+    if arguments.load.is_empty() {
+        show(&scale::idle(plan.limit)?, arguments.json)?;
+        show(&scale::threads(&plan)?, arguments.json)?;
+    }
+    Ok(())
 }
 
 /// Runs the comparison, with further systems between Redis and Weir.

@@ -96,7 +96,8 @@ fn every_system_takes_part_in_the_comparison() {
         groups: 0,
         streams: 2,
     };
-    let table = comparison::run(&plan, &["x 16".to_owned(), "cycle".to_owned()]).unwrap();
+    let table =
+        comparison::run(&plan, &["x 16, 100 B".to_owned(), "2 x 1, cycle".to_owned()]).unwrap();
     assert_eq!(
         measured(&table, "system"),
         ["redis WAITAOF", "nats", "etcd", "weir", "redis WAITAOF", "weir"]
