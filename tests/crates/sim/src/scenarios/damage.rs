@@ -134,7 +134,7 @@ fn a_store_that_does_not_open_is_set_aside_and_refilled_before_its_node_votes() 
 }
 
 #[test]
-fn a_store_without_a_checkpoint_of_its_data_is_rebuilt_from_the_journal() {
+fn a_shard_without_a_checkpoint_is_rebuilt_from_the_journal() {
     scenario(async |cluster| {
         let node = cluster.other(cluster.leader(ShardId(0)));
         let writes = Mutex::<Writes>::default();
@@ -142,15 +142,18 @@ fn a_store_without_a_checkpoint_of_its_data_is_rebuilt_from_the_journal() {
             write(&cluster.node(node), value, &writes).await;
         }
         let status = cluster.node(node).status();
-        // The meta group saves its members soon after the cluster has formed.
-        let mut of_data = status.shards.iter().filter(|shard| !shard.shard.is_meta());
-        assert!(of_data.all(|shard| shard.checkpoint_index == 0), "{status:#?}");
+        // The meta group may have one: it saves its members soon after the cluster has formed.
+        let unsaved = Vec::from_iter(status.shards.iter().filter(|it| it.checkpoint_index == 0));
+        let data_count = unsaved.iter().filter(|it| !it.shard.is_meta()).count();
+        assert_eq!(data_count, usize::from(cluster.options.shards), "{status:#?}");
         let store = cluster.machines[&node].store.clone();
         cluster.crash(node);
         store.make_unreadable();
         cluster.start(node).await.unwrap();
-        let shards = usize::from(cluster.options.shards) + 1;
-        assert_eq!(cluster.node(node).status().shards.len(), shards);
+        let running = cluster.node(node).status().shards;
+        for before in unsaved {
+            assert!(running.iter().any(|it| it.shard == before.shard), "{running:#?}");
+        }
         rid_of_damaged(cluster, &store).await;
         cluster.settle(&writes.into_inner()).await;
     });
