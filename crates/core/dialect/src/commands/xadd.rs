@@ -17,7 +17,7 @@ pub static DOC: Doc = Doc {
     complexity: "O(1), plus O(N) in the number of trimmed entries",
 };
 
-/// An XADD request, but for its key and its fields.
+/// The arguments of an XADD request between its key and its fields.
 struct Head {
     id: AddId,
     must_exist: bool,
@@ -31,12 +31,9 @@ struct Head {
 /// The options of an XADD request that can be joined with others, and the index of its first field.
 /// `None` if the request is invalid, or has to stay alone.
 pub fn for_joining(args: Args<'_>) -> Option<(AddOptions, usize)> {
-    let Head { id: AddId::Auto, must_exist: false, last_id: None, trim, producer, fields_at } =
-        parse_head(args).ok()?
-    else {
-        return None;
-    };
-    Some((AddOptions { trim, producer, is_damaged: false }, fields_at))
+    let Head { id, must_exist, trim, producer, last_id, fields_at } = parse_head(args).ok()?;
+    let options = AddOptions::for_joining(id, must_exist, trim, producer)?;
+    last_id.is_none().then_some((options, fields_at))
 }
 
 pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {

@@ -33,7 +33,7 @@ pub struct Appends {
     options: Vec<AddOptions>,
 }
 
-/// The options of one of joined appends. The default is that of a plain append.
+/// The options of an append that is joined with others. The default is that of a plain append.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AddOptions {
     pub trim: Option<Trim>,
@@ -43,7 +43,15 @@ pub struct AddOptions {
 }
 
 impl AddOptions {
-    pub const PLAIN: Self = Self { trim: None, producer: None, is_damaged: false };
+    /// The options with which an append can be joined with others; `None` if it has to stay alone.
+    pub fn for_joining(
+        id: AddId,
+        must_exist: bool,
+        trim: Option<Trim>,
+        producer: Option<Producer>,
+    ) -> Option<Self> {
+        (id == AddId::Auto && !must_exist).then_some(Self { trim, producer, is_damaged: false })
+    }
 
     pub fn is_plain(&self) -> bool {
         matches!(self, Self { trim: None, producer: None, is_damaged: false })
@@ -56,14 +64,10 @@ impl AddOptions {
 }
 
 impl Add {
-    /// The options with which this append can be joined with others; `None` if it has to stay alone.
+    /// See [`AddOptions::for_joining`].
     pub fn options_for_joining(&self) -> Option<AddOptions> {
         let Self { key: _, fields: _, id, must_exist, trim, producer } = self;
-        (*id == AddId::Auto && !must_exist).then(|| AddOptions {
-            trim: *trim,
-            producer: producer.clone(),
-            is_damaged: false,
-        })
+        AddOptions::for_joining(*id, *must_exist, *trim, producer.clone())
     }
 }
 
@@ -102,7 +106,7 @@ impl Appends {
     #[must_use]
     pub fn with_options(self, mut options: Vec<AddOptions>) -> Self {
         let is_plain = options.iter().all(AddOptions::is_plain);
-        options.resize(if is_plain { 0 } else { self.count }, AddOptions::PLAIN);
+        options.resize_with(if is_plain { 0 } else { self.count }, AddOptions::default);
         Self { options, ..self }
     }
 
@@ -137,12 +141,13 @@ impl Appends {
 
     /// The options of the append at index `at`.
     pub(crate) fn options_at(&self, at: usize) -> &AddOptions {
-        static PLAIN: AddOptions = AddOptions::PLAIN;
+        static PLAIN: AddOptions = AddOptions { trim: None, producer: None, is_damaged: false };
         self.options.get(at).unwrap_or(&PLAIN)
     }
 
     pub(crate) fn feature(&self) -> Feature {
-        if self.options.is_empty() { Feature::JoinedAppends } else { Feature::JoinedOptions }
+        let first_with_options = self.options.iter().position(|options| !options.is_plain());
+        self.options_at(first_with_options.unwrap_or(0)).feature()
     }
 
     /// The index, the key and the trim of each append that trims its stream.
@@ -151,7 +156,7 @@ impl Appends {
         all.filter_map(|(at, (options, (key, _)))| Some((at, key, options.trim?)))
     }
 
-    /// Has the append at index `at` refused, because its trim needs a lost block.
+    /// Marks the append at index `at` as one whose trim needs a lost block. Every replica then refuses it.
     pub fn mark_damaged(&mut self, at: usize) {
         self.options[at].is_damaged = true;
     }

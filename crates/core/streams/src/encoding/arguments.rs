@@ -68,7 +68,8 @@ const ALL_WITHOUT_PRODUCER: u8 = 0;
 const ALL_IDEMPOTENT: u8 = 1;
 const ALL_RENAMED: u8 = 2;
 
-/// `forms` are those of a producer without a former name, and with one.
+/// Writes a producer in the form of released commands, where one byte also says whether it has a former
+/// name: that byte is `plain` or `renamed`.
 fn put_producer(to: &mut impl Put, producer: &Producer, [plain, renamed]: [u8; 2]) {
     let Producer { name, id, former_name } = producer;
     match former_name {

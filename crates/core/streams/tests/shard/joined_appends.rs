@@ -118,7 +118,7 @@ pub(crate) fn sample_with_options() -> Command {
     let producer =
         Producer { former_name: Some("o".into()), ..Producer::new("p".into(), "1".into()) };
     let all = AddOptions { trim: Some(trim), producer: Some(producer), is_damaged: true };
-    joined(&["a", "b", "a"].map(Bytes::from), "v", vec![AddOptions::PLAIN, all])
+    joined(&["a", "b", "a"].map(Bytes::from), "v", vec![AddOptions::default(), all])
 }
 
 #[test]

@@ -21,6 +21,9 @@ use crate::shared::port::PortState;
 /// The length of a usual pipeline. Its requests get their room at once.
 const USUAL_COUNT: usize = 16;
 
+/// The arguments of a usual request: the command, the key, a trim, the id, and one field with its value.
+const USUAL_ARGS_COUNT: usize = 8;
+
 /// A list with one item for each shard. Most clusters have one, and the list then needs no allocation.
 pub(super) type PerShard<T> = SmallVec<[T; 1]>;
 
@@ -73,10 +76,15 @@ impl JoinedRequests {
         self.parts.iter().map(|part| part.bytes).sum()
     }
 
-    /// Whether the command for a shard has room for a further request; `None` if there is no such command.
-    pub(super) fn has_room_for(&self, shard: ShardId) -> Option<bool> {
-        let part = self.parts.iter().find(|part| part.shard == shard)?;
-        Some(Appends::have_room(part.count, part.bytes))
+    /// Whether one of the requests goes to this shard.
+    pub(super) fn has_shard(&self, shard: ShardId) -> bool {
+        self.parts.iter().any(|part| part.shard == shard)
+    }
+
+    /// Whether the command for a shard has room for a further request.
+    pub(super) fn has_room_for(&self, shard: ShardId) -> bool {
+        let part = self.parts.iter().find(|part| part.shard == shard);
+        part.is_none_or(|part| Appends::have_room(part.count, part.bytes))
     }
 
     /// Takes the arguments of a further request, which take `bytes` of memory.
@@ -88,14 +96,14 @@ impl JoinedRequests {
         });
         let part = &mut self.parts[at];
         if !options.is_plain() {
-            part.options.resize(part.count, AddOptions::PLAIN);
+            part.options.resize_with(part.count, AddOptions::default);
             part.options.push(options);
         }
         part.count += 1;
         part.bytes += bytes;
         // The first request often stays alone, as in a pipeline that alternates between commands.
         if self.count() == 1 {
-            self.args.reserve(USUAL_COUNT * args.len());
+            self.args.reserve(USUAL_COUNT * USUAL_ARGS_COUNT);
         }
         self.requests.push(Request { args_count: args.len(), fields_at, part: at });
         self.args.append(args);
@@ -174,5 +182,22 @@ impl PendingAppends {
         let took = port.clock.monotonic() - started_at;
         let args = requests.each().map(|(_, args)| args);
         port.record_each(requests.spec, args, failed_count, took, client);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_room_for_later_requests_does_not_grow_with_a_large_one() {
+        const ARGS_COUNT: usize = 1001;
+        let mut joined = JoinedRequests::new(&crate::table::rows().next().unwrap().spec);
+        for _ in 0..2 {
+            let request =
+                Joinable { shard: ShardId(0), options: AddOptions::default(), fields_at: 3 };
+            joined.push(request, &mut vec![Bytes::new(); ARGS_COUNT], 0);
+        }
+        assert!(joined.args.capacity() <= 4 * ARGS_COUNT, "{}", joined.args.capacity());
     }
 }

@@ -56,9 +56,10 @@ impl<S: Socket> Connection<S> {
     fn next_to_join(&self, row: &Row) -> Option<Joinable> {
         let joined = self.joined.as_ref()?;
         let request = self.joinable(row)?;
-        let is_routed = || route(&self.port, &self.session, row, &self.args).is_ok();
-        let fits = joined.has_room_for(request.shard).unwrap_or_else(is_routed);
-        (fits && self.is_permitted(&row.spec)).then_some(request)
+        let is_routed = joined.has_shard(request.shard)
+            || route(&self.port, &self.session, row, &self.args).is_ok();
+        (is_routed && joined.has_room_for(request.shard) && self.is_permitted(&row.spec))
+            .then_some(request)
     }
 
     /// `None` unless the request in `args` is an append that the cluster's format allows to join, and
