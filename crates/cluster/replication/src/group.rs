@@ -10,6 +10,7 @@ pub mod history;
 pub mod leadership;
 pub mod loss;
 pub mod network;
+mod open_session;
 pub mod pulse;
 pub mod refills;
 pub mod serve;

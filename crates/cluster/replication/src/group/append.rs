@@ -14,14 +14,14 @@ use openraft::errors::{NetworkError, RPCError, Unreachable};
 use openraft::raft::StreamAppendError;
 use replica::runtime::types::TypeConfig;
 use replica::state::Replica;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, Sleep};
-use transport::{Lane, Message};
+use transport::{Lane, SendError};
 
 use crate::group::commit_notice::CommitNotice;
+use crate::group::open_session::{IdleSession, OpenSession};
 use crate::group::spares::{Followers, Spare};
 use crate::limits::time_on_slowest_line;
-use crate::peers::router::{Router, kind};
+use crate::peers::router::Router;
 use crate::peers::wire::{Append, Appended, encode_append};
 
 /// Most bytes of a shard's log entries in flight to one follower. Bounds the memory that a slow
@@ -46,6 +46,8 @@ pub(crate) struct Target {
     pub timeout: Duration,
     /// The local replica, whose log entries are sent.
     pub replica: Arc<Replica>,
+    /// Stays empty unless the requests are heartbeats.
+    pub(super) idle: IdleSession,
 }
 
 /// Sends the append requests from `input` to one follower, and yields the follower's replies in order.
@@ -59,14 +61,8 @@ pub(crate) struct AppendStream<S> {
     spare: Option<Spare>,
     in_flight: VecDeque<usize>,
     in_flight_bytes: usize,
-    number: u64,
     deadline: Pin<Box<Sleep>>,
     ended: bool,
-}
-
-struct OpenSession {
-    number: u64,
-    answers: mpsc::UnboundedReceiver<Appended>,
 }
 
 impl<S> AppendStream<S>
@@ -87,21 +83,18 @@ where
             spare,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
-            number: 0,
             deadline,
             ended: false,
         }
     }
 
-    fn session(&mut self) -> Result<u64, RPCError<TypeConfig>> {
-        if let Some(session) = &self.session {
-            return Ok(session.number);
-        }
-        let opened = self.target.router.open_session(self.target.peer, self.target.shard);
-        let (number, answers) =
-            opened.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
-        self.session = Some(OpenSession { number, answers });
-        Ok(number)
+    fn session(&mut self) -> Result<&mut OpenSession, SendError> {
+        let Target { router, peer, shard, lane, idle, .. } = &self.target;
+        let session = match self.session.take().or_else(|| idle.take()) {
+            Some(session) => session,
+            None => OpenSession::open(router.clone(), *peer, *shard, *lane)?,
+        };
+        Ok(self.session.insert(session))
     }
 
     fn has_room(&self) -> bool {
@@ -111,18 +104,8 @@ where
     fn send(&mut self, append: &Append) -> Result<(), RPCError<TypeConfig>> {
         self.target.router.batching.note_append(self.target.shard, append);
         let (head, body) = encode_append(append);
-        let message = Message {
-            shard: self.target.shard,
-            kind: kind::APPEND,
-            session: self.session()?,
-            number: self.number,
-            head,
-            body,
-        };
-        let bytes = message.bytes();
-        let sent = self.target.router.link.send(self.target.peer, self.target.lane, message);
-        sent.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
-        self.number += 1;
+        let sent = self.session().and_then(|session| session.send(head, body));
+        let bytes = sent.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
         self.in_flight.push_back(bytes);
         self.in_flight_bytes += bytes;
         if self.in_flight.len() == 1 {
@@ -179,6 +162,15 @@ where
     fn end(&mut self, item: Item) -> Poll<Option<Item>> {
         self.ended = true;
         Poll::Ready(Some(item))
+    }
+
+    /// Ends the stream after the reply to its last request.
+    fn finish(&mut self) -> Poll<Option<Item>> {
+        self.ended = true;
+        if let Some(session) = self.session.take_if(|_| self.target.lane == Lane::Urgent) {
+            self.target.idle.keep(session);
+        }
+        Poll::Ready(None)
     }
 
     /// Sends pending requests while the window has room. An error ends the session.
@@ -266,8 +258,7 @@ where
         }
         if this.in_flight.is_empty() {
             if this.input.is_none() {
-                this.ended = true;
-                return Poll::Ready(None);
+                return this.finish();
             }
         } else if this.deadline.as_mut().poll(context).is_ready() {
             let error = NetworkError::from_string("an append was not answered in time");
@@ -277,90 +268,96 @@ where
     }
 }
 
-impl<S> Drop for AppendStream<S> {
-    fn drop(&mut self) {
-        let Some(session) = &self.session else { return };
-        self.target.router.close_session(session.number);
-        let end = Message {
-            shard: self.target.shard,
-            kind: kind::APPEND_END,
-            session: session.number,
-            ..Message::default()
-        };
-        drop(self.target.router.link.send(self.target.peer, self.target.lane, end));
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use futures::{FutureExt, StreamExt, poll};
     use replica::rig::{NodeStorage, SHARD};
-    use replica::runtime::types::log_id;
+    use replica::runtime::types::{Entry, Proposal, Vote, log_id};
+    use tokio::sync::mpsc;
+    use transport::Message;
 
     use super::*;
     use crate::peers::batching::DELAY;
+    use crate::peers::router::kind;
     use crate::peers::wire::encode_appended;
     use crate::rig::{PEER, appended, arrive, router_connected_to, router_with_peer};
+
+    const TIMEOUT: Duration = Duration::from_secs(5);
+
+    fn target(router: &Arc<Router>, lane: Lane) -> Target {
+        Target {
+            router: router.clone(),
+            peer: PEER,
+            shard: SHARD,
+            lane,
+            timeout: TIMEOUT,
+            replica: NodeStorage::new(1).start().replica.clone(),
+            idle: IdleSession::default(),
+        }
+    }
+
+    fn request(entries: Vec<Entry>) -> Append {
+        Append { vote: Vote::new(1, 1), prev_log_id: None, entries, leader_commit: None }
+    }
+
+    fn heartbeat(target: &Target) -> impl Stream<Item = Item> + use<> {
+        let input = futures::stream::iter([request(Vec::new())]);
+        AppendStream::new(target.clone(), &Followers::default(), input)
+    }
 
     /// Otherwise an isolated leader could take an old reply for a current one, and answer reads
     /// with stale data.
     #[tokio::test(start_paused = true)]
     async fn a_heartbeat_is_never_answered_by_the_reply_to_an_earlier_one() {
-        let process = NodeStorage::new(1).start();
         let router = router_connected_to(Arc::default(), [2]);
-        let target = Target {
-            router: router.clone(),
-            peer: NodeId(2),
-            shard: SHARD,
-            lane: Lane::Urgent,
-            timeout: Duration::from_secs(1),
-            replica: process.replica.clone(),
-        };
-        let heartbeat = || {
-            let vote = replica::runtime::types::Vote::new(1, 1);
-            let append =
-                Append { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-            AppendStream::new(
-                target.clone(),
-                &Followers::default(),
-                futures::stream::iter([append]),
-            )
-        };
-        let answer = |session| {
-            let head = encode_appended(&Ok(None));
-            let message =
-                Message { shard: SHARD, kind: kind::APPENDED, session, head, ..Message::default() };
-            arrive(&router, message);
-        };
-        let mut first = heartbeat();
+        let target = target(&router, Lane::Urgent);
+        let mut first = heartbeat(&target);
         assert!(first.next().await.unwrap().is_err(), "nobody answers in time");
-        let mut second = heartbeat();
+        assert!(first.next().await.is_none());
+        let mut second = heartbeat(&target);
         assert!(poll!(second.next()).is_pending());
-        answer(1);
+        arrive(&router, appended(SHARD, 1));
         assert!(poll!(second.next()).is_pending(), "this was the reply to the first one");
-        answer(2);
-        assert!(matches!(second.next().await, Some(Ok(Ok(None)))));
+        arrive(&router, appended(SHARD, 2));
+        assert!(matches!(second.next().await, Some(Ok(Ok(_)))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn answered_heartbeats_share_a_session_until_the_follower_ends_it() {
+        let (router, link) = router_with_peer(7);
+        let target = target(&router, Lane::Urgent);
+        let session_of_next = async || {
+            let mut replies = heartbeat(&target);
+            assert!(poll!(replies.next()).is_pending());
+            let session = link.sent.lock().last().unwrap().session;
+            arrive(&router, appended(SHARD, session));
+            assert!(matches!(replies.collect::<Vec<_>>().await[..], [Ok(Ok(_))]));
+            session
+        };
+        let session = session_of_next().await;
+        assert_eq!(session_of_next().await, session);
+        assert_eq!(link.sent.lock().len(), 2, "a heartbeat is one message");
+        arrive(&router, Message { kind: kind::APPEND_LOST, session, ..Message::default() });
+        assert_ne!(session_of_next().await, session);
+        drop(target);
+        assert_eq!(link.sent.lock().last().unwrap().kind, kind::APPEND_END);
     }
 
     /// Whether a session continues after its peer has acknowledged log entries up to `matched`,
     /// while those up to and including 10 are to be purged.
     async fn continues_after(lane: Lane, matched: u64) -> bool {
-        let replica = NodeStorage::new(1).start().replica.clone();
-        replica.set_purge(Some(10));
         let (router, link) = router_with_peer(7);
-        let shard = replica.shard();
-        let timeout = Duration::from_secs(9);
-        let target = Target { router: router.clone(), peer: PEER, shard, lane, timeout, replica };
-        let vote = replica::runtime::types::Vote::new(1, 1);
-        let append = Append { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-        let appends = futures::stream::iter([append]).chain(futures::stream::pending());
+        let target = target(&router, lane);
+        target.replica.set_purge(Some(10));
+        let appends =
+            futures::stream::iter([request(Vec::new())]).chain(futures::stream::pending());
         let mut answers = AppendStream::new(target, &Followers::default(), appends);
         assert!(answers.next().now_or_never().is_none());
         let session = link.sent.lock()[0].session;
         let head = encode_appended(&Ok(Some(log_id(1, matched))));
         arrive(
             &router,
-            Message { shard, kind: kind::APPENDED, session, head, ..Message::default() },
+            Message { shard: SHARD, kind: kind::APPENDED, session, head, ..Message::default() },
         );
         answers.next().await.unwrap().is_ok()
     }
@@ -376,23 +373,11 @@ mod tests {
     /// session ended then, the entry would be sent again each time, and never arrive.
     #[tokio::test(start_paused = true)]
     async fn the_timeout_of_an_append_grows_with_its_size() {
-        let replica = NodeStorage::new(1).start().replica.clone();
         let (router, link) = router_with_peer(7);
-        let shard = replica.shard();
-        let timeout = Duration::from_secs(5);
-        let target =
-            Target { router: router.clone(), peer: PEER, shard, lane: Lane::Log, timeout, replica };
+        let target = target(&router, Lane::Log);
         let append = |bytes: usize| {
-            let payload = openraft::EntryPayload::Normal(replica::runtime::types::Proposal(
-                vec![0; bytes].into(),
-            ));
-            let entries = vec![replica::runtime::types::Entry { log_id: log_id(1, 1), payload }];
-            Append {
-                vote: replica::runtime::types::Vote::new(1, 1),
-                prev_log_id: None,
-                entries,
-                leader_commit: None,
-            }
+            let payload = openraft::EntryPayload::Normal(Proposal(vec![0; bytes].into()));
+            request(vec![Entry { log_id: log_id(1, 1), payload }])
         };
         let appends = futures::stream::iter([append(3 << 20), append(100)]);
         let mut answers = AppendStream::new(
@@ -402,10 +387,10 @@ mod tests {
         );
         assert!(answers.next().now_or_never().is_none());
         let moving = time_on_slowest_line(3 << 20);
-        assert!(moving > timeout, "a session that ignores the size would have ended");
+        assert!(moving > TIMEOUT, "a session that ignores the size would have ended");
         tokio::time::advance(moving).await;
         assert!(answers.next().now_or_never().is_none(), "it gave up a request in flight");
-        arrive(&router, appended(shard, link.sent.lock()[0].session));
+        arrive(&router, appended(SHARD, link.sent.lock()[0].session));
         assert!(answers.next().await.unwrap().is_ok());
         tokio::time::advance(Duration::from_secs(4)).await;
         assert!(answers.next().now_or_never().is_none());
@@ -416,19 +401,14 @@ mod tests {
     /// The requests that a follower gets for these log entries, each followed by its commit. `gaps`
     /// are the pauses after the commits. Lists their numbers of entries.
     async fn sent_with(gaps: &[Duration]) -> Vec<usize> {
-        let replica = NodeStorage::new(1).start().replica.clone();
         let (router, link) = router_with_peer(7);
-        let shard = replica.shard();
-        let timeout = Duration::from_secs(5);
-        let target = Target { router, peer: PEER, shard, lane: Lane::Log, timeout, replica };
+        let target = target(&router, Lane::Log);
         let (requests, mut input) = mpsc::unbounded_channel();
         let input = futures::stream::poll_fn(move |context| input.poll_recv(context));
         let mut answers = AppendStream::new(target, &Followers::default(), input);
         for (index, gap) in (1..).zip(gaps) {
             for entries in [vec![replica::rig::entry(index)], Vec::new()] {
-                let vote = replica::runtime::types::Vote::new(1, 1);
-                let append = Append { vote, prev_log_id: None, entries, leader_commit: None };
-                requests.send(append).unwrap();
+                requests.send(request(entries)).unwrap();
             }
             assert!(tokio::time::timeout(*gap, answers.next()).await.is_err());
         }

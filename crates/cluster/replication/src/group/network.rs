@@ -22,6 +22,7 @@ use replica::state::Replica;
 use transport::Lane;
 
 use crate::group::append::{AppendStream, Target};
+use crate::group::open_session::IdleSession;
 use crate::group::snapshot_send;
 use crate::group::spares::Followers;
 use crate::peers::router::Router;
@@ -57,6 +58,7 @@ pub(crate) struct Client {
     /// See [`Network::timeout`].
     timeout: Duration,
     followers: Followers,
+    idle: IdleSession,
 }
 
 impl Network {
@@ -70,6 +72,7 @@ impl Network {
             lane,
             timeout,
             followers,
+            idle: IdleSession::default(),
         }
     }
 }
@@ -130,6 +133,7 @@ impl NetStreamAppend<TypeConfig> for Client {
                 _ => APPEND_TIMEOUT,
             },
             replica: self.replica.clone(),
+            idle: self.idle.clone(),
         };
         let stream: BoxStream<'s, _> = Box::pin(AppendStream::new(target, &self.followers, input));
         Box::pin(std::future::ready(Ok(stream)))

@@ -1,7 +1,7 @@
 //! Drives a group's heartbeats, and keeps openraft's timer off while it can have nothing to do.
 //!
-//! openraft looks at its timers about five times in each heartbeat interval, in every group and at a moment
-//! of that group's own. On a node with many shards, that is most of what an idle node does. Here, all
+//! openraft looks at its timers about five times in each heartbeat interval, at other moments in each
+//! group. On a node with many shards, that is most of what an idle node does. Here, all
 //! leaders of a node send their heartbeats at the same moment, so they share one write to each peer, and a
 //! follower that hears its leader doesn't look at all. Election timers keep their random times.
 

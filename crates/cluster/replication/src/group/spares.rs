@@ -23,12 +23,12 @@ pub(crate) struct Followers(Arc<Mutex<Roles>>);
 struct Roles {
     /// The followers that are sent each log entry at once, with the last index that each has acknowledged.
     eager: BTreeMap<NodeId, u64>,
-    /// The spare followers that wait for their next batch, each with the task that has found that out.
+    /// The spare followers that wait for their next batch, each with the waker of its session's task.
     paused: BTreeMap<NodeId, Option<Waker>>,
 }
 
 impl Followers {
-    /// Has the next batch sent to each spare follower now, because a client waits for it.
+    /// Lets each spare follower get its next batch now.
     pub(crate) fn end_pauses(&self) {
         let paused = std::mem::take(&mut self.0.lock().paused);
         paused.into_values().flatten().for_each(Waker::wake);
@@ -83,6 +83,9 @@ impl Spare {
     /// Whether further log entries for this follower must wait for its next batch. The task is woken
     /// when that batch is due.
     pub(super) fn is_paused(&mut self, context: &mut Context<'_>) -> bool {
+        if !self.is_spare {
+            return false;
+        }
         let paused = &mut self.followers.0.lock().paused;
         let is_paused =
             paused.remove(&self.peer).is_some() && self.due.as_mut().poll(context).is_pending();

@@ -30,9 +30,9 @@ struct Traffic {
 }
 
 impl Batching {
-    /// Notes an append request that leaves or arrives now. Only one with log entries counts.
+    /// Notes an append request that leaves or arrives now. Only one with log entries of a data shard counts.
     pub(crate) fn note_append(&self, shard: ShardId, append: &Append) {
-        if !append.entries.is_empty() {
+        if !append.entries.is_empty() && !shard.is_meta() {
             self.note_entries(shard);
         }
     }

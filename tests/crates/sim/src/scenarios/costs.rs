@@ -107,6 +107,15 @@ fn a_payload_takes_new_memory_no_more_often_than_it_did() {
 /// Under load one follower gets its log entries late. It must take over when the other one stalls.
 #[test]
 fn a_stall_of_either_follower_delays_appends_by_milliseconds_only() {
+    stall_each_follower_beside(16);
+}
+
+#[test]
+fn a_stall_of_either_follower_delays_a_single_client_by_milliseconds_only() {
+    stall_each_follower_beside(1);
+}
+
+fn stall_each_follower_beside(clients_count: u64) {
     const STALL: Duration = Duration::from_millis(80);
     scenario_with(fast, async |cluster| {
         let leader = cluster.leader(ShardId(0));
@@ -131,7 +140,7 @@ fn a_stall_of_either_follower_delays_appends_by_milliseconds_only() {
                 cluster.net.slow_down(follower, Duration::ZERO);
             }
         };
-        let (longest, ()) = tokio::join!(join_all((0..16).map(client)), stalls);
+        let (longest, ()) = tokio::join!(join_all((0..clients_count).map(client)), stalls);
         let longest = longest.into_iter().max().unwrap();
         println!("the longest append took {longest:?}");
         assert!(longest < STALL / 4, "{longest:?}");
