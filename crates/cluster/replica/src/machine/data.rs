@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use base::planted::{Bug, is_planted};
-use base::{Clock, ShardId};
+use base::{Clock, Format, ShardId};
 use bytes::Bytes;
 use store::{Store, Unwanted};
 use streams::PromotedSlots;
@@ -205,8 +205,7 @@ impl Data {
         rules: Rules,
         position: &mut UpkeepPosition,
     ) -> Vec<Command> {
-        // Any log entry switches the rules. Without one, an idle shard would keep the old ones.
-        let has_old_rules = self.state.rules() < rules && self.state.keys_count() > 0;
+        let has_old_rules = self.has_rules_before(rules);
         let mut commands = Vec::from_iter(self.state.is_clamping().then_some(Command::ClampTimes));
         if !has_old_rules && !self.state.has_expiring() && !self.state.has_upkeep() {
             return commands;
@@ -222,6 +221,22 @@ impl Data {
             Ok(())
         }));
         commands
+    }
+
+    /// If this is false, neither [`Data::upkeep`] nor [`Data::search_defaults`] finds a command until
+    /// another log entry is applied.
+    pub fn may_need_upkeep(&self) -> bool {
+        self.has_rules_before(Rules::of(Format::NEWEST))
+            || self.state.is_clamping()
+            || self.state.has_expiring()
+            || self.state.has_upkeep()
+            || self.state.has_defaults()
+    }
+
+    /// Whether the shard has keys under older rules than these. Any log entry switches the rules, so an idle
+    /// shard needs one for that alone.
+    fn has_rules_before(&self, rules: Rules) -> bool {
+        self.state.rules() < rules && self.state.keys_count() > 0
     }
 
     /// Finds the commands that remove data as the defaults by key prefix require. Reads the clock only

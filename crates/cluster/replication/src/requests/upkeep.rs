@@ -21,7 +21,7 @@ use crate::requests::outages::OutageWatch;
 use crate::requests::routing::Routing;
 use crate::requests::shard::Shard;
 
-/// The longest pause between searches; the same as in Redis.
+/// The longest pause between searches while work can become due; the same as in Redis.
 const TICK: Duration = Duration::from_millis(100);
 
 /// The pauses between the searches that visit every stream once take at most this long together.
@@ -67,9 +67,24 @@ pub async fn run(
         // More may be due than one search finds, so search again at once. After a failure, or if
         // nothing was done, wait first.
         if !has_progress {
+            until_work_is_possible(&shard).await;
             tokio::time::sleep(router.until_multiple_of(due.pause)).await;
         }
     }
+}
+
+/// Waits while nothing in the shard can become due: only a log entry can change that. Returns at once if
+/// the shard or its group has ended.
+async fn until_work_is_possible(shard: &Weak<Shard>) {
+    let Some(shard) = shard.upgrade() else { return };
+    let mut applied = shard.group.raft.watch_apply_progress();
+    // Read before the state, so that no log entry slips through between the two.
+    let before = applied.get();
+    if shard.group.replica.with(|data| data.may_need_upkeep()) {
+        return;
+    }
+    drop(shard);
+    applied.wait_until(|now| *now != before).await.ok();
 }
 
 /// What is due, if this node leads the shard; `None` once the shard has ended.
