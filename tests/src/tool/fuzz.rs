@@ -21,12 +21,16 @@ const TARGETS: &[(&str, &str)] = &[
     ("checkpoints", "streams"),
     ("journal", "journal"),
     ("layout", "store"),
+    ("archive", "archive"),
+    ("backups", "backup-repository"),
     ("peers", "replication"),
     ("frames", "replication"),
     ("forming", "shards"),
+    ("repairs", "shards"),
     ("snapshots", "replica"),
     ("arguments", "resp-port"),
     ("grpc", "grpc-port"),
+    ("http", "web-port"),
     ("config", "node-config"),
 ];
 /// Variable with the toolchain that has the address sanitizer, and the host that it compiles for.
@@ -47,8 +51,8 @@ const SLOWER: u32 = 5;
 /// that no run repeats another.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// requests, replies, scripts, programs, patterns, encodings, checkpoints, journal, layout, peers,
-    /// frames, forming, snapshots, arguments, grpc, config [default: all]
+    /// requests, replies, scripts, programs, patterns, encodings, checkpoints, journal, layout, archive,
+    /// backups, peers, frames, forming, repairs, snapshots, arguments, grpc, http, config [default: all]
     #[arg(value_name = "TARGET")]
     targets: Vec<String>,
     /// Inputs for each target

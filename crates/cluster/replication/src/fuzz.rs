@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ::fuzz::feed_varied;
-use base::NodeId;
-use bytes::Bytes;
+use base::{ClusterId, NodeId};
+use bytes::{Bytes, BytesMut};
 use openraft::EntryPayload;
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use replica::root_meta::RootMeta;
@@ -14,10 +14,13 @@ use replica::runtime::types::{
     self, Entry, LeaderId, Proposal, SnapshotMeta, Vote, encode_vote, log_id,
 };
 use replica::snapshot::ranges::BlockRanges;
+use replica::term_history::TermHistory;
 use streams::command::Command;
 use streams::query::Query;
 use streams::reply::Reply;
-use topology::{Addresses, Meta, MetaCommand, MetaReply};
+use streams::{CommandRun, Origin, Seat};
+use topology::lineage::{Fence, FenceId, FormerCluster, FormerNode, Lineage, Successor};
+use topology::{Addresses, MemberChange, Meta, MetaCommand, MetaReply};
 
 use crate::group::history::History;
 use crate::group::loss::Account;
@@ -32,7 +35,7 @@ use crate::requests::waits::message::{Message, Update};
 type Decode = fn(&Bytes) -> bool;
 
 /// The decoders. The first byte of an input selects one.
-const DECODERS: [Decode; 28] = [
+const DECODERS: [Decode; 29] = [
     |bytes| wire::decode_append(bytes, Vec::new()).is_ok(),
     |bytes| wire::decode_append(bytes, vec![Bytes::new(), bytes.clone()]).is_ok(),
     |bytes| wire::decode_appended(bytes).is_ok(),
@@ -61,6 +64,7 @@ const DECODERS: [Decode; 28] = [
     |bytes| BlockRanges::decode(bytes).is_ok_and(|it| BlockRanges::decode(&it.encode()) == Ok(it)),
     |bytes| Account::decode(bytes).is_ok(),
     |bytes| History::decode(bytes).is_ok(),
+    |bytes| Lineage::decode(bytes).is_ok(),
 ];
 
 /// Checks that a command can be decoded from its own encoding.
@@ -132,7 +136,51 @@ fn corpus() -> Vec<Vec<u8>> {
         (25, [&[2, 0, 0, 0][..], &[1; 24], &[1; 16], &[u8::MAX; 8]].concat().into()),
         (26, Account { last_log_id: prev_log_id, ..Account::default() }.encode()),
     ];
-    messages.iter().map(|(kind, bytes)| [&[*kind][..], bytes].concat()).collect()
+    let all = [messages, messages_of_terms(&meta), messages_of_waits(), messages_of_regions()];
+    all.iter().flatten().map(|(kind, bytes)| [&[*kind][..], bytes].concat()).collect()
+}
+
+fn messages_of_terms(meta: &SnapshotMeta) -> Vec<(u8, Bytes)> {
+    let mut history = TermHistory::default();
+    history.add(log_id(2, 9), Some(&b"proposal"[..]));
+    let mut terms = BytesMut::new();
+    history.encode(&mut terms);
+    let mut root = BytesMut::from(&[&[2u8][..], &terms[..]].concat()[..]);
+    types::encode_stored_membership(&meta.last_membership, &mut root);
+    vec![(14, root.freeze()), (27, [&[1u8; 16][..], &terms[..]].concat().into())]
+}
+
+/// A standing read, and its result.
+fn messages_of_waits() -> Vec<(u8, Bytes)> {
+    let origin = Origin { seat: Some(Seat(2)), ..Origin::default() };
+    let run = CommandRun { origin, commands: vec![Command::Void], ..CommandRun::default() };
+    let standing = Update { standing: vec![(3, run)], ..Update::default() };
+    let nil = Reply::<streams::reply::Entry>::Nil.encode();
+    let nil_bytes = (nil.len() as u32).to_le_bytes();
+    let result = [&[1u8, 4, 0, 0, 0, 0, 1, 0, 0, 0][..], &[1; 11], &nil_bytes, &nil[..]].concat();
+    vec![(12, waits::encode_message(&Message::Update(standing))), (13, result.into())]
+}
+
+/// Standbys, switches and fences, a meta group that has a zone for leaders, and a report.
+fn messages_of_regions() -> Vec<(u8, Bytes)> {
+    let node = NodeId(4);
+    let successor = Successor { cluster: ClusterId(2), node, resp: "r".into(), grpc: "g".into() };
+    let fence = Fence { id: FenceId(7), cluster: ClusterId(1), successor, is_lifted: false };
+    let nodes = BTreeMap::from([(NodeId(2), FormerNode { peer: "p".into(), is_voter: true })]);
+    let former =
+        FormerCluster { id: ClusterId(3), fence: Some(FenceId(8)), nodes, voters_count: 3 };
+    let lineage = Lineage { former: vec![former], fences: vec![fence] };
+    let members = |change| (17, Bytes::from(MetaCommand::Members(change).encode()));
+    let meta = [&[8u8][..], &[0; 64], &[1, 0, 0, 0], &[4; 8], &[0; 4], &[1, 1, 0, 0, 0, b'a']];
+    vec![
+        members(MemberChange::AddStandby { node, addresses: Addresses::default() }),
+        members(MemberChange::Switch([node].into())),
+        members(MemberChange::Switched([node].into())),
+        members(MemberChange::LeaderZone(Some("a".parse().unwrap()))),
+        (19, meta.concat().into()),
+        (21, [&[1u8, 7][..], &[1; 18]].concat().into()),
+        (28, lineage.encode().into()),
+    ]
 }
 
 #[test]

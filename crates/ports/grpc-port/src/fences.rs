@@ -92,6 +92,16 @@ mod tests {
 
     const READ: &str = "/weir.v1.Streams/Range";
 
+    #[test]
+    fn fuzz_grpc_fences() {
+        ::fuzz::feed_varied("fences", 20_000, &[b"b:1,a:0000000000000007".to_vec()], |bytes| {
+            let Ok(value) = HeaderValue::from_bytes(bytes) else { return false };
+            let mut headers = HeaderMap::new();
+            headers.insert(v1::FENCES, value);
+            check("a", &Lineage::default(), READ, &headers).is_err()
+        });
+    }
+
     fn reason(lineage: &Lineage, path: &str, sent: &[(&'static str, &str)]) -> &'static str {
         let mut headers = HeaderMap::new();
         for (name, value) in sent {

@@ -94,7 +94,9 @@ fn unary<M: Message + Default, T, F: Future<Output = Result<T, Status>>>(
 
 impl Checker {
     fn new() -> Self {
-        let shards: Arc<dyn Shards> = fake_shards::sample::shard();
+        let shards = fake_shards::sample::shard();
+        shards.update_status(|status| status.format = base::Format::NEWEST);
+        let shards: Arc<dyn Shards> = shards;
         let options = Options {
             entry_bytes_max: ENTRY_BYTES_MAX,
             connections_max: 10,
@@ -114,7 +116,7 @@ impl Checker {
     /// whether the request succeeded.
     fn run(&self, input: &[u8]) -> bool {
         let Some((kind, bytes)) = input.split_first() else { return false };
-        match kind % 24 {
+        match kind % 31 {
             1 => v1::AppendManyRequest::decode(bytes).is_ok_and(|many| self.append_many(many)),
             2 => v1::RangeRequest::decode(bytes).is_ok_and(|request| self.range(request)),
             0 => unary(bytes, |request| self.streams.append(request)),
@@ -138,6 +140,13 @@ impl Checker {
             21 => unary(bytes, |request| self.streams.list_scheduled(request)),
             22 => unary(bytes, |request| self.groups.pause_group(request)),
             23 => unary(bytes, |request| self.groups.get_holds(request)),
+            24 => unary(bytes, |request| self.groups.declare_group(request)),
+            25 => unary(bytes, |request| self.cluster.add_standby(request)),
+            26 => unary(bytes, |request| self.cluster.switch_voters(request)),
+            27 => unary(bytes, |request| self.cluster.set_leader_zone(request)),
+            28 => unary(bytes, |request| self.cluster.lower_clock(request)),
+            29 => unary(bytes, |request| self.cluster.list_keys_ahead(request)),
+            30 => unary(bytes, |request| self.cluster.record_restore(request)),
             _ => v1::ReplaceNodeRequest::decode(bytes).is_ok_and(|request| {
                 let steps = checked(ready(self.cluster.replace_node(Request::new(request))));
                 steps.is_some_and(|steps| {
@@ -266,7 +275,16 @@ fn corpus_of_groups() -> Vec<Vec<u8>> {
     }];
     let page_token = "1-1-9-9".into();
     let pause = v1::PauseGroupRequest { duration_ms: Some(5), ..Default::default() };
+    let quotas = Some(v1::Quotas { fair_by: "f".into(), per_key: 2, ..Default::default() });
+    let patch = v1::PolicyPatch {
+        options: vec!["ack_wait_ms".into(), "fair_by".into(), "per_key".into()],
+        policy: Some(v1::Policy { quotas, ..Default::default() }),
+    };
+    let change = Some(v1::update_group_request::Change::Patch(patch.clone()));
+    let declare = v1::DeclareGroupRequest { patch: Some(patch), ..Default::default() };
     vec![
+        input(12, "g", v1::UpdateGroupRequest { change, ..Default::default() }.encode_to_vec()),
+        input(24, "new", declare.encode_to_vec()),
         input(
             11,
             "new",
@@ -305,6 +323,31 @@ fn corpus_of_queues() -> Vec<Vec<u8>> {
     ]
 }
 
+/// Valid requests that the fake cluster may refuse after it has parsed them.
+fn corpus_beyond_the_fakes() -> Vec<Vec<u8>> {
+    let input = |kind: u8, bytes: Vec<u8>| [vec![kind], bytes].concat();
+    let cron = "*/5 2 * * MON".into();
+    let repeat = v1::Repeat { cron, zone: "Europe/Berlin".into(), ..Default::default() };
+    let schedule = v1::ScheduleRequest {
+        stream: "s".into(),
+        name: "n".into(),
+        due: Some(v1::schedule_request::Due::Repeat(repeat)),
+        fields: vec![v1::Field { name: "f".into(), value: "1".into() }],
+        ..Default::default()
+    };
+    let node = Some(v1::Node { id: 4, peer: "n:1".into(), ..Default::default() });
+    let record = Some(v1::RestoreRecord { backup_id: 1, ..Default::default() });
+    vec![
+        input(19, schedule.encode_to_vec()),
+        input(25, v1::AddStandbyRequest { node }.encode_to_vec()),
+        input(26, v1::SwitchVotersRequest { node_ids: vec![4] }.encode_to_vec()),
+        input(27, v1::SetLeaderZoneRequest { zone: Some("a".into()) }.encode_to_vec()),
+        input(28, Vec::new()),
+        input(29, v1::ListKeysAheadRequest { shard: 0, position: 1 }.encode_to_vec()),
+        input(30, v1::RecordRestoreRequest { record }.encode_to_vec()),
+    ]
+}
+
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_grpc() {
@@ -312,6 +355,7 @@ fn fuzz_grpc() {
     for (index, input) in corpus.iter().enumerate() {
         assert!(Checker::new().run(input), "request {index} of the corpus fails");
     }
+    let corpus = [corpus, corpus_beyond_the_fakes()].concat();
     let make = |random: &mut Random| {
         let mut input = random.pick(&corpus).clone();
         let other = random.pick(&corpus).clone();

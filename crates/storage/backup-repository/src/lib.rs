@@ -19,6 +19,8 @@ mod bucket;
 mod check;
 mod chunk;
 mod error;
+#[cfg(test)]
+mod fuzz;
 mod guard;
 mod known_damage;
 mod location;

@@ -11,6 +11,10 @@ pub(crate) fn compress(plain: &[u8]) -> Option<Vec<u8>> {
 }
 
 pub(crate) fn decompress(packed: &[u8], plain_length: u32) -> Result<Bytes, ()> {
+    // Memory is reserved for `plain_length`, so the frame must confirm that length first.
+    if zstd::zstd_safe::get_frame_content_size(packed).map_err(drop)? != Some(plain_length.into()) {
+        return Err(());
+    }
     let plain = zstd::bulk::decompress(packed, plain_length as usize).map_err(drop)?;
     if plain.len() == plain_length as usize { Ok(plain.into()) } else { Err(()) }
 }

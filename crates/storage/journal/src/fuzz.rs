@@ -27,7 +27,8 @@ const SEGMENT: u8 = 0;
 const IDENTITY: u8 = 1;
 const WITNESS: u8 = 2;
 const DAMAGED: u8 = 3;
-const KINDS: u8 = 4;
+const CONTRADICTED: u8 = 4;
+const KINDS: u8 = 5;
 const FIXED: u8 = 0x80;
 
 fn disk_with(name: &str, bytes: &[u8]) -> Arc<SimDisk> {
@@ -62,6 +63,10 @@ fn reads(input: &[u8]) -> bool {
                     Identity::load(&*disk, dir).is_ok()
                 }
                 WITNESS => guard::load_witness(&*disk_with(witness::FILE, &bytes), dir).is_ok(),
+                CONTRADICTED => matches!(
+                    guard::check_uncontradicted(&*disk_with("contradicted", &bytes), dir),
+                    Err(guard::GuardError::Contradicted { .. })
+                ),
                 _ => guard::damaged_parts(&*disk_with("damaged", &bytes), dir).is_ok(),
             }
         }
@@ -208,11 +213,13 @@ fn corpus() -> Vec<Vec<u8>> {
     };
     let part = b"\x01\0\0\0\x02\0\x03\0\0\0key";
     let damaged = sealed::Kind { magic: *b"WEIRDAMG", version: 1 };
+    let contradicted = sealed::Kind { magic: *b"WEIRHIST", version: 1 };
     let files = [
         (SEGMENT, segment()),
         (IDENTITY, sealed::seal(&identity::KIND, &identity.encode())),
         (WITNESS, sealed::seal(&witness::KIND, &witness::encode(&witness))),
         (DAMAGED, sealed::seal(&damaged, part)),
+        (CONTRADICTED, sealed::seal(&contradicted, &[1; 10])),
     ];
     let inputs = files.iter().map(|(kind, file)| [&[kind | FIXED][..], file].concat());
     inputs.collect()
@@ -223,7 +230,7 @@ fn make(random: &mut Random, corpus: &[Vec<u8>]) -> Vec<u8> {
     const EDGES: [u64; 8] =
         [0, 1, 0x7fff_ffff, 0xffff_ffff, 0x1_0000_0000, u64::MAX - 1, u64::MAX, 1 << 63];
     // Mostly segments: the other files are small.
-    let mut input = corpus[random.below(8).saturating_sub(4) % corpus.len()].clone();
+    let mut input = corpus[random.below(9).saturating_sub(4) % corpus.len()].clone();
     for _ in 0..1 + random.below(3) {
         let bytes = if random.one_in(2) { 4 } else { 8 };
         if random.one_in(2) && input.len() > 16 {

@@ -92,7 +92,7 @@ impl Salvage {
         }
         let count = entry.meta.live.into();
         match self.gaps.last_mut() {
-            Some((last_block, gap)) if last_block.0 + 1 == number.0 => {
+            Some((last_block, gap)) if last_block.0.checked_add(1) == Some(number.0) => {
                 *last_block = number;
                 gap.last = entry.last();
                 gap.count += count;
@@ -133,7 +133,7 @@ impl Salvage {
         match part_named(name) {
             Some(PartKey::Stream(number)) => {
                 let mut stream = values::read_stream(number, &value).ok()?;
-                stream.length -= self.unfound_count;
+                stream.length = stream.length.saturating_sub(self.unfound_count);
                 let last_lost = self.last_lost().unwrap_or(stream.last_id);
                 stream.max_deleted_id = stream.max_deleted_id.max(last_lost);
                 Some(values::put_stream(&stream))

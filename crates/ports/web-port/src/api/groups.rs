@@ -116,3 +116,6 @@ fn result(settled: Settled) -> &'static str {
         Settled::Parked => "PARKED",
     }
 }
+
+#[cfg(test)]
+mod fuzz;

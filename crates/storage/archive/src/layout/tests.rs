@@ -119,7 +119,7 @@ fn reads(input: &[u8]) -> bool {
 }
 
 #[test]
-fn fuzz_layout() {
+fn fuzz_archive() {
     let table = table().encode(PLACE);
     let inputs = [
         PLACE.verify(&table).unwrap(),

@@ -130,10 +130,15 @@ mod tests {
     }
 
     #[test]
-    fn fuzz_requests_for_parts() {
-        let corpus = [encode_request(&[key(1), key(2)]).to_vec()];
-        fuzz::feed_varied("parts", 20_000, &corpus, |bytes| {
+    fn fuzz_repairs() {
+        let keys = [key(1), key(2)];
+        let value = Bytes::from_static(b"block");
+        let reply = encode_reply(&keys, vec![Answer::Lost, Answer::Has(value)]);
+        let corpus = [encode_request(&keys).to_vec(), reply.head.to_vec()];
+        fuzz::feed_varied("repairs", 20_000, &corpus, |bytes| {
+            let reply = Content { head: Bytes::copy_from_slice(bytes), ..reply.clone() };
             decode_request(bytes).is_ok_and(|keys| encode_request(&keys) == bytes)
+                || decode_reply(&keys, reply).is_ok()
         });
     }
 }

@@ -92,3 +92,15 @@ fn typed(params: &Params, option: PolicyOption) -> Result<Option<Value>, CallFai
         Range::Key => Some(Value::Name(names::bytes(text))),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fuzz_http_forms() {
+        let corpus = [b"ack_wait=30s&backoff=1s,10s&fair_by=k&per_key=2".to_vec()];
+        let is_accepted = |bytes: &[u8]| submitted(&Params::default().and(bytes)).is_ok();
+        fuzz::feed_varied("forms", 10_000, &corpus, is_accepted);
+    }
+}
