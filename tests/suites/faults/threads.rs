@@ -6,7 +6,7 @@ use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
 use tests::writers::{Plan, Writers};
 
-/// With two threads the main one is among them, with three it is not.
+/// With two threads the main one is among them, with three it is not, and with five the links have their own.
 const THREADS: [&str; 3] = ["2", "3", "5"];
 
 fn start(shards: u16) -> Cluster {
@@ -26,6 +26,8 @@ fn shards_on_several_threads_lose_and_reorder_nothing_in_splits_and_failovers() 
     let mut cluster = start(2);
     let workers = |node: &Node| node.threads().matches("worker-").count();
     assert_eq!(cluster.nodes.iter().map(workers).collect::<Vec<_>>(), [1, 3, 5]);
+    let links = |node: &Node| node.threads().matches("link-").count();
+    assert_eq!(cluster.nodes.iter().map(links).collect::<Vec<_>>(), [0, 0, 2]);
     let addresses = cluster.nodes.iter().map(Node::resp).collect();
     let writers = Writers::start(&Plan { addresses, ..Plan::default() });
     writers.wait_more(500, HANG_LIMIT).unwrap();

@@ -22,7 +22,7 @@ pub struct Environment {
     pub dialect: Option<&'static dyn Dialect>,
     pub driver: Driver,
     /// The single-threaded runtimes among which the data shards are divided. Without any, they run
-    /// in the runtime that starts the node, as the meta group and the links to peers always do.
+    /// in the runtime that starts the node, as the meta group always does.
     pub threads: Vec<tokio::runtime::Handle>,
 }
 
@@ -53,7 +53,7 @@ pub type DiskTime = Arc<dyn Fn() -> Duration + Send + Sync>;
 #[derive(Clone)]
 pub(crate) struct ShardThreads {
     /// The thread that has started the node.
-    first: Thread,
+    pub(crate) main: Thread,
     for_data: Vec<tokio::runtime::Handle>,
 }
 
@@ -61,19 +61,19 @@ impl ShardThreads {
     /// Assigns the data shards to the runtimes in `for_data`. Must be called in the runtime that is to
     /// run the meta group.
     pub(crate) fn new(for_data: Vec<tokio::runtime::Handle>) -> Self {
-        Self { first: Thread(tokio::runtime::Handle::current()), for_data }
+        Self { main: Thread(tokio::runtime::Handle::current()), for_data }
     }
 
     /// The thread of a shard's group, gateway and subscriptions.
     pub(crate) fn of(&self, shard: ShardId) -> Thread {
         if shard.is_meta() || self.for_data.is_empty() {
-            return self.first.clone();
+            return self.main.clone();
         }
         let position = usize::from(shard.0) % self.for_data.len();
         Thread(self.for_data[position].clone())
     }
 
-    /// Calls `hook` whenever a task of any shard panics. Must be called on the first thread.
+    /// Calls `hook` whenever a task of any shard panics. Must be called on the main thread.
     pub(crate) fn on_panic(&self, hook: impl Fn(&str) + Clone + Send + Sync + 'static) {
         for thread in &self.for_data {
             let hook = hook.clone();

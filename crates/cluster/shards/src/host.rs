@@ -1,5 +1,8 @@
 //! Dispatches requests from peers to the part of this node that answers them. It never blocks, and
 //! never forwards a run of commands to another node.
+//!
+//! A request may arrive on any thread of the link. One for a shard goes straight to that shard's thread,
+//! and all others to the main thread.
 
 use std::sync::Arc;
 
@@ -19,6 +22,7 @@ use replication::requests::shard::Shard;
 use replication::requests::waits::message::decode_message;
 use replication::requests::waits::server::{ReplyTo, WaitRequest};
 use replication::requests::{barrier, newcomer, replica_acks};
+use shard_api::tasks::Thread;
 use shard_api::{Bus, Notice};
 use streams::Batch;
 use tokio::sync::oneshot;
@@ -38,6 +42,7 @@ const NOT_HERE: &str = "the shard doesn't run here";
 
 /// Passes each call of a peer to the part of this node that answers it.
 pub(super) struct PeerRequests {
+    pub(super) main: Thread,
     pub(super) router: Arc<Router>,
     pub(super) bus: Arc<Bus>,
     pub(super) groups: Arc<Groups>,
@@ -60,18 +65,18 @@ impl Host for PeerRequests {
             Method::Term => barrier::tell_term(self.groups.get(call.shard), call.responder),
             Method::Waits => self.wait(call),
             Method::ReplicaAcks => self.count_acks(call),
-            Method::Form => self.formation.answer(call),
-            Method::Members => self.tell_members(call),
-            Method::Probe => self.probe(call),
-            Method::Meta => self.propose(call),
-            Method::UsersLease => self.grant_lease(call),
-            Method::UsersChanged => self.receive_users(call),
-            Method::Lineage => self.receive_lineage(call),
-            Method::Fork => answer_stage(&self.groups, call),
             Method::Refill => self.refill(call),
-            Method::Parts => repairer::serve(&self.groups, call),
-            Method::Position => self.write_offs.serve(call),
-            Method::Figures => self.figures.clone().serve(call),
+            Method::Form => self.on_main(call, |host, call| host.formation.answer(call)),
+            Method::Members => self.on_main(call, Self::tell_members),
+            Method::Probe => self.on_main(call, Self::probe),
+            Method::Meta => self.on_main(call, Self::propose),
+            Method::UsersLease => self.on_main(call, Self::grant_lease),
+            Method::UsersChanged => self.on_main(call, Self::receive_users),
+            Method::Lineage => self.on_main(call, Self::receive_lineage),
+            Method::Fork => self.on_main(call, |host, call| answer_stage(&host.groups, call)),
+            Method::Parts => self.on_main(call, |host, call| repairer::serve(&host.groups, call)),
+            Method::Position => self.on_main(call, |host, call| host.write_offs.serve(call)),
+            Method::Figures => self.on_main(call, |host, call| host.figures.clone().serve(call)),
             Method::SnapshotBegin if self.split_guard.guards(call.shard) => {
                 self.begin_snapshot_as_standby(call)
             }
@@ -109,14 +114,18 @@ impl Host for PeerRequests {
             tracing::info!(%peer, "disconnected from a peer");
             self.snapshots.forget(peer);
             self.refills.forget(peer);
-            shard_api::tasks::spawn(self.router.clone().check_liveness(peer));
+            self.main.spawn(self.router.clone().check_liveness(peer));
         }
     }
 }
 
 impl PeerRequests {
+    fn on_main(self: Arc<Self>, call: IncomingCall, answer: fn(&Self, IncomingCall)) {
+        self.main.clone().spawn(async move { answer(&self, call) });
+    }
+
     fn begin_snapshot_as_standby(self: Arc<Self>, call: IncomingCall) {
-        shard_api::tasks::spawn(async move {
+        self.main.clone().spawn(async move {
             if self.split_guard.may_lose_keys(call.shard).await {
                 self.call_group(call);
             } else {
@@ -210,7 +219,7 @@ impl PeerRequests {
         let bytes = run.commands.iter().map(|command| command.approximate_bytes()).sum();
         let (answer, outcome) = oneshot::channel();
         drop(shard.proposer.send(QueuedRun { run, bytes, answer }));
-        send_reply(call.responder, outcome, |outcome| encode_outcome(&outcome));
+        send_reply(&shard, call.responder, outcome, |outcome| encode_outcome(&outcome));
     }
 
     /// Answers queries from another node's gateway.
@@ -226,7 +235,7 @@ impl PeerRequests {
         };
         let (answer, outcome) = oneshot::channel();
         drop(shard.reader.send(ReadRequest { queries: Arc::new(queries), asker, answer }));
-        send_reply(call.responder, outcome, encode_read_reply);
+        send_reply(&shard, call.responder, outcome, encode_read_reply);
     }
 
     /// Handles a message about blocked reads of another node's clients.
@@ -260,11 +269,12 @@ impl PeerRequests {
 }
 
 fn send_reply<T: Send + 'static>(
+    shard: &Shard,
     responder: Responder,
     outcome: oneshot::Receiver<Result<T, RequestError>>,
     encode: fn(Result<T, RequestError>) -> Bytes,
 ) {
-    shard_api::tasks::spawn(async move {
+    shard.group.thread.spawn(async move {
         responder.send(encode(outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown))));
     });
 }

@@ -4,7 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a test says so by failing")]
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use base::{
@@ -22,6 +22,7 @@ use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::schedule::{Naming, Schedule, When};
+use tokio::runtime::Handle;
 use transport::GrpcLink;
 
 const SHARDS: u16 = 3;
@@ -51,9 +52,7 @@ impl Cluster {
         let mut members = BTreeMap::new();
         let mut links = BTreeMap::new();
         for id in 1..=3 {
-            let link = GrpcLink::bind("127.0.0.1:0".parse().unwrap(), tls::Policy::Plain, SCALE)
-                .await
-                .unwrap();
+            let link = bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
             let peer = link.address().to_string();
             members.insert(NodeId(id), Member { peer, ..Member::default() });
             links.insert(NodeId(id), link);
@@ -71,7 +70,7 @@ impl Cluster {
         let listen = self.members[&id].peer.parse().unwrap();
         // The port is free once the task of the node's previous run has ended.
         for _ in 0..500 {
-            if let Ok(link) = GrpcLink::bind(listen, tls::Policy::Plain, SCALE).await {
+            if let Ok(link) = bind(listen).await {
                 return self.start_with(id, link).await;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -571,4 +570,15 @@ async fn a_scheduled_entry_waits_for_ids_and_for_disk_space_and_costs_no_log_ent
 
     disk.set_capacity(u64::MAX);
     assert!(matches!(appended(node, 1).await[..], [(_, 7)]));
+}
+
+/// A link whose sockets are on another thread, which all links of this process share.
+async fn bind(listen: std::net::SocketAddr) -> std::io::Result<GrpcLink> {
+    static THREAD: LazyLock<Handle> = LazyLock::new(|| {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let handle = runtime.handle().clone();
+        std::thread::spawn(move || runtime.block_on(std::future::pending::<()>()));
+        handle
+    });
+    GrpcLink::bind(listen, tls::Policy::Plain, SCALE, std::slice::from_ref(&THREAD)).await
 }

@@ -18,6 +18,7 @@ use peer_proto::peer::peers_server::{Peers, PeersServer};
 use peer_proto::peer::{Affiliation as WireAffiliation, AffiliationRequest, Frame as WireFrame};
 use tls::{PeerCertificate, Policy};
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
@@ -37,6 +38,7 @@ mod names;
 mod probe;
 mod queue;
 mod sockets;
+mod threads;
 
 pub use affiliation::affiliation_at;
 use calls::Caller;
@@ -46,6 +48,8 @@ use limits::{
     HTTP_FRAME_BYTES, MESSAGE_BYTES_MAX, PING_EVERY, STREAM_WINDOW_BYTES,
 };
 use names::Names;
+use sockets::Socket;
+use threads::{Threads, run_on};
 
 /// The peer transport over gRPC.
 pub struct GrpcLink {
@@ -58,6 +62,7 @@ pub struct GrpcLink {
 struct Shared {
     handler: OnceLock<Arc<dyn LinkHandler>>,
     answerer: enrolment::AnswererSlot,
+    threads: Threads,
     names: Names,
     tls: Policy,
     scale: TimeoutScale,
@@ -105,16 +110,23 @@ enum LaneEnd {
 }
 
 impl GrpcLink {
-    /// Binds the port for peers. Connections are accepted after [`Link::start`].
+    /// Binds the port for peers. Connections are accepted after [`Link::start`]. They are divided among
+    /// `threads`, or stay on the caller's thread if there are none.
     ///
     /// # Errors
     /// The port is in use, or the address is not one of this machine.
-    pub async fn bind(listen: SocketAddr, tls: Policy, scale: TimeoutScale) -> io::Result<Self> {
+    pub async fn bind(
+        listen: SocketAddr,
+        tls: Policy,
+        scale: TimeoutScale,
+        threads: &[Handle],
+    ) -> io::Result<Self> {
         let listener = TcpListener::bind(listen).await?;
         let address = listener.local_addr()?;
         let shared = Shared {
             handler: OnceLock::new(),
             answerer: Arc::default(),
+            threads: Threads::new(threads),
             names: Names::new(names::system()),
             tls,
             scale,
@@ -154,24 +166,14 @@ impl GrpcLink {
     /// Accepts connections, unless it does so already.
     fn listen(&self) {
         let Some(listener) = self.listener.lock().take() else { return };
-        let incoming = sockets::incoming(listener, self.shared.tls.clone(), self.shared.scale);
-        let service = PeersServer::new(PeersService(self.shared.clone()))
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        let serving = Server::builder()
-            .max_frame_size(HTTP_FRAME_BYTES)
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            .http2_keepalive_interval(Some(PING_EVERY))
-            .http2_keepalive_timeout(Some(self.shared.scale.apply(BUSY_PING_TIMEOUT)))
-            .add_service(service)
-            .add_service(enrolment::service(self.shared.answerer.clone()))
-            .serve_with_incoming(incoming);
-        let task = tokio::spawn(async move {
-            if let Err(error) = serving.await {
-                tracing::error!(%error, "the listener for peers failed");
-            }
-        });
+        let shared = self.shared.clone();
+        let for_sockets = shared.clone();
+        let choose_thread = move || for_sockets.threads.least_used();
+        let incoming = sockets::incoming(listener, shared.tls.clone(), shared.scale, choose_thread);
+        let task = tokio::spawn(incoming.for_each(move |socket| {
+            shared.serve(socket);
+            std::future::ready(())
+        }));
         *self.shared.server.lock() = Some(task);
     }
 }
@@ -269,6 +271,29 @@ impl Shared {
         Caller { names: &self.names, tls: &self.tls, scale: self.scale }
     }
 
+    /// Serves the calls on an accepted socket. Each has a server of its own, because tonic keeps all
+    /// connections of a server on one thread.
+    fn serve(self: &Arc<Self>, socket: Socket) {
+        let thread = socket.thread.clone();
+        let service = PeersServer::new(PeersService(self.clone()))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+        let serving = Server::builder()
+            .max_frame_size(HTTP_FRAME_BYTES)
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .http2_keepalive_interval(Some(PING_EVERY))
+            .http2_keepalive_timeout(Some(self.scale.apply(BUSY_PING_TIMEOUT)))
+            .add_service(service)
+            .add_service(enrolment::service(self.answerer.clone(), self.threads.main.clone()))
+            .serve_with_incoming(futures::stream::iter([io::Result::Ok(socket)]));
+        thread.spawn(async move {
+            if let Err(error) = serving.await {
+                tracing::error!(%error, "cannot serve the connection of a peer");
+            }
+        });
+    }
+
     /// Dials every peer with a lower id that isn't dialled yet.
     fn dial_all(self: &Arc<Self>) {
         let Some(handler) = self.handler() else { return };
@@ -328,28 +353,32 @@ impl Shared {
         Some(Outgoing::new(connection.clone(), lane, handler, frames::encode_hello(&hello)))
     }
 
-    /// Delivers the frames of a lane until it ends, then closes the connection.
+    /// Delivers the frames of a lane on the thread of its socket. When the lane ends, closes the
+    /// connection.
     fn receive(
         self: &Arc<Self>,
+        thread: &Handle,
         connection: Arc<Connection>,
         mut frames: Streaming<WireFrame>,
         hello: &Hello,
     ) {
         let shared = self.clone();
         let beats = hello.beats && hello.lane == Lane::Urgent;
-        tokio::spawn(async move {
+        thread.spawn(async move {
             let why = tokio::select! {
+                biased;
                 () = connection.closed() => LaneEnd::ClosedHere,
-                why = shared.deliver_frames(connection.peer, &mut frames, beats) => why,
+                why = shared.deliver_frames(&connection, &mut frames, beats) => why,
             };
             tracing::debug!(peer = %connection.peer, why = why.to_string(), "closing the connection to a peer");
-            shared.close(&connection);
+            let main = shared.threads.main.clone();
+            main.spawn(async move { shared.close(&connection) });
         });
     }
 
     async fn deliver_frames(
         &self,
-        peer: NodeId,
+        connection: &Connection,
         frames: &mut Streaming<WireFrame>,
         beats: bool,
     ) -> LaneEnd {
@@ -366,8 +395,12 @@ impl Shared {
                 None => return LaneEnd::Silent,
             };
             let Some(frame) = frames::decode(frame) else { return LaneEnd::Malformed };
-            if frame.envelope.from != peer {
+            if frame.envelope.from != connection.peer {
                 return LaneEnd::OtherSender;
+            }
+            // The main thread may close the connection while this one works through a backlog.
+            if connection.is_closed() {
+                return LaneEnd::ClosedHere;
             }
             let Some(handler) = self.handler() else { return LaneEnd::Stopping };
             if let Err(rejection) = handler.frame(frame) {
@@ -377,9 +410,10 @@ impl Shared {
         }
     }
 
-    /// Opens the lane that a peer's first frame requests.
+    /// Opens the lane that a peer's first frame requests. `thread` is that of the lane's socket.
     fn accept(
         self: &Arc<Self>,
+        thread: &Handle,
         hello: &Hello,
         frames: Streaming<WireFrame>,
     ) -> Result<Outgoing, Status> {
@@ -408,7 +442,7 @@ impl Shared {
         let outgoing = self
             .outgoing(&connection, hello.lane)
             .ok_or_else(|| Status::unavailable("starting"))?;
-        self.receive(connection.clone(), frames, hello);
+        self.receive(thread, connection.clone(), frames, hello);
         if connection.lane_opened() == Lane::ALL.len() {
             self.opening.lock().remove(&key);
             self.open(&connection);
@@ -456,9 +490,12 @@ impl Peers for PeersService {
                 "the certificate does not name node {from}"
             )));
         }
-        let outgoing = self.0.accept(&hello, frames)?;
-        let outgoing = outgoing.map(Ok);
-        Ok(Response::new(Box::pin(outgoing)))
+        let shared = self.0.clone();
+        let here = Handle::current();
+        let accepting = async move { shared.accept(&here, &hello, frames) };
+        let accepted = run_on(&self.0.threads.main, accepting).await;
+        let outgoing = accepted.ok_or_else(|| Status::unavailable("stopping"))??;
+        Ok(Response::new(Box::pin(outgoing.map(Ok))))
     }
 
     async fn get_affiliation(

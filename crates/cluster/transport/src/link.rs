@@ -197,6 +197,7 @@ pub trait LinkHandler: Send + Sync + 'static {
     /// The connection is closed. Everything in transit on it is lost.
     fn down(&self, peer: NodeId);
 
-    /// A frame arrived. An error closes the connection.
+    /// A frame arrived. An error closes the connection. Frames of different lanes or peers may be
+    /// delivered at once, on different threads, and one may still be under way when its connection closes.
     fn frame(&self, frame: Frame) -> Result<(), Rejection>;
 }

@@ -229,7 +229,7 @@ pub(super) static NODE: SectionSpec = SectionSpec {
             "threads",
             Number(1, 256),
             Computed("half of the cores, 1 to 8"),
-            "The threads among which shards and RESP connections are divided. A shard uses only one.",
+            "The threads among which shards and the connections of clients are divided. A shard uses only one. From 4 on, the links to other nodes get half as many threads of their own.",
         ),
     ],
 };

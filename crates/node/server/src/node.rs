@@ -105,13 +105,12 @@ async fn serve(
     tokio::spawn(rotation::follow(security, access, clock, hangup, problems.clone()));
     let tls = config.node.security.peers.policy.clone();
     let scale = shards::timeout_scale(config.cluster.election.1);
-    let link = GrpcLink::bind(config.node.listen.peer, tls, scale).await;
+    let (threads, _running) = Threads::start(config.node.threads).map_err(no_thread)?;
+    let link = GrpcLink::bind(config.node.listen.peer, tls, scale, threads.for_links()).await;
     let link = link.map_err(|error| ports::refused("peer", config.node.listen.peer, error))?;
     let link = Arc::new(link);
     let enroller =
         Enroller::new(config, &*world.disk, &*world.entropy, &link, &problems, &pages.obstacle);
-    let threads = Threads::start(config.node.threads);
-    let (threads, _workers) = threads.map_err(no_thread)?;
     let world_of_shards = options::world(world, link, config.node.limits.memory, &threads);
     let (config, node) = &tokio::select! {
         opened = open(config, enroller.as_ref(), &listeners, world_of_shards, problems) => opened?,
@@ -125,7 +124,8 @@ async fn serve(
     warn_without_password(config, &pages.access);
     tokio::spawn(user_requests::serve(config.node.data_dir.clone(), Arc::clone(&pages.access)));
     pages.open(node.clone());
-    let _watchdog = Watchdog::start(threads.all()).map_err(no_thread)?;
+    let _watchdog =
+        Watchdog::start(&[threads.workers(), threads.for_links()].concat()).map_err(no_thread)?;
     let mut client_ports = ClientPorts::open(config, world, node, pages, listeners, &threads)?;
     if cfg!(debug_assertions) {
         tracing::info!("this is not a release build, and several times slower");

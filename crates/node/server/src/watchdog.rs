@@ -1,4 +1,4 @@
-//! `Watchdog`: ends a node if its main thread or a worker is blocked, by a disk that hangs or a bug.
+//! `Watchdog`: ends a node if its main thread, a worker or a thread of its links is blocked, by a disk that hangs or a bug.
 //! Its peers cannot help it, and a supervisor still sees a living process.
 //!
 //! It does not run while the node opens its data. Time in which the whole process was stopped does
@@ -43,20 +43,20 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Watches this thread's runtime and those of the workers. After 120 s without progress of one
+    /// Watches this thread's runtime and those of the `workers`, which include the links' threads. After 120 s without progress of one
     /// of them, the process is aborted.
     pub(crate) fn start(workers: &[Handle]) -> std::io::Result<Self> {
         Self::start_with(workers.to_vec(), CHECK_INTERVAL, |checks| match checks {
             CHECKS_UNTIL_WARNING => {
                 tracing::warn!(
                     threads = %threads_of("self"),
-                    "a worker or the main thread has been blocked for {CHECKS_UNTIL_WARNING} s"
+                    "a thread has been blocked for {CHECKS_UNTIL_WARNING} s"
                 );
             }
             CHECKS_MAX => {
                 tracing::error!(
                     threads = %threads_of("self"),
-                    "a worker or the main thread has been blocked for {CHECKS_MAX} s: the node ends so that \
+                    "a thread has been blocked for {CHECKS_MAX} s: the node ends so that \
                      its supervisor restarts it; if this happens again, check the disk"
                 );
                 abort();

@@ -19,6 +19,7 @@ use tokio::time::Sleep;
 use tonic::transport::server::Connected;
 use tracing::warn;
 
+use super::authority::AnyAuthority;
 use super::cut_off::CutOff;
 use super::go_away::GoAway;
 use super::limits::{FIRST_BYTE_TIMEOUT, RECEIVING_BYTES_MAX, WAITING_CALLS_MAX};
@@ -27,23 +28,35 @@ use super::limits::{FIRST_BYTE_TIMEOUT, RECEIVING_BYTES_MAX, WAITING_CALLS_MAX};
 /// would fail again.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Accepts connections without end. A connection above `connections_max` is closed at once.
-pub(super) fn incoming(
+/// A socket that belongs to no thread yet, and its place among the port's connections.
+pub(super) struct Accepted {
+    socket: std::net::TcpStream,
+    place: OwnedSemaphorePermit,
+}
+
+/// Accepts sockets without end. One above `connections_max` is closed at once.
+pub(super) fn sockets(
     listener: TcpListener,
     connections_max: usize,
+) -> impl Stream<Item = Accepted> {
+    let places = Arc::new(Semaphore::new(connections_max));
+    futures::stream::unfold((listener, places), |(listener, places)| async move {
+        Some((next(&listener, &places).await, (listener, places)))
+    })
+}
+
+/// Opens a connection on each socket. The thread that polls the stream gets the sockets' events.
+pub(super) fn connections(
+    sockets: impl Stream<Item = Accepted>,
     tls: Policy,
     cut_off: CutOff,
-) -> impl Stream<Item = io::Result<Connection>> {
-    let places = Arc::new(Semaphore::new(connections_max));
-    let sockets = futures::stream::unfold((listener, places), |(listener, places)| async move {
-        Some((next(&listener, &places).await, (listener, places)))
-    });
-    let handshakes = sockets
-        .map(move |(socket, place)| Connection::open(socket, place, tls.clone(), cut_off.clone()));
+) -> impl Stream<Item = io::Result<AnyAuthority<Connection>>> {
+    let handshakes =
+        sockets.map(move |accepted| Connection::open(accepted, tls.clone(), cut_off.clone()));
     // The places limit the handshakes.
     handshakes.buffer_unordered(usize::MAX).filter_map(|opened| async {
         match opened {
-            Ok(connection) => Some(Ok(connection)),
+            Ok(connection) => Some(Ok(AnyAuthority::new(connection))),
             Err(error) => {
                 tracing::debug!(%error, "refused a gRPC connection");
                 None
@@ -52,15 +65,13 @@ pub(super) fn incoming(
     })
 }
 
-async fn next(
-    listener: &TcpListener,
-    places: &Arc<Semaphore>,
-) -> (TcpStream, OwnedSemaphorePermit) {
+async fn next(listener: &TcpListener, places: &Arc<Semaphore>) -> Accepted {
     loop {
-        match listener.accept().await {
-            Ok((stream, from)) => match Arc::clone(places).try_acquire_owned() {
-                Ok(place) if leaves_reserve(&stream, ConnectionKind::Grpc) => {
-                    return (stream, place);
+        let accepted = listener.accept().await;
+        match accepted.and_then(|(socket, from)| Ok((socket.into_std()?, from))) {
+            Ok((socket, from)) => match Arc::clone(places).try_acquire_owned() {
+                Ok(place) if leaves_reserve(&socket, ConnectionKind::Grpc) => {
+                    return Accepted { socket, place };
                 }
                 _ => warn!(%from, "too many gRPC connections: closed a new one"),
             },
@@ -84,12 +95,9 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    async fn open(
-        stream: TcpStream,
-        place: OwnedSemaphorePermit,
-        tls: Policy,
-        cut_off: CutOff,
-    ) -> io::Result<Self> {
+    async fn open(accepted: Accepted, tls: Policy, cut_off: CutOff) -> io::Result<Self> {
+        let Accepted { socket, place } = accepted;
+        let stream = TcpStream::from_std(socket)?;
         if let Err(error) = stream.set_nodelay(true) {
             warn!(%error, "cannot set TCP_NODELAY");
         }

@@ -43,6 +43,7 @@ mod fuzz;
 #[cfg(test)]
 mod tests;
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use axum::middleware::{from_fn, from_fn_with_state};
@@ -50,6 +51,8 @@ use futures::StreamExt;
 use port_common::deadline::Deadline;
 use shard_api::Shards;
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::service::interceptor::InterceptorLayer;
@@ -77,33 +80,55 @@ pub enum Error {
 }
 
 /// Serves gRPC until `stopping` is cancelled. Then it accepts no more calls, finishes the running
-/// ones and returns, after [`limits::DRAIN_TIMEOUT`] at the latest.
+/// ones and returns, after [`limits::DRAIN_TIMEOUT`] at the latest. Connections go to the `threads` in turn.
 ///
 /// # Errors
 ///
 /// If the listener fails.
 pub async fn serve(
     listener: TcpListener,
+    threads: Vec<Handle>,
     shards: Arc<dyn Shards>,
     members: Arc<dyn Members>,
     options: Options,
     stopping: CancellationToken,
 ) -> Result<(), Error> {
     let cut_off = CutOff::default();
-    let tls = options.tls.clone();
-    let incoming = accept::incoming(listener, options.connections_max, tls, cut_off.clone())
-        .map(|connection| connection.map(authority::AnyAuthority::new));
     let routes = routes(Arc::clone(&shards), members, &options, stopping.clone(), cut_off.clone())?;
-    // The deadline counts from here. Layers inside the router run only when the call gets its turn.
-    let router = limits::apply(Server::builder())
-        .layer(InterceptorLayer::new(Deadline::attach))
-        .add_routes(routes);
+    // tonic keeps all connections of a server on one thread, so each thread gets a server.
+    let mut servers = JoinSet::new();
+    let mut inboxes = Vec::new();
+    // Backwards, because the first threads get shards first.
+    for thread in threads.iter().rev() {
+        let (inbox, sockets) = futures::channel::mpsc::unbounded();
+        let incoming = accept::connections(sockets, options.tls.clone(), cut_off.clone());
+        // The deadline counts from here. Layers inside the router run only when the call gets its turn.
+        let serving = limits::apply(Server::builder())
+            .layer(InterceptorLayer::new(Deadline::attach))
+            .add_routes(routes.clone())
+            .serve_with_incoming_shutdown(incoming, stopping.clone().cancelled_owned());
+        servers.spawn_on(serving, thread);
+        inboxes.push(inbox);
+    }
+    let accepting = async {
+        let sockets = accept::sockets(listener, options.connections_max);
+        let mut sockets = pin!(sockets.take_until(stopping.cancelled()));
+        for inbox in inboxes.iter().cycle() {
+            let Some(socket) = sockets.next().await else { break };
+            // A server ends only when the port stops. The socket is then closed.
+            drop(inbox.unbounded_send(socket));
+        }
+    };
+    let served = async {
+        let ((), ended) = tokio::join!(accepting, servers.join_all());
+        ended.into_iter().collect::<Result<(), _>>()
+    };
     let drain_timeout = async {
         stopping.cancelled().await;
         tokio::time::sleep(limits::DRAIN_TIMEOUT).await;
     };
     tokio::select! {
-        served = router.serve_with_incoming_shutdown(incoming, stopping.cancelled()) => Ok(served?),
+        served = served => Ok(served?),
         () = drain_timeout => Ok(()),
         never = cut_off.watch(shards) => match never {},
     }

@@ -1,7 +1,6 @@
 //! The gRPC port of a node that is waiting to be enrolled in its cluster. It refuses every call, and
 //! says why.
 
-use futures::StreamExt;
 use port_common::failure::{CallFailure, Code};
 use tls::Policy;
 use tokio::net::TcpListener;
@@ -13,7 +12,7 @@ use tonic::transport::Server;
 use transport::enrolment::Obstacle;
 
 use super::cut_off::CutOff;
-use super::{Error, accept, authority, limits};
+use super::{Error, accept, limits};
 
 /// The error reason with which a node that is not yet enrolled in its cluster refuses calls. The error's
 /// metadata has `cause` and `next_step`.
@@ -29,8 +28,8 @@ pub async fn serve_lobby(
     obstacle: watch::Receiver<Option<Obstacle>>,
     stopping: CancellationToken,
 ) -> Result<(), Error> {
-    let incoming = accept::incoming(listener, CONNECTIONS_MAX, tls, CutOff::default())
-        .map(|connection| connection.map(authority::AnyAuthority::new));
+    let sockets = accept::sockets(listener, CONNECTIONS_MAX);
+    let incoming = accept::connections(sockets, tls, CutOff::default());
     let refuse = move || {
         let status = Status::from(refusal(obstacle.borrow().clone()));
         std::future::ready(status.into_http::<axum::body::Body>())

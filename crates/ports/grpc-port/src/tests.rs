@@ -63,6 +63,10 @@ impl TestServer {
     }
 
     async fn with(options: Options) -> Self {
+        Self::on(vec![tokio::runtime::Handle::current()], options).await
+    }
+
+    async fn on(threads: Vec<tokio::runtime::Handle>, options: Options) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let fake = cluster_rig::shards();
@@ -71,7 +75,8 @@ impl TestServer {
         let stopping = CancellationToken::new();
         let members = Arc::new(NodeMembers(roster.clone()));
         let shards: Arc<dyn shard_api::Shards> = fake.clone();
-        let served = tokio::spawn(serve(listener, shards, members, options, stopping.clone()));
+        let served =
+            tokio::spawn(serve(listener, threads, shards, members, options, stopping.clone()));
         Self { shards: fake, roster, address, stopping, served }
     }
 
@@ -130,4 +135,19 @@ fn info(status: &Status) -> ErrorInfo {
 /// Fails instead of waiting without end.
 async fn in_time<T>(work: impl Future<Output = T>) -> T {
     tokio::time::timeout(STEP_MAX, work).await.expect("the step hangs")
+}
+
+#[tokio::test]
+async fn each_thread_serves_one_of_as_many_connections() {
+    let (threads, _running) = port_common::threads::Threads::start(3).unwrap();
+    let server = TestServer::on(threads.workers().to_vec(), options()).await;
+    let mut clients = Vec::new();
+    for thread in threads.workers().iter().rev() {
+        let tasks_count = || thread.metrics().num_alive_tasks();
+        assert!(tasks_count() <= 1, "the thread has no connection yet");
+        let mut client = server.streams().await;
+        client.append(append("orders", "1")).await.unwrap();
+        assert!(tasks_count() > 1, "the thread has its server and the connection");
+        clients.push(client);
+    }
 }

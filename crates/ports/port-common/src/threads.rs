@@ -1,5 +1,5 @@
-//! The threads that carry a node's shards and its clients' connections. Each runs a single-threaded
-//! runtime, and a task stays on its thread: no work is stolen, and the tasks of one shard never run
+//! The threads that carry a node's shards and its connections to clients and peers. Each runs a
+//! single-threaded runtime, and a task stays on its thread: no work is stolen, and the tasks of one shard never run
 //! at once.
 
 use std::io;
@@ -9,9 +9,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// Up to this many threads, the main thread is one of them. With more, it keeps to the links to
-/// peers, which all shards need.
+/// Up to this many workers, the main thread is one of them.
 const WITH_MAIN_MAX: usize = 2;
+
+/// The links to peers take up to half as much processor time as the shards, so they get a thread for each
+/// two workers. If that makes only one, it is the main thread.
+const WORKERS_PER_LINK_THREAD: usize = 2;
 
 /// The name of the threads for blocking calls: reads of old entries, snapshots and DNS lookups.
 pub const BLOCKING: &str = "blocking";
@@ -44,7 +47,8 @@ pub fn runtime() -> io::Result<Runtime> {
 /// The runtimes of the threads. The default has none: everything stays on the caller's thread.
 #[derive(Clone, Debug, Default)]
 pub struct Threads {
-    runtimes: Arc<[Handle]>,
+    workers: Arc<[Handle]>,
+    for_links: Arc<[Handle]>,
     turn: Arc<AtomicUsize>,
 }
 
@@ -54,32 +58,47 @@ impl Threads {
     pub fn start(count: usize) -> io::Result<(Self, DropGuard)> {
         let stop = CancellationToken::new();
         let guard = stop.clone().drop_guard();
-        let mut runtimes = Vec::from_iter((count <= WITH_MAIN_MAX).then(Handle::current));
-        while runtimes.len() < count {
-            let runtime = runtime()?;
-            runtimes.push(runtime.handle().clone());
-            let stopped = stop.clone().cancelled_owned();
-            let name = format!("worker-{}", runtimes.len());
-            std::thread::Builder::new().name(name).spawn(move || {
-                runtime.block_on(stopped);
-                runtime.shutdown_background();
-            })?;
+        let mut workers = Vec::from_iter((count <= WITH_MAIN_MAX).then(Handle::current));
+        while workers.len() < count {
+            workers.push(start_thread(format!("worker-{}", workers.len() + 1), &stop)?);
         }
-        Ok((Self { runtimes: runtimes.into(), turn: Arc::default() }, guard))
+        let links_count = count / WORKERS_PER_LINK_THREAD;
+        let numbers = (1..=links_count).filter(|_| links_count > 1);
+        let for_links = numbers.map(|number| start_thread(format!("link-{number}"), &stop));
+        let for_links = for_links.collect::<io::Result<_>>()?;
+        Ok((Self { workers: workers.into(), for_links, turn: Arc::default() }, guard))
     }
 
-    pub fn all(&self) -> &[Handle] {
-        &self.runtimes
+    /// The threads of shards and clients.
+    pub fn workers(&self) -> &[Handle] {
+        &self.workers
     }
 
-    /// The runtime of the thread that takes the next connection or server, chosen round-robin.
+    /// The threads of the links to peers; none if the main thread has the links.
+    pub fn for_links(&self) -> &[Handle] {
+        &self.for_links
+    }
+
+    /// The runtime of the thread that takes the next connection, chosen round-robin.
     pub fn next(&self) -> Handle {
         // Backwards, because the first threads get shards first.
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed).checked_rem(self.runtimes.len());
-        turn.and_then(|turn| self.runtimes.iter().nth_back(turn))
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed).checked_rem(self.workers.len());
+        turn.and_then(|turn| self.workers.iter().nth_back(turn))
             .cloned()
             .unwrap_or_else(Handle::current)
     }
+}
+
+/// Starts a thread whose runtime runs until `stop` is cancelled.
+fn start_thread(name: String, stop: &CancellationToken) -> io::Result<Handle> {
+    let runtime = runtime()?;
+    let handle = runtime.handle().clone();
+    let stopped = stop.clone().cancelled_owned();
+    std::thread::Builder::new().name(name).spawn(move || {
+        runtime.block_on(stopped);
+        runtime.shutdown_background();
+    })?;
+    Ok(handle)
 }
 
 #[cfg(test)]

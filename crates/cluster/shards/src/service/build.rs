@@ -149,13 +149,14 @@ impl NodeParts {
     /// Connects to the peers, and starts the work that goes on until the node stops.
     fn start_tasks(&self, background: BackgroundParts) {
         let BackgroundParts { addresses, keeper, lag, snapshots } = background;
-        let CommonParts { router, bus, .. } = &*self.common;
+        let CommonParts { router, bus, threads, .. } = &*self.common;
         let refills = Arc::new(Refills::default());
         let split_guard =
             Arc::new(SplitGuard { groups: self.groups.clone(), router: router.clone() });
 
         addresses.update();
         router.start(Arc::new(PeerRequests {
+            main: threads.main.clone(),
             router: router.clone(),
             bus: bus.clone(),
             groups: self.groups.clone(),

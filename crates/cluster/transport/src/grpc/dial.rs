@@ -11,14 +11,16 @@ use futures::TryFutureExt;
 use hyper_util::rt::TokioIo;
 use peer_proto::peer::peers_client::PeersClient;
 use tls::{Connector, Credentials, Policy};
-use tonic::transport::{Endpoint, Uri};
+use tonic::transport::{Channel, Endpoint, Uri};
 
+use super::Shared;
 use super::connection::Connection;
 use super::limits::{
     BUSY_PING_TIMEOUT, CONNECTION_WINDOW_BYTES, DIAL_TIMEOUT, HTTP_FRAME_BYTES, MESSAGE_BYTES_MAX,
     PING_EVERY, PING_TIMEOUT, STREAM_WINDOW_BYTES,
 };
-use super::{Shared, sockets};
+use super::sockets::{self, Socket};
+use super::threads::{Thread, run_on};
 use crate::error::DialError;
 use crate::frames;
 use crate::link::{Greeting, Lane};
@@ -152,10 +154,6 @@ async fn open_lanes(
     purpose: Purpose,
 ) -> Result<(), DialError> {
     let peer = connection.peer;
-    let scale = shared.scale;
-    let connector = tower::service_fn(move |_| {
-        sockets::dial(peer, at, tls.clone(), scale).map_ok(TokioIo::new)
-    });
     let uri = |address: &str| format!("http://{address}").parse::<Uri>();
     let endpoint = Endpoint::from(uri(&at.to_string())?)
         .origin(uri(address)?)
@@ -164,19 +162,16 @@ async fn open_lanes(
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .http2_keep_alive_interval(PING_EVERY)
         .keep_alive_while_idle(true);
-    let connect = async |ping_timeout| {
-        let endpoint = endpoint.clone().keep_alive_timeout(scale.apply(ping_timeout));
-        let channel = endpoint.connect_with_connector(connector.clone()).await?;
-        let client = PeersClient::new(channel)
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        Ok::<_, DialError>(client)
+    let connect = |ping_timeout| {
+        let endpoint = endpoint.clone().keep_alive_timeout(shared.scale.apply(ping_timeout));
+        Dialled::connect(shared, endpoint, peer, at, tls.clone())
     };
     let (mut urgent, mut busy) =
         tokio::try_join!(connect(PING_TIMEOUT), connect(BUSY_PING_TIMEOUT))?;
+    let mut opened = Vec::new();
     for lane in Lane::ALL {
         let outgoing = shared.outgoing(connection, lane).ok_or(DialError::Stopping)?;
-        let client = if lane == Lane::Urgent { &mut urgent } else { &mut busy };
+        let Dialled { client, thread } = if lane == Lane::Urgent { &mut urgent } else { &mut busy };
         let talk = client.talk(outgoing).await.map_err(DialError::LaneRefused)?;
         let mut incoming = talk.into_inner();
         let first = incoming.message().await.map_err(DialError::LaneBroken)?;
@@ -185,10 +180,46 @@ async fn open_lanes(
         if purpose == Purpose::Probe {
             return Ok(());
         }
-        shared.receive(connection.clone(), incoming, &hello);
+        opened.push((thread.clone(), incoming, hello));
     }
+    // The peer may be sending already. Replies would be lost until the connection is open here, too.
     shared.open(connection);
+    for (thread, incoming, hello) in opened {
+        shared.receive(&thread, connection.clone(), incoming, &hello);
+    }
     Ok(())
+}
+
+/// One of the two HTTP/2 connections to a peer, and the thread that serves it.
+struct Dialled {
+    client: PeersClient<Channel>,
+    thread: Thread,
+}
+
+impl Dialled {
+    async fn connect(
+        shared: &Shared,
+        endpoint: Endpoint,
+        peer: NodeId,
+        at: SocketAddr,
+        tls: Option<Connector>,
+    ) -> Result<Self, DialError> {
+        let scale = shared.scale;
+        let thread = shared.threads.least_used();
+        let for_socket = thread.clone();
+        let connector = tower::service_fn(move |_| {
+            let thread = for_socket.clone();
+            let dialling = sockets::dial(peer, at, tls.clone(), scale);
+            dialling.map_ok(|stream| TokioIo::new(Socket { stream, thread }))
+        });
+        // tonic starts the tasks of a connection on the thread that opens it.
+        let connecting = async move { endpoint.connect_with_connector(connector).await };
+        let channel = run_on(&thread, connecting).await.ok_or(DialError::Stopping)??;
+        let client = PeersClient::new(channel)
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+        Ok(Self { client, thread })
+    }
 }
 
 fn check_peer(shared: &Shared, peer: NodeId, greeting: &Greeting) -> Result<(), DialError> {

@@ -8,11 +8,13 @@ use peer_proto::peer::enrolment_client::EnrolmentClient;
 use peer_proto::peer::enrolment_server::{Enrolment, EnrolmentServer};
 use peer_proto::peer::{self as wire, answer, question};
 use tls::{EVERY_NODE, PeerCertificate};
+use tokio::runtime::Handle;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::calls::{CALL_BYTES_MAX, Caller};
 use super::limits::DIAL_TIMEOUT;
+use super::threads::run_on;
 use crate::enrolment::{Answer, Answerer, Applicant, Obstacle, Purpose, Question};
 use crate::error::DialError;
 use crate::frames::{cluster_bytes, cluster_of};
@@ -48,10 +50,15 @@ async fn ask_over(channel: Channel, question: Question) -> Result<Answer, DialEr
 }
 
 /// The gRPC service that receives other nodes' enrolment questions.
-pub(super) struct EnrolmentService(AnswererSlot);
+pub(super) struct EnrolmentService {
+    answerer: AnswererSlot,
+    /// The thread on which questions are answered, whichever thread has received them.
+    thread: Handle,
+}
 
-pub(super) fn service(answerer: AnswererSlot) -> EnrolmentServer<EnrolmentService> {
-    EnrolmentServer::new(EnrolmentService(answerer)).max_decoding_message_size(CALL_BYTES_MAX)
+pub(super) fn service(answerer: AnswererSlot, thread: Handle) -> EnrolmentServer<EnrolmentService> {
+    EnrolmentServer::new(EnrolmentService { answerer, thread })
+        .max_decoding_message_size(CALL_BYTES_MAX)
 }
 
 #[tonic::async_trait]
@@ -60,14 +67,17 @@ impl Enrolment for EnrolmentService {
         &self,
         request: Request<wire::Question>,
     ) -> Result<Response<wire::Answer>, Status> {
-        let answerer = self.0.get().ok_or_else(|| Status::unimplemented("no enrolment"))?;
+        let answerer =
+            self.answerer.get().ok_or_else(|| Status::unimplemented("no enrolment"))?.clone();
         let certificate = request.extensions().get::<Option<PeerCertificate>>().cloned().flatten();
         if certificate.is_some_and(|certificate| !certificate.names(EVERY_NODE)) {
             return Err(Status::permission_denied("the certificate does not name every node"));
         }
         let question = decode_question(request.into_inner());
         let question = question.ok_or_else(|| Status::invalid_argument("an unknown question"))?;
-        Ok(Response::new(encode_answer(answerer.answer(question).await)))
+        let answer = run_on(&self.thread, async move { answerer.answer(question).await }).await;
+        let answer = answer.ok_or_else(|| Status::unavailable("stopping"))?;
+        Ok(Response::new(encode_answer(answer)))
     }
 }
 

@@ -17,6 +17,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tonic::transport::server::{Connected, TcpIncoming};
 
+use super::threads::Thread;
+
 /// A connection whose packets are not acknowledged for this long is closed, even if the other one
 /// of the pair works: a firewall may drop the state of a single one. Unlike a ping, an
 /// acknowledgement doesn't wait behind queued entries.
@@ -53,12 +55,14 @@ pub(super) async fn dial(
     }
 }
 
-/// The stream of incoming connections on `listener` that the TLS `policy` accepts.
+/// The stream of incoming connections on `listener` that the TLS `policy` accepts. The events of each
+/// socket go to the thread that `choose_thread` returns for it.
 pub(super) fn incoming(
     listener: TcpListener,
     policy: Policy,
     scale: TimeoutScale,
-) -> impl Stream<Item = io::Result<Accepted>> {
+    choose_thread: impl Fn() -> Thread,
+) -> impl Stream<Item = Socket> {
     let sockets = TcpIncoming::from(listener).filter_map(|accepted| async {
         if accepted.is_err() {
             // Usually no file descriptor is left, and an immediate retry would fail again.
@@ -66,10 +70,11 @@ pub(super) fn incoming(
         }
         accepted.ok()
     });
-    let handshakes = sockets.map(move |socket| accept(socket, policy.clone(), scale));
+    let handshakes =
+        sockets.map(move |socket| accept(socket, choose_thread(), policy.clone(), scale));
     run_newest(handshakes).filter_map(|accepted| async {
         match accepted {
-            Ok(connection) => Some(Ok(connection)),
+            Ok(socket) => Some(socket),
             Err(error) => {
                 // A refused node logs the reason itself.
                 tracing::debug!(%error, "refused a connection at the port for peers");
@@ -97,10 +102,20 @@ fn run_newest<F: Future>(handshakes: impl Stream<Item = F>) -> impl Stream<Item 
         .filter_map(|ended| std::future::ready(ended.ok()))
 }
 
-async fn accept(socket: TcpStream, policy: Policy, scale: TimeoutScale) -> io::Result<Accepted> {
+async fn accept(
+    socket: TcpStream,
+    thread: Thread,
+    policy: Policy,
+    scale: TimeoutScale,
+) -> io::Result<Socket> {
     prepare(&socket, scale)?;
+    let socket = {
+        let _entered = thread.enter();
+        TcpStream::from_std(socket.into_std()?)?
+    };
     let handshake = policy.accept(socket, Protocol::Grpc);
-    timeout(scale.apply(HANDSHAKE_TIMEOUT), handshake).await?.map(Accepted)
+    let stream = timeout(scale.apply(HANDSHAKE_TIMEOUT), handshake).await??;
+    Ok(Socket { stream, thread })
 }
 
 fn prepare(socket: &TcpStream, scale: TimeoutScale) -> io::Result<()> {
@@ -108,34 +123,38 @@ fn prepare(socket: &TcpStream, scale: TimeoutScale) -> io::Result<()> {
     SockRef::from(socket).set_tcp_user_timeout(Some(scale.apply(UNACKNOWLEDGED_MAX)))
 }
 
-/// An accepted connection. tonic attaches its certificate to each call.
-pub(super) struct Accepted(tls::Stream);
+/// A socket, and the thread that serves it.
+pub(super) struct Socket {
+    pub(super) stream: tls::Stream,
+    pub(super) thread: Thread,
+}
 
-impl Connected for Accepted {
+/// tonic attaches the peer's certificate to each call.
+impl Connected for Socket {
     type ConnectInfo = Option<PeerCertificate>;
 
     fn connect_info(&self) -> Self::ConnectInfo {
-        self.0.peer_certificate()
+        self.stream.peer_certificate()
     }
 }
 
-impl AsyncRead for Accepted {
+impl AsyncRead for Socket {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(context, buffer)
+        Pin::new(&mut self.stream).poll_read(context, buffer)
     }
 }
 
-impl AsyncWrite for Accepted {
+impl AsyncWrite for Socket {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(context, bytes)
+        Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
     fn poll_write_vectored(
@@ -143,19 +162,19 @@ impl AsyncWrite for Accepted {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write_vectored(context, slices)
+        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.0.is_write_vectored()
+        self.stream.is_write_vectored()
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(context)
+        Pin::new(&mut self.stream).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(context)
+        Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }
 

@@ -46,14 +46,13 @@ impl ClientPorts {
         let grpc = [(Some(listeners.grpc), &shards), (listeners.outside.grpc, &outside)];
         for (listener, shards) in grpc {
             let Some(listener) = listener else { continue };
-            // A gRPC server keeps all its connections on its own thread.
-            let thread = threads.next();
-            let _entered = thread.enter();
             let listener = TcpListener::from_std(listener).map_err(cannot)?;
             let members = Arc::new(NodeMembers(Arc::clone(node)));
             let shards = Arc::clone(shards);
             let options = grpc_options(config, &pages.access, node);
-            let serving = grpc_port::serve(listener, shards, members, options, stopping.clone());
+            let threads = threads.workers().to_vec();
+            let serving =
+                grpc_port::serve(listener, threads, shards, members, options, stopping.clone());
             tasks.push(tokio::spawn(async move {
                 serving.await.map_err(|error| MachineError::GrpcEnded(error.into()).into())
             }));

@@ -104,6 +104,6 @@ pub(super) fn world(
         stores: Arc::new(store::OnDisk(options)),
         dialect: Some(&dialect::RedisDialect),
         driver: Driver::Thread,
-        threads: threads.all().to_vec(),
+        threads: threads.workers().to_vec(),
     }
 }
