@@ -4,12 +4,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::future::try_join_all;
+
 use super::appends::Appends;
 use super::side::{cpu_seconds, thread_seconds};
 use super::table::{rate, ratio};
 use super::{Measured, Plan, Side, Table, tell};
 use crate::cluster::{Cluster, Environment, Options};
 use crate::figures::median;
+use crate::grpc::{self, block_on};
 use crate::patience::HANG_LIMIT;
 use crate::wait;
 
@@ -45,7 +48,7 @@ fn wait_for_balance(cluster: &Cluster, options: &Options) -> anyhow::Result<()> 
     })
 }
 
-/// Each three nodes get the connections of `load`.
+/// The appends of a load. The number of connections grows with the number of nodes.
 fn appends(plan: &Plan<'_>, (multiple, pipeline): (usize, usize), nodes: u64) -> Appends {
     let connections = multiple * plan.connections * nodes as usize / 3;
     Appends { connections, pipeline, payload_bytes: 100, streams: STREAMS, id_and_options: "*" }
@@ -60,8 +63,8 @@ fn measure(plan: &Plan<'_>, side: &Side, appends: Appends) -> anyhow::Result<Fou
     let before = Vec::from_iter(seconds());
     let (measured, _) = appends.measure(side, &appends.load(side, plan.limit), |_| true)?;
     let used = Vec::from_iter(seconds().zip(before).map(|(after, before)| after - before));
-    let share = used.iter().copied().fold(0.0, f64::max) / used.iter().sum::<f64>();
-    Ok(Found { measured, busiest_us: measured.cpu_us * share })
+    let busiest_share = used.iter().copied().fold(0.0, f64::max) / used.iter().sum::<f64>();
+    Ok(Found { measured, busiest_us: measured.cpu_us * busiest_share })
 }
 
 /// The rate and the capacity of clusters of several sizes. `only` selects those besides the first whose
@@ -158,19 +161,42 @@ pub fn threads(plan: &Plan<'_>) -> anyhow::Result<Table> {
     let side = Side::weir(&cluster);
     let mut table =
         Table::new("Threads of a node with eight shards", &["load", "thread", "CPU us"]);
-    for load in LOADS {
-        tell(&format!("threads, {}", load_name(plan, load)));
-        let appends = appends(plan, load, options.nodes);
+    let mut add_rows = |name: String, append: &dyn Fn() -> anyhow::Result<f64>| {
+        tell(&format!("threads, {name}"));
         let before = thread_seconds(side.pids[0]);
-        let (_, report) = appends.measure(&side, &appends.load(&side, plan.limit), |_| true)?;
-        let count = report.ended as f64 * appends.pipeline as f64;
+        let count = append()?;
         for (thread, seconds) in thread_seconds(side.pids[0]) {
             let used = seconds - before.get(&thread).unwrap_or(&0.0);
             if used > 0.0 {
-                let us = format!("{:.2}", used * 1e6 / count);
-                table.rows.push(vec![load_name(plan, load), thread, us]);
+                table.rows.push(vec![name.clone(), thread, format!("{:.2}", used * 1e6 / count)]);
             }
         }
+        anyhow::Ok(())
+    };
+    for load in LOADS {
+        let appends = appends(plan, load, options.nodes);
+        add_rows(load_name(plan, load), &|| {
+            let (_, report) = appends.measure(&side, &appends.load(&side, plan.limit), |_| true)?;
+            Ok(report.ended as f64 * appends.pipeline as f64)
+        })?;
     }
+    let name = format!("{}, gRPC", load_name(plan, LOADS[0]));
+    add_rows(name, &|| Ok(block_on(append_over_grpc(plan, &cluster))? as f64))?;
     Ok(table)
+}
+
+/// Appends on each connection of the plan, one entry at a time. Returns how many were appended.
+async fn append_over_grpc(plan: &Plan<'_>, cluster: &Cluster) -> anyhow::Result<usize> {
+    let until = wait::now() + plan.limit;
+    let produce = async |connection: usize| {
+        let client = grpc::client(cluster, connection % cluster.nodes.len());
+        let mut count = 0;
+        while wait::now() < until {
+            let stream = format!("weir-bench:{}", (connection + count) % STREAMS);
+            client.append(grpc::numbered(&stream, count)).await?;
+            count += 1;
+        }
+        anyhow::Ok(count)
+    };
+    Ok(try_join_all((0..plan.connections).map(produce)).await?.into_iter().sum())
 }

@@ -69,6 +69,27 @@ fn every_load_runs_on_both_servers_and_every_stream_command_is_measured() {
 }
 
 #[test]
+fn clusters_of_two_sizes_an_idle_node_and_each_thread_are_measured() {
+    let plan = Plan {
+        sides: &[],
+        rounds: 1,
+        turns: 10,
+        limit: LIMIT,
+        connections: 24,
+        groups: 1,
+        streams: 2,
+    };
+    let table = speed::scale::clusters(&plan, &["3 nodes, 3 shards".to_owned()]).unwrap();
+    assert_eq!(measured(&table, "shards"), ["1", "3", "1", "3"]);
+    assert_figures(&table, "capacity");
+    assert_figures(&speed::scale::idle(3 * LIMIT).unwrap(), "% of a core");
+    let threads = measured(&speed::scale::threads(&plan).unwrap(), "thread");
+    for name in ["worker-8", "link-4"] {
+        assert!(threads.iter().any(|thread| thread == name), "{threads:?}");
+    }
+}
+
+#[test]
 fn the_volume_is_measured_for_each_kind_of_request() {
     let table = speed::volume::run(5_000_000).unwrap();
     assert_eq!(measured(&table, "request"), ["XADD", "XADDALL", "AppendMany"]);
