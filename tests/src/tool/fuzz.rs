@@ -178,7 +178,8 @@ fn feed(
     first: u64,
     inputs: u64,
 ) -> anyhow::Result<Option<String>> {
-    command.arg(format!("fuzz_{name}")).arg("--nocapture");
+    // The slower targets are ignored in builds with debug assertions, and this build has them.
+    command.arg(format!("fuzz_{name}")).args(["--include-ignored", "--nocapture"]);
     command.env("WEIR_TEST_FIRST", first.to_string());
     command.env("WEIR_TEST_INPUTS", inputs.to_string());
     let mut child = command.stdout(Stdio::piped()).spawn()?;

@@ -22,6 +22,7 @@ mod distance;
 mod encryption;
 mod enrolment;
 mod frameworks;
+mod fuzzing;
 mod grpc;
 mod history;
 mod keys;
