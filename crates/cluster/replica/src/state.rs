@@ -336,14 +336,7 @@ impl Replica {
     /// Reports an error in applying a log entry as fatal for the node. Unlike [`Replica::break_with`],
     /// it does so for every kind of error: a half-applied log entry can't be tried again.
     pub(crate) fn break_in_apply(&self, broken: &Broken) -> io::Error {
-        // The store of a closed replica moves on without it, so a late read may miss its stream or
-        // a block. If that is damage, the shard's next replica finds it.
-        let is_missing = matches!(
-            broken,
-            Broken::Fault(Fault::StreamMissing(_)) | Broken::Store(store::Error::Damaged { .. })
-        );
-        let is_late_read = is_missing && self.is_closed();
-        if !is_late_read {
+        if !self.is_late_read(broken) {
             // Later callers wait here. Their errors could end the node before the damage is recorded.
             self.broken.call_once(|| {
                 tracing::error!(shard = %self.shard, error = %broken, "this node can't be trusted");
@@ -351,6 +344,17 @@ impl Replica {
             });
         }
         io::Error::other(broken.to_string())
+    }
+
+    /// Whether an error may come from reading this replica after it was closed. The store moves on
+    /// without a closed replica, so such a read may miss its stream or a block. If that is damage, the
+    /// shard's next replica finds it.
+    pub fn is_late_read(&self, broken: &Broken) -> bool {
+        let is_missing = matches!(
+            broken,
+            Broken::Fault(Fault::StreamMissing(_)) | Broken::Store(store::Error::Damaged { .. })
+        );
+        is_missing && self.is_closed()
     }
 
     /// Index of the last entry of the log.

@@ -107,8 +107,7 @@ impl Cluster {
             ballast_bytes: self.options.ballast_bytes,
             kept_bytes: self.options.kept_bytes,
             memory_bytes: self.options.memory_bytes,
-            // Every other node evicts all streams that it can, so that replicas differ in that.
-            evictable_bytes: if (self.options.seed ^ id.0) & 1 == 0 { 0 } else { u64::MAX },
+            evictable_bytes: if self.evicts_streams(id) { 0 } else { u64::MAX },
             checkpoint_dirty_bytes: self.options.checkpoint_bytes,
             archive: self.archive_of(id),
             reads: self.options.reads,
@@ -157,6 +156,11 @@ impl Cluster {
         if let Some(machine) = self.machines.get_mut(&id) {
             machine.crash(&self.net);
         }
+    }
+
+    /// Every other node evicts all streams that it can, so that replicas differ in that.
+    pub(crate) fn evicts_streams(&self, id: NodeId) -> bool {
+        (self.options.seed ^ id.0) & 1 == 0
     }
 
     /// Kills a node's process. Its machine keeps running.

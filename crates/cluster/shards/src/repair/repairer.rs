@@ -133,14 +133,29 @@ impl Repairer<'_> {
             // Takes the parts of a shard that was deleted off the list.
             return Ok(lost_keys(storage, shard, Bytes::new()).await?.is_empty());
         };
-        let mut unrepaired = self.repair(storage, &group.replica).await?;
+        match self.repair_and_save(storage, &group.replica).await {
+            // The replica was deleted while the peers were asked, since its shard has moved away.
+            Err(broken) if group.replica.is_late_read(&broken) => Ok(true),
+            is_complete => is_complete,
+        }
+    }
+
+    /// Repairs a running replica, and asks for a checkpoint that has the new parts. Returns as
+    /// [`Self::repair_running`] does.
+    async fn repair_and_save(
+        &self,
+        storage: &Storage,
+        replica: &Arc<Replica<Data>>,
+    ) -> Result<bool, Broken> {
+        let shard = replica.shard();
+        let mut unrepaired = self.repair(storage, replica).await?;
         let is_complete = unrepaired.blocks.is_empty();
-        unrepaired.entries = entries_in(storage, &group.replica, &unrepaired.blocks).await?;
+        unrepaired.entries = entries_in(storage, replica, &unrepaired.blocks).await?;
         // Blocks that were trimmed or written off leave the list with a checkpoint, too.
         let are_removed = !is_complete && unrepaired.entries.is_empty();
         self.unrepaired.set(shard, unrepaired);
         if storage.archive().wants_switch(shard) || are_removed {
-            group.replica.force_checkpoint();
+            replica.force_checkpoint();
             storage.wake_checkpointer();
         }
         if !is_complete {

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use base::{EntryId, NodeId, ShardId};
 use shard_api::problem::ProblemKind;
-use shard_api::{ClusterView, Shards};
+use shard_api::{ClusterView, MemberChange, Shards};
+use store::Store;
 use streams::command::{Command, Keep, References, Trim};
 use streams::error::Refusal;
 use streams::reply::Reply;
@@ -177,5 +178,41 @@ fn a_replica_is_not_replaced_from_peers_that_have_lost_the_same_block() {
         cluster.until("repaired", WITHIN, archive::is_repaired).await;
         cluster.ready().await;
         cluster.agree().await;
+    });
+}
+
+/// A node deletes a replica that has moved away, while its repairer waits for slow peers. They have lost
+/// the same blocks, so the repairer then looks for the streams of these blocks, which are gone.
+#[test]
+fn a_repair_that_outlasts_its_replica_does_not_end_the_node() {
+    scenario_with(all_archived, async |cluster| {
+        cluster.archived_and_down().await;
+        cluster.start_all().await;
+        cluster.ready().await;
+        cluster.grow(None).await;
+        cluster.finish_moves().await;
+        let drained = cluster.all().into_iter().find(|id| cluster.evicts_streams(*id)).unwrap();
+        cluster.crash(drained);
+        cluster.ready().await;
+        cluster.change(MemberChange::Drain(drained)).await;
+        cluster.finish_moves().await;
+        for id in cluster.all() {
+            cluster.crash(id);
+            cluster.remove_archive(id);
+        }
+        for id in cluster.all_but(drained) {
+            cluster.start(id).await.unwrap();
+        }
+        cluster.ready().await;
+
+        cluster.start(drained).await.unwrap();
+        let knows_damage = |it: &Cluster| !it.node(drained).archive_status().damage.is_empty();
+        cluster.until("aware of its damage", WITHIN, knows_damage).await;
+        cluster.net.slow_down(drained, Duration::from_millis(400));
+        let is_deleted = |it: &Cluster| it.machines[&drained].store.root(SHARD).unwrap().is_none();
+        cluster.until("deleted", WITHIN, is_deleted).await;
+        sleep(WITHIN).await;
+        let ended = cluster.take_ended();
+        assert!(ended.is_empty(), "{ended:?}");
     });
 }
