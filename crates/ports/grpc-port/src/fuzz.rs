@@ -371,3 +371,25 @@ fn fuzz_grpc() {
         }
     });
 }
+
+/// The log can't hold such a policy, and the fake shards panic for a command that doesn't decode.
+#[test]
+fn a_declared_option_is_refused_without_the_one_that_it_needs() {
+    let quotas =
+        v1::Quotas { per_key: 2, rate_deliveries: 2, rate_window_ms: 10, ..Default::default() };
+    let policy = v1::Policy { quotas: Some(quotas), ..Default::default() };
+    let is_accepted = |options: &[&str]| {
+        let options = options.iter().map(|name| (*name).to_owned()).collect();
+        let request = v1::DeclareGroupRequest {
+            stream: "s".into(),
+            group: "new".into(),
+            patch: Some(v1::PolicyPatch { options, policy: Some(policy.clone()) }),
+            ..Default::default()
+        };
+        Checker::new().run(&[vec![24], request.encode_to_vec()].concat())
+    };
+    assert!(is_accepted(&["rate_deliveries", "rate_window_ms"]));
+    for option in ["per_key", "rate_deliveries", "rate_window_ms"] {
+        assert!(!is_accepted(&[option]), "{option}");
+    }
+}

@@ -24,6 +24,15 @@ pub fn patch(
     }
 }
 
+/// Refuses a whole policy in which an option lacks one that it needs. This can't be left to the shard:
+/// the encoding of a command has no place for such an option.
+pub(crate) fn complete(policy: Policy) -> Result<Policy, CallFailure> {
+    match policy.incomplete() {
+        Some(option) => Err(incomplete(option)),
+        None => Ok(policy),
+    }
+}
+
 fn check_range(option: PolicyOption, value: &Value) -> Result<(), CallFailure> {
     let name = option.row().name;
     match option.row().range.check(value) {

@@ -27,7 +27,7 @@ impl GroupCall {
         requested: &PolicyPatch,
         start: GroupStart,
     ) -> Result<bool, CallFailure> {
-        let policy = requested.values().clone();
+        let policy = policy::complete(requested.values().clone())?;
         // Workers state their policy at each start, also those whose user may only consume.
         if !self.backend.permit.may_set_policy(&self.key, &policy) && self.has(requested).await? {
             return Ok(false);
