@@ -187,7 +187,8 @@ fn feed(
     let begins = format!("{name}: ");
     for line in BufReader::new(child.stdout.take().context("it is piped")?).lines() {
         let line = line?;
-        if let Some(progress) = line.strip_prefix(&begins) {
+        // If a target has two tests, the harness may begin the line with its result for the other one.
+        if let Some((_, progress)) = line.split_once(&begins) {
             say(&line);
             last = progress.strip_prefix(&format!("all {inputs} inputs, ")).map(str::to_owned);
         }
