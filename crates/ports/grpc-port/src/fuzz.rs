@@ -372,7 +372,7 @@ fn fuzz_grpc() {
     });
 }
 
-/// The log can't hold such a policy, and the fake shards panic for a command that doesn't decode.
+/// A command with an incomplete policy would not decode from the log. The fake shards panic if they get one.
 #[test]
 fn a_declared_option_is_refused_without_the_one_that_it_needs() {
     let quotas =

@@ -24,8 +24,8 @@ pub fn patch(
     }
 }
 
-/// Refuses a whole policy in which an option lacks one that it needs. This can't be left to the shard:
-/// the encoding of a command has no place for such an option.
+/// Refuses a policy that sets an option without another one that it needs, such as `per_key` without
+/// `fair_by`. The shard's own check would come too late: a command with such a policy can't be encoded.
 pub(crate) fn complete(policy: Policy) -> Result<Policy, CallFailure> {
     match policy.incomplete() {
         Some(option) => Err(incomplete(option)),

@@ -12,8 +12,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 /// Up to this many workers, the main thread is one of them.
 const WITH_MAIN_MAX: usize = 2;
 
-/// The links to peers take up to half as much processor time as the shards, so they get a thread for each
-/// two workers. If that makes only one, it is the main thread.
+/// The links to peers take about half as much processor time as the shards, so they get one thread for
+/// every two workers. With fewer than four workers, they stay on the main thread.
 const WORKERS_PER_LINK_THREAD: usize = 2;
 
 /// The name of the threads for blocking calls: reads of old entries, snapshots and DNS lookups.
@@ -63,10 +63,15 @@ impl Threads {
             workers.push(start_thread(format!("worker-{}", workers.len() + 1), &stop)?);
         }
         let links_count = count / WORKERS_PER_LINK_THREAD;
-        let numbers = (1..=links_count).filter(|_| links_count > 1);
-        let for_links = numbers.map(|number| start_thread(format!("link-{number}"), &stop));
-        let for_links = for_links.collect::<io::Result<_>>()?;
-        Ok((Self { workers: workers.into(), for_links, turn: Arc::default() }, guard))
+        let mut for_links = Vec::new();
+        if links_count > 1 {
+            for number in 1..=links_count {
+                for_links.push(start_thread(format!("link-{number}"), &stop)?);
+            }
+        }
+        let threads =
+            Self { workers: workers.into(), for_links: for_links.into(), turn: Arc::default() };
+        Ok((threads, guard))
     }
 
     /// The threads of shards and clients.

@@ -134,14 +134,14 @@ impl Repairer<'_> {
             return Ok(lost_keys(storage, shard, Bytes::new()).await?.is_empty());
         };
         match self.repair_and_save(storage, &group.replica).await {
-            // The replica was deleted while the peers were asked, since its shard has moved away.
+            // The shard moved away, and its replica was deleted, while the repair waited for peers.
             Err(broken) if group.replica.is_late_read(&broken) => Ok(true),
             is_complete => is_complete,
         }
     }
 
-    /// Repairs a running replica, and asks for a checkpoint that has the new parts. Returns as
-    /// [`Self::repair_running`] does.
+    /// Repairs a running replica, and asks for a checkpoint that has the new parts. Returns false if
+    /// parts are lost that no peer has supplied.
     async fn repair_and_save(
         &self,
         storage: &Storage,
