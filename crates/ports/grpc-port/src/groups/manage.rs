@@ -47,7 +47,7 @@ pub(super) async fn update(
             return Err(CallFailure::invalid("NO_CHANGE", "`options` names no option"));
         }
         Some(Change::Patch(listed)) => call.patch_command(policy::listed(listed)?),
-        Some(Change::RemovePolicy(true)) => call.policy_command(None),
+        Some(Change::RemovePolicy(true)) => call.policy_command(None)?,
         _ => return Err(CallFailure::invalid("NO_CHANGE", "set `policy` or `remove_policy`")),
     };
     call.backend.write(command, call.deadline).await?;
@@ -58,7 +58,7 @@ pub(super) async fn update(
 /// command, if the group has nothing to keep.
 async fn updating(call: &GroupCall, patch: PolicyPatch) -> Result<Command, CallFailure> {
     if patch.keeps_nothing() || !may_keep_options(call, &patch).await? {
-        return Ok(call.policy_command(Some(patch.values().clone())));
+        return call.policy_command(Some(patch.values().clone()));
     }
     Ok(call.patch_command(patch))
 }

@@ -8,6 +8,7 @@ use streams::reply::GroupStatus;
 use crate::backend::Backend;
 use crate::deadline::Deadline;
 use crate::failure::CallFailure;
+use crate::policy::complete;
 
 /// An API call on one consumer group: its backend, the names of stream and group, and its deadline.
 #[derive(Clone)]
@@ -25,19 +26,25 @@ impl GroupCall {
     }
 }
 
-/// The commands that create the group, or change its policy.
+/// The commands that create the group, or change its policy. Those with a whole policy fail if it is incomplete.
 impl GroupCall {
-    pub(super) fn ensure_command(&self, policy: Policy, start: GroupStart) -> Command {
+    pub(super) fn ensure_command(
+        &self,
+        policy: Policy,
+        start: GroupStart,
+    ) -> Result<Command, CallFailure> {
         let key = self.key.clone();
         let group = self.group.clone();
-        Command::GroupEnsure { key, group, start, policy: policy.into() }
+        let policy = complete(policy)?.into();
+        Ok(Command::GroupEnsure { key, group, start, policy })
     }
 
     /// The command that replaces the whole policy, or removes it.
-    pub fn policy_command(&self, policy: Option<Policy>) -> Command {
+    pub fn policy_command(&self, policy: Option<Policy>) -> Result<Command, CallFailure> {
         let key = self.key.clone();
         let group = self.group.clone();
-        Command::SetPolicy { key, group, policy: policy.map(Box::new) }
+        let policy = policy.map(complete).transpose()?.map(Box::new);
+        Ok(Command::SetPolicy { key, group, policy })
     }
 
     /// The command that changes some options of the policy, and keeps the others.

@@ -27,12 +27,12 @@ impl GroupCall {
         requested: &PolicyPatch,
         start: GroupStart,
     ) -> Result<bool, CallFailure> {
-        let policy = policy::complete(requested.values().clone())?;
+        let policy = requested.values();
+        let ensure = self.ensure_command(policy.clone(), start)?;
         // Workers state their policy at each start, also those whose user may only consume.
-        if !self.backend.permit.may_set_policy(&self.key, &policy) && self.has(requested).await? {
+        if !self.backend.permit.may_set_policy(&self.key, policy) && self.has(requested).await? {
             return Ok(false);
         }
-        let ensure = self.ensure_command(policy, start);
         let exists = match self.backend.count(ensure, self.deadline).await {
             Ok(count) => return Ok(count > 0),
             Err(failure) if failure.code() == Code::AlreadyExists => failure,

@@ -13,7 +13,7 @@ use super::create::ACK_WAIT_MS_DEFAULT;
 use crate::backend::{Answer, Backend};
 use crate::failure::{CallFailure, Code, if_found, name_shown};
 use crate::limits::ITEMS_MAX;
-use crate::policy::{complete, difference};
+use crate::policy::difference;
 use crate::rights::Operation;
 
 /// What a worker states about its group at each start.
@@ -119,7 +119,7 @@ impl GroupCall {
         warnings: &mut Vec<String>,
     ) -> Result<bool, CallFailure> {
         let base = Policy { protect: retention.is_set(), ..first_policy() };
-        let needed = patched(&self.key, &base, patch)?;
+        let needed = patched(&self.key, &base, patch);
         let is_new = self.ensure_with_dead_letters(needed, patch, start, warnings).await?;
         if is_new && !patch.names(PolicyOption::Protect) && self.retention().await? != retention {
             self.adapt(&protecting(patch)?).await?;
@@ -148,7 +148,7 @@ impl GroupCall {
     }
 
     async fn ensure(&self, policy: Policy, start: GroupStart) -> Result<bool, CallFailure> {
-        let command = self.ensure_command(policy, start);
+        let command = self.ensure_command(policy, start)?;
         match self.backend_for(Operation::CreateGroup).count(command, self.deadline).await {
             Err(failure) if failure.code() == Code::AlreadyExists => Ok(false),
             outcome => outcome.map(|count| count > 0),
@@ -158,7 +158,7 @@ impl GroupCall {
     /// Sets the options in which a group that exists differs from the patch. Returns its policy.
     async fn adapt(&self, patch: &PolicyPatch) -> Result<Policy, CallFailure> {
         let present = self.status().await?.policy;
-        let wanted = patched(&self.key, &present.clone().unwrap_or_else(first_policy), patch)?;
+        let wanted = patched(&self.key, &present.clone().unwrap_or_else(first_policy), patch);
         if present.as_ref() == Some(&wanted) {
             return Ok(wanted);
         }
@@ -166,7 +166,7 @@ impl GroupCall {
         let command = if self.backend.shards.format().has(Feature::PolicyPatches) {
             self.patch_command(PolicyPatch::of(&wanted, |it| wanted.get(it) != present.get(it)))
         } else {
-            self.policy_command(Some(wanted.clone()))
+            self.policy_command(Some(wanted.clone()))?
         };
         match self.write_as(Operation::SetPolicy, command).await {
             Err(failure) if failure.code() == Code::PermissionDenied => {
@@ -216,12 +216,12 @@ fn protecting(patch: &PolicyPatch) -> Result<PolicyPatch, CallFailure> {
 }
 
 /// The policy after the patch, with the dead-letter stream that MAXDELIVER needs.
-fn patched(key: &Bytes, base: &Policy, patch: &PolicyPatch) -> Result<Policy, CallFailure> {
+fn patched(key: &Bytes, base: &Policy, patch: &PolicyPatch) -> Policy {
     let mut policy = patch.applied_to(base);
     if policy.deliveries_max.is_some() && !patch.names(PolicyOption::DeadLetter) {
         policy.dead_letter_stream.get_or_insert_with(|| usual_dead_letter_stream(key));
     }
-    complete(policy)
+    policy
 }
 
 /// The default dead-letter stream for the stream `key`. It is in the slot of `key`, which may have a tag
