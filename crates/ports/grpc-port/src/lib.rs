@@ -98,8 +98,7 @@ pub async fn serve(
     // tonic keeps all connections of a server on one thread, so each thread gets a server.
     let mut servers = JoinSet::new();
     let mut inboxes = Vec::new();
-    // Backwards, because the first threads get shards first.
-    for thread in threads.iter().rev() {
+    for thread in &threads {
         let (inbox, sockets) = futures::channel::mpsc::unbounded();
         let incoming = accept::connections(sockets, options.tls.clone(), cut_off.clone());
         // The deadline counts from here. Layers inside the router run only when the call gets its turn.

@@ -142,7 +142,7 @@ async fn each_thread_serves_one_of_as_many_connections() {
     let (threads, _running) = port_common::threads::Threads::start(3).unwrap();
     let server = TestServer::on(threads.workers().to_vec(), options()).await;
     let mut clients = Vec::new();
-    for thread in threads.workers().iter().rev() {
+    for thread in threads.workers() {
         let tasks_count = || thread.metrics().num_alive_tasks();
         assert!(tasks_count() <= 1, "the thread has no connection yet");
         let mut client = server.streams().await;

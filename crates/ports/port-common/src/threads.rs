@@ -84,13 +84,16 @@ impl Threads {
         &self.for_links
     }
 
+    /// The workers in the order in which they take connections: backwards, because the first ones get
+    /// shards first.
+    pub fn in_turn(&self) -> impl Iterator<Item = Handle> {
+        self.workers.iter().rev().cloned()
+    }
+
     /// The runtime of the thread that takes the next connection, chosen round-robin.
     pub fn next(&self) -> Handle {
-        // Backwards, because the first threads get shards first.
         let turn = self.turn.fetch_add(1, Ordering::Relaxed).checked_rem(self.workers.len());
-        turn.and_then(|turn| self.workers.iter().nth_back(turn))
-            .cloned()
-            .unwrap_or_else(Handle::current)
+        turn.and_then(|turn| self.in_turn().nth(turn)).unwrap_or_else(Handle::current)
     }
 }
 

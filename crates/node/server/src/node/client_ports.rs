@@ -50,7 +50,7 @@ impl ClientPorts {
             let members = Arc::new(NodeMembers(Arc::clone(node)));
             let shards = Arc::clone(shards);
             let options = grpc_options(config, &pages.access, node);
-            let threads = threads.workers().to_vec();
+            let threads = threads.in_turn().collect();
             let serving =
                 grpc_port::serve(listener, threads, shards, members, options, stopping.clone());
             tasks.push(tokio::spawn(async move {
