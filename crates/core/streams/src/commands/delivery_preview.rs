@@ -39,7 +39,7 @@ pub(crate) fn redeliveries(
     let goes_first =
         move |fate, it: ClaimPosition| offer.shares_last && offer.isolates(fate, it.is_suspect);
     let is_taken = move |fate, it: ClaimPosition| {
-        offer.takes(fate, it.is_suspect) && it.turn != RetryTurn::Awaited
+        offer.takes(fate, it.is_suspect) && matches!(it.turn, RetryTurn::None | RetryTurn::Granted)
     };
     let mut all = Vec::new();
     if offer.shares_last && offer.takes_suspect {
@@ -53,7 +53,8 @@ pub(crate) fn redeliveries(
 }
 
 /// The due retries of a FAIRBY group that are not yet queued for their key's turn, and that a read with
-/// `>` would queue.
+/// `>` would queue. Of the retries that were set aside it queues only one: most of them must be alone in
+/// a reply, and other readers would have to pass over the rest again.
 pub(super) fn unqueued_retries(
     group: &Group,
     rules: Rules,
@@ -64,14 +65,15 @@ pub(super) fn unqueued_retries(
         return Vec::new();
     }
     let is_unqueued = |fate, it: ClaimPosition| is_retry(fate, it) && it.turn == RetryTurn::None;
-    chosen(
-        group,
-        rules,
-        read,
-        now_ms,
-        (ORDER_SCAN_MAX as usize / read.streams.len()).max(1),
-        is_unqueued,
-    )
+    let count = (ORDER_SCAN_MAX as usize / read.streams.len()).max(1);
+    let mut all = chosen(group, rules, read, now_ms, count, is_unqueued);
+
+    let offer = group.offer(rules, read.receiver, now_ms);
+    let rejoins = move |fate, it: ClaimPosition| {
+        it.turn == RetryTurn::SetAside && offer.takes(fate, it.is_suspect)
+    };
+    all.extend(chosen(group, rules, read, now_ms, 1, rejoins));
+    all
 }
 
 /// The first `count` of the chosen entries that are due for a read, or that its CLAIM reaches.

@@ -11,7 +11,6 @@ use crate::api::error::Fault;
 use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX};
 use crate::data::blocks::block::RawEntry;
 use crate::data::by_key::order::Stage;
-use crate::data::groups::claim_order::RetryTurn;
 use crate::data::groups::pending::Pending;
 use crate::data::reading::budget::BlockBudget;
 
@@ -148,7 +147,7 @@ impl ReadingConsumer<'_> {
             Retried::Delivered(entry) => progress.delivered.push(entry),
             Retried::Removed => progress.scans_left -= 1,
             Retried::NoRoom => {
-                self.group.set_turn(id, RetryTurn::Granted);
+                self.group.pass_over(id);
                 progress.entries_max -= 1;
             }
         }

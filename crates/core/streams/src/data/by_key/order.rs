@@ -8,6 +8,7 @@
 //!           ready      the blocked ids that nothing holds back any more
 //!           blocking   the pending ids, by the number of entries behind them
 //!           largest    with FAIRBY, the keys by the number of their blocked entries
+//!           granted    with FAIRBY, key -> its retry that has had a turn and waits for a reader
 //!           unknown    the ids whose keys have yet to be read from the stream
 //! ```
 
@@ -21,6 +22,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::key_queue::{KeyQueue, Standing};
 use super::turns::Turns;
 use crate::data::containers::chunks::ChunkMap;
+use crate::data::groups::claim_order::RetryTurn;
 
 /// Keys in a chunk, which a checkpoint writes as a whole.
 const KEY_CHUNK_ITEMS: usize = 128;
@@ -97,6 +99,7 @@ pub(crate) struct Order {
     ready: BTreeSet<EntryId>,
     blocking: BTreeSet<(Reverse<usize>, EntryId)>,
     largest: BTreeSet<(Reverse<usize>, u64)>,
+    granted: BTreeMap<u64, EntryId>,
     unknown: BTreeSet<EntryId>,
     blocked_count: u64,
     discipline: Discipline,
@@ -139,14 +142,31 @@ impl Order {
         self.queues.get(self.turns.line.first()?.1)
     }
 
-    /// Adds a pending entry to the retries of its key, or removes it. Returns `false` if it has no key.
-    pub(super) fn set_retry(&mut self, id: EntryId, awaits_turn: bool) -> bool {
+    /// Notes that the turn of a pending entry has changed. Returns `false` if the entry has no key.
+    pub(super) fn set_retry(&mut self, id: EntryId, turn: RetryTurn) -> bool {
         let Some(Key::Hash(hash)) = self.keys.get(&id).copied() else { return false };
-        self.change(
-            hash,
-            |it| if awaits_turn { it.retries.insert(id) } else { it.retries.remove(id) },
-        );
+        self.change(hash, |queue| match turn {
+            RetryTurn::Awaited => queue.retries.insert(id),
+            RetryTurn::None | RetryTurn::Granted | RetryTurn::SetAside => queue.retries.remove(id),
+        });
+        if turn == RetryTurn::Granted {
+            self.granted.insert(hash, id);
+        } else {
+            self.end_grant(hash, id);
+        }
         true
+    }
+
+    /// Whether the key of this entry has a retry that is [`RetryTurn::Granted`].
+    pub(crate) fn has_granted_retry_with_key_of(&self, id: EntryId) -> bool {
+        matches!(self.keys.get(&id), Some(Key::Hash(hash)) if self.granted.contains_key(hash))
+    }
+
+    /// Does nothing unless this entry is the granted retry of the key.
+    fn end_grant(&mut self, hash: u64, id: EntryId) {
+        if self.granted.get(&hash) == Some(&id) {
+            self.granted.remove(&hash);
+        }
     }
 
     /// The entries that reads will probably deliver next, in that order. It ignores PERKEY.
@@ -227,7 +247,11 @@ impl Order {
 
     /// Rebuilds the queues and the other derived state after the keys and turns were loaded from a
     /// checkpoint. Returns `false` if they contradict each other.
-    pub(super) fn link(&mut self, entries: &[(EntryId, Key, Stage)], retries: &[EntryId]) -> bool {
+    pub(super) fn link(
+        &mut self,
+        entries: &[(EntryId, Key, Stage)],
+        retries: &[(EntryId, RetryTurn)],
+    ) -> bool {
         let stored_count = self.turns.line.len();
         if !self.turns.link() {
             return false;
@@ -241,7 +265,7 @@ impl Order {
         let Discipline::InTurns { per_key } = self.discipline else {
             return stored_count == 0 && retries.is_empty();
         };
-        retries.iter().all(|id| self.set_retry(*id, true))
+        retries.iter().all(|(id, turn)| self.set_retry(*id, *turn))
             && self.turns.line.len() == stored_count
             && self.queues.values().filter(|it| it.wants_turn(per_key)).count() == stored_count
     }
@@ -282,10 +306,13 @@ impl Order {
         match (key, stage) {
             (Key::Unknown, _) => drop(self.unknown.remove(&id)),
             (Key::Missing, _) => drop(self.ready.remove(&id)),
-            (Key::Hash(hash), Stage::Pending) => self.change(hash, |queue| {
-                queue.pending.remove(id);
-                queue.retries.remove(id);
-            }),
+            (Key::Hash(hash), Stage::Pending) => {
+                self.end_grant(hash, id);
+                self.change(hash, |queue| {
+                    queue.pending.remove(id);
+                    queue.retries.remove(id);
+                });
+            }
             (Key::Hash(hash), Stage::Blocked) => self.change(hash, |it| it.blocked.remove(id)),
         }
     }

@@ -4,6 +4,7 @@
 //! * With ORDERBY or FAIRBY, the order has every other pending entry that has a key, unless the
 //!   entry has left the stream.
 //! * Without them, it has only blocked entries that an earlier policy left. All are ready.
+//! * The order has the key of every pending entry whose [`RetryTurn`] is not `None`.
 
 use std::ops::RangeInclusive;
 
@@ -151,14 +152,13 @@ impl Group {
         before: Option<&Pending>,
         after: &Pending,
     ) {
-        let awaits_turn = after.turn == RetryTurn::Awaited;
-        if awaits_turn != before.is_some_and(|before| before.turn == RetryTurn::Awaited) {
-            self.order_mut().set_retry(id, awaits_turn);
+        if after.turn != before.map_or(RetryTurn::None, |before| before.turn) {
+            self.order_mut().set_retry(id, after.turn);
         }
         // Strict order needs the key for as long as a worker may be busy with the entry.
         let is_in_work =
             || after.is_owned() && self.policy.as_ref().is_some_and(|it| it.keeps_order());
-        if after.has(Mark::Removed) && !awaits_turn && !is_in_work() {
+        if after.has(Mark::Removed) && after.turn == RetryTurn::None && !is_in_work() {
             self.free_key(id);
         }
     }
@@ -172,7 +172,7 @@ impl Group {
 
     /// Forgets all keys, after ORDERBY or FAIRBY was set, changed or removed. Blocked entries stay.
     pub(in crate::data) fn reorder(&mut self) {
-        for id in self.pending_with(|pending| pending.turn != RetryTurn::None) {
+        for (id, _) in self.retries_with_turns() {
             self.set_turn(id, RetryTurn::None);
         }
         let key = if self.order_field().is_some() { Key::Unknown } else { Key::Missing };
@@ -214,7 +214,7 @@ impl Group {
     /// Derives the queues from the keys of a checkpoint. Returns `false` if a key contradicts the
     /// group.
     pub(in crate::data) fn link_order(&mut self) -> bool {
-        let retries = self.pending_with(|pending| pending.turn == RetryTurn::Awaited);
+        let retries = self.retries_with_turns();
         let Some(order) = &self.order else { return retries.is_empty() };
         let entries =
             Vec::from_iter(order.keys.iter().map(|(id, key)| (*id, *key, self.stage_of(*id))));
@@ -226,8 +226,10 @@ impl Group {
         entries.iter().all(fits) && self.order_mut().link(&entries, &retries)
     }
 
-    fn pending_with(&self, is_chosen: impl Fn(&Pending) -> bool) -> Vec<EntryId> {
-        self.pending.iter().filter(|(_, pending)| is_chosen(pending)).map(|(id, _)| *id).collect()
+    /// The pending entries that have joined the queue of their key since their last delivery.
+    fn retries_with_turns(&self) -> Vec<(EntryId, RetryTurn)> {
+        let turns = self.pending.iter().map(|(id, pending)| (*id, pending.turn));
+        turns.filter(|(_, turn)| *turn != RetryTurn::None).collect()
     }
 
     /// Adds the pending entries from an id up to the group's position to the order, which must have

@@ -65,13 +65,16 @@ pub(crate) enum RetryTurn {
     /// The entry is due, and waits for the turn of its key.
     Awaited,
     /// The entry's key has spent a turn on this retry, but the reader couldn't take the entry. The next
-    /// reader that can take it gets it.
+    /// reader that can take it gets it. A key has at most one such retry.
     Granted,
+    /// The reader couldn't take the entry, and its key had a granted retry already. The entry needs a new
+    /// turn, and rejoins the queue of its key when a reader comes that can take it.
+    SetAside,
 }
 
 impl RetryTurn {
     /// In the order of the numbers by which they are encoded.
-    pub(crate) const ALL: [Self; 3] = [Self::None, Self::Awaited, Self::Granted];
+    pub(crate) const ALL: [Self; 4] = [Self::None, Self::Awaited, Self::Granted, Self::SetAside];
 }
 
 /// The ACKWAIT, in milliseconds, that an entry's owner had before the group's ACKWAIT was shortened. The

@@ -23,10 +23,13 @@ impl Group {
         rules >= Rules::V14 && self.is_fair() && !is_planted(Bug::RetrySkipsLine)
     }
 
-    /// Whether an entry in this position needs a turn before it is delivered again. Only for a group
-    /// that [keeps marks](Group::keeps_marks).
+    /// Whether an entry in this position waits for its key's turn, and not for a reader that can take it.
+    /// Only for a group that [keeps marks](Group::keeps_marks).
     pub(super) fn awaits_turn(&self, position: ClaimPosition) -> bool {
-        self.lines_up_retries(Rules::V14) && position.turn != RetryTurn::Granted
+        match position.turn {
+            RetryTurn::None | RetryTurn::Awaited => self.lines_up_retries(Rules::V14),
+            RetryTurn::Granted | RetryTurn::SetAside => false,
+        }
     }
 
     /// Whether a due entry can only be delivered in its key's turn. An entry without a key needs no
@@ -43,6 +46,13 @@ impl Group {
         if let Some(Key::Hash(_)) = self.key_in_order(id) {
             self.set_turn(id, RetryTurn::Awaited);
         }
+    }
+
+    /// Takes a retry out of the queue of its key, because its turn has come and the reader can't take it.
+    /// Only one retry of a key keeps its turn: a key that saved up turns could make all others wait.
+    pub(crate) fn pass_over(&mut self, id: EntryId) {
+        let has_saved_turn = self.order_mut().has_granted_retry_with_key_of(id);
+        self.set_turn(id, if has_saved_turn { RetryTurn::SetAside } else { RetryTurn::Granted });
     }
 
     pub(crate) fn set_turn(&mut self, id: EntryId, turn: RetryTurn) {
