@@ -309,7 +309,8 @@ impl Encoded for Action {
     }
 
     fn read(from: &mut Decoder) -> Result<Self, Fault> {
-        Ok(match from.u8()? {
+        let form = from.u8()?;
+        let action = match form {
             1 => Action::Ack,
             2 => Action::Retry { delay_ms: from.option(Decoder::number)?, reason: Bytes::new() },
             3 => Action::RELEASE,
@@ -318,7 +319,11 @@ impl Encoded for Action {
             6 => Action::Retry { reason: from.bytes()?, delay_ms: from.option(Decoder::number)? },
             7 => Action::Release { reason: from.bytes()?, delay_ms: from.number()? },
             _ => return Err(from.damaged("unknown settlement")),
-        })
+        };
+        if matches!(form, 6 | 7) && !action.is_extended() {
+            return Err(from.damaged("a settlement in its long form fits the short one"));
+        }
+        Ok(action)
     }
 }
 

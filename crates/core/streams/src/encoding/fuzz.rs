@@ -48,6 +48,18 @@ fn check(input: &[u8]) -> bool {
 }
 
 #[test]
+fn a_settlement_that_fits_its_short_form_has_no_long_one() {
+    // The kind of input, and a command that settles one delivery, up to its action.
+    let decodes_with = |action: &str| check(&unhex(&format!("0001790173016701050107{action}")));
+    let retry = ("0200", "060000");
+    let release = ("03", "070000");
+    for (short, long) in [retry, release] {
+        assert!(decodes_with(short), "{short}");
+        assert!(!decodes_with(long), "{long}");
+    }
+}
+
+#[test]
 fn fuzz_encodings() {
     let mut corpus = Vec::new();
     for (kind, name) in (0u8..).zip(KINDS) {
