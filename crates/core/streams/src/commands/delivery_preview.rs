@@ -53,8 +53,8 @@ pub(crate) fn redeliveries(
 }
 
 /// The due retries of a FAIRBY group that are not yet queued for their key's turn, and that a read with
-/// `>` would queue. Of the retries that were set aside it queues only one: most of them must be alone in
-/// a reply, and other readers would have to pass over the rest again.
+/// `>` would queue. It also queues the oldest retry that was set aside and that it can take. If it queued
+/// all of those, the readers that can't take them would have to pass over each one again.
 pub(super) fn unqueued_retries(
     group: &Group,
     rules: Rules,

@@ -141,15 +141,21 @@ impl ReadingConsumer<'_> {
                 self.group.deadlines(rules).and_then(|it| it.fate_at(pending.position(id), now_ms))
             }
         };
-        self.group.order_mut().end_turn();
+        let place = self.group.order_mut().turns.first_place();
         self.free_places = self.group.free_places(rules, now_ms, 1);
         match fate.map_or(Ok(Retried::NoRoom), |fate| self.retry(progress.read, id, fate))? {
             Retried::Delivered(entry) => progress.delivered.push(entry),
             Retried::Removed => progress.scans_left -= 1,
+            // The reply is full, so the key keeps its turn for the next read.
+            Retried::NoRoom if self.budget.is_spent() => return Ok(()),
             Retried::NoRoom => {
                 self.group.pass_over(id);
                 progress.entries_max -= 1;
             }
+        }
+        // A key that had nothing else to deliver has left the line already.
+        if self.group.order_mut().turns.first_place() == place {
+            self.group.order_mut().end_turn();
         }
         Ok(())
     }

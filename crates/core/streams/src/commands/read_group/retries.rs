@@ -103,6 +103,7 @@ impl ReadingConsumer<'_> {
             return Ok(Retried::NoRoom);
         }
         self.group.set_active(self.consumer, self.now_ms);
+        self.group.line_up_next(id);
         Ok(Retried::Delivered((id, Some(PreviousDelivery { idle_ms, deliveries }))))
     }
 

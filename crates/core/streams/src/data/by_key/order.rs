@@ -8,7 +8,7 @@
 //!           ready      the blocked ids that nothing holds back any more
 //!           blocking   the pending ids, by the number of entries behind them
 //!           largest    with FAIRBY, the keys by the number of their blocked entries
-//!           granted    with FAIRBY, key -> its retry that has had a turn and waits for a reader
+//!           passed     with FAIRBY, the retries that a reader could not take in their turn, by key
 //!           unknown    the ids whose keys have yet to be read from the stream
 //! ```
 
@@ -26,6 +26,9 @@ use crate::data::groups::claim_order::RetryTurn;
 
 /// Keys in a chunk, which a checkpoint writes as a whole.
 const KEY_CHUNK_ITEMS: usize = 128;
+
+/// The states of a retry that a reader has passed over.
+const PASSED: [RetryTurn; 2] = [RetryTurn::Granted, RetryTurn::SetAside];
 
 /// What orders an entry: the value in its field of ORDERBY or FAIRBY.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,7 +102,7 @@ pub(crate) struct Order {
     ready: BTreeSet<EntryId>,
     blocking: BTreeSet<(Reverse<usize>, EntryId)>,
     largest: BTreeSet<(Reverse<usize>, u64)>,
-    granted: BTreeMap<u64, EntryId>,
+    passed: BTreeSet<(u64, RetryTurn, EntryId)>,
     unknown: BTreeSet<EntryId>,
     blocked_count: u64,
     discipline: Discipline,
@@ -142,30 +145,30 @@ impl Order {
         self.queues.get(self.turns.line.first()?.1)
     }
 
-    /// Notes that the turn of a pending entry has changed. Returns `false` if the entry has no key.
+    /// Notes the new [`RetryTurn`] of a pending entry. Returns `false` if the entry has no key.
     pub(super) fn set_retry(&mut self, id: EntryId, turn: RetryTurn) -> bool {
         let Some(Key::Hash(hash)) = self.keys.get(&id).copied() else { return false };
         self.change(hash, |queue| match turn {
             RetryTurn::Awaited => queue.retries.insert(id),
             RetryTurn::None | RetryTurn::Granted | RetryTurn::SetAside => queue.retries.remove(id),
         });
-        if turn == RetryTurn::Granted {
-            self.granted.insert(hash, id);
-        } else {
-            self.end_grant(hash, id);
+        self.remove_passed(hash, id);
+        if PASSED.contains(&turn) {
+            self.passed.insert((hash, turn, id));
         }
         true
     }
 
-    /// Whether the key of this entry has a retry that is [`RetryTurn::Granted`].
-    pub(crate) fn has_granted_retry_with_key_of(&self, id: EntryId) -> bool {
-        matches!(self.keys.get(&id), Some(Key::Hash(hash)) if self.granted.contains_key(hash))
+    /// The first retry that has the key of the entry `id`, and is granted or set aside, as `turn` says.
+    pub(crate) fn first_passed(&self, id: EntryId, turn: RetryTurn) -> Option<EntryId> {
+        let Key::Hash(hash) = *self.keys.get(&id)? else { return None };
+        let of_key = (hash, turn, EntryId::MIN)..=(hash, turn, EntryId::MAX);
+        self.passed.range(of_key).next().map(|(.., id)| *id)
     }
 
-    /// Does nothing unless this entry is the granted retry of the key.
-    fn end_grant(&mut self, hash: u64, id: EntryId) {
-        if self.granted.get(&hash) == Some(&id) {
-            self.granted.remove(&hash);
+    fn remove_passed(&mut self, hash: u64, id: EntryId) {
+        for turn in PASSED {
+            self.passed.remove(&(hash, turn, id));
         }
     }
 
@@ -307,7 +310,7 @@ impl Order {
             (Key::Unknown, _) => drop(self.unknown.remove(&id)),
             (Key::Missing, _) => drop(self.ready.remove(&id)),
             (Key::Hash(hash), Stage::Pending) => {
-                self.end_grant(hash, id);
+                self.remove_passed(hash, id);
                 self.change(hash, |queue| {
                     queue.pending.remove(id);
                     queue.retries.remove(id);

@@ -226,7 +226,7 @@ impl Group {
         entries.iter().all(fits) && self.order_mut().link(&entries, &retries)
     }
 
-    /// The pending entries that have joined the queue of their key since their last delivery.
+    /// The pending entries whose [`RetryTurn`] is not `None`.
     fn retries_with_turns(&self) -> Vec<(EntryId, RetryTurn)> {
         let turns = self.pending.iter().map(|(id, pending)| (*id, pending.turn));
         turns.filter(|(_, turn)| *turn != RetryTurn::None).collect()

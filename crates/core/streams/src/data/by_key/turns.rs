@@ -24,6 +24,11 @@ impl Turns {
         }
     }
 
+    /// The place of the first key. It changes when that key's turn ends, or the key leaves the line.
+    pub(crate) fn first_place(&self) -> Option<u64> {
+        self.line.first().map(|(place, _)| *place)
+    }
+
     /// Moves the first key to the end of the line.
     pub(super) fn rotate(&mut self) {
         if self.line.len() > 1

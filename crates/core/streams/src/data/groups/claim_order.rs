@@ -68,7 +68,7 @@ pub(crate) enum RetryTurn {
     /// reader that can take it gets it. A key has at most one such retry.
     Granted,
     /// The reader couldn't take the entry, and its key had a granted retry already. The entry needs a new
-    /// turn, and rejoins the queue of its key when a reader comes that can take it.
+    /// turn, and rejoins the queue of its key later.
     SetAside,
 }
 
