@@ -386,6 +386,7 @@ fn a_declared_option_is_refused_without_the_one_that_it_needs() {
             patch: Some(v1::PolicyPatch { options, policy: Some(policy.clone()) }),
             ..Default::default()
         };
+        // The first byte of an input selects the call; 24 is DeclareGroup.
         Checker::new().run(&[vec![24], request.encode_to_vec()].concat())
     };
     assert!(is_accepted(&["rate_deliveries", "rate_window_ms"]));

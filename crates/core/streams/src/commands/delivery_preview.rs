@@ -53,8 +53,8 @@ pub(crate) fn redeliveries(
 }
 
 /// The due retries of a FAIRBY group that are not yet queued for their key's turn, and that a read with
-/// `>` would queue. It also queues the oldest retry that was set aside and that it can take. If it queued
-/// all of those, the readers that can't take them would have to pass over each one again.
+/// `>` would queue. Of the retries that were set aside, this includes only the oldest one that the reader
+/// can take. If all of them were queued, other readers would have to pass over each one again.
 pub(super) fn unqueued_retries(
     group: &Group,
     rules: Rules,

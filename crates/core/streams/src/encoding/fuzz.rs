@@ -49,7 +49,7 @@ fn check(input: &[u8]) -> bool {
 
 #[test]
 fn a_settlement_that_fits_its_short_form_has_no_long_one() {
-    // The kind of input, and a command that settles one delivery, up to its action.
+    // The prefix selects the decoder of commands, and begins a `Settle` of one delivery. Its action follows.
     let decodes_with = |action: &str| check(&unhex(&format!("0001790173016701050107{action}")));
     let retry = ("0200", "060000");
     let release = ("03", "070000");

@@ -8,8 +8,8 @@
 //!           ready      the blocked ids that nothing holds back any more
 //!           blocking   the pending ids, by the number of entries behind them
 //!           largest    with FAIRBY, the keys by the number of their blocked entries
-//!           passed     with FAIRBY, the retries that a reader could not take in their turn, by key
 //!           unknown    the ids whose keys have yet to be read from the stream
+//!           passed_over  with FAIRBY, key -> its retries that a reader could not take in their turn
 //! ```
 
 use std::cmp::Reverse;
@@ -28,7 +28,7 @@ use crate::data::groups::claim_order::RetryTurn;
 const KEY_CHUNK_ITEMS: usize = 128;
 
 /// The states of a retry that a reader has passed over.
-const PASSED: [RetryTurn; 2] = [RetryTurn::Granted, RetryTurn::SetAside];
+const PASSED_OVER: [RetryTurn; 2] = [RetryTurn::Granted, RetryTurn::SetAside];
 
 /// What orders an entry: the value in its field of ORDERBY or FAIRBY.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,7 +102,7 @@ pub(crate) struct Order {
     ready: BTreeSet<EntryId>,
     blocking: BTreeSet<(Reverse<usize>, EntryId)>,
     largest: BTreeSet<(Reverse<usize>, u64)>,
-    passed: BTreeSet<(u64, RetryTurn, EntryId)>,
+    passed_over: BTreeSet<(u64, RetryTurn, EntryId)>,
     unknown: BTreeSet<EntryId>,
     blocked_count: u64,
     discipline: Discipline,
@@ -152,23 +152,23 @@ impl Order {
             RetryTurn::Awaited => queue.retries.insert(id),
             RetryTurn::None | RetryTurn::Granted | RetryTurn::SetAside => queue.retries.remove(id),
         });
-        self.remove_passed(hash, id);
-        if PASSED.contains(&turn) {
-            self.passed.insert((hash, turn, id));
+        self.remove_passed_over(hash, id);
+        if PASSED_OVER.contains(&turn) {
+            self.passed_over.insert((hash, turn, id));
         }
         true
     }
 
-    /// The first retry that has the key of the entry `id`, and is granted or set aside, as `turn` says.
-    pub(crate) fn first_passed(&self, id: EntryId, turn: RetryTurn) -> Option<EntryId> {
+    /// Among the retries with the same key as `id`, the first whose state is `turn`: granted or set aside.
+    pub(crate) fn first_passed_over(&self, id: EntryId, turn: RetryTurn) -> Option<EntryId> {
         let Key::Hash(hash) = *self.keys.get(&id)? else { return None };
         let of_key = (hash, turn, EntryId::MIN)..=(hash, turn, EntryId::MAX);
-        self.passed.range(of_key).next().map(|(.., id)| *id)
+        self.passed_over.range(of_key).next().map(|(.., id)| *id)
     }
 
-    fn remove_passed(&mut self, hash: u64, id: EntryId) {
-        for turn in PASSED {
-            self.passed.remove(&(hash, turn, id));
+    fn remove_passed_over(&mut self, hash: u64, id: EntryId) {
+        for turn in PASSED_OVER {
+            self.passed_over.remove(&(hash, turn, id));
         }
     }
 
@@ -310,7 +310,7 @@ impl Order {
             (Key::Unknown, _) => drop(self.unknown.remove(&id)),
             (Key::Missing, _) => drop(self.ready.remove(&id)),
             (Key::Hash(hash), Stage::Pending) => {
-                self.remove_passed(hash, id);
+                self.remove_passed_over(hash, id);
                 self.change(hash, |queue| {
                     queue.pending.remove(id);
                     queue.retries.remove(id);

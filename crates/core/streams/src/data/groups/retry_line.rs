@@ -23,9 +23,9 @@ impl Group {
         rules >= Rules::V14 && self.is_fair() && !is_planted(Bug::RetrySkipsLine)
     }
 
-    /// Whether the first turn of an entry in this position is still to come. One that was set aside needs
-    /// another turn, but only asks for it when a reader could take it.
-    /// Only for a group that [keeps marks](Group::keeps_marks).
+    /// Whether an entry in this position has yet to get its key's turn. A retry that was set aside doesn't
+    /// count: what it lacks is a reader that can take it. Only for a group that
+    /// [keeps marks](Group::keeps_marks).
     pub(super) fn awaits_turn(&self, position: ClaimPosition) -> bool {
         match position.turn {
             RetryTurn::None | RetryTurn::Awaited => self.lines_up_retries(Rules::V14),
@@ -52,14 +52,14 @@ impl Group {
     /// Takes a retry out of the queue of its key, because its turn has come and the reader can't take it.
     /// Only one retry of a key keeps its turn: a key that saved up turns could make all others wait.
     pub(crate) fn pass_over(&mut self, id: EntryId) {
-        let has_saved_turn = self.order_mut().first_passed(id, RetryTurn::Granted).is_some();
+        let has_saved_turn = self.order_mut().first_passed_over(id, RetryTurn::Granted).is_some();
         self.set_turn(id, if has_saved_turn { RetryTurn::SetAside } else { RetryTurn::Granted });
     }
 
     /// After a retry was delivered, lines up the next one of its key that was set aside.
     pub(crate) fn line_up_next(&mut self, delivered: EntryId) {
         let next =
-            self.order.as_ref().and_then(|it| it.first_passed(delivered, RetryTurn::SetAside));
+            self.order.as_ref().and_then(|it| it.first_passed_over(delivered, RetryTurn::SetAside));
         if let Some(next) = next {
             self.line_up(next);
         }
