@@ -47,7 +47,7 @@ tests() {
 }
 build_releases() {
     export WEIR_TEST_RELEASED=$cache/released
-    for commit in 0deac5c f68b2b6 6af96ef 0277910 89930e3; do tests/data/released/build "$WEIR_TEST_RELEASED" $commit || return; done
+    for commit in 0deac5c f68b2b6 6af96ef 0277910 89930e3 3a98da2; do tests/data/released/build "$WEIR_TEST_RELEASED" $commit || return; done
 }
 # Only the mixed clusters of the long form.
 releases() { build_releases && run_tests --ignored upgrade::long::; }

@@ -32,6 +32,8 @@ pub(crate) const THIRD: Release = Release { commit: "6af96ef", stored_at_seconds
 pub(crate) const FOURTH: Release = Release { commit: "0277910", stored_at_seconds: 1_798_630_400 };
 /// Format 13.
 pub(crate) const FIFTH: Release = Release { commit: "89930e3", stored_at_seconds: 1_798_720_600 };
+/// Format 14.
+pub(crate) const SIXTH: Release = Release { commit: "3a98da2", stored_at_seconds: 1_798_792_000 };
 
 impl Release {
     /// The program, which `scripts/test --all` builds into the directory `WEIR_TEST_RELEASED`.
@@ -73,6 +75,7 @@ fn reply_to(client: &mut Client, name: &str) -> Json {
         b"collection" => {
             let elements = match call(client, &[b"TYPE", &key]).as_str() {
                 Some("hash") => call(client, &[b"HGETALL", &key]),
+                Some("list") => call(client, &[b"LRANGE", &key, b"0", b"-1"]),
                 Some("set") => call(client, &[b"SMEMBERS", &key]),
                 _ => call(client, &[b"ZRANGE", &key, b"0", b"-1", b"WITHSCORES"]),
             };
@@ -141,7 +144,7 @@ impl Stored {
     }
 
     /// The URL of the repository into which the released version backed the stored cluster up.
-    pub(crate) fn repository(&self) -> PathBuf {
+    fn repository(&self) -> PathBuf {
         format!("file://{}/repository", self.dir.path().display()).into()
     }
 
@@ -176,6 +179,19 @@ impl Stored {
             }
         }
         assert!(checked > 30 * cluster.nodes.len(), "{checked}");
+    }
+
+    /// Checks restores of the backup, of the repository and of stopped nodes. Then starts and checks the
+    /// stored cluster.
+    pub(crate) fn check_backups_and_start(&self) -> Cluster {
+        for backup in [self.backup(), self.repository()] {
+            self.check(&self.restore(&backup, &Options::one_node()));
+        }
+        self.check_backup_of_stopped_nodes();
+        let mut cluster = self.cluster();
+        cluster.start_all().unwrap();
+        self.check(&cluster);
+        cluster
     }
 
     /// Restores a backup of two directories, which no newer program has opened yet.

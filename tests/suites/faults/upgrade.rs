@@ -14,7 +14,7 @@ use weir_client::{ConsumerOptions, Declaration, Verdict};
 use weir_proto::v1::FetchRequest;
 use weir_proto::v1::groups_client::GroupsClient;
 
-use crate::released::{FIFTH, FIRST, FOURTH, SECOND, Stored, THIRD};
+use crate::released::{FIFTH, FIRST, FOURTH, SECOND, SIXTH, Stored, THIRD};
 
 #[test]
 #[ignore = "needs Python and libfaketime"]
@@ -98,7 +98,9 @@ fn data_and_backup_of_the_third_release_are_read_completely() {
 #[test]
 #[ignore = "needs Python and libfaketime"]
 fn a_node_of_any_release_is_promoted_whole_and_keeps_its_format() {
-    for (release, format) in [(FIRST, 1), (SECOND, 7), (THIRD, 11), (FOURTH, 12), (FIFTH, 13)] {
+    for (release, format) in
+        [(FIRST, 1), (SECOND, 7), (THIRD, 11), (FOURTH, 12), (FIFTH, 13), (SIXTH, 14)]
+    {
         let stored = Stored::unpack(release);
         let mut cluster = stored.cluster();
         cluster.nodes.truncate(1);
@@ -116,13 +118,7 @@ fn a_node_of_any_release_is_promoted_whole_and_keeps_its_format() {
 #[ignore = "needs Python and libfaketime"]
 fn data_backup_and_repository_of_the_fourth_release_are_read_completely() {
     let stored = Stored::unpack(FOURTH);
-    for backup in [stored.backup(), stored.repository()] {
-        stored.check(&stored.restore(&backup, &Options::one_node()));
-    }
-    stored.check_backup_of_stopped_nodes();
-    let mut cluster = stored.cluster();
-    cluster.start_all().unwrap();
-    stored.check(&cluster);
+    let mut cluster = stored.check_backups_and_start();
     assert_eq!(cluster.status().unwrap()["format"], 12);
     let mut client = cluster.client(0);
     let long_script = ["EVAL", "for i = 1, 200000 do end return 1", "0"];
@@ -146,13 +142,7 @@ fn data_backup_and_repository_of_the_fourth_release_are_read_completely() {
 #[ignore = "needs Python and libfaketime"]
 fn data_backup_and_repository_of_the_fifth_release_are_read_completely() {
     let stored = Stored::unpack(FIFTH);
-    for backup in [stored.backup(), stored.repository()] {
-        stored.check(&stored.restore(&backup, &Options::one_node()));
-    }
-    stored.check_backup_of_stopped_nodes();
-    let mut cluster = stored.cluster();
-    cluster.start_all().unwrap();
-    stored.check(&cluster);
+    let mut cluster = stored.check_backups_and_start();
     assert_eq!(cluster.status().unwrap()["format"], 13);
     cluster.restart(0).unwrap();
     stored.check(&cluster);
@@ -166,6 +156,17 @@ fn data_backup_and_repository_of_the_fifth_release_are_read_completely() {
     tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
     client.ask_all(OF_FORMAT_14.map(String::from)).unwrap();
     client.ask("DEL newest {newest}:dead {newest}:other");
+    cluster.restart(0).unwrap();
+    stored.check(&cluster);
+    cluster.wait_equal(HANG_LIMIT).unwrap();
+}
+
+#[test]
+#[ignore = "needs Python and libfaketime"]
+fn data_backup_and_repository_of_the_sixth_release_are_read_completely() {
+    let stored = Stored::unpack(SIXTH);
+    let mut cluster = stored.check_backups_and_start();
+    assert_eq!(cluster.status().unwrap()["format"], 14);
     cluster.restart(0).unwrap();
     stored.check(&cluster);
     cluster.wait_equal(HANG_LIMIT).unwrap();
