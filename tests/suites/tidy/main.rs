@@ -8,6 +8,7 @@ mod errors;
 mod fences;
 mod imports;
 mod lengths;
+mod rules;
 mod source;
 mod texts;
 
@@ -63,6 +64,7 @@ fn rust_files_keep_the_rules_of_fences_imports_lengths_bindings_errors_and_heade
         broken.extend(lengths::broken(file));
         broken.extend(bindings::broken(file));
         broken.extend(errors::broken(file));
+        broken.extend(rules::broken(file));
         broken.extend(texts::broken(file));
     }
     assert_none(broken);

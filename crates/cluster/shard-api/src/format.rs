@@ -1,51 +1,14 @@
-//! How a node follows the cluster's [`Format`], and what it does for peers whose format is older.
+//! How a node follows the cluster's [`Format`].
+
+pub mod legacy;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use base::{Feature, Format, NodeId};
-use streams::KeyType;
-use streams::command::{Command, Step};
-use streams::delivery::Action;
-use streams::query::Query;
 use topology::meta::FORMAT_SETTING;
 use topology::{Meta, MetaCommand};
-
-/// Removes the type filter from a scan if a cluster with this `format` does not support that filter.
-/// Such a cluster has only streams, so a scan for another type is made to return nothing.
-pub fn fit_scan(query: &mut Query, format: Format) {
-    let Query::Scan { position, only, .. } = query else { return };
-    match only.take_if(|only| !format.has(only.feature())) {
-        // Such a cluster has nothing but streams.
-        None | Some(KeyType::Stream) => {}
-        // There are no such keys, so the scan begins at its end.
-        Some(KeyType::String | KeyType::Collection(_)) => *position = u64::MAX,
-    }
-}
-
-/// Rewrites a command that needs a newer format into the command that older releases made of the same
-/// request, if they accepted it: they dropped the reason of a retry or release, and knew fewer key
-/// types in a scan.
-pub fn fit_command(command: &mut Command, format: Format) {
-    match command {
-        Command::Transaction(transaction) => {
-            for step in &mut transaction.steps {
-                if let Step::Query(query) = step {
-                    fit_scan(query, format);
-                }
-            }
-        }
-        Command::Settle { settlements, .. } => {
-            for (_, action) in settlements {
-                if let Action::Retry { reason, .. } | Action::Release { reason, .. } = action {
-                    reason.clear();
-                }
-            }
-        }
-        _ => {}
-    }
-}
 
 /// The cluster's format is newer than this program. The operator must start another version.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

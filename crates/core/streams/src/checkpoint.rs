@@ -14,6 +14,7 @@ mod header;
 pub(crate) mod import;
 pub(crate) mod increment;
 mod index_values;
+mod legacy;
 pub(crate) mod load;
 mod order_values;
 pub(crate) mod outline;

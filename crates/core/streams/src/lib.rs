@@ -40,7 +40,7 @@ pub use api::budgets::Budgets;
 pub use api::command::properties::{Reach, Routing};
 pub use api::dialect::{Call, Dialect};
 pub use api::key::KeyType;
-pub use api::rules::Rules;
+pub use api::rules::{Behaviour, Rules};
 pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST, Seat, SessionId};
 pub use api::settings::ShardSettings;
 pub use api::texts::Texts;

@@ -4,7 +4,7 @@ mod call;
 pub mod create;
 pub mod declare;
 pub mod fetch;
-mod last_delivery;
+mod legacy;
 pub mod settle;
 pub mod workers;
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use base::planted::{Bug, is_planted};
-use base::{Clock, Format, ShardId};
+use base::{Clock, ShardId};
 use bytes::Bytes;
 use store::{Store, Unwanted};
 use streams::PromotedSlots;
@@ -17,8 +17,8 @@ use streams::limits::{LOG_ENTRY_COST_BYTES_MAX, RUN_REPLY_BYTES_MAX};
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::{
-    Admit, Applied, Batch, CommandRun, DefaultsDue, Dialect, Loader, NotAdmitted, Origin,
-    PageCheck, Rules, State, UpkeepPosition, last_fetched_key,
+    Admit, Applied, Batch, Behaviour, CommandRun, DefaultsDue, Dialect, Loader, NotAdmitted,
+    Origin, PageCheck, Rules, State, UpkeepPosition, last_fetched_key,
 };
 use tokio::sync::{Notify, mpsc};
 
@@ -226,7 +226,7 @@ impl Data {
     /// If this is false, neither [`Data::upkeep`] nor [`Data::search_defaults`] finds a command until
     /// another log entry is applied.
     pub fn may_need_upkeep(&self) -> bool {
-        self.has_rules_before(Rules::of(Format::NEWEST))
+        self.has_rules_before(Rules::NEWEST)
             || self.state.is_clamping()
             || self.state.has_expiring()
             || self.state.has_upkeep()
@@ -309,7 +309,7 @@ impl Data {
         }
         for (sequence, command) in (run.first..).zip(&run.commands) {
             let must_wait = *entry_cost_bytes >= LOG_ENTRY_COST_BYTES_MAX
-                && self.state.rules() >= Rules::V13
+                && self.state.rules().has(Behaviour::LargeScriptBudgets)
                 && matches!(command, Command::Transaction(_) | Command::Script(_));
             if must_wait || cost_bytes >= RUN_REPLY_BYTES_MAX {
                 break;

@@ -11,7 +11,8 @@ use replication::requests::answer::Answerer;
 use replication::requests::gateway::handle::Request;
 use replication::requests::queued::Caller;
 use replication::requests::routing::{Routing, Table};
-use shard_api::{Outcome, Pending, ProposeError, ReadAnswer, ReplyMemory, SendState, Turn, format};
+use shard_api::format::legacy;
+use shard_api::{Outcome, Pending, ProposeError, ReadAnswer, ReplyMemory, SendState, Turn};
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::query::Query;
@@ -65,7 +66,7 @@ impl Intake {
             turn.note_failed(&error);
             return Pending::ready(Err(error));
         }
-        if let Err(error) = self.fit_format(&mut command, Command::feature, format::fit_command) {
+        if let Err(error) = self.fit_format(&mut command, Command::feature, legacy::fit_command) {
             return Pending::ready(Err(error));
         }
         if command.needs_disk_space()
@@ -93,7 +94,7 @@ impl Intake {
     }
 
     fn ask_leader(&self, shard: ShardId, mut query: Query, answer: ReadAnswer) {
-        match self.fit_format(&mut query, Query::feature, format::fit_scan) {
+        match self.fit_format(&mut query, Query::feature, legacy::fit_scan) {
             Ok(()) => self.send(shard, Request::Read { query, caller: Caller::current(), answer }),
             Err(error) => answer.send(Err(error)),
         }

@@ -5,7 +5,7 @@
 
 use super::error::Refusal;
 use super::limits::{PATTERN_STEPS_MAX, PATTERN_STEPS_PER_BYTE};
-use super::rules::Rules;
+use super::rules::{Behaviour, Rules};
 
 /// Whether matching distinguishes upper and lower case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub(crate) fn matches_with_steps(pattern: &[u8], text: &[u8], case: Case) -> (bo
 /// [`matches_with_steps`] for selecting the names of a listing. From rules V13 on, a match that runs
 /// out of steps is refused, so that no name is silently left out.
 pub(crate) fn selects(pattern: &[u8], name: &[u8], rules: Rules) -> Result<(bool, usize), Refusal> {
-    if rules < Rules::V13 {
+    if !rules.has(Behaviour::WholeReplies) {
         return Ok(matches_with_steps(pattern, name, Case::Sensitive));
     }
     let steps_max = PATTERN_STEPS_MAX + PATTERN_STEPS_PER_BYTE * name.len();

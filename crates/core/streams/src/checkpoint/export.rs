@@ -14,7 +14,6 @@ use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::limits::PIECE_BYTES;
 use crate::api::restore::Piece;
-use crate::api::rules::Rules;
 use crate::data::part_key::{PartKey, TimetablePart, stream_prefix};
 use crate::data::timetable::record;
 
@@ -93,23 +92,6 @@ impl Piece {
     pub(crate) fn feature(&self) -> Feature {
         let features = self.parts.iter().map(|(name, value)| feature_of_part(name, value));
         features.max_by_key(|feature| feature.since()).unwrap_or(Feature::Restore)
-    }
-
-    /// The rules version of the oldest program that accepts this piece on arrival. Records of keys and
-    /// groups are only read with the last piece.
-    pub(crate) fn first_rules(&self) -> Rules {
-        let of_part = |(name, value): &(Bytes, Bytes)| match part_named(name) {
-            Some(PartKey::TurnChunk(..) | PartKey::RateChunk(..) | PartKey::ReasonChunk(..)) => {
-                Rules::V13
-            }
-            Some(PartKey::Timetable(..)) => match record::feature_of(value) {
-                Feature::Schedules => Rules::V1,
-                later => Rules::of(later.since()),
-            },
-            Some(PartKey::Elements(..)) => Rules::V12,
-            _ => Rules::V1,
-        };
-        self.parts.iter().map(of_part).max().unwrap_or_default()
     }
 }
 

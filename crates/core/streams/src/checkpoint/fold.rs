@@ -13,7 +13,7 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::id::{PageNumber, StreamNumber};
 use crate::api::limits::PAGE_BLOCKS;
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::index_page::{Folded, IndexPage};
 use crate::data::stream::Stream;
@@ -56,7 +56,7 @@ impl State {
 
     /// Folds index entries into pages, which can leave memory, for the checkpoint that is being made.
     pub(super) fn fold(&mut self) {
-        if self.rules < Rules::V11 {
+        if !self.rules.has(Behaviour::PagedIndex) {
             return;
         }
         for number in std::iter::from_fn(|| self.folding.streams.pop_first()).take(VISITS_MAX) {

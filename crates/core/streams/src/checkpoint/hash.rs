@@ -1,14 +1,14 @@
 //! The hash of a state, by which replicas compare themselves.
 
+mod legacy;
+
 use base::EntryId;
 use bytes::Bytes;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
-use crate::api::error::Fault;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::api::settings::ShardSettings;
 use crate::data::blocks::deletions::put_deletions;
-use crate::data::blocks::index_entry::IndexEntry;
 use crate::data::blocks::tail::Tail;
 use crate::data::groups::group::Group;
 use crate::data::groups::pending::{Owner, Pending};
@@ -16,7 +16,7 @@ use crate::data::idempotence::Idempotence;
 use crate::data::stream::Stream;
 use crate::data::values::key_value::KeyValue;
 use crate::encoding::Encoded;
-use crate::encoding::primitives::{Decoder, Put};
+use crate::encoding::primitives::Put;
 use crate::shard::listed::Listed;
 use crate::shard::restoring::Restoring;
 use crate::shard::slots::Ownership;
@@ -36,7 +36,7 @@ impl State {
     /// [`State::note_seen`] notes. The cost is proportional to the metadata, under rules V11
     /// without the indexes. It reads nothing from the store.
     pub fn hash(&self) -> u64 {
-        let sums_blocks = self.rules >= Rules::V11;
+        let sums_blocks = self.rules.has(Behaviour::PagedIndex);
         let mut hasher = Hasher { hash: Some(Box::default()), sums_blocks, buffer: Vec::new() };
         hasher.buffer.put_number(self.clock.now_ms);
         hasher.buffer.put_number(self.stream_next);
@@ -52,22 +52,7 @@ impl State {
             hasher.buffer.put_raw(b"lowered");
             put_lowering(&mut hasher.buffer, lowering);
         }
-        // Each set of rules adds an arbitrary word, so that states under different rules differ.
-        if self.rules >= Rules::V10 {
-            hasher.buffer.put_raw(b"strict");
-        }
-        if self.rules >= Rules::V11 {
-            hasher.buffer.put_raw(b"paged");
-        }
-        if self.rules >= Rules::V12 {
-            hasher.buffer.put_raw(b"careful");
-        }
-        if self.rules >= Rules::V13 {
-            hasher.buffer.put_raw(b"whole");
-        }
-        if self.rules >= Rules::V14 {
-            hasher.buffer.put_raw(b"just");
-        }
+        self.rules.hash_words().for_each(|word| hasher.buffer.put_raw(word.as_bytes()));
         hasher.buffer.put_number(self.keys_count());
         for listed in self.listed_by_number() {
             hasher.buffer.put_number(listed.number().0);
@@ -111,7 +96,7 @@ impl Stub<'_> {
     /// hash can't be composed of hashes of streams, so the stub keeps the bytes that the stream adds to
     /// it.
     pub(super) fn bytes_of(stream: &Stream, rules: Rules) -> Vec<u8> {
-        Stub::encode(stream, rules, &hash_input(stream, rules >= Rules::V11))
+        Stub::encode(stream, rules, &hash_input(stream, rules.has(Behaviour::PagedIndex)))
     }
 
     /// Whether this is the stub of a stream in exactly this state.
@@ -128,9 +113,6 @@ fn hash_input(stream: &Stream, sums_blocks: bool) -> Vec<u8> {
     hasher.stream(stream);
     hasher.buffer
 }
-
-/// The numbers that [`Hasher::stream`] puts before the count of the blocks. An id has two.
-const COUNTERS: usize = 9;
 
 /// Takes the place of a consumer's number, which is never as great.
 const NO_CONSUMER: u64 = u64::MAX;
@@ -195,11 +177,7 @@ impl Hasher {
         if self.sums_blocks {
             self.summed_blocks(totals.blocks, totals.hash);
         } else {
-            to.put_number(totals.blocks);
-            for entry in stream.index.loose_entries() {
-                entry.put(&mut self.buffer);
-                self.drain();
-            }
+            self.listed_blocks(stream);
         }
         self.buffer.put_bool(stream.tail.is_some());
         if let Some(tail) = &stream.tail {
@@ -290,19 +268,6 @@ impl Hasher {
             return self.buffer.put_raw(stub.hash_input());
         }
         self.sum_listed_blocks(stub.hash_input()).expect("`Hasher::stream` wrote these bytes");
-    }
-
-    /// Adds a stream that was evicted before rules V11, as if it had been under them.
-    fn sum_listed_blocks(&mut self, hash_input: &[u8]) -> Result<(), Fault> {
-        let mut from = Decoder::new(Bytes::copy_from_slice(hash_input), "stub");
-        for _ in 0..COUNTERS {
-            self.buffer.put_number(from.number()?);
-        }
-        let entries = from.list(IndexEntry::read)?;
-        let sum = entries.iter().map(IndexEntry::hash).fold(0, u64::wrapping_add);
-        self.summed_blocks(entries.len() as u64, sum);
-        self.buffer.put_raw(from.rest());
-        Ok(())
     }
 
     fn tail(&mut self, tail: &Tail) {

@@ -19,7 +19,7 @@ use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::api::settings::ShardSettings;
 use crate::api::split::SplitProgress;
 use crate::data::clamp::Lowering;
@@ -89,9 +89,9 @@ pub(crate) fn put_header(header: &Header) -> Bytes {
         VERSION_LOWERED
     } else if counters.defaults.revision > 0 {
         VERSION_DEFAULTS
-    } else if counters.rules >= Rules::V11 {
+    } else if counters.rules.has(Behaviour::PagedIndex) {
         VERSION_RULES_11
-    } else if counters.rules >= Rules::V10 {
+    } else if counters.rules != Rules::default() {
         VERSION_RULES
     } else if *slots != Ownership::default() {
         VERSION_SLOTS
@@ -141,7 +141,8 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
             VERSION => ShardSettings::default(),
             _ => Encoded::read(from)?,
         };
-        let rules = if version >= VERSION_RULES { from.choice(&Rules::ALL)? } else { Rules::V1 };
+        let rules =
+            if version >= VERSION_RULES { from.choice(&Rules::ALL)? } else { Rules::default() };
         let defaults = (version >= VERSION_DEFAULTS).then(|| read_defaults(from)).transpose()?;
         let defaults = Arc::new(defaults.unwrap_or_default());
         let lowering = if version >= VERSION_LOWERED { from.option(read_lowering)? } else { None };

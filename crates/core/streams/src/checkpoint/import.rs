@@ -1,8 +1,10 @@
 //! Puts the pieces of a backup together again. They come from a client, so one that does not fit is
 //! a reason to refuse, never a fault.
 //!
-//! Under rules V11 the index grows piece by piece, and a running hash checks it against the
-//! blocks, so no step takes longer for a longer stream. Under older ones the last piece does both.
+//! The index grows piece by piece, and a running hash checks it against the
+//! blocks, so no step takes longer for a longer stream.
+
+mod legacy;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +18,7 @@ use super::restore_values;
 use crate::api::id::{BlockNumber, PageNumber};
 use crate::api::limits::ELEMENT_BYTES_MAX;
 use crate::api::restore::Piece;
-use crate::data::blocks::block::{Block, NoBlocks};
+use crate::data::blocks::block::Block;
 use crate::data::blocks::index_entry::IndexEntry;
 use crate::data::blocks::index_page::IndexPage;
 use crate::data::blocks::section::{Section, are_in_order};
@@ -46,7 +48,7 @@ impl Restoring {
             match part {
                 PartKey::Block(key) => {
                     let entry = self.add_block(key.block, value)?;
-                    kept.parts.extend((!is_paged).then(|| (name.clone(), summary(&entry))));
+                    kept.parts.extend((!is_paged).then(|| (name.clone(), legacy::summary(&entry))));
                 }
                 PartKey::IndexChunk(..) if is_paged => self.add_entries(value)?,
                 PartKey::IndexPage(_, number) if is_paged => self.add_page(number, value)?,
@@ -149,7 +151,7 @@ impl Restoring {
             }
         }
         let Some(progress) = &self.progress else {
-            return with_summarised_blocks(loader.finish_stream().ok()??, summaries);
+            return legacy::with_summarised_blocks(loader.finish_stream().ok()??, summaries);
         };
         let is_balanced = progress.balance == 0;
         let mut stream =
@@ -162,32 +164,6 @@ impl Restoring {
             is_balanced && stream.ends_in_order() && are_below(tail, stream.block_next);
         (has_its_blocks && is_consistent(&stream)).then_some(stream)
     }
-}
-
-/// The stream with an index that no checkpoint contains; `None` unless that names exactly the blocks
-/// with these summaries.
-fn with_summarised_blocks(
-    stream: Stream,
-    mut summaries: BTreeMap<BlockNumber, Bytes>,
-) -> Option<Stream> {
-    for entry in stream.index.loose_entries() {
-        if summaries.remove(&entry.meta.number)? != summary(&entry) {
-            return None;
-        }
-    }
-    let sealed = stream.index.loose_entries().map(|entry| entry.meta.number.0);
-    let numbers = sealed.chain(stream.tail.as_ref().map(|tail| tail.number.0));
-    let has_its_blocks = summaries.is_empty() && are_below(numbers, stream.block_next);
-    let index = stream.loose_index(&NoBlocks).ok()?;
-    (has_its_blocks && is_consistent(&stream)).then_some(Stream { index, ..stream })
-}
-
-/// What the index of a stream must say about a block.
-fn summary(IndexEntry { base, meta, .. }: &IndexEntry) -> Bytes {
-    [base.ms, base.seq, meta.last.ms, meta.last.seq, meta.checksum, meta.entries.into()]
-        .into_iter()
-        .flat_map(u64::to_le_bytes)
-        .collect()
 }
 
 /// Whether the stream's counters are ahead of everything but blocks that they have numbered.

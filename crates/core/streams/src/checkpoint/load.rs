@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::api::command::Stamp;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::blocks::index::Index;
 use crate::data::groups::group::{Group, GroupNumber};
 use crate::data::part_key::{PartKey, TimetablePart};
@@ -292,7 +292,7 @@ impl Loader {
         // A departed stream keeps the rules that the shard had at the cut.
         let at_cut = self.at_cut.as_ref().filter(|_| state.slots.departs(&stream.key));
         let rules = at_cut.map_or(state.rules, |at_cut| at_cut.rules);
-        if rules < Rules::V11 && stream.index.folded.len() > 0 {
+        if !rules.has(Behaviour::PagedIndex) && stream.index.folded.len() > 0 {
             return Err(damaged("folded index before rules V11"));
         }
         let must_fold = state.folding.note(&stream, rules);

@@ -14,7 +14,7 @@ use crate::api::event::Event;
 use crate::api::limits::{AUTO_CLAIM_SCAN_FACTOR, READ_ENTRIES_MAX};
 use crate::api::policy::Fate;
 use crate::api::reply::{Claimed, Reply};
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::Group;
 use crate::data::groups::losses::Losses;
@@ -28,7 +28,7 @@ use super::dead_letter::GivenUp;
 
 impl ApplyContext<'_> {
     pub(super) fn claim(&mut self, claim: &Claim) -> Outcome {
-        let budget = if self.state.rules >= Rules::V13 {
+        let budget = if self.state.rules.has(Behaviour::WholeReplies) {
             self.check_claim(claim)?;
             BlockBudget::of_bytes(u64::MAX)
         } else {

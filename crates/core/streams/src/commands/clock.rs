@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::api::error::{Fault, Refusal};
 use crate::api::id::StreamNumber;
 use crate::api::reply::Reply;
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::clamp::{Clamp, Lowering};
 use crate::shard::dirty;
 
@@ -80,7 +80,7 @@ impl ApplyContext<'_> {
     pub(super) fn check_expiry(&self, at_ms: u64) -> Result<(), Refusal> {
         let is_between = self.stamp.now_ms < at_ms && at_ms <= self.now_ms;
         let is_ahead = self.state.clock_ahead_ms(self.stamp).is_some();
-        if is_between && is_ahead && self.state.rules >= Rules::V13 {
+        if is_between && is_ahead && self.state.rules.has(Behaviour::ClockAheadGuards) {
             Err(Refusal::ClockAhead)
         } else {
             Ok(())

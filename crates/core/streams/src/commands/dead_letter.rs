@@ -10,7 +10,7 @@ use crate::api::command::Add;
 use crate::api::error::{Fault, Stop};
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::reply::Reply;
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::api::texts::Texts;
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::Group;
@@ -94,7 +94,9 @@ impl ApplyContext<'_> {
             let added = if is_planted(Bug::GivenUpLost) { Ok(Reply::Nil) } else { self.add(&add) };
             let letter = match added {
                 Ok(_) if is_planted(Bug::GivenUpTwice) => continue,
-                Ok(Reply::Added(id)) if self.state.rules >= Rules::V13 => {
+                Ok(Reply::Added(id))
+                    if self.state.rules.has(Behaviour::DeadLettersDelayIdleness) =>
+                {
                     Some(Box::new((add.key, id)))
                 }
                 Ok(_) => None,

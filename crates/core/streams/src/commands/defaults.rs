@@ -10,7 +10,7 @@ use crate::api::error::Fault;
 use crate::api::event::Event;
 use crate::api::id::StreamNumber;
 use crate::api::reply::Reply;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::Group;
 use crate::data::stream::Stream;
@@ -84,7 +84,7 @@ impl State {
     /// Restarts the idle time of a stream at the end of a pause, so that workers get its entries.
     pub(super) fn touch_resumed(&mut self, key: &[u8]) {
         let stream = self.names.get(key).and_then(|number| self.streams.get_mut(number));
-        if let Some(stream) = stream.filter(|_| self.rules >= Rules::V12) {
+        if let Some(stream) = stream.filter(|_| self.rules.has(Behaviour::PauseDelaysIdleness)) {
             self.defaults.touch(stream, self.clock.now_ms);
         }
     }
@@ -132,11 +132,11 @@ impl Stream {
         let newest = self.last_live_id();
         // A pause whose time is over counts until the upkeep removes it, and restarts the idle time.
         let waits = |group: &Group| group.paused_until_ms.is_some() && group.last_id < newest;
-        if rules >= Rules::V12 && self.groups.values().any(waits) {
+        if rules.has(Behaviour::PauseDelaysIdleness) && self.groups.values().any(waits) {
             return Ok(true);
         }
         let holds_back = |group: &Group| group.has_bounds() && group.last_id < newest;
-        if rules >= Rules::V14 && self.groups.values().any(holds_back) {
+        if rules.has(Behaviour::BoundsDelayIdleness) && self.groups.values().any(holds_back) {
             return Ok(true);
         }
         if self.protected_from() <= newest {

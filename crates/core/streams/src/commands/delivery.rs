@@ -12,7 +12,7 @@ use crate::api::error::{Refusal, Stop};
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::read::{CallId, ReadFrom, Receiver};
 use crate::api::reply::{EntryRef, Reply};
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::groups::group::Group;
 use crate::data::groups::pending::{Owner, Pending};
 use crate::data::reading::budget::ReadBudget;
@@ -73,7 +73,7 @@ impl ApplyContext<'_> {
             };
             may_deliver_more |= group.note_settlement(rules, token.id, now_ms);
             if let (Action::Extend, Owner::Consumer(owner)) = (action, pending.owner)
-                && rules >= Rules::V14
+                && rules.has(Behaviour::ExtensionSeesConsumer)
             {
                 group.see(owner, now_ms);
             }
@@ -81,7 +81,7 @@ impl ApplyContext<'_> {
             let deliveries = pending.deliveries;
             let reason = action.reason().cloned().unwrap_or_default();
             // Before rules V13, the reason of a rejection was only for its dead letter.
-            if action.is_extended() || rules >= Rules::V13 {
+            if action.is_extended() || rules.has(Behaviour::KeptReasons) {
                 group.set_reason(token.id, &cut_reason(&reason));
                 reasons_bytes += reason.len();
             }

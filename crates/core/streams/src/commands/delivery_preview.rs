@@ -11,7 +11,7 @@ use crate::api::command::{GroupReadEffect, ReadFrom, ReadGroup, Receiver};
 use crate::api::error::Refusal;
 use crate::api::limits::{CLAIM_DELETED_MAX, ORDER_SCAN_MAX};
 use crate::api::policy::Fate;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::groups::claim_order::{ClaimPosition, RetryTurn};
 use crate::data::groups::deadlines::{Choice, Claiming, is_retry};
 use crate::data::groups::group::Group;
@@ -131,7 +131,7 @@ pub(super) fn stream_with_last(view: View<'_>, read: &ReadGroup) -> Option<usize
         let group = view.stream(key).and_then(|stream| stream.groups.get(&read.group));
         group.is_some_and(|group| first_fate(view, group, read, *from) == Some(Fate::DeliverLast))
     };
-    if read.receiver == Receiver::SharedReply || view.rules() < Rules::V10 {
+    if read.receiver == Receiver::SharedReply || !view.rules().has(Behaviour::LastDeliveryAlone) {
         return None;
     }
     read.streams.iter().position(begins_with_last)

@@ -10,7 +10,7 @@ use crate::api::event::Event;
 use crate::api::limits::{NAME_BYTES_MAX, ORDER_FIELD_BYTES_MAX, UPKEEP_ENTRIES_MAX};
 use crate::api::policy::{Fate, Policy, PolicyPatch, ReleasedPatch, Value};
 use crate::api::reply::Reply;
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::groups::losses::Losses;
 use crate::data::reading::budget::BlockBudget;
 use crate::shard::dirty;
@@ -34,7 +34,11 @@ impl ApplyContext<'_> {
         }
         let had_bound = group.backlog_max().is_some();
         let ack_wait_ms = policy.and_then(|policy| policy.ack_wait_ms);
-        let promised = if rules >= Rules::V14 { group.keep_promises(ack_wait_ms) } else { 0 };
+        let promised = if rules.has(Behaviour::PromisedAckWait) {
+            group.keep_promises(ack_wait_ms)
+        } else {
+            0
+        };
         let reorders = group.set_policy(policy.map(|policy| policy.compact().into()));
         let reordered =
             if reorders { group.pending.len() + group.blocked_count() as usize } else { 0 };

@@ -12,7 +12,7 @@ use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::limits::REDRIVE_ENTRIES_MAX;
 use crate::api::policy::{RedriveRange, Redriven};
 use crate::api::reply::{Deleted, Reply};
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::by_key::order::{Key, Stage};
 use crate::data::groups::group::Group;
 use crate::data::reading::budget::ReadBudget;
@@ -57,7 +57,9 @@ impl ApplyContext<'_> {
         for id in ids {
             done.push(match self.redrive_one(key, *id, None, &mut missing) {
                 // A refusal of the whole command would hide that earlier ids were redriven.
-                Err(Stop::Refused(_)) if self.state.rules >= Rules::V10 => Deleted::Kept,
+                Err(Stop::Refused(_)) if self.state.rules.has(Behaviour::SafeRedrives) => {
+                    Deleted::Kept
+                }
                 outcome => outcome?,
             });
         }
@@ -89,7 +91,7 @@ impl ApplyContext<'_> {
     /// Refuses the redrive if the group of a dead letter has no policy: only a policy delivers an
     /// entry that is pending for nobody.
     fn check_policies(&mut self, key: &Bytes, ids: &[EntryId], only: Only<'_>) -> Result<(), Stop> {
-        if self.state.rules < Rules::V10 {
+        if !self.state.rules.has(Behaviour::SafeRedrives) {
             return Ok(());
         }
         for id in ids {
@@ -144,7 +146,8 @@ impl ApplyContext<'_> {
             return Ok(Deleted::Kept);
         };
         let last_delivered = group.last_id;
-        let queue = queue_of(&origin, group).filter(|_| self.state.rules >= Rules::V12);
+        let queue = queue_of(&origin, group)
+            .filter(|_| self.state.rules.has(Behaviour::RedriveKeepsKeyOrder));
         // A key's entries are delivered by id, so in its old place this one would overtake.
         let follows_appended = queue.as_ref().is_some_and(|it| missing.appended.contains(it))
             && !group.is_unfinished(origin.id)
@@ -159,7 +162,7 @@ impl ApplyContext<'_> {
             // A group that was moved beyond the end of its stream would pass over the new entry.
             if let Reply::Added(new) = added
                 && new <= last_delivered
-                && self.state.rules >= Rules::V10
+                && self.state.rules.has(Behaviour::SafeRedrives)
             {
                 self.make_due(&origin, new);
             }
@@ -173,7 +176,7 @@ impl ApplyContext<'_> {
     /// Whether the entry that became the dead letter `id` of `key` is still in its stream.
     fn has_entry(&self, origin: &ReadStory, key: &Bytes, id: EntryId) -> Result<bool, Fault> {
         let Some(stream) = self.state.stream(&origin.stream) else { return Ok(false) };
-        if self.state.rules < Rules::V10 {
+        if !self.state.rules.has(Behaviour::SafeRedrives) {
             return stream.contains(self.blocks, origin.id);
         }
         // After a RENAME, a dead letter can name itself.

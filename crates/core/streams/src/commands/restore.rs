@@ -2,16 +2,13 @@
 //! under another name than in the backup does not change by itself: it gets no policies, retention,
 //! expiry or scheduled entries.
 
-use base::Feature;
-
 use super::context::{ApplyContext, Outcome};
 use crate::api::error::{Refusal, Stop};
 use crate::api::event::Event;
 use crate::api::reply::Reply;
 use crate::api::restore::Piece;
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::clamp::Clamp;
-use crate::data::groups::group::Group;
 use crate::data::part_key::pieces_prefix;
 use crate::data::stream::Stream;
 use crate::data::values::key_value::Charges;
@@ -38,10 +35,10 @@ impl ApplyContext<'_> {
         }
         let mut restoring = state.restoring.remove(key).unwrap_or_else(|| {
             let blocks = Box::new(Stream { number: state.take_number(), ..Stream::default() });
-            let progress = (state.rules >= Rules::V11).then(RestoredSoFar::default);
+            let progress = state.rules.has(Behaviour::PagedIndex).then(RestoredSoFar::default);
             Restoring { attempt, blocks, progress, ..Restoring::default() }
         });
-        if state.rules >= Rules::V13 {
+        if state.rules.has(Behaviour::RestoreMayOvershoot) {
             // The shard of the backup may have been above its limits.
             state.charges_granted = state.charges_with_overshoot();
         }
@@ -61,8 +58,7 @@ impl ApplyContext<'_> {
 
     /// Returns the stream if this is its last piece.
     fn add_piece(&self, restoring: &mut Restoring, piece: &Piece) -> Result<Option<Stream>, Stop> {
-        // A node with an older program may have logged the piece, and its replica refuses it here.
-        if self.state.rules < piece.first_rules() {
+        if piece.is_too_new_for(self.state.rules) {
             return Err(Refusal::NotRestorable.into());
         }
         restoring.add(self.now_ms, piece).ok_or(Refusal::NotRestorable)?;
@@ -70,12 +66,7 @@ impl ApplyContext<'_> {
             return Ok(None);
         }
         let mut stream = restoring.assemble().ok_or(Refusal::NotRestorable)?;
-        // Replicas with an older program can't read such a group, and all must agree.
-        if self.state.rules < Rules::V10 && stream.groups.values().any(|it| it.lost_count > 0) {
-            return Err(Refusal::NotRestorable.into());
-        }
-        let needs = |group: &Group| Rules::of(group.feature(Feature::Restore).since());
-        if stream.groups.values().map(needs).any(|it| it >= Rules::V13 && it > self.state.rules) {
+        if stream.is_too_new_for(self.state.rules) {
             return Err(Refusal::NotRestorable.into());
         }
         if stream.key != piece.key {
@@ -95,7 +86,7 @@ impl ApplyContext<'_> {
     fn publish(&mut self, piece: &Piece, stream: Stream, restoring: Restoring) {
         let state = &mut *self.state;
         let mut stream = stream.unsaved();
-        if state.rules >= Rules::V13 {
+        if state.rules.has(Behaviour::ClockAheadGuards) {
             // The clock of the backup's shard may have been ahead.
             let clamp = Clamp::for_restore(self.now_ms);
             for time in Vec::from_iter(stream.times_ahead(clamp)) {

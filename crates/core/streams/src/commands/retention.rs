@@ -9,7 +9,7 @@ use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
 use crate::api::policy::Retention;
 use crate::api::reply::Reply;
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::{Section, Span};
 use crate::data::groups::losses::Losses;
@@ -56,7 +56,7 @@ impl ApplyContext<'_> {
             return Ok(Reply::Count(0));
         }
         let before = stream.length;
-        if rules >= Rules::V10 {
+        if rules.has(Behaviour::AgeOfSingleEntries) {
             // The key may have another stream by now, so the leader's choice is only a bound.
             let cut = stream.retention_cut(blocks, retention, rules, now_ms)?;
             let cut = cut.unwrap_or(EntryId::MIN);

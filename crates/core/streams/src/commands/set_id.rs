@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crate::api::error::Refusal;
 use crate::api::event::Event;
 use crate::api::reply::Reply;
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 
 use super::context::{ApplyContext, Outcome};
 
@@ -37,7 +37,7 @@ impl ApplyContext<'_> {
             }
         }
         let hides_deletions = max_deleted_id.is_some_and(|it| it < stream.max_deleted_id);
-        if last_id < stream.last_id || hides_deletions && rules >= Rules::V13 {
+        if last_id < stream.last_id || hides_deletions && rules.has(Behaviour::WholeTrims) {
             stream.rewind();
         }
         stream.last_id = last_id;

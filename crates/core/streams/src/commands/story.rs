@@ -5,7 +5,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::limits::DELIVERIES_MAX;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::api::texts::Texts;
 
 /// The names of the fields, in this order.
@@ -30,7 +30,7 @@ impl Story<'_> {
     pub(super) fn behind(&self, fields: &Texts, rules: Rules) -> Texts {
         let id = self.id.to_string();
         // A rejection that had to wait for the dead-letter stream has overwritten the count.
-        let is_unknown = rules >= Rules::V10 && self.deliveries == DELIVERIES_MAX;
+        let is_unknown = rules.has(Behaviour::SingleStory) && self.deliveries == DELIVERIES_MAX;
         let deliveries = if is_unknown { String::new() } else { self.deliveries.to_string() };
         let values = [
             self.stream,
@@ -41,11 +41,10 @@ impl Story<'_> {
             self.reason,
         ];
         let story = NAMES.iter().zip(values).flat_map(|(name, value)| [name.as_bytes(), value]);
-        match rules {
-            Rules::V1 => Texts::of(fields.iter().chain(story)),
-            Rules::V10 | Rules::V11 | Rules::V12 | Rules::V13 | Rules::V14 => {
-                Texts::of(content(fields).chain(story))
-            }
+        if rules.has(Behaviour::SingleStory) {
+            Texts::of(content(fields).chain(story))
+        } else {
+            Texts::of(fields.iter().chain(story))
         }
     }
 }
@@ -75,7 +74,7 @@ pub struct ReadStory {
 impl ReadStory {
     /// Parses the story from an entry's fields; `None` if the entry is not a dead letter.
     pub fn of(all: &Texts) -> Option<Self> {
-        Self::read(all, Rules::V10)
+        Self::read(all, Rules::NEWEST)
     }
 
     /// Parses the story (origin and cause) from an entry's fields; `None` if the entry is no dead
@@ -84,7 +83,7 @@ impl ReadStory {
         let own = all.count().checked_sub(2 * NAMES.len())?;
         let story = all.iter().skip(own);
         let has_story = story.clone().step_by(2).eq(NAMES.map(str::as_bytes));
-        if !has_story || (own == 0 && rules < Rules::V10) {
+        if !has_story || (own == 0 && !rules.has(Behaviour::SingleStory)) {
             return None;
         }
         // Copies: an event keeps them, and a slice would keep the whole block.

@@ -10,7 +10,7 @@ use crate::api::error::Fault;
 use crate::api::event::Event;
 use crate::api::limits::TRIM_BLOCKS_MAX_DEFAULT;
 use crate::api::reply::Reply;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::api::settings::ShardSettings;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::{Section, Span};
@@ -39,7 +39,9 @@ impl ApplyContext<'_> {
     pub(super) fn in_effect(&self, key: &[u8], trim: &Trim) -> Trim {
         let mut trim = trim.with_limit(&self.state.settings);
         // An evicted stream has no blocked entries.
-        if let Some(stream) = self.state.loaded(key).filter(|_| self.state.rules >= Rules::V12) {
+        if let Some(stream) =
+            self.state.loaded(key).filter(|_| self.state.rules.has(Behaviour::TrimKeepsBlocked))
+        {
             trim.keep = stream.keeping_blocked(trim.keep);
         }
         trim

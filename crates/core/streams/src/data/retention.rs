@@ -9,7 +9,7 @@ use base::planted::{Bug, is_planted};
 use crate::api::error::Fault;
 use crate::api::id::PageNumber;
 use crate::api::policy::Retention;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 
 use super::blocks::block::Blocks;
 use super::blocks::section::Section;
@@ -35,7 +35,7 @@ pub(crate) struct StepLimit {
 
 impl StepLimit {
     pub(crate) fn under(rules: Rules) -> Self {
-        let counts_pages = rules >= Rules::V11;
+        let counts_pages = rules.has(Behaviour::PagedIndex);
         Self { counts_pages, left: if counts_pages { PAGES_MAX } else { BLOCKS_MAX }, page: None }
     }
 
@@ -97,7 +97,7 @@ impl Stream {
         rules: Rules,
         now_ms: u64,
     ) -> Result<Option<EntryId>, Fault> {
-        let age_ms = limits.age_ms.filter(|_| rules < Rules::V10);
+        let age_ms = limits.age_ms.filter(|_| !rules.has(Behaviour::AgeOfSingleEntries));
         let protected = self.protected_from();
         let allows = |length, bytes| limits.allows_leaving(length, bytes);
         let mut length = self.length;

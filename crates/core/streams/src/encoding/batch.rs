@@ -12,6 +12,8 @@
 //! Version 7 is written only if a run has a seat, which needs format 12, or to switch to later rules.
 //! Version 8 is written only after an outage, which needs format 14.
 
+mod legacy;
+
 use base::{Incarnation, NodeId};
 use bytes::Bytes;
 
@@ -29,12 +31,6 @@ const VERSION: u8 = 1;
 const VERSION_SKIPS: u8 = 2;
 /// The version of a batch in which a run knows of splits.
 const VERSION_SPLITS: u8 = 3;
-/// The version of a batch that begins rules V10.
-const VERSION_RULES_10: u8 = 4;
-/// The version of a batch that begins rules V11.
-const VERSION_RULES_11: u8 = 5;
-/// The version of a batch that begins rules V12.
-const VERSION_RULES_12: u8 = 6;
 /// The version of a batch in which a run has a seat, or that begins rules after V12.
 const VERSION_SEATS: u8 = 7;
 /// The version of a batch that tells of an outage.
@@ -101,13 +97,10 @@ impl Batch {
             CommandRun { skips: true, .. } => VERSION_SKIPS,
             _ => VERSION,
         };
-        match self.rules {
-            Rules::V1 => self.runs.iter().map(of_run).max().unwrap_or(VERSION),
-            Rules::V10 => VERSION_RULES_10,
-            Rules::V11 => VERSION_RULES_11,
-            Rules::V12 => VERSION_RULES_12,
-            Rules::V13 | Rules::V14 => VERSION_SEATS,
+        if self.rules == Rules::default() {
+            return self.runs.iter().map(of_run).max().unwrap_or(VERSION);
         }
+        legacy::version_that_begins(self.rules).unwrap_or(VERSION_SEATS)
     }
 
     /// Decodes the result of [`Batch::encode`]; any other bytes are a [`Fault`].
@@ -118,10 +111,7 @@ impl Batch {
             let stamp = Stamp { now_ms: from.number()? };
             let rules = match version {
                 VERSION_SEATS | VERSION_OUTAGE => from.choice(&Rules::ALL)?,
-                VERSION_RULES_12 => Rules::V12,
-                VERSION_RULES_11 => Rules::V11,
-                VERSION_RULES_10 => Rules::V10,
-                _ => Rules::V1,
+                _ => legacy::rules_begun_by(version).unwrap_or_default(),
             };
             let outage = match version {
                 VERSION_OUTAGE => {

@@ -6,7 +6,7 @@ use crate::api::error::{Fault, Refusal};
 use crate::api::limits::SAVED_ITEM_BYTES;
 use crate::api::query::Query;
 use crate::api::reply::{Entry, EntryRef, Reply};
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::commands::delivery_preview;
 use crate::data::blocks::block::Blocks;
 use crate::data::values::key_value::Charges;
@@ -55,7 +55,7 @@ impl State {
         }
         if let Err(full) = self.check_backlog(stamp, command) {
             // Joined appends move the clock even if all are refused, and a single one must do the same.
-            if self.rules >= Rules::V14 {
+            if self.rules.has(Behaviour::FullBacklogMovesClock) {
                 self.clock = self.clock.max(stamp);
             }
             return Ok(Applied { reply: Reply::Refused(full), events: Vec::new() });
@@ -80,7 +80,7 @@ impl State {
         let saved_bytes = std::mem::take(&mut self.saved_items) * SAVED_ITEM_BYTES;
         let cost_bytes = self.copied_bytes + saved_bytes + std::mem::take(&mut self.script_bytes);
         // Programs with rules V1 keep the cost of a copy, and all replicas must do the same.
-        if self.rules >= Rules::V10 {
+        if self.rules.has(Behaviour::CopyChargedOnce) {
             self.copied_bytes = 0;
         }
         cost_bytes

@@ -19,7 +19,7 @@ use crate::api::event::Event;
 use crate::api::id::StreamNumber;
 use crate::api::limits::{SAVED_ITEMS_FEW, SAVED_ITEMS_MAX};
 use crate::api::reply::{EntryRef, Reply};
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::blocks::block::Blocks;
 use crate::data::values::key_value::Charges;
 use crate::shard::state::State;
@@ -110,7 +110,7 @@ impl<'a> Compound<'a> {
     /// Handles a step that has hit a limit: halts the transaction or script. Before rules V13, the
     /// refusal is only the reply to that step.
     pub(super) fn meet(&self, limit: Refusal) -> Result<Reply<EntryRef>, Halt> {
-        if self.state.rules >= Rules::V13 {
+        if self.state.rules.has(Behaviour::WholeCompounds) {
             Err(Halt::Limit(limit))
         } else {
             Ok(Reply::Refused(limit))
@@ -139,7 +139,8 @@ impl<'a> Compound<'a> {
     }
 
     fn command(&mut self, command: &Command) -> Result<Reply<EntryRef>, Fault> {
-        let may_overshoot = self.state.rules >= Rules::V13 && self.has_lasting_change();
+        let may_overshoot =
+            self.state.rules.has(Behaviour::WholeCompounds) && self.has_lasting_change();
         self.state.charges_granted =
             if may_overshoot { self.state.charges_with_overshoot() } else { self.charges_before };
         let applied = self.state.apply_step(self.blocks, self.stamp, command)?;
@@ -178,7 +179,7 @@ impl<'a> Compound<'a> {
     pub(super) fn save(&mut self, items_max: u64) {
         if let Some(savepoint) = &mut self.state.savepoint {
             savepoint.items_max = savepoint.items_max.max(items_max);
-        } else if self.mark.is_none() && self.state.rules >= Rules::V13 {
+        } else if self.mark.is_none() && self.state.rules.has(Behaviour::WholeCompounds) {
             self.mark = Some(Mark {
                 events_count: self.events.len(),
                 replies_count: self.replies.len(),

@@ -8,7 +8,7 @@ use crate::api::command::{Command, Stamp};
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::policy::Retention;
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::blocks::block::Blocks;
 use crate::data::reading::budget::ReadBudget;
 use crate::data::reading::range::RangeRead;
@@ -42,7 +42,7 @@ impl State {
     /// [`State::end_defaults_search`]. While the shard clock is far ahead, nothing is removed for its age.
     pub fn search_defaults(&mut self, blocks: &dyn Blocks, stamp: Stamp) -> DefaultsDue {
         // Under rules V1, KEEP-MS would take ids that are counters for very old times.
-        if !self.has_defaults() || self.rules < Rules::V10 {
+        if !self.has_defaults() || !self.rules.has(Behaviour::AgeOfSingleEntries) {
             return DefaultsDue::default();
         }
         let ignores_age = self.clock_ahead_ms(stamp).is_some();

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use crate::api::clock::Outage;
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::shard::dirty;
 use crate::shard::state::State;
 
@@ -20,7 +20,9 @@ impl State {
     /// Grants the owners of pending entries a grace period. A repeated call changes nothing. The cost is
     /// proportional to the groups of the streams that have a policy or a retention.
     pub fn note_outage(&mut self, outage: Outage) {
-        let Some(outage) = self.unknown_part(outage).filter(|_| self.rules >= Rules::V14) else {
+        let Some(outage) =
+            self.unknown_part(outage).filter(|_| self.rules.has(Behaviour::GraceAfterOutage))
+        else {
             return;
         };
         self.clock.now_ms = outage.until_ms;

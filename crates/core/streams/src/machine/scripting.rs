@@ -14,7 +14,7 @@ use crate::api::limits::{
     BLOCK_AGAIN_PART, SAVED_ITEMS_FEW, SAVED_ITEMS_MAX, SCRIPT_BUDGET_SMALL, SCRIPT_STEP_BYTES,
 };
 use crate::api::reply::{Entry, EntryRef, Reply};
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::api::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
 use crate::data::values::collection::size;
 use crate::shard::state::State;
@@ -65,7 +65,7 @@ impl Compound<'_> {
 
     /// What the next script may use. Those of a transaction share the steps of one.
     fn script_budget(&self) -> Cost {
-        if self.state.rules < Rules::V13 {
+        if !self.state.rules.has(Behaviour::LargeScriptBudgets) {
             return SCRIPT_BUDGET_SMALL;
         }
         let full = self.state.budgets.script;
@@ -78,7 +78,7 @@ impl Compound<'_> {
         steps_left: &mut usize,
         steps_of: impl FnOnce(&State) -> usize,
     ) -> Result<(), Halt> {
-        if self.state.rules < Rules::V13 {
+        if !self.state.rules.has(Behaviour::LargeScriptBudgets) {
             return Ok(());
         }
         let mut steps = steps_of(self.state);
@@ -102,8 +102,8 @@ impl Compound<'_> {
         let reply = self.step(step)?;
         self.charge(steps_left, |state| state.steps_after(step, &reply))?;
         let reply_bytes = self.state.reply_bytes_by(self.blocks, &reply, |stream, span| {
-            let is_again =
-                self.state.rules >= Rules::V13 && !self.blocks_read.insert((stream, span.base));
+            let is_again = self.state.rules.has(Behaviour::LargeScriptBudgets)
+                && !self.blocks_read.insert((stream, span.base));
             if is_again { span.bytes / BLOCK_AGAIN_PART } else { span.bytes }
         })?;
         self.state.script_bytes += reply_bytes + self.state.discarded_bytes(step, &reply);
@@ -123,7 +123,7 @@ struct RunningScript<'a, 'state> {
 impl RunningScript<'_, '_> {
     fn run(&mut self, program: &Program) -> Result<Value, Halt> {
         let script = self.script;
-        let is_whole = self.compound.state.rules >= Rules::V13;
+        let is_whole = self.compound.state.rules.has(Behaviour::WholeCompounds);
         let budget = self.compound.script_budget();
         let Run { ending, cost } = script::run(program, &script.keys, &script.args, budget, self);
         if !is_whole && let Ending::Stopped(Halt::Limit(limit)) = ending {

@@ -7,7 +7,7 @@ use crate::api::command::{Command, Step, Transaction};
 use crate::api::error::{Fault, Refusal};
 use crate::api::limits::SAVED_ITEMS_MAX;
 use crate::api::reply::{EntryRef, Reply};
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::steps;
 use crate::data::values::key_value::Charges;
 use crate::shard::state::State;
@@ -39,7 +39,7 @@ impl Compound<'_> {
     fn prepare(&mut self, steps: &[Step]) -> Result<(), Halt> {
         let state = &*self.state;
         // A single command is whole by itself, and a script sets its own savepoint.
-        if state.rules < Rules::V13 || steps.len() < 2 {
+        if !state.rules.has(Behaviour::WholeCompounds) || steps.len() < 2 {
             return Ok(());
         }
         let growth = steps.iter().fold(Charges::default(), |sum, step| sum + state.growth(step));

@@ -13,7 +13,7 @@ use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::limits::UPKEEP_ENTRIES_MAX;
 use crate::api::policy::{Fate, Retention};
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::deadlines::is_retry;
 use crate::data::groups::group::Group;
@@ -172,7 +172,9 @@ impl Search<'_> {
     fn age_cut(&self, stream: &Stream, limits: Retention) -> Result<Option<EntryId>, Fault> {
         let now_ms = self.view.now_ms();
         let overdue = stream.aged_out(limits, now_ms.saturating_sub(AGE_SLACK_MS));
-        let aged = stream.aged_out(limits, now_ms).filter(|_| self.view.rules() >= Rules::V10);
+        let aged = stream
+            .aged_out(limits, now_ms)
+            .filter(|_| self.view.rules().has(Behaviour::AgeOfSingleEntries));
         let Some((aged, overdue)) = aged.zip(overdue) else { return Ok(None) };
         let ids = *aged.start()..=*overdue.end();
         let read = RangeRead::range(*ids.start(), *ids.end(), false, 1);

@@ -16,7 +16,7 @@ use crate::api::limits::{
     COLLECTIONS_BYTES_MAX, ELEMENT_OVERHEAD_BYTES, ELEMENT_SCAN_BYTES, ELEMENT_SCAN_MAX,
     ELEMENT_SCAN_MIN, OVERSHOOT_BYTES_MAX,
 };
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::values::collection::{Collection, Element, size};
 
 /// Above every number of an element. Cursors still fit a double, in which some clients keep them.
@@ -41,7 +41,7 @@ pub(super) fn scan<'a>(
     count: u64,
     pattern: Option<&[u8]>,
 ) -> Result<Scanned<'a>, Refusal> {
-    let counting = cursor.checked_sub(COUNTING).filter(|_| rules >= Rules::V13);
+    let counting = cursor.checked_sub(COUNTING).filter(|_| rules.has(Behaviour::FiniteScans));
     let first = counting.map_or(cursor, |bits| bits >> LEFT_BITS);
     let left = counting.map_or(collection.len() as u64, |bits| bits & LEFT_MAX);
     let count = count.clamp(ELEMENT_SCAN_MIN, ELEMENT_SCAN_MAX);
@@ -66,5 +66,5 @@ pub(super) fn scan<'a>(
 fn cursor_of(rules: Rules, number: u64, left: u64) -> u64 {
     let counting =
         number.checked_mul(1 << LEFT_BITS).and_then(|bits| bits.checked_add(COUNTING + left));
-    counting.filter(|_| rules >= Rules::V13).unwrap_or(number)
+    counting.filter(|_| rules.has(Behaviour::FiniteScans)).unwrap_or(number)
 }

@@ -8,7 +8,7 @@ use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::limits::{HOLDS_KEYS_MAX, HOLDS_VALUE_BYTES_MAX};
 use crate::api::quotas::QuotaUsage;
 use crate::api::reply::Reply;
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::blocks::block::{Blocks, RawEntry};
 use crate::data::by_key::order::{Blocking, KeySize};
 use crate::data::groups::group::Group;
@@ -46,7 +46,8 @@ pub(super) fn of_group<E>(
         let Some(value) = value_of(first_blocked)? else { break };
         largest.push(KeyBacklog { value, blocked_count, pending_count });
     }
-    let has_pending_limit = view.rules() >= Rules::V14 && group.pending_max().is_some();
+    let has_pending_limit =
+        view.rules().has(Behaviour::MarkedDeliveries) && group.pending_max().is_some();
     let pause = group.pause(view.now_ms());
     let quotas = group.has_quotas().then(|| QuotaUsage {
         keys_in_line: group.order.as_ref().map_or(0, |order| order.turns.line.len() as u64),

@@ -8,7 +8,7 @@ use crate::api::reply::{
     ConsumerFullInfo, ConsumerInfo, EntryRef, GroupFullInfo, GroupInfo, PendingDetail, Reply,
     StreamFullInfo, StreamInfo, StreamSummary,
 };
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::commands::context::Outcome;
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::{Consumer, Group};
@@ -65,8 +65,11 @@ pub(super) fn stream_full(
 
 fn summary(view: View<'_>, stream: &Stream, blocks: &dyn Blocks) -> Result<StreamSummary, Fault> {
     let blocks_count = stream.blocks_count();
-    let bases_max =
-        if view.rules() >= Rules::V11 { NODES_BLOCKS_PAGED_MAX } else { NODES_BLOCKS_MAX };
+    let bases_max = if view.rules().has(Behaviour::PagedIndex) {
+        NODES_BLOCKS_PAGED_MAX
+    } else {
+        NODES_BLOCKS_MAX
+    };
     let mut bases = Vec::new();
     let mut walk = stream.walk_from(EntryId::MIN);
     while bases.len() < bases_max

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::api::error::Refusal;
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::values::collection::size;
 use crate::shard::view::View;
 
@@ -32,7 +32,7 @@ impl<'a> LineBudget<'a> {
         for line in lines.take(size(count)) {
             self.names_bytes += name(&line).len() as u64;
             if self.lines_left == 0 || self.names_bytes > self.view.budgets().read_bytes {
-                return if self.view.rules() >= Rules::V13 {
+                return if self.view.rules().has(Behaviour::WholeReplies) {
                     Err(Refusal::ReadTooLarge)
                 } else {
                     Ok(taken)

@@ -5,7 +5,7 @@ use base::EntryId;
 use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::long_range::RangeRest;
 use crate::api::reply::Reply;
-use crate::api::rules::Rules;
+use crate::api::rules::Behaviour;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::Section;
 use crate::data::reading::budget::ReadBudget;
@@ -31,7 +31,7 @@ impl Range<'_> {
     /// read, the first entries and a description of the rest.
     pub(super) fn reply<E: Found>(&self) -> Result<Reply<E>, Stop> {
         // A later step could change the rest, and an older node could not read its description.
-        if self.view.is_of_step() || self.view.rules() < Rules::V13 {
+        if self.view.is_of_step() || !self.view.rules().has(Behaviour::WholeReplies) {
             return Ok(Reply::Entries(self.all()?));
         }
         let (entries, unread) = self.first(ReadBudget::of_long_range())?;
@@ -63,7 +63,8 @@ impl Range<'_> {
         let Collected { found, stopped_at } =
             read.collect(stream, blocks, &mut budget, |entry| E::of(stream, entry))?;
         let entries_max = self.count.unwrap_or(u64::MAX) - found.len() as u64;
-        let cut_at = stopped_at.filter(|_| entries_max > 0 && view.rules() >= Rules::V13);
+        let cut_at =
+            stopped_at.filter(|_| entries_max > 0 && view.rules().has(Behaviour::WholeReplies));
         Ok((found, cut_at.and_then(|last| RangeRead { entries_max, ..read }.behind(last))))
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::api::id::StreamNumber;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::stream::Stream;
 
 /// A stream with more sealed blocks, producers' ids, groups, consumers and pending entries together
@@ -106,6 +106,7 @@ pub(crate) fn evictable_bytes(stream: &Stream, rules: Rules) -> Option<usize> {
     let bytes = own_bytes + open_bytes + groups * GROUP_BYTES + items * ITEM_BYTES;
     let timetable_pages = stream.timetable.as_ref().map_or(0, |it| it.pages_count());
     let indexed = stream.index.loose.len() + stream.index.folded.len() + timetable_pages;
-    let weight = if rules >= Rules::V11 { indexed / INDEX_ITEMS_PER_ITEM } else { indexed };
+    let weight =
+        if rules.has(Behaviour::PagedIndex) { indexed / INDEX_ITEMS_PER_ITEM } else { indexed };
     (groups + items + weight <= ITEMS_MAX).then_some(bytes + indexed * INDEX_ITEM_BYTES)
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::api::id::StreamNumber;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::stream::Stream;
 
 /// The streams whose block indexes still have pages to fold.
@@ -21,7 +21,7 @@ pub(crate) struct Folding {
 impl Folding {
     /// Adds a stream to `streams` if its index has a page to fold. Returns whether it has such a page.
     pub(crate) fn note(&mut self, stream: &Stream, rules: Rules) -> bool {
-        let is_due = rules >= Rules::V11 && stream.has_page_to_fold();
+        let is_due = rules.has(Behaviour::PagedIndex) && stream.has_page_to_fold();
         if is_due {
             self.streams.insert(stream.number);
         }

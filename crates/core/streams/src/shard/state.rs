@@ -19,7 +19,7 @@ use crate::api::budgets::Budgets;
 use crate::api::command::Stamp;
 use crate::api::error::Fault;
 use crate::api::id::{BlockKey, StreamNumber};
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::api::schedule::ExpiredScheduled;
 use crate::api::settings::ShardSettings;
 use crate::data::clamp::Lowering;
@@ -172,7 +172,8 @@ impl State {
         if rules <= self.rules {
             return;
         }
-        let begins_paging = rules >= Rules::V11 && self.rules < Rules::V11;
+        let begins_paging =
+            rules.has(Behaviour::PagedIndex) && !self.rules.has(Behaviour::PagedIndex);
         self.rules = rules;
         self.dirty.parts += 1;
         if begins_paging {

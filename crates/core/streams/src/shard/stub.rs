@@ -14,7 +14,7 @@ use base::EntryId;
 
 use crate::api::id::StreamNumber;
 use crate::api::number::read_number;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::groups::pending::ConsumerNumber;
 use crate::data::stream::Stream;
 use crate::encoding::primitives::Put;
@@ -86,7 +86,7 @@ impl<'a> Stub<'a> {
         to.put_bytes(&stream.key);
         [bytes, groups_count].into_iter().for_each(|number| to.put_number(number));
         let expires = u64::from(stream.expires_ms.is_some()) * EXPIRES;
-        to.put_number(expires + u64::from(rules >= Rules::V11) * SUMMED);
+        to.put_number(expires + u64::from(rules.has(Behaviour::PagedIndex)) * SUMMED);
         stream.expires_ms.into_iter().for_each(|expires_ms| to.put_number(expires_ms));
         // Mostly two zeros.
         to.put_number(last_live_id.ms ^ last_id.ms);

@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::call::GroupCall;
-use super::last_delivery::LastDelivery;
+use super::legacy::LastDelivery;
 use crate::failure::CallFailure;
 use crate::limits::{DELIVERIES_BYTES_MAX, ITEMS_MAX};
 use crate::rights::Step;

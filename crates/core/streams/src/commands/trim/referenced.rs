@@ -5,7 +5,7 @@ use base::EntryId;
 
 use crate::api::command::{References, Trim};
 use crate::api::error::{Fault, Refusal, Stop};
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::commands::context::ApplyContext;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::{Section, Span};
@@ -43,7 +43,7 @@ impl Trim {
     /// Whether the limit on reading applies before the trim, and never ends it. With `~`, a trim may
     /// end early in Redis, too.
     fn is_checked(&self, rules: Rules) -> bool {
-        self.references != References::Keep && !self.approximate && rules >= Rules::V13
+        self.references != References::Keep && !self.approximate && rules.has(Behaviour::WholeTrims)
     }
 }
 
@@ -98,7 +98,7 @@ impl<'a> ReferenceRule<'a> {
             return true;
         }
         let refers = |group: &Group| group.has_unfinished_between(section.first(), section.last());
-        self.rules >= Rules::V13
+        self.rules.has(Behaviour::WholeTrims)
             && section.last() <= self.read
             && !stream.groups.values().any(refers)
     }
@@ -106,7 +106,8 @@ impl<'a> ReferenceRule<'a> {
     /// Whether it is known without reading a block that the entry of each pending id in it exists. A trim
     /// leaves gaps in a block, but none where an id is pending.
     fn pending_entries_exist(&self, stream: &Stream, span: &Span) -> bool {
-        let is_only_trimmed = self.rules >= Rules::V13 && span.first() > stream.max_deleted_id;
+        let is_only_trimmed =
+            self.rules.has(Behaviour::WholeTrims) && span.first() > stream.max_deleted_id;
         !stream.rewound && (span.deletions.is_none() || is_only_trimmed)
     }
 
@@ -137,7 +138,7 @@ impl<'a> ReferenceRule<'a> {
                 Plan::Stop
             } else if whole && self.is_unreferenced(stream, &Section::Block(*span)) {
                 Plan::Remove(Vec::new())
-            } else if self.rules >= Rules::V13
+            } else if self.rules.has(Behaviour::WholeTrims)
                 && self.pending_entries_exist(stream, span)
                 && pending().len() == usize::from(span.live)
             {

@@ -5,7 +5,7 @@ use base::EntryId;
 use base::planted::{Bug, is_planted};
 
 use crate::api::policy::{Due, Fate, Policy};
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 
 use super::claim_order::{
     ClaimOrder, ClaimPosition, DeliveryCount, Kind, PromisedAckWait, RetryTurn, Tier, merge,
@@ -94,7 +94,7 @@ impl<'a> Deadlines<'a> {
 
     /// Whether [`Deadlines::parked`] has an entry in this position.
     pub(crate) fn is_parked(self, position: ClaimPosition, now_ms: u64) -> bool {
-        self.rules >= Rules::V12
+        self.rules.has(Behaviour::RemovedRejectsLeave)
             && self.fate(position.count).is_none()
             && self.falls_due(position)
             && (position.kind == Kind::Released || self.due_ms(position) <= now_ms)
@@ -194,14 +194,16 @@ impl<'a> Deadlines<'a> {
         };
         Some(match deliveries_max.saturating_sub(count.deliveries()) {
             0 if !is_planted(Bug::NeverGivenUp) => Fate::GiveUp,
-            1 if self.rules >= Rules::V10 && !is_planted(Bug::LastNotAlone) => Fate::DeliverLast,
+            1 if self.rules.has(Behaviour::LastDeliveryAlone) && !is_planted(Bug::LastNotAlone) => {
+                Fate::DeliverLast
+            }
             _ => Fate::DeliverAgain,
         })
     }
 
     /// Whether no delay applies to entries with this count, because no retry follows.
     fn skips_delay(self, count: DeliveryCount) -> bool {
-        self.rules >= Rules::V10 && self.fate(count) == Some(Fate::GiveUp)
+        self.rules.has(Behaviour::GiveUpWithoutDelay) && self.fate(count) == Some(Fate::GiveUp)
     }
 
     fn delay_ms(self, position: ClaimPosition) -> u64 {

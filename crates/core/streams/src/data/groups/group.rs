@@ -12,7 +12,7 @@ use bytes::Bytes;
 use crate::api::activity::Activity;
 use crate::api::policy::{Fate, Policy};
 use crate::api::read::CallId;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 
 use super::calls::Calls;
 use super::claim_order::{ClaimOrder, DeliveryCount};
@@ -274,7 +274,7 @@ impl Group {
 
     /// Whether the group notes what happens to its pending entries in their [`Mark`]s.
     pub(crate) fn keeps_marks(&self, rules: Rules) -> bool {
-        rules >= Rules::V14 && self.policy.is_some()
+        rules.has(Behaviour::MarkedDeliveries) && self.policy.is_some()
     }
 
     /// The deadlines, if the group [keeps marks](Group::keeps_marks).
@@ -285,7 +285,7 @@ impl Group {
     /// The deadlines of the pending entries, if the group has a policy and the rules are V10 or later.
     /// Under those rules the deadlines also govern claims and reads of a consumer's pending entries.
     pub(crate) fn strict_deadlines(&self, rules: Rules) -> Option<Deadlines<'_>> {
-        self.deadlines(rules).filter(|_| rules >= Rules::V10)
+        self.deadlines(rules).filter(|_| rules.has(Behaviour::PolicyOnEveryPath))
     }
 
     /// The deadlines that govern claims and reads of a consumer's pending entries; `None` if those

@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::api::lost::LostEntries;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 
 use super::claim_order::RetryTurn;
 use super::group::Group;
@@ -35,8 +35,12 @@ pub(crate) enum Losses {
 impl Losses {
     pub(crate) fn under(rules: Rules) -> Self {
         match rules {
-            _ if rules >= Rules::V14 && !is_planted(Bug::RemovedStillCounts) => Self::Marked,
-            _ if rules >= Rules::V10 => Self::Counted,
+            _ if rules.has(Behaviour::RemovedEntriesFreeBounds)
+                && !is_planted(Bug::RemovedStillCounts) =>
+            {
+                Self::Marked
+            }
+            _ if rules.has(Behaviour::CountedLosses) => Self::Counted,
             _ => Self::Ignored,
         }
     }

@@ -7,7 +7,7 @@ use base::EntryId;
 use base::planted::{Bug, is_planted};
 
 use crate::api::policy::Fate;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 
 use super::claim_order::{ClaimPosition, RetryTurn};
 use super::group::Group;
@@ -20,7 +20,7 @@ const YIELDS_AFTER: u64 = 2;
 impl Group {
     /// Whether a due retry must wait for its key's turn, as it does with FAIRBY from rules V14 on.
     pub(crate) fn lines_up_retries(&self, rules: Rules) -> bool {
-        rules >= Rules::V14 && self.is_fair() && !is_planted(Bug::RetrySkipsLine)
+        rules.has(Behaviour::RetriesTakeTurns) && self.is_fair() && !is_planted(Bug::RetrySkipsLine)
     }
 
     /// Whether an entry in this position has yet to get its key's turn. A retry that was set aside doesn't
@@ -28,7 +28,7 @@ impl Group {
     /// [keeps marks](Group::keeps_marks).
     pub(super) fn awaits_turn(&self, position: ClaimPosition) -> bool {
         match position.turn {
-            RetryTurn::None | RetryTurn::Awaited => self.lines_up_retries(Rules::V14),
+            RetryTurn::None | RetryTurn::Awaited => self.lines_up_retries(Rules::NEWEST),
             RetryTurn::Granted | RetryTurn::SetAside => false,
         }
     }

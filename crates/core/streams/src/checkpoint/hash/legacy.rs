@@ -1,0 +1,36 @@
+//! Hashes the sealed blocks of a stream under rules without a paged index, which list every block.
+
+use bytes::Bytes;
+
+use crate::api::error::Fault;
+use crate::data::blocks::index_entry::IndexEntry;
+use crate::data::stream::Stream;
+use crate::encoding::primitives::{Decoder, Put};
+
+use super::Hasher;
+
+/// The numbers that [`Hasher::stream`] puts before the count of the blocks. An id has two.
+const COUNTERS: usize = 9;
+
+impl Hasher {
+    pub(super) fn listed_blocks(&mut self, stream: &Stream) {
+        self.buffer.put_number(stream.index.totals().blocks);
+        for entry in stream.index.loose_entries() {
+            entry.put(&mut self.buffer);
+            self.drain();
+        }
+    }
+
+    /// Adds a stream that was evicted before rules V11, as if it had been under them.
+    pub(super) fn sum_listed_blocks(&mut self, hash_input: &[u8]) -> Result<(), Fault> {
+        let mut from = Decoder::new(Bytes::copy_from_slice(hash_input), "stub");
+        for _ in 0..COUNTERS {
+            self.buffer.put_number(from.number()?);
+        }
+        let entries = from.list(IndexEntry::read)?;
+        let sum = entries.iter().map(IndexEntry::hash).fold(0, u64::wrapping_add);
+        self.summed_blocks(entries.len() as u64, sum);
+        self.buffer.put_raw(from.rest());
+        Ok(())
+    }
+}

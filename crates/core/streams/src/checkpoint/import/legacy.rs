@@ -1,0 +1,38 @@
+//! Restores a stream under rules without a paged index. The restore keeps a summary of each block, and
+//! its last piece checks the whole index against them.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::{are_below, is_consistent};
+use crate::api::id::BlockNumber;
+use crate::data::blocks::block::NoBlocks;
+use crate::data::blocks::index_entry::IndexEntry;
+use crate::data::stream::Stream;
+
+/// The stream with an index that no checkpoint contains; `None` unless that names exactly the blocks
+/// with these summaries.
+pub(super) fn with_summarised_blocks(
+    stream: Stream,
+    mut summaries: BTreeMap<BlockNumber, Bytes>,
+) -> Option<Stream> {
+    for entry in stream.index.loose_entries() {
+        if summaries.remove(&entry.meta.number)? != summary(&entry) {
+            return None;
+        }
+    }
+    let sealed = stream.index.loose_entries().map(|entry| entry.meta.number.0);
+    let numbers = sealed.chain(stream.tail.as_ref().map(|tail| tail.number.0));
+    let has_its_blocks = summaries.is_empty() && are_below(numbers, stream.block_next);
+    let index = stream.loose_index(&NoBlocks).ok()?;
+    (has_its_blocks && is_consistent(&stream)).then_some(Stream { index, ..stream })
+}
+
+/// What the index of a stream must say about a block.
+pub(super) fn summary(IndexEntry { base, meta, .. }: &IndexEntry) -> Bytes {
+    [base.ms, base.seq, meta.last.ms, meta.last.seq, meta.checksum, meta.entries.into()]
+        .into_iter()
+        .flat_map(u64::to_le_bytes)
+        .collect()
+}
