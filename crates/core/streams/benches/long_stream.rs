@@ -63,7 +63,7 @@ fn main() {
         .map_or(100 * SHORT, |text| text.parse().expect("a number"));
     let mut shards = [SHORT, long].map(|entries| {
         let mut shard = Shard { step: entries / BLOCK_ENTRIES / SAMPLES, ..Shard::default() };
-        shard.state.adopt_rules(Rules::V11);
+        shard.state.adopt_rules(Rules::NEWEST);
         shard.append(entries);
         shard
     });

@@ -62,7 +62,7 @@ fn main() {
 #[expect(clippy::print_stdout, reason = "it is what the program is for")]
 fn measure(what: &str, entries: u32, naming: impl Fn() -> Naming) {
     let mut shard = Shard::default();
-    shard.state.adopt_rules(Rules::V11);
+    shard.state.adopt_rules(Rules::NEWEST);
     let fields = Texts::of(["f", &"v".repeat(100)]);
     let mut scheduling = Duration::ZERO;
     for _ in 0..entries {

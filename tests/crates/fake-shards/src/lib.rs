@@ -72,9 +72,15 @@ struct Inner {
     recorded: Option<Vec<Request>>,
 }
 
+fn empty_state(rules: Rules) -> State {
+    let mut state = State::new();
+    state.adopt_rules(rules);
+    state
+}
+
 impl FakeShards {
     pub fn new(count: u16, clock: Arc<ManualClock>) -> Self {
-        let shards = (0..count).map(|_| (State::new(), Waits::new())).collect();
+        let shards = (0..count).map(|_| (empty_state(Rules::NEWEST), Waits::new())).collect();
         let status = NodeStatus {
             cluster: ClusterId(7),
             node: NodeId(1),
@@ -102,10 +108,10 @@ impl FakeShards {
         Self { reply_memory: ReplyMemory::new(node_memory_bytes), ..self }
     }
 
+    /// Replaces the shards by empty ones with these rules and limits.
     pub fn use_rules(&self, rules: Rules, budgets: Budgets) {
         for (state, _) in &mut self.inner.lock().shards {
-            *state = std::mem::take(state).with_budgets(budgets);
-            state.adopt_rules(rules);
+            *state = empty_state(rules).with_budgets(budgets);
         }
     }
 

@@ -13,9 +13,7 @@ const AHEAD: Stamp = Stamp { now_ms: 1_800_000_000_000 };
 const SECOND_LATER: Stamp = Stamp { now_ms: NOW.now_ms + 1000 };
 
 fn whole_shard() -> Stored {
-    let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V13);
-    shard
+    Stored::default()
 }
 
 /// Gives a stream this many pending entries, by the wrong clock.
@@ -95,8 +93,7 @@ fn a_shard_that_is_ahead_restores_no_key_that_it_would_expire_too_early() {
 
 #[test]
 fn earlier_rules_refuse_no_expiry() {
-    let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V12);
+    let mut shard = Stored::under(Rules::V12);
     shard.apply(AHEAD, &command("xadd s * f v"));
     assert_eq!(shard.apply(NOW, &command("pexpireat s 1700000090000")), Reply::Count(1));
 }

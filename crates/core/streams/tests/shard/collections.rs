@@ -134,16 +134,23 @@ fn answered_in_a_transaction(shard: &mut Stored, reading: Reading) -> usize {
     answered_of_100(shard, Step::Query(read("s", Set, reading)))
 }
 
+/// How many of 100 equal steps are answered under rules V12. The newest rules answer all or none.
 fn answered_of_100(shard: &mut Stored, step: Step) -> usize {
     let steps = vec![step; 100];
     let transaction = Command::Transaction(Transaction { watched: Vec::new(), steps });
+    let is_refused_whole = matches!(shard.upgraded().apply(NOW, &transaction), Reply::Refused(_));
     let Reply::Transaction(replies) = shard.apply(NOW, &transaction) else { unreachable!() };
-    replies.iter().filter(|it| **it != Reply::Refused(Refusal::TransactionReadsTooMuch)).count()
+    let answered = replies
+        .iter()
+        .filter(|it| **it != Reply::Refused(Refusal::TransactionReadsTooMuch))
+        .count();
+    assert_eq!(is_refused_whole, answered < 100);
+    answered
 }
 
 #[test]
 fn a_read_that_is_refused_as_too_large_counts_against_its_transaction() {
-    let mut shard = Stored::default();
+    let mut shard = Stored::under(Rules::V12);
     shard.apply(NOW, &on("s", Change::AddMembers { members: vec![vec![b'a'; 1000].into()] }));
     let endless = Reading::Sample { seed: 1, count: Some(i64::MIN), shown: Shown::Names };
     assert_eq!(answered_in_a_transaction(&mut shard, endless), 2);
@@ -151,7 +158,7 @@ fn a_read_that_is_refused_as_too_large_counts_against_its_transaction() {
 
 #[test]
 fn a_costly_pattern_ends_the_step_of_a_scan_and_counts_against_its_transaction() {
-    let mut shard = Stored::default();
+    let mut shard = Stored::under(Rules::V12);
     let members = (0..100).map(|it| [&[b'a'; 1000][..], &name(it)].concat().into()).collect();
     shard.apply(NOW, &on("s", Change::AddMembers { members }));
     let scan = |pattern: String| Reading::Scan {
@@ -161,6 +168,7 @@ fn a_costly_pattern_ends_the_step_of_a_scan_and_counts_against_its_transaction()
         shown: Shown::Names,
     };
     let costly = read("s", Set, scan(format!("*{}b", "a".repeat(200))));
+    assert_eq!(shard.upgraded().answer(NOW, &costly), Reply::Refused(Refusal::PatternTooSlow));
     let ended_early = Listing { shape: Shape::Step { next: 8 }, values: Vec::new() };
     assert_eq!(shard.answer(NOW, &costly), Reply::Listing(ended_early));
     assert_eq!(answered_in_a_transaction(&mut shard, scan("b".into())), 64);
@@ -170,8 +178,7 @@ fn a_costly_pattern_ends_the_step_of_a_scan_and_counts_against_its_transaction()
 fn under_older_rules_a_restore_refuses_a_collection_as_older_programs_do() {
     let mut shard = Stored::default();
     shard.apply(NOW, &on("h", set_field(0, 1)));
-    let mut copy = Stored::default();
-    copy.state.adopt_rules(Rules::V11);
+    let mut copy = Stored::under(Rules::V11);
     let restore = Command::Restore { attempt: 1, piece: shard.export().remove(0) };
     assert_eq!(copy.apply(NOW, &restore), Reply::Refused(Refusal::NotRestorable));
 }
@@ -198,7 +205,6 @@ fn restore_of_member(number: u64, bytes: usize) -> Reply<Entry> {
         .into();
     *name = [kind_of_part, &(2 * number + 1).to_be_bytes()].concat().into();
     let mut copy = Stored::default();
-    copy.state.adopt_rules(Rules::V12);
     copy.apply(NOW, &Command::Restore { attempt: 1, piece })
 }
 
@@ -291,7 +297,6 @@ fn random_commands_survive_saving_loading_and_backups_and_leak_no_room() {
 
 fn restored(shard: &mut Stored) -> Stored {
     let mut copy = Stored::default();
-    copy.state.adopt_rules(Rules::V12);
     for piece in shard.export() {
         assert_eq!(copy.apply(NOW, &Command::Restore { attempt: 1, piece }), Reply::Count(1));
     }
@@ -339,7 +344,7 @@ fn an_item_stays_in_its_list_if_the_target_of_its_move_refuses_it() {
 
 #[test]
 fn a_search_through_a_list_counts_against_its_transaction() {
-    let mut shard = Stored::default();
+    let mut shard = Stored::under(Rules::V12);
     let item = Bytes::from(vec![0; ELEMENT_BYTES_MAX - ELEMENT_OVERHEAD_BYTES]);
     shard.apply(NOW, &on("l", push(End::Lowest, [item].into_iter())));
     let search = on("l", Change::List(ListChange::Remove { item: name(0), count: 0 }));
@@ -434,7 +439,7 @@ fn a_scan_returns_each_member_that_stays_once_while_others_come_and_go() {
 
 #[test]
 fn a_scan_ends_although_each_member_that_it_returns_is_removed_and_added_again() {
-    let mut shard = Stored::default();
+    let mut shard = Stored::under(Rules::V12);
     shard.apply(NOW, &on("z", set_scores((0..1000).map(|it| (it, it)))));
     let mut returned = Vec::new();
     let mut position = 0;
@@ -442,7 +447,7 @@ fn a_scan_ends_although_each_member_that_it_returns_is_removed_and_added_again()
         let scan = Reading::Scan { position, count: 10, pattern: None, shown: Shown::Names };
         let step = listing(shard.answer(NOW, &read("z", SortedSet, scan)));
         // The first cursor is from before an upgrade.
-        shard.state.adopt_rules(Rules::V13);
+        shard.state.adopt_rules(Rules::NEWEST);
         let names: Vec<Bytes> = names(step.values).collect();
         let numbers = (returned.len()..).take(names.len()).map(|at| (at as u64 % 1000, 0));
         returned.extend(names.clone());

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use base::{Entropy, EntryId, SeededEntropy};
 use streams::command::Stamp;
 use streams::reply::Reply;
-use streams::{Contents, MissingEntries, Rules, Texts};
+use streams::{Contents, MissingEntries, Texts};
 
 use crate::script::{Request, Words, command};
 use crate::stored::Stored;
@@ -14,7 +14,6 @@ const NOW: Stamp = Stamp { now_ms: 1000 };
 
 fn shard(lines: &[&str]) -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V14);
     lines.iter().for_each(|line| drop(shard.apply(NOW, &command(line))));
     shard
 }

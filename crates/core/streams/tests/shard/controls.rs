@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base::{EntryId, Feature, SlotId};
-use streams::Rules;
 use streams::command::{Command, Stamp};
 use streams::controls::Holds;
 use streams::delivery::{Action, Settled, Token};
@@ -21,7 +20,6 @@ const READ: &str = "xreadgroup group g ann streams s >";
 /// A shard under the newest rules, with the group `g` of the stream `s`.
 fn shard_with(policy: &str) -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V11);
     run(&mut shard, 0, &format!("ensure s g 0 {policy}"));
     shard
 }
@@ -305,7 +303,6 @@ fn the_oldest_unacknowledged_entry_may_be_undelivered_pending_or_blocked() {
     let now = Stamp { now_ms: 10 };
     let query = Query::OldestUnacknowledged { key: "s".into(), group: "g".into() };
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V13);
     for (line, oldest_ms) in [
         ("xgroup create s g 0 mkstream", None),
         ("xgroup setpolicy s g ackwait 100 orderby k", None),

@@ -5,6 +5,7 @@ use super::samples;
 use super::stored::Stored;
 use base::EntryId;
 use bytes::Bytes;
+use streams::Rules;
 use streams::command::{
     Add, AddId, AutoClaim, Claim, Command, GroupStart, Keep, ReadFrom, ReadGroup, ReadLimits,
     References, Stamp, Step, Transaction, Trim,
@@ -54,7 +55,21 @@ fn read_group(count: u64, from: ReadFrom) -> ReadGroup {
 
 /// A stream of `entries` entries and a group at its start. The sealed blocks are only in the store.
 fn shard(entries: u64) -> Stored {
-    let mut shard = Stored::default();
+    filled(Stored::default(), entries)
+}
+
+/// As [`shard`], under the last rules that cut a request short at a limit. Their replies show where it is.
+fn cutting_shard(entries: u64) -> Stored {
+    filled(Stored::under(Rules::V12), entries)
+}
+
+/// Asserts that the newest rules refuse a command as a whole.
+#[track_caller]
+fn assert_refused_whole(shard: &Stored, command: &Command) {
+    assert!(matches!(shard.upgraded().apply(STAMP, command), Reply::Refused(it) if it.is_limit()));
+}
+
+fn filled(mut shard: Stored, entries: u64) -> Stored {
     for number in 0..entries {
         shard.apply(STAMP, &add(Bytes::from(number.to_string())));
     }
@@ -127,8 +142,8 @@ fn a_trim_reads_only_blocks_with_referenced_entries() {
     let ids = (0..1000).filter(|seq| *seq != 450).map(id).collect();
     shard.apply(STAMP, &Command::Ack { key: key(), group: group(), ids });
     shard.evict();
-    // Blocks before the first referenced entry are removed unread, the others are read.
-    assert_eq!(blocks_read(&shard, References::Acked), 5);
+    // Only the block with the referenced entry is read.
+    assert_eq!(blocks_read(&shard, References::Acked), 1);
     let command = Command::Trim { key: key(), trim: trim_all(References::Acked) };
     assert_eq!(shard.apply(STAMP, &command), Reply::Count(999));
 }
@@ -248,7 +263,7 @@ fn names_keep_no_batch_in_memory() {
 #[test]
 fn one_read_is_limited_in_bytes_and_can_be_continued() {
     const ENTRIES: u64 = 80;
-    let mut shard = Stored::default();
+    let mut shard = Stored::under(Rules::V12);
     let value = Bytes::from(vec![b'v'; 1 << 20]);
     for _ in 0..ENTRIES {
         shard.apply(STAMP, &add(value.clone()));
@@ -257,6 +272,7 @@ fn one_read_is_limited_in_bytes_and_can_be_continued() {
     let range =
         |start| Query::Range { key: key(), start, end: EntryId::MAX, count: None, reverse: false };
     assert_eq!(shard.blocks_read_by_query(STAMP, &range(EntryId::MIN)), 64);
+    assert!(shard.upgraded().blocks_read_by_query(STAMP, &range(EntryId::MIN)) <= 64 + 2);
     let Reply::Entries(first) = shard.answer(STAMP, &range(EntryId::MIN)) else { unreachable!() };
     assert_eq!(first.len(), 64);
     let after = first.last().unwrap().id.next().unwrap();
@@ -352,12 +368,11 @@ fn a_noted_read_is_in_no_hash_and_no_checkpoint() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn xinfo_lists_at_most_a_million_pending_entries() {
-    let mut shard = shard(600_000);
+    let mut shard = cutting_shard(600_000);
     shard.apply(STAMP, &Command::ReadGroup(read_group(0, ReadFrom::New)));
-    let Reply::StreamFull(info) = shard.answer(STAMP, &Query::StreamFull { key: key(), count: 0 })
-    else {
-        panic!()
-    };
+    let query = Query::StreamFull { key: key(), count: 0 };
+    assert_eq!(shard.upgraded().answer(STAMP, &query), Reply::Refused(Refusal::ReadTooLarge));
+    let Reply::StreamFull(info) = shard.answer(STAMP, &query) else { panic!() };
     let [full] = &info.groups[..] else { panic!() };
     let [consumer] = &full.consumers[..] else { panic!() };
     assert_eq!((full.info.pending_count, consumer.pending_count), (600_000, 600_000));
@@ -433,14 +448,15 @@ fn a_copy_that_is_too_large_is_refused() {
 /// Otherwise a transaction of some kilobytes could fill the disk of every replica with copies.
 #[test]
 fn the_copies_of_a_transaction_count_together() {
-    let mut shard = Stored::default();
+    let mut shard = Stored::under(Rules::V12);
     for _ in 0..20 {
         shard.apply(STAMP, &add(Bytes::from(vec![b'v'; 1 << 20])));
     }
     let copy = |to: u8| Command::Copy { key: key(), to: Bytes::from(vec![to]), replace: false };
     let steps = (b'a'..=b'e').map(|to| Step::Command(copy(to))).collect();
-    let reply =
-        shard.apply(STAMP, &Command::Transaction(Transaction { watched: Vec::new(), steps }));
+    let transaction = Command::Transaction(Transaction { watched: Vec::new(), steps });
+    assert_refused_whole(&shard, &transaction);
+    let reply = shard.apply(STAMP, &transaction);
     let refused = || Reply::Refused(Refusal::TooBigToCopy);
     let done = || Reply::Count(1);
     assert_eq!(reply, Reply::Transaction(vec![done(), done(), done(), refused(), refused()]));
@@ -467,7 +483,7 @@ fn pending_entries_count_as_copied_bytes() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_read_is_limited_in_field_names_and_values() {
-    let mut shard = Stored::default();
+    let mut shard = Stored::under(Rules::V12);
     let fields = Texts::of(&vec![""; 1 << 19]);
     for _ in 0..20 {
         let add = Add {
@@ -487,6 +503,7 @@ fn a_read_is_limited_in_field_names_and_values() {
         count: None,
         reverse: false,
     };
+    assert!(matches!(shard.upgraded().answer(STAMP, &range), Reply::LongRange { .. }));
     let Reply::Entries(entries) = shard.answer(STAMP, &range) else { panic!("a range") };
     assert_eq!(entries.len() as u64, READ_TEXTS_MAX >> 19);
 }
@@ -498,7 +515,7 @@ fn a_transaction_reads_no_more_than_a_read_does() {
     const ENTRIES: u64 = 64;
     const READS: usize = 40;
     let big = || {
-        let mut shard = shard(1);
+        let mut shard = cutting_shard(1);
         for _ in 1..ENTRIES {
             shard.apply(STAMP, &add(Bytes::from(vec![b'v'; 64 << 10])));
         }
@@ -513,7 +530,9 @@ fn a_transaction_reads_no_more_than_a_read_does() {
     steps.push(Step::Command(add(Bytes::from_static(b"last"))));
     steps.push(Step::Query(Query::Length { key: key() }));
     let transaction = Command::Transaction(Transaction { watched: Vec::new(), steps });
+
     let run = |shard: &mut Stored| {
+        assert_refused_whole(shard, &transaction);
         let Reply::Transaction(replies) = shard.apply(STAMP, &transaction) else { unreachable!() };
         let refused = Reply::Refused(Refusal::TransactionReadsTooMuch);
         let answered = replies.iter().take_while(|reply| **reply != refused).count();
@@ -542,7 +561,7 @@ fn a_transaction_reads_no_more_than_a_read_does() {
 #[test]
 fn an_entry_that_is_named_repeatedly_counts_each_time() {
     const MOST: usize = (READ_BYTES_ALL_MAX >> 20) as usize;
-    let mut shard = shard(1);
+    let mut shard = cutting_shard(1);
     shard.apply(STAMP, &add(Bytes::from(vec![b'v'; 1 << 20])));
     let streams = vec![(key(), After::Id(id(0))); 1_000];
     let read = Step::Query(Query::Read { count: 0, limits: ReadLimits::default(), streams });
@@ -572,12 +591,13 @@ fn an_entry_that_is_named_repeatedly_counts_each_time() {
     let mut entries_delivered = |first: Step| {
         let steps = vec![first, read.clone(), remove.clone()];
         let transaction = Command::Transaction(Transaction { watched: Vec::new(), steps });
+        assert_refused_whole(&shard, &transaction);
         let Reply::Transaction(replies) = shard.apply(STAMP, &transaction) else { unreachable!() };
         assert_eq!(
             replies[1..],
             [Reply::Refused(Refusal::TransactionReadsTooMuch), Reply::Count(1)]
         );
-        shard = self::shard(1);
+        shard = cutting_shard(1);
         shard.apply(STAMP, &add(Bytes::from(vec![b'v'; 1 << 20])));
         match &replies[0] {
             Reply::Entries(entries) => entries.len(),
@@ -674,13 +694,14 @@ fn names_are_limited_in_length() {
 /// Otherwise the kept replies could become too large for a checkpoint.
 #[test]
 fn names_in_replies_count_against_the_limit_of_a_transaction() {
-    let mut shard = shard(1);
+    let mut shard = cutting_shard(1);
     let consumer = Bytes::from(vec![b'n'; NAME_BYTES_MAX]);
     let read = ReadGroup { consumer, ..read_group(1, ReadFrom::New) };
     shard.apply(STAMP, &Command::ReadGroup(read));
     let ask = Query::Consumers { key: key(), group: group() };
     let steps = vec![Step::Query(ask); 100];
     let transaction = Command::Transaction(Transaction { watched: Vec::new(), steps });
+    assert_refused_whole(&shard, &transaction);
     let Reply::Transaction(replies) = shard.apply(STAMP, &transaction) else { unreachable!() };
     let answered = replies.iter().filter(|reply| matches!(reply, Reply::Consumers(_))).count();
     assert_eq!(answered, 64);

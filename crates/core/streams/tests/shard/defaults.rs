@@ -27,8 +27,11 @@ fn at(ms: u64) -> Stamp {
 }
 
 fn shard_after(lines: &[&str]) -> Stored {
-    let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V11);
+    shard_under(Rules::NEWEST, lines)
+}
+
+fn shard_under(rules: Rules, lines: &[&str]) -> Stored {
+    let mut shard = Stored::under(rules);
     for line in lines {
         let reply = shard.apply(at(0), &command(line));
         assert!(!matches!(reply, Reply::Refused(_)), "{line}: {reply:?}");
@@ -54,17 +57,20 @@ fn settle(shard: &mut Stored, stamp: Stamp) -> usize {
 /// The state for golden bytes.
 pub(crate) fn sample() -> State {
     let defaults = "defaults 3 chat: keepms 7 keeplen 9 idle 500 chat:vip";
-    shard_after(&[defaults, "xadd chat:1 5-1 f v", "xadd chat:2 * f v"]).state
+    shard_under(Rules::V11, &[defaults, "xadd chat:1 5-1 f v", "xadd chat:2 * f v"]).state
 }
 
 /// The state for the golden bytes of a group that knows its last dead letter.
 pub(crate) fn with_dead_letter() -> State {
-    let mut shard = shard_after(&[
-        "xadd s 1-1 f v",
-        "xgroup create s g 0",
-        "xgroup setpolicy s g maxdeliver 1 deadletter {s}:dead",
-        "xreadgroup group g ann streams s >",
-    ]);
+    let mut shard = shard_under(
+        Rules::V11,
+        &[
+            "xadd s 1-1 f v",
+            "xgroup create s g 0",
+            "xgroup setpolicy s g maxdeliver 1 deadletter {s}:dead",
+            "xreadgroup group g ann streams s >",
+        ],
+    );
     shard.state.adopt_rules(Rules::V13);
     shard.apply(at(0), &command("xnack s g fatal 1-1"));
     shard.state
@@ -100,7 +106,7 @@ impl RandomUse {
             deleted_count: 0,
             trimmed_count: 0,
         };
-        test.followers.adopt_rules(Rules::V11);
+
         test.apply(&command("set 1 entries 2"));
         test
     }

@@ -16,7 +16,7 @@ use streams::{IncrementExporter, Rules, StoredParts};
 use super::random::Script;
 use super::script::command;
 use super::sequences::Step;
-use super::stored::Stored;
+use super::stored::{Stored, rules_for};
 
 const NOW: Stamp = Stamp { now_ms: 1000 };
 
@@ -84,8 +84,7 @@ pub(crate) fn items_of(shard: &mut Stored) -> Vec<Item> {
 
 /// A shard in which each entry is a block.
 fn shard(rules: Rules) -> Stored {
-    let mut shard = Stored::default();
-    shard.state.adopt_rules(rules);
+    let mut shard = Stored::under(rules);
     shard.apply(NOW, &command("set 1 entries 1"));
     shard
 }
@@ -110,8 +109,7 @@ fn restored(from: &mut Stored, rules: Rules) -> Stored {
 fn an_increment_has_the_parts_of_a_full_backup_after_any_commands() {
     let mut receiver = Receiver::default();
     for seed in 0..test_size::of(40, 2000) {
-        let mut shard = Stored::default();
-        shard.state.adopt_rules([Rules::V1, Rules::V11][seed as usize % 2]);
+        let mut shard = Stored::under(rules_for(seed, Rules::V1));
         for steps in Script::new(seed).steps().chunks(20) {
             for step in steps {
                 if let Step::Command(now_ms, command) = step {
@@ -131,7 +129,7 @@ fn streams_that_look_alike_are_never_mistaken_for_each_other() {
     let mut receiver = Receiver::default();
     for seed in 0..test_size::of(8, 500) {
         let random = SeededEntropy::new(seed);
-        let rules = [Rules::V11, Rules::V11, Rules::V10][seed as usize % 3];
+        let rules = rules_for(seed, Rules::V10);
         let mut shard = shard(rules);
         shard.apply(NOW, &command(&format!("set 2 entries {}", 1 + seed % 2)));
         for step in 0..25 {
@@ -165,7 +163,7 @@ fn an_increment_reads_what_has_changed_however_long_the_history_is() {
     const FIXED_BYTES: usize = 25_000;
     const PAGE: usize = PAGE_BLOCKS as usize;
     let value = "x".repeat(1000);
-    let mut shard = shard(Rules::V11);
+    let mut shard = shard(Rules::NEWEST);
     let mut receiver = Receiver::default();
     append(&mut shard, "s", 30 * PAGE_BLOCKS + 100, &value);
     assert!(receiver.back_up(&mut shard, "the first") > 30 * PAGE * 1000);
@@ -187,12 +185,12 @@ fn an_increment_reads_what_has_changed_however_long_the_history_is() {
         assert!(!matches!(shard.apply(NOW, &command(line)), Reply::Refused(_)), "{line}");
         assert_reads(&mut shard, line, blocks);
     }
-    assert_reads(&mut restored(&mut shard, Rules::V11), "a restore", 10);
+    assert_reads(&mut restored(&mut shard, Rules::NEWEST), "a restore", 10);
 }
 
 #[test]
 fn summaries_in_many_chunks_are_all_found() {
-    let mut shard = shard(Rules::V11);
+    let mut shard = shard(Rules::NEWEST);
     // A page of which one block is left costs little, and has a summary like any other.
     for page in 0..330 {
         append(&mut shard, "s", PAGE_BLOCKS, "v");
@@ -207,7 +205,7 @@ fn summaries_in_many_chunks_are_all_found() {
 /// Repositories store fingerprints. With others, the next backup would read everything again.
 #[test]
 fn fingerprints_never_change() {
-    let mut shard = shard(Rules::V11);
+    let mut shard = shard(Rules::NEWEST);
     append(&mut shard, "s", 3 * PAGE_BLOCKS + 3, "v");
     let mut receiver = Receiver::default();
     receiver.back_up(&mut shard, "golden");

@@ -53,8 +53,6 @@ fn joined_appends_equal_single_ones_whatever_their_keys_hold() {
     let entropy = SeededEntropy::new(1);
     let key = || ["a", "b", "c", "d"][entropy.below(4) as usize];
     let [mut single, mut together] = [Stored::default(), Stored::default()];
-    single.state.adopt_rules(Rules::V14);
-    together.state.adopt_rules(Rules::V14);
     let mut mixed_count = 0;
     for now_ms in 1..2000 {
         let stamp = Stamp { now_ms };
@@ -95,9 +93,9 @@ fn joined_appends_equal_single_ones_whatever_their_keys_hold() {
 /// Nodes of format 13 leave the clock where it is, and all replicas must agree.
 #[test]
 fn an_append_that_maxbacklog_refuses_moves_the_clock_only_from_format_14_on() {
-    for (rules, next_id) in [(Rules::V13, EntryId::new(2, 0)), (Rules::V14, EntryId::new(9, 0))] {
-        let mut shard = Stored::default();
-        shard.state.adopt_rules(rules);
+    for (rules, next_id) in [(Rules::V13, EntryId::new(2, 0)), (Rules::NEWEST, EntryId::new(9, 0))]
+    {
+        let mut shard = Stored::under(rules);
         shard.apply(Stamp { now_ms: 1 }, &command("ensure a g 0 maxbacklog 1"));
         shard.apply(Stamp { now_ms: 1 }, &command("xadd a * f v"));
         let refused = shard.apply(Stamp { now_ms: 9 }, &command("xadd a * f v"));

@@ -42,7 +42,7 @@ pub(crate) fn completed(
 #[test]
 fn the_index_counts_the_rest_of_any_range_with_a_few_fetches() {
     let random = SeededEntropy::new(1);
-    let mut whole = paging::shard(Rules::V13, 5);
+    let mut whole = paging::shard(Rules::NEWEST, 5);
     let all = whole.answer(NOW, &range(EntryId::MIN, EntryId::MAX, None, false));
     let Reply::Entries(all) = all else { panic!("{all:?}") };
     let any_id = || all[random.below(all.len() as u64) as usize].id;
@@ -75,7 +75,6 @@ fn a_long_range_breaks_off_only_if_its_unread_entries_change() {
         ("del s", false),
     ] {
         let mut shard = with_short_reads(Stored::default());
-        shard.state.adopt_rules(Rules::V13);
         fill(&mut shard);
         let first = shard.answer(NOW, &range(EntryId::MIN, EntryId::MAX, Some(8), false));
         let expected = completed(&mut shard, NOW, first.clone()).unwrap();

@@ -20,7 +20,6 @@ const NOW: Stamp = Stamp { now_ms: 1000 };
 /// A stream with the ids 1 to [`ENTRIES`] in stored blocks of four, and four kinds of groups.
 fn shard() -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V12);
     run(&mut shard, "set 1 entries 4");
     for id in 1..=ENTRIES {
         run(&mut shard, &format!("xadd s {id} who {}", id % 5));
@@ -165,7 +164,7 @@ fn a_write_off_reads_no_block_and_leaves_what_xdel_would() {
 
 #[test]
 fn a_lost_page_of_the_index_is_written_off_with_its_blocks() {
-    let mut shard = paging::shard(Rules::V12, 5);
+    let mut shard = paging::shard(Rules::NEWEST, 5);
     shard.evict();
     let page = shard.parts.keys().find(|key| streams::page_of_part(key).is_some()).unwrap().clone();
     let length = |shard: &mut Stored| run(shard, "xlen s").parse::<u64>().unwrap();

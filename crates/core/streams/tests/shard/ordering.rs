@@ -10,11 +10,11 @@ use streams::command::{Command, Stamp};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Claimed, Entry, Reply};
-use streams::{Rules, Undelivered, UpkeepPosition};
+use streams::{Behaviour, Rules, Undelivered, UpkeepPosition};
 
-use self::model::{Model, Pending, Value, WINDOW_MS};
+use self::model::{Model, Value, WINDOW_MS};
 use crate::script::{Request, Words, command};
-use crate::stored::Stored;
+use crate::stored::{Stored, rules_for};
 
 const FIELDS: [&str; 2] = ["k", "j"];
 const KEYS: u64 = 4;
@@ -24,7 +24,6 @@ const POLICY: &str = "maxdeliver 100 deadletter {s}:dead";
 
 struct Test {
     replicas: [Stored; 2],
-    /// V11, or V13 with quotas and reasons.
     rules: Rules,
     model: Model,
     random: SeededEntropy,
@@ -36,8 +35,7 @@ struct Test {
 }
 
 fn empty_shard(rules: Rules) -> Stored {
-    let mut shard = Stored::default();
-    shard.state.adopt_rules(rules);
+    let mut shard = Stored::under(rules);
     shard.apply(Stamp::default(), &command("set 1 entries 3"));
     shard
 }
@@ -52,11 +50,11 @@ fn option(name: &str, value: Option<impl Display>) -> String {
 
 impl Test {
     fn new(seed: u64) -> Self {
-        let rules = if seed.is_multiple_of(3) { Rules::V11 } else { Rules::V13 };
+        let rules = rules_for(seed, Rules::V11);
         let mut test = Self {
             replicas: [rules; 2].map(empty_shard),
             rules,
-            model: Model::default(),
+            model: Model::under(rules),
             random: SeededEntropy::new(seed),
             now_ms: 1,
             paused_until_ms: 0,
@@ -149,7 +147,8 @@ impl Test {
         let done = self.any(self.model.pending.keys()).filter(|_| self.random.below(5) == 0);
         let reply =
             self.run(&done.map_or(add.clone(), |id| format!("multi ; xack s g {id} ; {add}")));
-        let backlog = self.model.backlog() - usize::from(done.is_some());
+        let backlog =
+            self.model.backlog() - usize::from(done.is_some_and(|id| self.model.counts(id)));
         assert_eq!(is_full(&reply), self.model.backlog_max.is_some_and(|max| backlog >= max));
         if !is_full(&reply) {
             self.model.entries.insert(self.now_ms, values);
@@ -173,9 +172,9 @@ impl Test {
         else {
             panic!()
         };
-        assert_eq!(claimed.len(), self.allowed(1));
+        assert_eq!(claimed.len(), self.allowed(self.model.has_place_for(id).into()));
         if !claimed.is_empty() {
-            self.model.pending.insert(id, Pending::default());
+            self.model.redeliver(id);
             self.model.delivered_ms.push(self.now_ms);
         }
     }
@@ -194,7 +193,13 @@ impl Test {
 
     fn read(&mut self) {
         let count = 1 + self.random.below(4) as usize;
-        let no_ack = self.random.below(8) == 0;
+        // A reader that passes over retries is the subject of the script `shares`.
+        let no_ack = self.random.below(8) == 0 && self.model.retries_in_line().is_empty();
+        let has_retries = self.model.pending.values().any(|it| it.due_ms.is_some());
+        if has_retries && self.rules.has(Behaviour::RetriesTakeTurns) {
+            // Retries yield and line up by what the group knows of the keys, and the model knows them all.
+            self.upkeep();
+        }
         let option = if no_ack { "noack" } else { "" };
         let read = format!("group g ann count {count} {option} streams s >");
         let would = format!("would {read}");
@@ -228,9 +233,11 @@ impl Test {
             self.dead.push((self.now_ms, id));
         } else {
             let reason = self.under_rules_13(&[None, Some(format!("at-{}", self.now_ms))]);
-            self.run(&format!("xnack s g silent {id} {}", option("reason", reason.as_ref())));
+            let has_failed = self.random.below(2) == 0;
+            let mode = if has_failed { "fail" } else { "silent" };
+            self.run(&format!("xnack s g {mode} {id} {}", option("reason", reason.as_ref())));
             self.model.reasons.extend(reason.map(|reason| (id, reason)));
-            self.model.pending.get_mut(&id).unwrap().due_ms = Some(self.now_ms);
+            self.model.give_back(id, self.now_ms, has_failed);
         }
     }
 
@@ -247,7 +254,8 @@ impl Test {
         self.upkeep();
         let Some(id) = self.any(self.model.entries.keys()) else { return };
         let before = self.model.entries.range(..id).map(|(id, _)| *id);
-        let keeps_blocked = self.rules >= Rules::V12 && id <= self.model.position;
+        let keeps_blocked =
+            self.rules.has(Behaviour::TrimKeepsBlocked) && id <= self.model.position;
         let before = before.take_while(|id| !(keeps_blocked && self.model.blocked.contains(id)));
         let acknowledged = before.clone().filter(|id| !self.model.needs(*id));
         let (line, removed) = match self.random.below(8) {
@@ -271,8 +279,7 @@ impl Test {
     fn force(&mut self) {
         let Some(id) = self.any(self.model.entries.keys()) else { return };
         self.run(&format!("xclaim s g ann 0 {id} force justid"));
-        self.model.blocked.remove(&id);
-        self.model.pending.insert(id, Pending::default());
+        self.model.force(id);
     }
 
     fn seek(&mut self) {

@@ -5,7 +5,6 @@
 
 use base::{Entropy, SeededEntropy};
 use bytes::Bytes;
-use streams::Rules;
 use streams::command::Stamp;
 use streams::limits::PAGE_BLOCKS;
 use streams::query::Query;
@@ -34,7 +33,6 @@ const NOW: Stamp = Stamp { now_ms: ENTRIES + 1_000 };
 /// page, so that blocks had ids that later ones have again.
 fn shard(is_rewound: bool) -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V11);
     let mut run = |line: String| drop(shard.apply(NOW, &command(&line)));
     run(format!("set 1 entries {BLOCK_ENTRIES}"));
     for block in 0..PAGES * PAGE_BLOCKS {

@@ -41,8 +41,7 @@ fn append(shard: &mut Stored, key: &str, blocks: u64) {
 
 /// A saved shard whose stream `s` has this many full pages, and an open block.
 pub(crate) fn shard(rules: Rules, pages: u64) -> Stored {
-    let mut shard = Stored::default();
-    shard.state.adopt_rules(rules);
+    let mut shard = Stored::under(rules);
     append(&mut shard, "s", pages * PAGE_BLOCKS + 1);
     shard.evict();
     shard
@@ -74,7 +73,7 @@ fn a_terabyte_in_blocks_of_2_kib_takes_at_most_200_mb_and_a_start_reads_less() {
     const PAGES: u64 = 26;
     const PAGES_PER_TB: u64 = 1_000_000_000_000 / (PAGE_BLOCKS * 2048);
     let [little, much] = [PAGES, 10 * PAGES].map(|pages| {
-        let mut shard = shard(Rules::V11, pages);
+        let mut shard = shard(Rules::NEWEST, pages);
         let (loaded, read_bytes) = start(&mut shard);
         assert_eq!(loaded.hash(), shard.state.hash());
         [bytes_of(shard.state), read_bytes]
@@ -88,7 +87,7 @@ fn a_terabyte_in_blocks_of_2_kib_takes_at_most_200_mb_and_a_start_reads_less() {
 #[test]
 fn a_query_fetches_as_many_pages_of_a_long_stream_as_of_a_short_one() {
     for pages in [6, 60] {
-        let mut shard = shard(Rules::V11, pages);
+        let mut shard = shard(Rules::NEWEST, pages);
         let inside = id_in(4 * PAGE_BLOCKS + 7);
         let page_end = id_in(5 * PAGE_BLOCKS - 1);
         shard.apply(NOW, &command(&format!("xgroup create s g {inside}")));
@@ -114,7 +113,7 @@ fn a_query_fetches_as_many_pages_of_a_long_stream_as_of_a_short_one() {
 #[test]
 fn trimming_and_retention_remove_whole_pages_without_fetching_anything() {
     for pages in [4, 40] {
-        let mut whole = shard(Rules::V11, pages + 1);
+        let mut whole = shard(Rules::NEWEST, pages + 1);
         let removed = pages * PAGE_BLOCKS;
         let first_kept = id_in(removed);
         let kept = PAGE_BLOCKS + 1;
@@ -172,7 +171,7 @@ fn an_old_index_is_folded_in_bounded_steps_without_any_command() {
 
 #[test]
 fn a_changed_page_is_removed_by_one_checkpoint_and_folded_again_by_the_next() {
-    let mut shard = shard(Rules::V11, 3);
+    let mut shard = shard(Rules::NEWEST, 3);
     shard.apply(NOW, &command(&format!("xdel s {}", id_in(300))));
     assert!(shard.state.dirty().bytes > 10_000, "the loose entries are charged");
     shard.evict();
@@ -193,8 +192,7 @@ fn a_page_is_read_from_memory_until_the_store_has_it() {
 
 #[test]
 fn streams_of_some_hundred_blocks_are_evicted_and_leave_small_stubs() {
-    let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V10);
+    let mut shard = Stored::under(Rules::V10);
     for (key, blocks) in [("a", 200), ("b", 400), ("c", 1_000)] {
         append(&mut shard, key, blocks);
     }
@@ -215,7 +213,7 @@ fn a_page_with_other_content_is_a_fault_and_is_told_from_the_expected_one() {
     let stream = StreamNumber(0);
     let page = PageNumber(1);
     let key = streams::page_part_key(stream, page);
-    let mut shard = shard(Rules::V11, 3);
+    let mut shard = shard(Rules::NEWEST, 3);
     let outdated = shard.parts[&key].clone();
     shard.apply(NOW, &command(&format!("xdel s {}", id_in(300))));
     assert_eq!(shard.state.check_page(&NoBlocks, stream, page, &outdated), Ok(PageCheck::Unneeded));
@@ -237,8 +235,7 @@ fn a_page_with_other_content_is_a_fault_and_is_told_from_the_expected_one() {
 fn departed_streams_keep_their_rules_and_their_parts() {
     let begin = SplitStep::Begin { first: SlotId(0), cut: SlotId(8192), last: SlotId(16_383) };
     for rules_at_cut in [Rules::V10, Rules::V11] {
-        let mut shard = Stored::default();
-        shard.state.adopt_rules(rules_at_cut);
+        let mut shard = Stored::under(rules_at_cut);
         append(&mut shard, "{a}short", 5);
         append(&mut shard, "{a}long", 3 * PAGE_BLOCKS);
         for step in [begin, SplitStep::Cut] {
@@ -257,7 +254,7 @@ fn departed_streams_keep_their_rules_and_their_parts() {
 
 #[test]
 fn a_stream_that_cannot_be_read_stops_the_upkeep_of_no_other() {
-    let mut shard = shard(Rules::V11, 4);
+    let mut shard = shard(Rules::NEWEST, 4);
     shard.apply(NOW, &command("xretain s keeplen 500"));
     append(&mut shard, "u", 3);
     shard.apply(NOW, &command("xretain u keeplen 1"));
@@ -271,7 +268,7 @@ fn a_stream_that_cannot_be_read_stops_the_upkeep_of_no_other() {
 #[test]
 fn a_trim_of_acknowledged_entries_reads_only_the_blocks_with_pending_ones() {
     let now = Stamp { now_ms: 1 };
-    let mut shard = shard(Rules::V13, 3);
+    let mut shard = shard(Rules::NEWEST, 3);
     for line in [
         "xgroup create s slow 0",
         "xreadgroup group slow ann count 1 streams s >",

@@ -10,9 +10,10 @@ use streams::command::{Add, Command, GroupStart, Nack, NackMode, ReadFrom, ReadG
 use streams::policy::Policy;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
+use streams::{Behaviour, Rules};
 use streams::{Texts, UpkeepPosition};
 
-use super::stored::Stored;
+use super::stored::{Stored, rules_for};
 
 const ACK_WAIT_MS: u64 = 100;
 const BACKOFF_MS: [u64; 3] = [0, 30, 200];
@@ -49,7 +50,7 @@ struct Test {
 impl Test {
     fn new(seed: u64) -> Self {
         let mut test = Self {
-            shard: Stored::default(),
+            shard: Stored::under(rules_for(seed, Rules::V1)),
             random: SeededEntropy::new(seed),
             now_ms: 1_000,
             new: BTreeSet::new(),
@@ -135,23 +136,37 @@ impl Test {
         let due: BTreeSet<EntryId> =
             self.pending.iter().filter(|(id, one)| !gone(id, one)).filter_map(due).collect();
         let again = found.intersection(&due).count();
-        assert_eq!(again, due.len().min(count as usize), "due: {due:?}, found: {found:?}");
+        // From its third delivery on, an entry may yield to a new one, or come alone because it is the last.
+        let is_plain = !self.shard.state.rules().has(Behaviour::LastDeliveryAlone)
+            || self.pending.values().all(|one| !is_due(one) || one.deliveries < 2);
+        let new_count = if is_plain {
+            assert_eq!(again, due.len().min(count as usize), "due: {due:?}, found: {found:?}");
+            count as usize - again
+        } else {
+            assert!(!found.is_empty() || due.is_empty(), "due: {due:?}");
+            found.len() - again
+        };
         let latest = found.intersection(&due).map(|id| self.pending[id].due_ms).max();
         let earliest = due.difference(&found).map(|id| self.pending[id].due_ms).min();
         assert!(latest.zip(earliest).is_none_or(|(latest, earliest)| latest <= earliest));
         let new: Vec<EntryId> = found.difference(&due).copied().collect();
-        let expected: Vec<EntryId> =
-            self.new.iter().copied().take(count as usize - again).collect();
+        let expected: Vec<EntryId> = self.new.iter().copied().take(new_count).collect();
         assert_eq!(new, expected, "the oldest new entries, behind those that are due");
         self.new.retain(|id| !found.contains(id));
-        let examined_all = again < count as usize;
+        let examined_all = is_plain && again < count as usize;
         let deleted = &self.deleted;
         self.pending.retain(|id, one| !(examined_all && is_due(one) && deleted.contains(id)));
         for id in found {
             let deliveries = self.pending.get(&id).map_or(0, |one| one.deliveries) + 1;
-            let due_ms = now_ms + ACK_WAIT_MS + backoff_ms(deliveries);
+            let due_ms = now_ms
+                + ACK_WAIT_MS
+                + if self.is_given_up_at_once(deliveries) { 0 } else { backoff_ms(deliveries) };
             self.pending.insert(id, Expected { due_ms, deliveries });
         }
+    }
+
+    fn is_given_up_at_once(&self, deliveries: u64) -> bool {
+        deliveries >= DELIVERIES_MAX && self.shard.state.rules().has(Behaviour::GiveUpWithoutDelay)
     }
 
     fn any_pending(&self) -> Option<EntryId> {
@@ -187,7 +202,7 @@ impl Test {
             reason: Bytes::new(),
         };
         self.apply(Command::Nack(nack));
-        if mode == NackMode::Fatal {
+        if mode == NackMode::Fatal || self.is_given_up_at_once(deliveries) {
             self.pending.remove(&id);
             assert!(self.dead.insert(id));
         } else {

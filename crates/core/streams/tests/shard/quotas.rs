@@ -14,7 +14,6 @@ use crate::stored::Stored;
 
 fn shard_with(policy: &str) -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V13);
     run(&mut shard, 0, &format!("ensure s g 0 {policy}"));
     shard
 }
@@ -122,7 +121,8 @@ fn a_backup_with_quotas_reasons_or_repeats_needs_format_13_and_its_rules() {
         "xnack s g fail 1-0 reason timeout",
         "xschedule s every 500 name n f v",
     ] {
-        let mut shard = shard_with("ackwait 100");
+        let mut shard = Stored::under(Rules::V13);
+        run(&mut shard, 0, "ensure s g 0 ackwait 100");
         fill(&mut shard, 1, "k a");
         read(&mut shard, 1, 1);
         run(&mut shard, 1, line);
@@ -132,8 +132,7 @@ fn a_backup_with_quotas_reasons_or_repeats_needs_format_13_and_its_rules() {
         for (rules, reply) in
             [(Rules::V12, Reply::Refused(Refusal::NotRestorable)), (Rules::V13, Reply::Count(1))]
         {
-            let mut target = Stored::default();
-            target.state.adopt_rules(rules);
+            let mut target = Stored::under(rules);
             assert_eq!(target.apply(Stamp::default(), &restore), reply, "{line}");
         }
     }

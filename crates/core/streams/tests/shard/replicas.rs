@@ -11,7 +11,6 @@ use streams::{CheckpointParts, NoBlocks, Rules, State, UpkeepPosition};
 use super::plain::Model;
 use super::stored::Stored;
 
-#[derive(Default)]
 pub(crate) struct Replicas {
     /// `None` for sequences with what the model lacks, such as policies.
     model: Option<Model>,
@@ -25,16 +24,31 @@ pub(crate) struct Replicas {
     calls: u64,
 }
 
+impl Default for Replicas {
+    fn default() -> Self {
+        let empty = Stored::default();
+        Self::of(&empty.state, &empty)
+    }
+}
+
 impl Replicas {
-    pub(crate) fn with_model() -> Self {
-        Self { model: Some(Model::default()), ..Self::default() }
+    pub(crate) fn with_model(rules: Rules) -> Self {
+        let empty = Stored::under(rules);
+        Self { model: Some(Model::default()), ..Self::of(&empty.state, &empty) }
     }
 
     /// Replicas without a model, of a state that was never saved and of the same one in a store.
     pub(crate) fn of(alone: &State, stored: &Stored) -> Self {
-        let mut replicas = Self { alone: alone.clone(), ..Self::default() };
-        replicas.stored().into_iter().for_each(|(_, replica)| *replica = stored.clone());
-        replicas
+        Self {
+            model: None,
+            alone: alone.clone(),
+            evicted: stored.clone(),
+            loaded: stored.clone(),
+            without_streams: stored.clone(),
+            slow: stored.clone(),
+            frozen: None,
+            calls: 0,
+        }
     }
 
     /// The replica that makes a checkpoint before every call.

@@ -12,7 +12,7 @@ use streams::{Rules, UpkeepPosition};
 use crate::random::Script;
 use crate::script::{Request, Words, command};
 use crate::sequences::Step;
-use crate::stored::Stored;
+use crate::stored::{Stored, rules_for};
 use crate::{paging, samples};
 
 const NOW: Stamp = Stamp { now_ms: 1000 };
@@ -22,12 +22,6 @@ fn restore(shard: &mut Stored, attempt: u64, piece: &Piece) -> Reply<Entry> {
     let command = Command::Restore { attempt, piece: piece.clone() };
     assert_eq!(Command::decode(&command.encode()).unwrap(), command);
     shard.apply(Stamp::default(), &command)
-}
-
-fn shard_under(rules: Rules) -> Stored {
-    let mut shard = Stored::default();
-    shard.state.adopt_rules(rules);
-    shard
 }
 
 /// The same keys with a piece for each part.
@@ -62,8 +56,8 @@ fn a_restored_shard_goes_on_as_the_original_does() {
     for seed in 0..150 {
         let steps = Script::new(seed).steps();
         let (before, after) = steps.split_at(steps.len() / 2);
-        let rules = [Rules::V1, Rules::V11][seed as usize % 2];
-        let [mut original, mut in_memory, mut evicted, mut loaded] = [rules; 4].map(shard_under);
+        let rules = rules_for(seed, Rules::V1);
+        let [mut original, mut in_memory, mut evicted, mut loaded] = [rules; 4].map(Stored::under);
         before.iter().for_each(|step| drop(run(&mut original, step)));
         for piece in split(original.export()) {
             for copy in [&mut in_memory, &mut evicted, &mut loaded] {
@@ -120,10 +114,10 @@ fn an_unfinished_restore_shows_no_key_and_leaves_nothing_behind() {
     for (rules, now_ms, end) in [
         (Rules::V1, 0, Command::Flush),
         (Rules::V1, RESTORE_KEPT_MS + 1, Command::ExpireDue),
-        (Rules::V11, 0, Command::Flush),
-        (Rules::V11, RESTORE_KEPT_MS + 1, Command::ExpireDue),
+        (Rules::NEWEST, 0, Command::Flush),
+        (Rules::NEWEST, RESTORE_KEPT_MS + 1, Command::ExpireDue),
     ] {
-        let mut shard = shard_under(rules);
+        let mut shard = Stored::under(rules);
         for attempt in [1, 2] {
             pieces[..pieces.len() - 1]
                 .iter()
@@ -179,7 +173,7 @@ fn spoiled_pieces_are_refused_or_give_a_stream_that_works() {
     let [whole, _] = queue();
     let refused = spoil(&whole, Rules::V1, 3000);
     assert!((1000..3000).contains(&refused), "{refused}");
-    let refused = spoil(&split(samples::rules_11::sparse().export()), Rules::V11, 1000);
+    let refused = spoil(&split(samples::rules_11::sparse().export()), Rules::NEWEST, 1000);
     assert!((500..1000).contains(&refused), "{refused}");
 }
 
@@ -190,7 +184,7 @@ fn spoil(whole: &[Piece], rules: Rules, rounds: usize) -> usize {
     let below = |count: usize| entropy.below(count as u64) as usize;
     for _ in 0..rounds {
         let mut pieces = whole.to_vec();
-        let mut shard = shard_under(rules);
+        let mut shard = Stored::under(rules);
         let (name, value) = &mut pieces[below(whole.len() - 1)].parts[0];
         let text = if below(8) == 0 { name } else { value };
         let mut spoiled = text.to_vec();
@@ -227,7 +221,7 @@ fn a_stream_is_restored_whichever_of_its_pages_are_folded() {
     for (pieces, mut original) in
         [(folded, samples::rules_11::sparse()), (partly_folded, original), (never_folded, unfolded)]
     {
-        let [mut in_memory, mut saved] = [Rules::V11; 2].map(shard_under);
+        let [mut in_memory, mut saved] = [Rules::NEWEST; 2].map(Stored::under);
         for piece in split(pieces) {
             assert_eq!(restore(&mut in_memory, 1, &piece), Reply::Count(1));
             assert_eq!(restore(&mut saved, 1, &piece), Reply::Count(1));
@@ -256,7 +250,7 @@ fn a_backup_that_lacks_a_part_of_its_stream_is_refused() {
     for at in 0..whole.parts.len() {
         let mut piece = whole.clone();
         piece.parts.remove(at);
-        assert_eq!(restore(&mut shard_under(Rules::V11), 1, &piece), REFUSED, "part {at}");
+        assert_eq!(restore(&mut Stored::under(Rules::NEWEST), 1, &piece), REFUSED, "part {at}");
     }
 }
 
@@ -264,7 +258,7 @@ fn a_backup_that_lacks_a_part_of_its_stream_is_refused() {
 #[test]
 fn a_page_is_refused_by_a_restore_that_began_before_rules_v11() {
     let pieces = split(samples::rules_11::sparse().export());
-    let mut shard = shard_under(Rules::V10);
+    let mut shard = Stored::under(Rules::V10);
     let refused = pieces.iter().find(|piece| restore(&mut shard, 1, piece) == REFUSED).unwrap();
     let key = [&streams::stream_prefix(Default::default())[..], &refused.parts[0].0].concat();
     assert!(streams::page_of_part(&key).is_some());
@@ -272,7 +266,7 @@ fn a_page_is_refused_by_a_restore_that_began_before_rules_v11() {
     let [pieces, _] = queue();
     for piece in &pieces {
         assert_eq!(restore(&mut shard, 2, piece), Reply::Count(1));
-        shard.state.adopt_rules(Rules::V11);
+        shard.state.adopt_rules(Rules::NEWEST);
         shard.reload();
     }
     assert_eq!(shard.state.keys_count(), 1);
@@ -282,8 +276,8 @@ fn a_page_is_refused_by_a_restore_that_began_before_rules_v11() {
 fn an_unfinished_restore_keeps_only_a_summary_for_each_page() {
     const PAGES: u64 = 7;
     let [little, much] = [PAGES, 10 * PAGES].map(|pages| {
-        let mut shard = shard_under(Rules::V11);
-        for piece in paging::shard(Rules::V11, pages).export() {
+        let mut shard = Stored::under(Rules::NEWEST);
+        for piece in paging::shard(Rules::NEWEST, pages).export() {
             let unfinished = Piece { is_last: false, ..piece };
             assert_eq!(restore(&mut shard, 1, &unfinished), Reply::Count(1));
             shard.evict();

@@ -10,7 +10,7 @@ use streams::reply::{Claimed, Entry, GroupStatus, Reply};
 use streams::{Rules, UpkeepPosition};
 
 use super::script::command;
-use super::stored::Stored;
+use super::stored::{Stored, rules_for};
 
 const ACK_WAIT_MS: u64 = 100;
 const BACKOFF_MS: u64 = 30;
@@ -38,14 +38,14 @@ struct Test {
 impl Test {
     fn new(seed: u64) -> Self {
         let mut test = Self {
-            shard: Stored::default(),
+            shard: Stored::under(rules_for(seed, Rules::V10)),
             random: SeededEntropy::new(seed),
             now_ms: 1_000,
             added: 0,
             acknowledged: 0,
             seen: BTreeMap::new(),
         };
-        test.shard.state.adopt_rules(Rules::V10);
+
         test.apply("set 1 entries 4");
         let limit = format!("maxdeliver {DELIVERIES_MAX} deadletter {{s}}:dead");
         test.apply(&format!("ensure s g 0 ackwait {ACK_WAIT_MS} backoff {BACKOFF_MS} {limit}"));
@@ -169,8 +169,7 @@ fn every_delivery_keeps_the_policy_and_every_entry_is_accounted_for() {
 
 /// A shard whose streams each have an entry that is due to be given up, or to be aged out.
 fn shard_with_due_streams(count: usize, lines: &[&str]) -> Stored {
-    let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V10);
+    let mut shard = Stored::under(Rules::V10);
     for number in 0..count {
         for line in lines {
             let line = line.replace("KEY", &number.to_string());
@@ -211,7 +210,7 @@ fn a_shard_with_the_lenient_rules_restores_no_group_that_older_programs_refuse()
     let mut source = Stored { state: super::samples::rules_10::state(), ..Stored::default() };
     let [piece] = &source.export()[..] else { panic!("one key, one piece") };
     let restore = Command::Restore { attempt: 1, piece: piece.clone() };
-    let mut shard = Stored::default();
+    let mut shard = Stored::under(Rules::V1);
     assert!(matches!(shard.apply(Stamp::default(), &restore), Reply::Refused(_)));
     shard.state.adopt_rules(Rules::V10);
     assert_eq!(shard.apply(Stamp::default(), &restore), Reply::Count(1));

@@ -7,7 +7,7 @@ use streams::clock::Outage;
 use streams::command::{Command, ReadGroup, Stamp};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
-use streams::{Rules, Undelivered, UpkeepPosition};
+use streams::{Undelivered, UpkeepPosition};
 
 use crate::script::{self, command};
 use crate::stored::Stored;
@@ -27,11 +27,7 @@ struct Test {
 
 impl Test {
     fn new(seed: u64) -> Self {
-        let replicas = [(); 2].map(|()| {
-            let mut shard = Stored::default();
-            shard.state.adopt_rules(Rules::V14);
-            shard
-        });
+        let replicas = [(); 2].map(|()| Stored::default());
         let random = SeededEntropy::new(seed);
         let mut test = Self { replicas, random, now_ms: 1, calls: [0; 3], delivered: Vec::new() };
         test.run("ensure s g 0");
@@ -225,7 +221,6 @@ fn an_append_does_not_visit_the_groups_with_a_bound_until_one_is_full() {
     const GROUPS: u64 = 10_000;
     const BOUND: u64 = 50_000;
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V14);
     let mut run = |command: &Command| {
         shard.state.apply(&streams::NoBlocks, Stamp { now_ms: 1 }, command).unwrap().reply
     };

@@ -1,11 +1,11 @@
 //! A stream whose backup has lost blocks and pages of its index is restored with the rest.
 
 use base::{Entropy, EntryId, SeededEntropy};
+use streams::Salvage;
 use streams::command::{Command, Stamp};
 use streams::limits::PAGE_BLOCKS;
 use streams::reply::Reply;
 use streams::restore::{Item, Piece};
-use streams::{Rules, Salvage};
 
 use crate::script::{Request, Words, command};
 use crate::stored::Stored;
@@ -14,7 +14,6 @@ const NOW: Stamp = Stamp { now_ms: 1000 };
 
 fn shard() -> Stored {
     let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V13);
     shard.apply(NOW, &command("set 1 entries 2"));
     shard
 }

@@ -17,7 +17,7 @@ use streams::restore::Piece;
 use streams::schedule::{Naming, Schedule, ScheduledPage, When};
 use streams::split::SplitStep;
 use streams::string::StringCommand;
-use streams::{FetchForecast, Need, NoBlocks, Rules, State, Texts};
+use streams::{FetchForecast, Need, NoBlocks, State, Texts};
 
 use crate::paging::{bytes_of, start};
 use crate::script::command;
@@ -28,9 +28,7 @@ const DUE: Stamp = Stamp { now_ms: 5000 };
 const END: Stamp = Stamp { now_ms: 1 << 30 };
 
 fn new_shard() -> Stored {
-    let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V11);
-    shard
+    Stored::default()
 }
 
 fn schedule(key: &str, due_ms: u64, naming: Naming, value_bytes: usize) -> Command {

@@ -6,10 +6,10 @@ use streams::command::{Command, Stamp, Step};
 use streams::error::{Fault, Refusal};
 use streams::reply::{Entry, Reply};
 use streams::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
-use streams::{Applied, Call, Dialect, NoBlocks, State};
+use streams::{Applied, Call, Dialect, NoBlocks};
 
 use crate::script::{Request, Words, command, shown};
-use crate::stored::Stored;
+use crate::stored::{Stored, new_state};
 
 const NOW: Stamp = Stamp { now_ms: 1_000 };
 
@@ -123,7 +123,7 @@ fn a_program_that_does_not_decode_is_refused_and_stops_no_replica() {
 
 #[test]
 fn a_replica_without_a_dialect_stops_instead_of_skipping_a_script() {
-    let applied = State::new().apply(&NoBlocks, NOW, &Command::Script(script("return 1")));
+    let applied = new_state().apply(&NoBlocks, NOW, &Command::Script(script("return 1")));
     assert_eq!(applied, Err(Fault::DialectMissing));
 }
 

@@ -1,14 +1,18 @@
 //! Runs the scripts in `tests/scripts`. Each file starts from an empty state and consists of
 //! blocks: commands, `---`, and the expected replies. `WEIR_TEST_UPDATE=1` writes the replies; read
-//! them before you keep them. Each script runs a second time, with every stream evicted before each
-//! line, and again with the later rules in the place of V10.
+//! them before you keep them.
+//!
+//! A script runs under each version of the rules, and again with every stream evicted before each line.
+//! The replies behind `---` are those of the newest rules. Where older rules reply otherwise, theirs
+//! follow behind a line such as `--- up to V12`.
 //!
 //! ```text
 //! at 100 xadd s * f 1       runs at time 100; without `at` the time stays the same
 //! fill s 250                adds 250 small entries
 //! evict                     makes a checkpoint, after which no sealed block is in memory
 //! reload                    saves and loads the state
-//! rules 12                  switches to rules V12; a script begins with V1
+//! since V12                 as a block of its own: the script needs these rules or later ones
+//! upgrade                   switches to the newest rules
 //! lost s                    shows how many entries each group has lost
 //! upkeep                    applies what the leader proposes as time passes, until nothing is due
 //! ```
@@ -24,21 +28,10 @@ use streams::query::Query;
 use streams::reply::Reply;
 use streams::{Rules, Texts, UpkeepPosition};
 
-/// Scripts that pin what later rules do otherwise, with the first such rules.
-const CHANGED_BY: [(&str, Rules); 4] = [
-    ("before_rules_12.txt", Rules::V12),
-    ("order_removals.txt", Rules::V12),
-    ("defaults_idle.txt", Rules::V13),
-    ("max_pending_retries.txt", Rules::V14),
-];
-
-#[derive(Default)]
 struct Runner {
     shard: Stored,
     now_ms: u64,
     evicts_streams: bool,
-    /// No `rules` switches to earlier ones than these.
-    rules_min: Rules,
 }
 
 impl Runner {
@@ -64,16 +57,9 @@ impl Runner {
             assert_eq!(before, self.shard.state.hash(), "{line}");
             return "reloaded".to_owned();
         }
-        if words.take("rules") {
-            let rules = match words.number() {
-                10 => Rules::V10,
-                12 => Rules::V12,
-                13 => Rules::V13,
-                14 => Rules::V14,
-                number => panic!("no rules {number}"),
-            };
-            self.shard.state.adopt_rules(rules.max(self.rules_min));
-            return line.to_owned();
+        if words.take("upgrade") {
+            self.shard.state.adopt_rules(Rules::NEWEST);
+            return "upgraded".to_owned();
         }
         if words.take("outage") {
             let outage = Outage { from_ms: words.number(), until_ms: self.now_ms };
@@ -145,22 +131,44 @@ impl Runner {
     }
 }
 
-/// The file with the actual replies, and the file as it is. Empty lines separate the blocks.
-fn run_file(path: &Path, evicts_streams: bool, rules_min: Rules) -> (String, String) {
-    let text = std::fs::read_to_string(path).unwrap();
-    let mut runner = Runner { evicts_streams, rules_min, ..Runner::default() };
-    let blocks = text.trim_end().split("\n\n").map(|block| {
-        let commands: Vec<&str> = block.lines().take_while(|line| *line != "---").collect();
-        let mut out = commands.join("\n");
-        let run = commands.iter().filter(|line| !line.starts_with('#') && !line.is_empty());
-        let answers: Vec<String> = run.map(|line| runner.run(line)).collect();
-        if !answers.is_empty() {
-            out = format!("{out}\n---\n{}", answers.join("\n"));
+/// The lines of a block that precede its replies.
+fn head_of(block: &str) -> Vec<&str> {
+    block.lines().take_while(|line| *line != "---").collect()
+}
+
+/// The replies to each block.
+fn replies(blocks: &[Vec<&str>], rules: Rules, evicts_streams: bool) -> Vec<String> {
+    let mut runner = Runner { shard: Stored::under(rules), now_ms: 0, evicts_streams };
+    let run_block = |lines: &Vec<&str>| {
+        let is_command = |line: &str| !line.starts_with('#') && !line.starts_with("since ");
+        let commands = lines.iter().filter(|line| !line.is_empty() && is_command(line));
+        Vec::from_iter(commands.map(|line| runner.run(line))).join("\n")
+    };
+    blocks.iter().map(run_block).collect()
+}
+
+/// A script with its actual replies. Empty lines separate the blocks.
+fn with_actual_replies(path: &Path, script: &str) -> String {
+    let blocks = Vec::from_iter(script.trim_end().split("\n\n").map(head_of));
+    let oldest = script.lines().find_map(|line| line.strip_prefix("since "));
+    let mut written = Vec::from_iter(blocks.iter().map(|lines| lines.join("\n")));
+    let mut of_newer = vec![String::new(); blocks.len()];
+    for rules in Rules::ALL.into_iter().rev() {
+        let name = format!("{rules:?}");
+        let got = replies(&blocks, rules, false);
+        for (evicted, in_memory) in replies(&blocks, rules, true).iter().zip(&got) {
+            assert_eq!(evicted, in_memory, "{} with streams evicted, {name}", path.display());
         }
-        out
-    });
-    let blocks: Vec<String> = blocks.collect();
-    (blocks.join("\n\n") + "\n", text)
+        let scope = if rules == Rules::NEWEST { String::new() } else { format!(" up to {name}") };
+        for at in (0..blocks.len()).filter(|at| got[*at] != of_newer[*at]) {
+            written[at] += &format!("\n---{scope}\n{}", got[at]);
+        }
+        if oldest == Some(&name) {
+            break;
+        }
+        of_newer = got;
+    }
+    written.join("\n\n") + "\n"
 }
 
 #[test]
@@ -172,20 +180,8 @@ fn scripts_get_the_expected_replies() {
     assert!(files.len() > 10);
     let mut wrong = Vec::new();
     for path in files {
-        let (got, expected) = run_file(&path, false, Rules::V10);
-        let changed_by = CHANGED_BY.iter().find(|(name, _)| path.ends_with(name));
-        let is_same = |rules: &Rules| changed_by.is_none_or(|(_, first)| rules < first);
-        for rules in
-            [Rules::V10, Rules::V11, Rules::V12, Rules::V13, Rules::V14].into_iter().filter(is_same)
-        {
-            let evicted = run_file(&path, true, rules).0;
-            let differs = evicted.lines().zip(got.lines()).enumerate().find(|(_, (a, b))| a != b);
-            assert!(
-                evicted == got,
-                "{} with streams evicted, {rules:?}: {differs:?}",
-                path.display()
-            );
-        }
+        let expected = std::fs::read_to_string(&path).unwrap();
+        let got = with_actual_replies(&path, &expected);
         if got == expected {
             continue;
         }

@@ -6,6 +6,7 @@
 
 use super::random::Script;
 use super::replicas::Replicas;
+use streams::Rules;
 use streams::command::{Command, Stamp};
 use streams::query::Query;
 
@@ -19,25 +20,12 @@ pub(crate) enum Step {
     Query(u64, Query),
 }
 
-fn run(steps: &[Step]) -> Result<(), String> {
-    let mut replicas = Replicas::with_model();
+/// Runs the steps. They begin under the rules `first`, and pass through all later ones.
+fn run(first: Rules, steps: &[Step]) -> Result<(), String> {
+    let mut replicas = Replicas::with_model(first);
     for (at, step) in steps.iter().enumerate() {
         // The model has no policies, and groups without one are the same under all rules.
-        if at == steps.len() / 3 {
-            replicas.adopt_rules(streams::Rules::V10);
-        }
-        if at == steps.len() / 2 {
-            replicas.adopt_rules(streams::Rules::V11);
-        }
-        if at == steps.len() * 2 / 3 {
-            replicas.adopt_rules(streams::Rules::V12);
-        }
-        if at == steps.len() * 3 / 4 {
-            replicas.adopt_rules(streams::Rules::V13);
-        }
-        if at == steps.len() * 4 / 5 {
-            replicas.adopt_rules(streams::Rules::V14);
-        }
+        replicas.adopt_rules(Rules::ALL[at * Rules::ALL.len() / steps.len()]);
         let done = match step {
             Step::Command(now_ms, command) => replicas.apply(Stamp { now_ms: *now_ms }, command),
             Step::Query(now_ms, query) => replicas.answer(Stamp { now_ms: *now_ms }, query),
@@ -48,9 +36,10 @@ fn run(steps: &[Step]) -> Result<(), String> {
 }
 
 /// The fewest steps that still fail.
-fn shrink(mut steps: Vec<Step>) -> Vec<Step> {
-    let fails =
-        |steps: &[Step]| std::panic::catch_unwind(|| run(steps)).map_or(true, |done| done.is_err());
+fn shrink(first: Rules, mut steps: Vec<Step>) -> Vec<Step> {
+    let fails = |steps: &[Step]| {
+        std::panic::catch_unwind(|| run(first, steps)).map_or(true, |done| done.is_err())
+    };
     let mut size = steps.len() / 2;
     while size > 0 {
         let mut at = 0;
@@ -77,11 +66,12 @@ fn random_sequences_agree_with_the_model() {
     let mut done = 0;
     for seed in seeds {
         let steps = Script::new(seed).steps();
+        let first = if seed.is_multiple_of(2) { Rules::NEWEST } else { Rules::V1 };
         done += steps.len();
-        let outcome = std::panic::catch_unwind(|| run(&steps));
+        let outcome = std::panic::catch_unwind(|| run(first, &steps));
         if !matches!(outcome, Ok(Ok(()))) {
-            let fewest = shrink(steps);
-            let why = std::panic::catch_unwind(|| run(&fewest));
+            let fewest = shrink(first, steps);
+            let why = std::panic::catch_unwind(|| run(first, &fewest));
             let fewest: Vec<String> = fewest.iter().map(|step| format!("{step:?}")).collect();
             panic!("WEIR_TEST_SEED={seed}\n{}\n{why:?}", fewest.join("\n"));
         }

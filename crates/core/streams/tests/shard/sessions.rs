@@ -1,7 +1,7 @@
 //! Exactly-once commands: a gateway's commands are applied in order and once, whatever is repeated,
 //! whichever incarnation sends it, and whatever is saved and loaded in between.
 
-use super::stored::Stored;
+use super::stored::{Stored, new_state};
 use base::{EntryId, Incarnation, NodeId};
 use bytes::Bytes;
 use streams::command::{
@@ -53,7 +53,7 @@ fn kept(ms: u64, seq: u64) -> Admit {
 
 #[test]
 fn a_repeated_command_is_not_applied_again() {
-    let mut state = State::new();
+    let mut state = new_state();
     for sequence in 1..=3 {
         assert_eq!(send(&mut state, incarnation(1, 1), sequence, 1, &add()), Admit::Apply);
     }
@@ -66,7 +66,7 @@ fn a_repeated_command_is_not_applied_again() {
 
 #[test]
 fn a_gap_is_refused_until_it_is_filled() {
-    let mut state = State::new();
+    let mut state = new_state();
     assert_eq!(send(&mut state, incarnation(1, 1), 2, 1, &add()), refused(NotAdmitted::Gap));
     assert_eq!(send(&mut state, incarnation(1, 1), 1, 1, &add()), Admit::Apply);
     assert_eq!(send(&mut state, incarnation(1, 1), 3, 1, &add()), refused(NotAdmitted::Gap));
@@ -75,7 +75,7 @@ fn a_gap_is_refused_until_it_is_filled() {
 
 #[test]
 fn an_answered_command_is_forgotten_and_never_applied_again() {
-    let mut state = State::new();
+    let mut state = new_state();
     for sequence in 1..=3 {
         send(&mut state, incarnation(1, 1), sequence, 1, &add());
     }
@@ -90,7 +90,7 @@ fn an_answered_command_is_forgotten_and_never_applied_again() {
 
 #[test]
 fn an_older_incarnation_is_refused_and_a_newer_one_starts_a_new_session() {
-    let mut state = State::new();
+    let mut state = new_state();
     send(&mut state, incarnation(1, 2), 1, 1, &add());
     assert_eq!(send(&mut state, incarnation(1, 1), 1, 1, &add()), refused(NotAdmitted::Stale));
     assert_eq!(send(&mut state, incarnation(1, 3), 2, 1, &add()), refused(NotAdmitted::Gap));
@@ -103,7 +103,7 @@ fn an_older_incarnation_is_refused_and_a_newer_one_starts_a_new_session() {
 
 #[test]
 fn incarnations_with_the_same_count_are_told_apart() {
-    let mut state = State::new();
+    let mut state = new_state();
     let twin = |random| Origin {
         node: NodeId(1),
         seat: None,
@@ -116,7 +116,7 @@ fn incarnations_with_the_same_count_are_told_apart() {
 
 #[test]
 fn a_void_command_uses_up_its_sequence_number() {
-    let mut state = State::new();
+    let mut state = new_state();
     assert_eq!(send(&mut state, incarnation(1, 1), 1, 1, &Command::Void), Admit::Apply);
     assert_eq!(send(&mut state, incarnation(1, 1), 1, 1, &add()), Admit::Duplicate(Reply::Nil));
     assert_eq!(state.keys_count(), 0);
@@ -124,7 +124,7 @@ fn a_void_command_uses_up_its_sequence_number() {
 
 #[test]
 fn a_command_refused_for_too_many_kept_replies_can_be_repeated() {
-    let mut state = State::new();
+    let mut state = new_state();
     let max = KEPT_REPLIES_MAX as u64;
     for sequence in 1..=max {
         assert_eq!(send(&mut state, incarnation(1, 1), sequence, 1, &Command::Void), Admit::Apply);
@@ -137,7 +137,7 @@ fn a_command_refused_for_too_many_kept_replies_can_be_repeated() {
 
 #[test]
 fn too_many_bytes_of_replies_are_refused() {
-    let mut state = State::new();
+    let mut state = new_state();
     let create = Command::GroupCreate {
         key: key(),
         group: Bytes::from_static(b"g"),
@@ -188,8 +188,8 @@ fn sessions_survive_saving_and_loading() {
 
 #[test]
 fn the_hash_includes_sessions() {
-    let mut one = State::new();
-    let mut other = State::new();
+    let mut one = new_state();
+    let mut other = new_state();
     send(&mut one, incarnation(1, 1), 1, 1, &Command::Void);
     assert_ne!(one.hash(), other.hash());
     send(&mut other, incarnation(1, 1), 1, 1, &Command::Void);
@@ -198,7 +198,7 @@ fn the_hash_includes_sessions() {
 
 #[test]
 fn a_kept_reply_lists_entries_trimmed_since_without_fields() {
-    let mut state = State::new();
+    let mut state = new_state();
     let none = NoBlocks;
     for sequence in 1..=2 {
         send(&mut state, incarnation(1, 1), sequence, 1, &add());
@@ -240,7 +240,7 @@ fn a_kept_reply_lists_entries_trimmed_since_without_fields() {
 /// numbers.
 #[test]
 fn sequence_numbers_answered_without_the_log_are_skipped() {
-    let mut state = State::new();
+    let mut state = new_state();
     assert_eq!(send(&mut state, incarnation(1, 1), 1, 1, &add()), Admit::Apply);
     assert_eq!(send(&mut state, incarnation(1, 1), 4, 1, &add()), refused(NotAdmitted::Gap));
     // The gateway doesn't have the reply to 1 yet and may request it again.
@@ -261,7 +261,7 @@ fn sequence_numbers_answered_without_the_log_are_skipped() {
 
 #[test]
 fn a_gap_larger_than_the_kept_replies_is_not_skipped() {
-    let mut state = State::new();
+    let mut state = new_state();
     let far = KEPT_REPLIES_MAX as u64 + 2;
     state.skip(&incarnation(1, 1), far, 1);
     assert_eq!(send(&mut state, incarnation(1, 1), far, 1, &add()), refused(NotAdmitted::Gap));

@@ -10,6 +10,8 @@ use streams::reply::{EntryRef, Reply};
 use streams::split::{SplitProgress, SplitStep};
 use streams::{Admit, Batch, CommandRun, NoBlocks, Origin, State, Texts};
 
+use crate::stored::new_state;
+
 const BEGIN: SplitStep =
     SplitStep::Begin { first: SlotId(0), cut: SlotId(8192), last: SlotId(16_383) };
 
@@ -34,7 +36,7 @@ fn add(key: Bytes) -> Command {
 
 #[test]
 fn from_the_cut_on_a_shard_refuses_the_keys_that_it_no_longer_owns() {
-    let mut state = State::new();
+    let mut state = new_state();
     split(&mut state, 1, &[BEGIN]);
     assert!(matches!(apply(&mut state, add(DEPARTS)), Reply::Added(_)));
     assert_eq!(
@@ -56,7 +58,7 @@ fn from_the_cut_on_a_shard_refuses_the_keys_that_it_no_longer_owns() {
 
 #[test]
 fn a_reply_that_the_old_shard_keeps_has_its_entries_after_they_have_departed() {
-    let mut state = State::new();
+    let mut state = new_state();
     let origin = Origin { node: NodeId(1), ..Origin::default() };
     let group = Bytes::from("g");
     let start = GroupStart::After(EntryId::MIN);
@@ -90,7 +92,7 @@ fn a_reply_that_the_old_shard_keeps_has_its_entries_after_they_have_departed() {
 /// A gateway that is gone never confirms its replies.
 #[test]
 fn kept_replies_too_large_to_store_do_not_prevent_a_cut() {
-    let mut state = State::new();
+    let mut state = new_state();
     let origin = Origin { node: NodeId(1), ..Origin::default() };
     let fields = Texts::of([b"f".to_vec(), vec![0; SPLIT_KEPT_BYTES_MAX as usize / 100]]);
     apply(&mut state, Command::Add(Add { key: DEPARTS, fields, ..Add::default() }));
@@ -108,7 +110,7 @@ fn kept_replies_too_large_to_store_do_not_prevent_a_cut() {
 #[test]
 fn late_and_repeated_steps_change_nothing() {
     let all = [BEGIN, SplitStep::Cut, SplitStep::Cancel, SplitStep::End];
-    let mut state = State::new();
+    let mut state = new_state();
     assert_eq!(split(&mut state, 1, &[SplitStep::Cut, SplitStep::End]), SplitProgress::NotBegun);
     assert_eq!(
         split(&mut state, 1, &[SplitStep::Cancel, BEGIN, SplitStep::Cut]),
@@ -124,7 +126,7 @@ fn late_and_repeated_steps_change_nothing() {
 
 #[test]
 fn departed_keys_are_deleted_in_bounded_steps() {
-    let mut state = State::new();
+    let mut state = new_state();
     (0..=SPLIT_END_KEYS_MAX)
         .for_each(|it| drop(apply(&mut state, add(format!("{{a}}{it}").into()))));
     split(&mut state, 1, &[BEGIN, SplitStep::Cut]);

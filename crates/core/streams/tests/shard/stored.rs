@@ -12,16 +12,53 @@ use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::restore::Piece;
 use streams::schedule::TimetableKey;
-use streams::{Block, Blocks, CheckpointParts, Exporter, IndexPage, State};
+use streams::{Block, Blocks, CheckpointParts, Exporter, IndexPage, Rules, State};
 
 /// A state and the store of its checkpoints.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct Stored {
     pub(crate) state: State,
     pub(crate) parts: BTreeMap<Bytes, Bytes>,
 }
 
+/// An empty state under the newest rules. `State::new` has the first ones, with which every log begins.
+pub(crate) fn new_state() -> State {
+    Stored::default().state
+}
+
+/// The rules for a run of a seeded test: the newest for every other seed, and in between each of the
+/// older ones from `oldest` on.
+pub(crate) fn rules_for(seed: u64, oldest: Rules) -> Rules {
+    let older =
+        Vec::from_iter(Rules::ALL.into_iter().filter(|it| (oldest..Rules::NEWEST).contains(it)));
+    if seed.is_multiple_of(2) || older.is_empty() {
+        Rules::NEWEST
+    } else {
+        older[seed as usize / 2 % older.len()]
+    }
+}
+
+impl Default for Stored {
+    fn default() -> Self {
+        Self::under(Rules::NEWEST)
+    }
+}
+
 impl Stored {
+    /// An empty shard.
+    pub(crate) fn under(rules: Rules) -> Self {
+        let mut state = State::new();
+        state.adopt_rules(rules);
+        Self { state, parts: BTreeMap::new() }
+    }
+
+    /// A copy under the newest rules.
+    pub(crate) fn upgraded(&self) -> Self {
+        let mut copy = self.clone();
+        copy.state.adopt_rules(Rules::NEWEST);
+        copy
+    }
+
     /// The pieces of a backup of all keys.
     pub(crate) fn export(&mut self) -> Vec<Piece> {
         self.evict();

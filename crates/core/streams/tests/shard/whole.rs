@@ -13,7 +13,7 @@ use streams::error::Refusal;
 use streams::event::Event;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
-use streams::{Budgets, Rules, ShardSettings};
+use streams::{Budgets, ShardSettings};
 
 use crate::long_ranges::completed;
 use crate::script::command;
@@ -161,8 +161,7 @@ fn under_any_limit_a_request_is_whole_or_changes_nothing() {
     for seed in given.map_or(0..test_size::of(150, 20_000), |seed| seed..seed + 1) {
         println!("WEIR_TEST_SEED={seed}");
         let budgets = if seed % 2 == 0 { TINY } else { ALL_LARGE };
-        let mut tight = with(budgets, &Stored::default());
-        tight.state.adopt_rules(Rules::V13);
+        let tight = with(budgets, &Stored::default());
         let mut comparison = Comparison { budgets, saved: tight.clone(), tight, seen: &mut seen };
         for (stamp, request) in Requests::new(seed) {
             match request {
@@ -190,7 +189,6 @@ fn under_any_limit_a_request_is_whole_or_changes_nothing() {
 /// A stream of 20 blocks with ten entries each. The first two entries of each block are pending.
 fn with_scattered_pending_entries() -> Stored {
     let mut shard = with(Budgets { read_bytes: 1000, ..Budgets::default() }, &Stored::default());
-    shard.state.adopt_rules(Rules::V13);
     let settings = ShardSettings { revision: 1, block_entries_max: 10, ..ShardSettings::default() };
     shard.apply(NOW, &Command::SetSettings(settings));
     for number in 1..=200 {

@@ -54,7 +54,7 @@ async fn move_jobs(rules: Rules, count: usize) -> [String; 3] {
 
 #[tokio::test]
 async fn a_long_range_is_one_reply_that_later_writes_of_its_connection_wait_for() {
-    let (_server, mut client) = with_long_stream(Rules::V13).await;
+    let (_server, mut client) = with_long_stream(Rules::NEWEST).await;
     let lines = ["XRANGE {t}s - +", "PING", "XREVRANGE {t}s + - COUNT 4", "DEL {t}s"];
     client.send(lines.map(request).concat()).await;
     for expected in [&entries(&[1, 2, 3, 4, 5]), "+PONG", &entries(&[5, 4, 3, 2]), ":1"] {
@@ -64,7 +64,7 @@ async fn a_long_range_is_one_reply_that_later_writes_of_its_connection_wait_for(
 
 #[tokio::test]
 async fn a_transaction_that_reads_too_much_is_refused_whole() {
-    let (_server, mut client) = with_long_stream(Rules::V13).await;
+    let (_server, mut client) = with_long_stream(Rules::NEWEST).await;
     for read in ["XRANGE {t}s - +", "XPENDING {t}s g - + 9", "XINFO STREAM {t}s FULL"] {
         let reply = exec(&mut client, &[read, "DEL {t}s"]).await;
         assert!(reply.starts_with("-EXECABORT") && reply.contains("limit of one read"), "{reply}");
@@ -74,7 +74,7 @@ async fn a_transaction_that_reads_too_much_is_refused_whole() {
 
 #[tokio::test]
 async fn a_transaction_with_an_argument_that_is_too_large_is_refused_whole() {
-    let (_server, mut client) = with_long_stream(Rules::V13).await;
+    let (_server, mut client) = with_long_stream(Rules::NEWEST).await;
     let entry = "x".repeat(ENTRY_BYTES_MAX + 1);
     let value = "x".repeat((1 << 20) + 1);
     for large in [
@@ -90,7 +90,7 @@ async fn a_transaction_with_an_argument_that_is_too_large_is_refused_whole() {
 
 #[tokio::test]
 async fn space_is_judged_before_the_first_change() {
-    let (_server, mut client) = with_long_stream(Rules::V13).await;
+    let (_server, mut client) = with_long_stream(Rules::NEWEST).await;
     client.call("ZADD {t}retry 1 first").await;
     let refused = "-EXECABORT Transaction discarded because of: OOM";
     assert!(exec(&mut client, &["ZADD {t}retry 1 a", "XACK {t}s g 1"]).await.starts_with(refused));
@@ -105,7 +105,7 @@ async fn space_is_judged_before_the_first_change() {
 
 #[tokio::test]
 async fn a_small_transaction_that_meets_a_limit_after_a_change_says_what_stays() {
-    let (_server, mut client) = with_long_stream(Rules::V13).await;
+    let (_server, mut client) = with_long_stream(Rules::NEWEST).await;
     let reply =
         exec(&mut client, &["XDEL {t}s 1", "XRANGE {t}s - +", "PUBLISH c m", "DEL {t}s"]).await;
     assert!(reply.starts_with("*4[:1, "), "{reply}");
@@ -115,14 +115,14 @@ async fn a_small_transaction_that_meets_a_limit_after_a_change_says_what_stays()
 
 #[tokio::test]
 async fn a_script_moves_a_backlog_or_none_of_it() {
-    assert_eq!(move_jobs(Rules::V13, 20_000).await, [":20000", ":0", ":20000"]);
+    assert_eq!(move_jobs(Rules::NEWEST, 20_000).await, [":20000", ":0", ":20000"]);
     let error = "-ERR the script exceeded its budget of 5000000 steps script: on @user_script:3.";
-    assert_eq!(move_jobs(Rules::V13, 32_000).await, [error, ":32000", ":0"]);
+    assert_eq!(move_jobs(Rules::NEWEST, 32_000).await, [error, ":32000", ":0"]);
 }
 
 #[tokio::test]
 async fn a_script_that_pops_a_job_and_cannot_append_it_leaves_it_in_its_set() {
-    let (_server, mut client) = open(Rules::V13, Budgets::default()).await;
+    let (_server, mut client) = open(Rules::NEWEST, Budgets::default()).await;
     client.call("ZADD {t}due 1 first 2 second").await;
     let script = "local job = redis.call('ZPOPMIN', KEYS[1])[1]
         for i = 1, 20 do job = job .. job end
@@ -136,7 +136,7 @@ async fn a_script_that_pops_a_job_and_cannot_append_it_leaves_it_in_its_set() {
 #[tokio::test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_script_returns_100_000_small_entries_and_reads_20_000_one_by_one() {
-    let (_server, mut client) = open(Rules::V13, Budgets::default()).await;
+    let (_server, mut client) = open(Rules::NEWEST, Budgets::default()).await;
     let fields = format!(" FIELDS 1 m {}", "x".repeat(50)).repeat(1000);
     for _ in 0..100 {
         client.call(&format!("XADDALL s{fields}")).await;
@@ -151,7 +151,7 @@ async fn a_script_returns_100_000_small_entries_and_reads_20_000_one_by_one() {
 #[tokio::test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_script_pays_for_the_pending_entries_that_its_calls_pass_over() {
-    let (_server, mut client) = open(Rules::V13, Budgets::default()).await;
+    let (_server, mut client) = open(Rules::NEWEST, Budgets::default()).await;
     client.call("XGROUP CREATE s g 0 MKSTREAM").await;
     client.call(&format!("XADDALL s{}", " FIELDS 1 f v".repeat(1000))).await;
     client.call("XREADGROUP GROUP g ann STREAMS s >").await;
@@ -168,7 +168,7 @@ async fn a_script_pays_for_the_pending_entries_that_its_calls_pass_over() {
 
 #[tokio::test]
 async fn a_call_that_weir_cannot_run_ends_its_script_and_returns_a_moved_item() {
-    let (_server, mut client) = open(Rules::V14, Budgets::default()).await;
+    let (_server, mut client) = open(Rules::NEWEST, Budgets::default()).await;
     client.call("RPUSH {l}from a").await;
     for (call, error) in
         [("'HEXPIRE'", "cannot call HEXPIRE"), ("ARGV[1]", "must be a string literal")]
@@ -185,7 +185,7 @@ async fn a_call_that_weir_cannot_run_ends_its_script_and_returns_a_moved_item() 
 
 #[tokio::test]
 async fn a_list_of_keys_lacks_no_long_name() {
-    let (_server, mut client) = open(Rules::V13, Budgets::default()).await;
+    let (_server, mut client) = open(Rules::NEWEST, Budgets::default()).await;
     client.call(&format!("SET {} v", "a".repeat(200_000))).await;
     assert!(client.call("KEYS *").await.starts_with("*1["));
     assert!(client.call(&format!("KEYS *{}b", "a".repeat(100))).await.contains("too many steps"));
@@ -204,7 +204,7 @@ async fn requests_of_format_12_meet_their_limits_as_they_first_did() {
 
 #[tokio::test]
 async fn the_backlog_is_judged_once_for_a_whole_script_or_transaction() {
-    let (_server, mut client) = open(Rules::V13, Budgets::default()).await;
+    let (_server, mut client) = open(Rules::NEWEST, Budgets::default()).await;
     client.call("XGROUP CREATE {t}s g 0 MKSTREAM").await;
     client.call("XGROUP SETPOLICY {t}s g MAXBACKLOG 2").await;
     let script = load(&mut client, &MOVE_JOBS.replace("call('XADD'", "pcall('XADD'")).await;

@@ -489,7 +489,7 @@ mod tests {
 
         fn with_controls(controls: Policy) -> Self {
             let mut shard = Self::with_group();
-            shard.state.adopt_rules(Rules::V11);
+            shard.state.adopt_rules(Rules::NEWEST);
             let policy = Some(Box::new(giving_up_after(5, controls)));
             shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });
             shard
@@ -778,7 +778,7 @@ mod tests {
     #[test]
     fn each_last_delivery_wakes_one_reader_that_does_not_defer_it() {
         let mut shard = Shard::with_group();
-        shard.state.adopt_rules(Rules::V10);
+        shard.state.adopt_rules(Rules::NEWEST);
         let policy = giving_up_after(2, Policy { ack_wait_ms: Some(100), ..Policy::default() });
         let policy = Some(Box::new(policy));
         shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use streams::{Behaviour, Rules};
+
 /// The window of every RATE.
 pub(super) const WINDOW_MS: u64 = 12;
 
@@ -13,13 +15,35 @@ pub(super) type Value = Option<u64>;
 pub(super) struct Pending {
     /// The time at which it was given back.
     pub(super) due_ms: Option<u64>,
+    deliveries: u64,
+    /// Whether it has let a new entry go first since it was given back.
+    has_yielded: bool,
+    /// Whether it is due, and waits for the turn of its key.
+    is_in_line: bool,
     /// The key that it still blocks after its entry was removed.
     key_when_removed: Value,
+}
+
+impl Pending {
+    fn delivered(deliveries: u64) -> Self {
+        Self { deliveries, ..Self::default() }
+    }
+
+    fn forget_key(&mut self) {
+        self.key_when_removed = None;
+        self.is_in_line = false;
+    }
+
+    /// Whether a due retry lets a new entry go first, which it does once.
+    fn yields(&mut self) -> bool {
+        self.deliveries >= 2 && !std::mem::replace(&mut self.has_yielded, true)
+    }
 }
 
 /// Ids are milliseconds.
 #[derive(Default)]
 pub(super) struct Model {
+    rules: Rules,
     /// The values of each entry's two fields.
     pub(super) entries: BTreeMap<u64, [Value; 2]>,
     pub(super) position: u64,
@@ -41,6 +65,10 @@ pub(super) struct Model {
 }
 
 impl Model {
+    pub(super) fn under(rules: Rules) -> Self {
+        Self { rules, ..Self::default() }
+    }
+
     fn key(&self, id: u64) -> Value {
         match self.entries.get(&id) {
             Some(values) => values[self.field?].or(self.per_key.map(|_| u64::MAX)),
@@ -62,35 +90,106 @@ impl Model {
         has_earlier || self.holder(id).is_some()
     }
 
+    /// Whether a pending entry counts against MAXPENDING and MAXBACKLOG.
+    pub(super) fn counts(&self, id: u64) -> bool {
+        self.entries.contains_key(&id) || !self.rules.has(Behaviour::RemovedEntriesFreeBounds)
+    }
+
+    fn counted_pending(&self) -> usize {
+        self.pending.keys().filter(|id| self.counts(**id)).count()
+    }
+
+    /// How many more entries the workers may hold.
+    fn free_places(&self) -> usize {
+        let held = self.pending.iter().filter(|(id, it)| it.due_ms.is_none() && self.counts(**id));
+        let max = self.pending_max.filter(|_| self.rules.has(Behaviour::MarkedDeliveries));
+        max.map_or(usize::MAX, |max| max.saturating_sub(held.count()))
+    }
+
+    pub(super) fn has_place_for(&self, id: u64) -> bool {
+        self.pending[&id].due_ms.is_none() || self.free_places() > 0
+    }
+
+    /// How many new entries, or turns, MAXPENDING allows.
+    fn room(&self) -> usize {
+        if self.retries_take_turns() {
+            return self.free_places();
+        }
+        self.pending_max.map_or(usize::MAX, |max| max.saturating_sub(self.counted_pending()))
+    }
+
+    fn retries_take_turns(&self) -> bool {
+        self.per_key.is_some() && self.rules.has(Behaviour::RetriesTakeTurns)
+    }
+
+    pub(super) fn give_back(&mut self, id: u64, now_ms: u64, has_failed: bool) {
+        let before = self.pending[&id];
+        let released = Pending {
+            due_ms: Some(now_ms),
+            deliveries: before.deliveries.saturating_sub((!has_failed).into()),
+            key_when_removed: before.key_when_removed.filter(|_| self.counts(id)),
+            ..Pending::default()
+        };
+        self.pending.insert(id, released);
+    }
+
+    pub(super) fn redeliver(&mut self, id: u64) {
+        self.pending.insert(id, Pending::delivered(self.pending[&id].deliveries + 1));
+    }
+
+    pub(super) fn force(&mut self, id: u64) {
+        self.blocked.remove(&id);
+        let deliveries = self.pending.get(&id).map_or(1, |it| it.deliveries);
+        self.pending.insert(id, Pending::delivered(deliveries));
+    }
+
     /// With FAIRBY it follows the `actual` deliveries as far as they are fair.
     pub(super) fn read(&mut self, count: usize, no_ack: bool, actual: &[u64]) -> Vec<u64> {
         let mut delivered = if no_ack { Vec::new() } else { self.deliver_again(count) };
-        let room = self.pending_max.map_or(count, |max| max.saturating_sub(self.pending.len()));
-        for _ in 0..room.min(count - delivered.len()) {
+        for _ in 0..self.room().min(count - delivered.len()) {
             let next = match self.per_key {
                 Some(_) => self.next_in_turn(actual.get(delivered.len())),
                 None => self.next_new(),
             };
             let Some(id) = next else { break };
-            if !no_ack {
-                self.pending.insert(id, Pending::default());
+            if self.pending.get(&id).is_some_and(|it| it.is_in_line) {
+                self.redeliver(id);
+            } else if !no_ack {
+                self.pending.insert(id, Pending::delivered(1));
             }
             delivered.push(id);
         }
         delivered
     }
 
-    fn deliver_again(&mut self, count: usize) -> Vec<u64> {
+    /// Delivers the retries that need no turn, and lines up the others.
+    fn deliver_again(&mut self, mut count: usize) -> Vec<u64> {
+        if count == 0 || self.free_places() == 0 {
+            return Vec::new();
+        }
         let due = self.pending.iter().filter_map(|(id, it)| Some((it.due_ms?, *id)));
+        let has_rival = self.rules.has(Behaviour::MarkedDeliveries) && self.has_new();
         let mut delivered = Vec::new();
         for (_, id) in due.collect::<BTreeSet<_>>() {
+            let needs_turn =
+                self.retries_take_turns() && id <= self.position && self.entries.contains_key(&id);
+            let pending = self.pending.get_mut(&id).unwrap();
+            if needs_turn {
+                pending.is_in_line = true;
+                continue;
+            }
+            if has_rival && delivered.len() < count && pending.yields() {
+                count -= 1;
+            }
             if delivered.len() == count {
                 break;
             } else if !self.entries.contains_key(&id) {
-                self.pending.remove(&id);
-                self.lost_count += 1;
+                self.lose_pending(id);
             } else if id <= self.position {
-                self.pending.insert(id, Pending::default());
+                if self.free_places() == 0 {
+                    break;
+                }
+                self.redeliver(id);
                 delivered.push(id);
             } else if self.field.is_some() || self.pending_max.is_some() {
                 self.pending.remove(&id);
@@ -100,11 +199,27 @@ impl Model {
         delivered
     }
 
+    /// Whether a group without FAIRBY may have a new entry to deliver.
+    fn has_new(&self) -> bool {
+        let has_unread = self.entries.range(self.position + 1..).next().is_some();
+        self.per_key.is_none() && self.room() > 0 && (has_unread || !self.ready().is_empty())
+    }
+
     fn ready(&self) -> Vec<u64> {
         self.blocked.iter().copied().filter(|id| !self.must_wait(*id)).collect()
     }
 
-    /// No key may have two turns while another waits for one.
+    /// The retries that wait for the turns of their keys.
+    pub(super) fn retries_in_line(&self) -> Vec<u64> {
+        self.pending.iter().filter(|(_, it)| it.is_in_line).map(|(id, _)| *id).collect()
+    }
+
+    fn keys_in_line(&self) -> BTreeSet<Value> {
+        self.ready().into_iter().chain(self.retries_in_line()).map(|id| self.key(id)).collect()
+    }
+
+    /// No key may have two turns while another waits for one. In its turn a key delivers its first retry,
+    /// unless that yields to a new entry.
     fn next_in_turn(&mut self, actual: Option<&u64>) -> Option<u64> {
         for (id, _) in self.entries.range(self.position + 1..) {
             self.position = *id;
@@ -112,22 +227,26 @@ impl Model {
             self.reasons.remove(id);
             self.blocked.insert(*id);
         }
-        let ready = self.ready();
-        let id = *actual.filter(|id| ready.contains(id)).or(ready.first())?;
-        let key = self.key(id);
+        let line = self.keys_in_line();
+        let chosen = actual.map(|id| self.key(*id)).filter(|key| line.contains(key));
+        let key = chosen.or(line.first().copied())?;
         self.overtaken_by.remove(&key);
-        for other in ready.into_iter().filter(|other| *other != id) {
+        for other in line.into_iter().filter(|other| *other != key) {
             assert!(
-                self.overtaken_by.entry(self.key(other)).or_default().insert(key),
-                "{id} overtakes {other}"
+                self.overtaken_by.entry(other).or_default().insert(key),
+                "{key:?} overtakes {other:?}"
             );
         }
-        self.blocked.take(&id)
+        let new = self.ready().into_iter().find(|id| self.key(*id) == key);
+        match self.retries_in_line().into_iter().find(|id| self.key(*id) == key) {
+            Some(retry) if new.is_none() || !self.pending.get_mut(&retry)?.yields() => Some(retry),
+            Some(_) | None => self.blocked.take(&new?),
+        }
     }
 
     /// Forgets what belongs to keys that no longer wait, and to entries that are no longer pending.
     pub(super) fn end_step(&mut self) {
-        let waiting = Vec::from_iter(self.ready().into_iter().map(|id| self.key(id)));
+        let waiting = self.keys_in_line();
         self.overtaken_by.retain(|key, _| waiting.contains(key));
         self.reasons.retain(|id, _| self.pending.contains_key(id));
     }
@@ -140,7 +259,7 @@ impl Model {
     pub(super) fn backlog(&self) -> usize {
         self.entries.keys().filter(|id| **id > self.position).count()
             + self.blocked.len()
-            + self.pending.len()
+            + self.counted_pending()
     }
 
     fn next_new(&mut self) -> Option<u64> {
@@ -163,7 +282,7 @@ impl Model {
         let was_fair = std::mem::replace(&mut self.per_key, per_key).is_some();
         if std::mem::replace(&mut self.field, field) != field || was_fair != per_key.is_some() {
             self.overtaken_by.clear();
-            self.pending.values_mut().for_each(|it| it.key_when_removed = None);
+            self.pending.values_mut().for_each(Pending::forget_key);
         }
     }
 
@@ -173,7 +292,7 @@ impl Model {
         }
         self.position = position;
         self.blocked.retain(|id| *id <= position);
-        self.pending.range_mut(position + 1..).for_each(|(_, it)| it.key_when_removed = None);
+        self.pending.range_mut(position + 1..).for_each(|(_, it)| it.forget_key());
     }
 
     pub(super) fn redrive(&mut self, id: u64, now_ms: u64) {
@@ -195,7 +314,12 @@ impl Model {
     pub(super) fn remove(&mut self, id: u64) {
         let key = self.key(id).filter(|_| id <= self.position);
         match self.pending.get_mut(&id) {
-            Some(pending) => pending.key_when_removed = key,
+            Some(pending) => {
+                let is_in_work = pending.due_ms.is_none() && self.per_key.is_none_or(|it| it == 1);
+                let frees_key = self.rules.has(Behaviour::RemovedEntriesFreeBounds) && !is_in_work;
+                pending.key_when_removed = key.filter(|_| !frees_key);
+                pending.is_in_line = false;
+            }
             None => self.lost_count += usize::from(self.blocked.remove(&id) || id > self.position),
         }
         self.entries.remove(&id);

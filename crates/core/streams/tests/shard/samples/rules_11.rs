@@ -11,8 +11,7 @@ const NOW: Stamp = Stamp { now_ms: 1_000 };
 
 /// A stream `s` with three blocks in each of four pages, and a deletion in the second.
 pub(crate) fn sparse() -> Stored {
-    let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V11);
+    let mut shard = Stored::under(Rules::V11);
     shard.apply(NOW, &command("set 1 entries 2"));
     for block in 0..3 * PAGE_BLOCKS + 3 {
         let ms = block + 1;

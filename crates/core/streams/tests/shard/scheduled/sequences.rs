@@ -10,7 +10,7 @@ use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::restore::Piece;
 use streams::schedule::{Cron, CronTime, Naming, Repeat, Schedule, When};
-use streams::{CheckpointParts, Rules, Texts};
+use streams::{CheckpointParts, Texts};
 
 use crate::stored::Stored;
 
@@ -27,9 +27,7 @@ struct Planned {
 }
 
 fn new_shard() -> Stored {
-    let mut shard = Stored::default();
-    shard.state.adopt_rules(Rules::V13);
-    shard
+    Stored::default()
 }
 
 /// What a leader fills in. These expressions are numbers, and match their multiples.

@@ -138,7 +138,7 @@ mod tests {
     /// A stream with one entry, and a group that has not read it.
     fn group_with(policy: Policy) -> State {
         let mut state = State::new();
-        state.adopt_rules(Rules::V10);
+        state.adopt_rules(Rules::NEWEST);
         let start = GroupStart::Last;
         let create = Command::GroupEnsure { key: KEY, group: GROUP, start, policy: policy.into() };
         let add = Add { key: KEY, fields: Texts::of(["f", "v"]), ..Add::default() };
