@@ -167,6 +167,10 @@ impl Test {
         else {
             return;
         };
+        if !self.model.has_place_for(id) && self.model.pending.range(id + 1..).next().is_some() {
+            // The command would go on to the later entries.
+            return;
+        }
         let Reply::AutoClaimed { claimed: Claimed::Entries(claimed), .. } =
             self.run(&format!("xautoclaim s g ann 0 {id} count 1"))
         else {

@@ -1,10 +1,15 @@
 //! Scripts beside other clients, and at their limits. `scripts/commands/eval.txt` has their replies.
 
+use streams::{Budgets, Rules};
+
 use crate::client::{Client, request};
 use crate::test_server::{ENTRY_BYTES_MAX, TestServer};
 
 const OVER_BUDGET: &str =
     "-ERR the scripts of this request have read or done too much; do less at a time";
+
+/// The last rules that cut a transaction short at a limit, so that its replies show where that is.
+const CUTTING_RULES: Rules = Rules::V12;
 
 /// Loads a script, and returns its hash.
 pub(crate) async fn load(client: &mut Client, script: &str) -> String {
@@ -50,6 +55,7 @@ async fn a_script_adds_no_entry_that_is_too_large_for_a_client_to_add() {
 #[tokio::test]
 async fn the_scripts_of_a_transaction_share_a_budget_whose_end_none_can_catch() {
     let server = TestServer::open();
+    server.shards.use_rules(CUTTING_RULES, Budgets::default());
     let mut client = server.client().await;
     client.call(&format!("SET a {}", "x".repeat(1_000_000))).await;
     let script = "for i = 1, 15 do redis.pcall('GET', KEYS[1]) end return 'done'";
@@ -58,11 +64,17 @@ async fn the_scripts_of_a_transaction_share_a_budget_whose_end_none_can_catch() 
     let expected = format!("*4['done', 'done', {OVER_BUDGET}, {OVER_BUDGET}]");
     assert_eq!(client.call("EXEC").await, expected);
     assert_eq!(client.call(&read).await, "'done'");
+
+    server.shards.use_rules(Rules::NEWEST, Budgets::default());
+    client.call(&format!("SET a {}", "x".repeat(1_000_000))).await;
+    queue(&mut client, &read, 4).await;
+    assert!(client.call("EXEC").await.starts_with("-EXECABORT"));
 }
 
 #[tokio::test]
 async fn steps_without_a_call_count_towards_the_budget_of_a_transaction() {
     let server = TestServer::open();
+    server.shards.use_rules(CUTTING_RULES, Budgets::default());
     let mut client = server.client().await;
     // Comparing long texts takes many steps in little time.
     let script = "for i = 1, 1e9 do local same = ARGV[1] < ARGV[1] end";
@@ -70,6 +82,10 @@ async fn steps_without_a_call_count_towards_the_budget_of_a_transaction() {
     queue(&mut client, &compare, 50).await;
     let replies = client.call("EXEC").await;
     assert!((10..20).contains(&replies.matches(OVER_BUDGET).count()), "{replies}");
+
+    server.shards.use_rules(Rules::NEWEST, Budgets::default());
+    queue(&mut client, &compare, 50).await;
+    assert!(client.call("EXEC").await.starts_with("-EXECABORT"));
 }
 
 #[tokio::test]

@@ -318,7 +318,10 @@ impl Model {
                 let is_in_work = pending.due_ms.is_none() && self.per_key.is_none_or(|it| it == 1);
                 let frees_key = self.rules.has(Behaviour::RemovedEntriesFreeBounds) && !is_in_work;
                 pending.key_when_removed = key.filter(|_| !frees_key);
-                pending.is_in_line = false;
+                // A key that was in the line only for this retry leaves it, and rejoins at its end.
+                if std::mem::take(&mut pending.is_in_line) {
+                    self.overtaken_by.remove(&key);
+                }
             }
             None => self.lost_count += usize::from(self.blocked.remove(&id) || id > self.position),
         }
