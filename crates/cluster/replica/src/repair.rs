@@ -221,6 +221,9 @@ pub enum RefillError {
     /// This node's disk is full. A move continues once the operator has freed disk space.
     #[error("this node's disk is full")]
     DiskFull,
+    /// A move continues once the shard is smaller, or this node has more room.
+    #[error("this node has too little memory for the shard")]
+    OutOfMemory,
     /// The received checkpoint is incomplete.
     #[error(transparent)]
     Snapshot(SnapshotError),

@@ -161,7 +161,7 @@ fn messages_of_waits() -> Vec<(u8, Bytes)> {
     vec![(12, waits::encode_message(&Message::Update(standing))), (13, result.into())]
 }
 
-/// Standbys, switches and fences, a meta group that has a zone for leaders, and a report.
+/// Standbys, switches and fences, a meta group that has a zone for leaders, and reports.
 fn messages_of_regions() -> Vec<(u8, Bytes)> {
     let node = NodeId(4);
     let successor = Successor { cluster: ClusterId(2), node, resp: "r".into(), grpc: "g".into() };
@@ -179,6 +179,7 @@ fn messages_of_regions() -> Vec<(u8, Bytes)> {
         members(MemberChange::LeaderZone(Some("a".parse().unwrap()))),
         (19, meta.concat().into()),
         (21, [&[1u8, 7][..], &[1; 18]].concat().into()),
+        (21, [&[1u8, 8][..], &[1; 26], &[0], &[1; 20]].concat().into()),
         (28, lineage.encode().into()),
     ]
 }

@@ -3,5 +3,6 @@
 
 pub(crate) mod batching;
 pub mod clock;
+pub mod memory;
 pub mod router;
 pub(crate) mod wire;

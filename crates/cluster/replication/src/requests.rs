@@ -6,6 +6,7 @@ pub mod barrier;
 pub mod block_check;
 pub mod empty_reads;
 pub mod gateway;
+mod memory_check;
 pub mod meta;
 pub mod newcomer;
 pub mod outages;

@@ -10,9 +10,7 @@ use std::time::Duration;
 use base::{NodeId, ShardId};
 use parking_lot::Mutex;
 use streams::controls::Obstacle;
-use streams::limits::{
-    COLLECTIONS_BYTES_MAX, ELEMENT_BYTES_MAX, STRING_BYTES_MAX, STRINGS_BYTES_MAX,
-};
+use streams::limits::{ELEMENT_BYTES_MAX, STRING_BYTES_MAX};
 use topology::Zone;
 
 use crate::status::ShardStatus;
@@ -88,6 +86,10 @@ pub enum ProblemKind {
     PasswordFile,
     DiskFull,
     DiskShort,
+    /// The states of a node's shards have reached the first threshold of their memory.
+    MemoryFull,
+    /// They are on their way there.
+    MemoryLow,
     Clock,
     /// The clocks of a majority have jumped far ahead, and the stamps don't follow them yet.
     ClockJump,
@@ -117,10 +119,12 @@ pub enum ProblemKind {
     Zone,
     /// A rejected entry holds back others of its group.
     RejectedEntry,
+    /// A stream forgets request ids so soon that a retry may be stored twice.
+    RequestIdsDropped,
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 31] = [
         Self::Fenced,
         Self::OtherCluster,
         Self::Unreachable,
@@ -131,6 +135,8 @@ impl ProblemKind {
         Self::PasswordFile,
         Self::DiskFull,
         Self::DiskShort,
+        Self::MemoryFull,
+        Self::MemoryLow,
         Self::Clock,
         Self::ClockJump,
         Self::ShardClock,
@@ -149,6 +155,7 @@ impl ProblemKind {
         Self::FewReplicas,
         Self::Zone,
         Self::RejectedEntry,
+        Self::RequestIdsDropped,
     ];
 
     /// The name in the gRPC API and in JSON.
@@ -164,6 +171,8 @@ impl ProblemKind {
             Self::PasswordFile => "password_file",
             Self::DiskFull => "disk_full",
             Self::DiskShort => "disk_short",
+            Self::MemoryFull => "memory_full",
+            Self::MemoryLow => "memory_low",
             Self::Clock => "clock",
             Self::ClockJump => "clock_jump",
             Self::ShardClock => "shard_clock",
@@ -182,6 +191,7 @@ impl ProblemKind {
             Self::FewReplicas => "few_replicas",
             Self::Zone => "zone",
             Self::RejectedEntry => "rejected_entry",
+            Self::RequestIdsDropped => "request_ids_dropped",
         }
     }
 
@@ -232,9 +242,13 @@ impl ProblemBoard {
     }
 }
 
+/// The name of a stream or group, for the text of a problem.
+pub fn name_shown(name: &[u8]) -> String {
+    name[..name.len().min(NAME_BYTES_SHOWN)].escape_ascii().to_string()
+}
+
 /// The problem of rejected entries that hold back others. Names the first of them.
 pub fn of_obstacles(first: &Obstacle, groups_count: usize) -> Problem {
-    let shown = |name: &[u8]| name[..name.len().min(NAME_BYTES_SHOWN)].escape_ascii().to_string();
     let others = match groups_count {
         0 | 1 => String::new(),
         count => format!(". {count} groups have such an entry"),
@@ -243,8 +257,8 @@ pub fn of_obstacles(first: &Obstacle, groups_count: usize) -> Problem {
         "the rejected entry {} holds back others in the group '{}' of '{}', which has no dead-letter \
          stream{others}",
         first.id,
-        shown(&first.group),
-        shown(&first.key),
+        name_shown(&first.group),
+        name_shown(&first.key),
     );
     let next_step = "acknowledge it, retry it with `weir group requeue`, or set a stream with `weir group \
                      policy --dead-letter`";
@@ -425,22 +439,31 @@ pub fn of_leaderless(shards: &[ShardId]) -> Option<Problem> {
     })
 }
 
-/// Names the shards whose strings or collections leave no room for a value of the largest size.
+/// Names the shards whose strings or collections leave no room for a value of the largest size. Of a
+/// small limit, less than a tenth must be left.
 pub fn of_full_shards(shards: &[ShardStatus]) -> Vec<Problem> {
     let mut problems = Vec::new();
     for shard in shards {
         let limits = [
-            ("strings", shard.strings_bytes, STRING_BYTES_MAX, STRINGS_BYTES_MAX),
-            ("collections", shard.collections_bytes, ELEMENT_BYTES_MAX, COLLECTIONS_BYTES_MAX),
+            ("strings", shard.strings_bytes, STRING_BYTES_MAX, shard.value_limits.strings_bytes),
+            (
+                "collections",
+                shard.collections_bytes,
+                ELEMENT_BYTES_MAX,
+                shard.value_limits.collections_bytes,
+            ),
         ];
         for (noun, bytes, value_bytes_max, bytes_max) in limits {
-            if bytes + value_bytes_max as u64 > bytes_max as u64 {
+            if bytes + (value_bytes_max as u64).min(bytes_max / 10) > bytes_max {
                 let cause = format!(
                     "the {noun} of shard {} fill their {} MiB: writes that don't fit get -OOM",
                     shard.shard,
                     bytes_max >> 20
                 );
-                let next_step = format!("delete some, or run `weir shards split {}`", shard.shard);
+                let next_step = format!(
+                    "delete some, raise `shard-{noun}-max-bytes`, or run `weir shards split {}`",
+                    shard.shard
+                );
                 problems.push(ProblemKind::ShardFull.at(None, cause, next_step));
             }
         }

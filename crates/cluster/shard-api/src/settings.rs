@@ -3,6 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use base::Feature;
+use streams::ValueLimits;
+
 /// Stream entries per block; 0 means no limit.
 pub const BLOCK_ENTRIES: &str = "stream-node-max-entries";
 /// Bytes per block; 0 means no limit.
@@ -11,6 +14,10 @@ pub const BLOCK_BYTES: &str = "stream-node-max-bytes";
 pub const IDEMPOTENCE_SECONDS: &str = "stream-idmp-duration";
 /// Number of ids that a stream remembers for each producer.
 pub const IDEMPOTENCE_IDS: &str = "stream-idmp-maxsize";
+/// Bytes that the strings of each shard may be charged.
+pub const STRINGS_BYTES: &str = "shard-strings-max-bytes";
+/// Bytes that the collections of each shard may be charged.
+pub const COLLECTIONS_BYTES: &str = "shard-collections-max-bytes";
 /// Redis version whose reply format is used; 0 means the newest.
 pub const COMPATIBILITY: &str = "compat-version";
 
@@ -86,6 +93,14 @@ impl Settings {
         let default = streams::ShardSettings::default();
         let number = |name, default| wanted.values.get(name).copied().unwrap_or(default);
         let seconds = number(IDEMPOTENCE_SECONDS, default.idempotence_ms / 1000);
+        let limits = ValueLimits::default();
+        let value_limits = [STRINGS_BYTES, COLLECTIONS_BYTES]
+            .iter()
+            .any(|name| wanted.values.contains_key(*name))
+            .then(|| ValueLimits {
+                strings_bytes: number(STRINGS_BYTES, limits.strings_bytes),
+                collections_bytes: number(COLLECTIONS_BYTES, limits.collections_bytes),
+            });
         Self {
             shards: streams::ShardSettings {
                 revision: wanted.revision,
@@ -93,6 +108,7 @@ impl Settings {
                 block_bytes_max: number(BLOCK_BYTES, default.block_bytes_max),
                 idempotence_ms: seconds.saturating_mul(1000),
                 idempotence_ids_max: number(IDEMPOTENCE_IDS, default.idempotence_ids_max),
+                value_limits,
             },
             restore: RestoreRecord::of(&wanted.values),
             compatibility: match number(COMPATIBILITY, 0) {
@@ -104,5 +120,21 @@ impl Settings {
 }
 
 /// The names of all settings.
-pub const ALL: [&str; 5] =
-    [BLOCK_ENTRIES, BLOCK_BYTES, IDEMPOTENCE_SECONDS, IDEMPOTENCE_IDS, COMPATIBILITY];
+pub const ALL: [&str; 7] = [
+    BLOCK_ENTRIES,
+    BLOCK_BYTES,
+    IDEMPOTENCE_SECONDS,
+    IDEMPOTENCE_IDS,
+    COMPATIBILITY,
+    STRINGS_BYTES,
+    COLLECTIONS_BYTES,
+];
+
+/// The feature that the cluster's format must have before a setting may be changed.
+pub fn feature_of(name: &str) -> Feature {
+    if [STRINGS_BYTES, COLLECTIONS_BYTES].contains(&name) {
+        Feature::ValueLimits
+    } else {
+        Feature::Streams
+    }
+}

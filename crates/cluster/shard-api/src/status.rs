@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{ClusterId, Format, NodeId, ShardId, SlotId, majority_of};
-use streams::Activity;
+use streams::memory::{Footprint, NodeMemory};
+use streams::{Activity, EarlyDrop, ValueLimits};
 use topology::lineage::Lineage;
 use topology::{NodeState, ShardMap, SplitStage, Zone};
 
@@ -33,6 +34,8 @@ pub struct NodeStatus {
     pub replicas: usize,
     /// Bytes that this node's shards hold in memory because no checkpoint has them yet.
     pub unsaved_bytes: u64,
+    /// What the states of this node's shards hold, and their limit.
+    pub memory: NodeMemory,
     pub archive: ArchiveStatus,
     /// Bytes that the store has yet to copy in order to shrink its file.
     pub store_to_copy_bytes: u64,
@@ -108,6 +111,11 @@ pub struct SplitStatus {
 }
 
 impl NodeStatus {
+    /// Everything that the states of this node's shards keep in memory.
+    pub fn footprint(&self) -> Footprint {
+        self.shards.iter().map(|it| it.footprint).sum()
+    }
+
     /// Whether this cluster was declared replaced, and accepts no writes.
     pub fn is_fenced(&self) -> bool {
         self.lineage.successor().is_some()
@@ -260,6 +268,13 @@ pub struct ShardStatus {
     pub strings_bytes: u64,
     /// Bytes that the shard's collections are charged against the limit for collections.
     pub collections_bytes: u64,
+    pub value_limits: ValueLimits,
+    /// Everything that the replica's state keeps in memory.
+    pub footprint: Footprint,
+    /// For how long the shard's settings let streams remember request ids.
+    pub request_id_ms: u64,
+    /// The streams that have lately forgotten request ids before that, the worst first.
+    pub early_drops: Vec<EarlyDrop>,
     /// The scheduled entries of all streams.
     pub scheduled_count: u64,
     /// How long the most overdue scheduled entry has been due; 0 if none is due.
@@ -285,6 +300,11 @@ pub struct ShardStatus {
 }
 
 impl ShardStatus {
+    /// How long request ids really last: the least age at which a stream has lately forgotten one.
+    pub fn request_id_lifetime_ms(&self) -> u64 {
+        self.early_drops.iter().map(|it| it.age_ms).fold(self.request_id_ms, u64::min)
+    }
+
     /// Whether this replica has a leader, and has applied nearly all that is committed. A replica
     /// that has just started remembers a leader, but knows no commit index until it hears from one.
     pub fn is_caught_up(&self) -> bool {

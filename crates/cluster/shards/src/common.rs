@@ -5,7 +5,9 @@ use std::sync::Arc;
 use base::{ClusterId, NodeId};
 use journal::Witness;
 use journal::guard::Identity;
+use replica::machine::data::StateMemory;
 use replication::peers::clock::LeaderClock;
+use replication::peers::memory::MemoryGauge;
 use replication::peers::router::{Me, Router};
 use replication::requests::gateway::handle::Budget;
 use replication::requests::routing::Routing;
@@ -32,6 +34,7 @@ pub(crate) struct CommonParts {
     pub(crate) fatal: Arc<FatalSignal>,
     pub(crate) data_dir: Arc<DataDir>,
     pub(crate) gauge: Arc<DiskGauge>,
+    pub(crate) memory: Arc<MemoryGauge>,
     pub(crate) router: Arc<Router>,
     pub(crate) clock: Arc<LeaderClock>,
     pub(crate) bus: Arc<Bus>,
@@ -56,6 +59,8 @@ impl CommonParts {
         let (data_dir, witness) = DataDir::open(&options, &environment)?;
         let router = new_router(&options, &environment, data_dir.identity());
         router.fence.set_lineage(data_dir.lineage()?);
+        let state_memory =
+            StateMemory::new(saturating_usize(options.evictable_bytes), options.state_bytes);
         let parts = Self {
             me: options.node,
             threads: ShardThreads::new(environment.threads.clone()),
@@ -66,6 +71,7 @@ impl CommonParts {
                 environment.disk.clone(),
                 router.clone(),
             )),
+            memory: Arc::new(MemoryGauge::new(options.node, router.clone(), state_memory)),
             clock: LeaderClock::new(environment.clock.clone(), router.clone()),
             bus: new_bus(router.clone()),
             routing: Arc::new(Routing::new(first_map.clone())),

@@ -8,6 +8,7 @@
 //! starters        start the tasks of one shard
 //! shards          the state of each shard on this node; starts and stops its group
 //! groups          access to the groups, which exist only once the node belongs to a cluster
+//! memory          adds up the memory of their states
 //! early_requests  requests that wait for the shard map
 //! intake          accepts requests, and passes them to the gateways
 //! ```
@@ -15,6 +16,7 @@
 mod early_requests;
 pub(super) mod groups;
 pub(super) mod intake;
+pub(super) mod memory;
 pub(super) mod open;
 pub(super) mod shards;
 mod starters;

@@ -49,6 +49,8 @@ pub struct Options {
     pub memory_bytes: u64,
     /// Bytes for streams that are in memory although the store has them.
     pub evictable_bytes: u64,
+    /// Bytes for the rest of the shards' states. Near this limit, what would grow them is refused.
+    pub state_bytes: u64,
     /// With fewer free bytes on disk, only commands that free space are accepted.
     pub disk_free_min: u64,
     /// Which sizes the configuration doesn't set.
@@ -99,6 +101,7 @@ impl Default for Options {
             election: ELECTION,
             request_timeout: Duration::from_secs(10),
             memory_bytes: 1 << 30,
+            state_bytes: 1 << 40,
             evictable_bytes: 64 << 20,
             disk_free_min: 2 << 30,
             unset: Unset::default(),

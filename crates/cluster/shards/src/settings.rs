@@ -58,6 +58,9 @@ impl SettingsSync {
     /// has applied them.
     pub(crate) async fn configure(&self, values: BTreeMap<String, u64>) -> Outcome {
         self.groups.check_fence()?;
+        values
+            .keys()
+            .try_for_each(|name| self.groups.check_format(shard_api::settings::feature_of(name)))?;
         let deadline = Instant::now() + self.request_timeout;
         let revision = self.record(values).await?;
         let settings = loop {

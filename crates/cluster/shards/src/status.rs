@@ -4,6 +4,7 @@
 //! reader     gathers the status
 //! delays     notices moves and splits that make no progress
 //! storage    finds the problems of archive and store
+//! memory     finds those of memory and of request ids
 //! zones      finds the shards that depend on one zone
 //! diagnosis  lists the problems that an operator should act on
 //! ```
@@ -12,6 +13,7 @@ mod clusters;
 mod delays;
 pub(super) mod diagnosis;
 pub(super) mod figures;
+mod memory;
 pub(super) mod reader;
 mod storage;
 mod zones;

@@ -12,6 +12,7 @@ use replication::group::refills::Refills;
 use replication::group::snapshot_receive::IncomingSnapshots;
 use replication::group::typed::DataGroup;
 use replication::peers::clock::LeaderClock;
+use replication::peers::memory::MemoryGauge;
 use replication::peers::router::Router;
 use tokio::time::{Instant, sleep};
 
@@ -22,6 +23,7 @@ use crate::fatal::FatalCause;
 use crate::leadership::stalls::Stalls;
 use crate::leadership::transfers::{LeaderTransfers, Leaders};
 use crate::local::groups::Groups;
+use crate::local::memory;
 use crate::local::shards::LocalShards;
 use crate::membership::addresses::AddressBook;
 use crate::settings::SettingsSync;
@@ -41,6 +43,7 @@ pub(super) struct Supervisor {
     router: Arc<Router>,
     clock: Arc<LeaderClock>,
     gauge: Arc<DiskGauge>,
+    memory: Arc<MemoryGauge>,
     checked: CheckedParts,
     leader_transfers: LeaderTransfers,
     stalls: Stalls,
@@ -70,6 +73,7 @@ impl Supervisor {
             router: parts.router.clone(),
             clock: parts.clock.clone(),
             gauge: parts.gauge.clone(),
+            memory: parts.memory.clone(),
             checked,
             leader_transfers: LeaderTransfers::new(parts),
             stalls: Stalls::new(parts),
@@ -97,6 +101,7 @@ impl Supervisor {
 
     async fn round(&mut self, shards: &LocalShards) -> Result<(), FatalCause> {
         self.inform_peers(shards);
+        memory::save_if_low(&self.groups, &self.memory);
         let CheckedParts { addresses, refills, snapshots, diagnoser, .. } = &self.checked;
         let members = addresses.update();
         refills.drop_abandoned();

@@ -135,6 +135,12 @@ pub enum Feature {
     Decimals,
     /// XADDs that are joined into one command may have a trim or a request id.
     JoinedOptions,
+    /// A log entry switches a shard to the rules of format 15.
+    RulesV15,
+    /// The limits of a shard's strings and collections are settings of the cluster.
+    ValueLimits,
+    /// Nodes report their memory, and a leader restricts commands while a voter is short of it.
+    MemoryLimits,
 }
 
 impl Feature {
@@ -195,6 +201,9 @@ impl Feature {
             | Self::Lists
             | Self::Decimals
             | Self::JoinedOptions => const { Format::supported(14) },
+            Self::RulesV15 | Self::ValueLimits | Self::MemoryLimits => {
+                const { Format::supported(15) }
+            }
         }
     }
 }
@@ -204,7 +213,7 @@ impl Format {
     pub const FIRST: Self = Self(1);
 
     /// The newest format that this program supports.
-    pub const NEWEST: Self = Self(14);
+    pub const NEWEST: Self = Self(15);
 
     /// A format up to [`Format::NEWEST`]. In a `const` block, a higher number fails the build: no
     /// cluster would ever reach its features.

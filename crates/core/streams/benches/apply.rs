@@ -105,6 +105,7 @@ fn whole_path() {
             lowest_unanswered: first,
             skips: false,
             splits: 0,
+            restrictions: Vec::new(),
             commands,
         };
         let batch = Batch { stamp: Stamp { now_ms: number }, runs: vec![run], ..Batch::default() };

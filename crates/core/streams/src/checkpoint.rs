@@ -19,6 +19,7 @@ pub(crate) mod load;
 mod order_values;
 pub(crate) mod outline;
 mod quota_values;
+mod request_ids;
 mod restore_values;
 pub(crate) mod salvage;
 mod spans;

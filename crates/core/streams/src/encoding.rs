@@ -19,6 +19,7 @@ mod query;
 mod reads;
 mod refusal;
 mod reply;
+mod restriction;
 mod schedule;
 mod scripting;
 mod split;

@@ -42,12 +42,12 @@ pub use api::dialect::{Call, Dialect};
 pub use api::key::KeyType;
 pub use api::rules::{Behaviour, Rules};
 pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST, Seat, SessionId};
-pub use api::settings::ShardSettings;
+pub use api::settings::{ShardSettings, ValueLimits};
 pub use api::texts::Texts;
 pub use api::{
     clock, collection, command, controls, decimal, defaults, delivery, error, event, glob, id,
-    limits, list, long_range, lost, policy, query, quotas, reply, restore, schedule, scripting,
-    split, string,
+    limits, list, long_range, lost, memory, policy, query, quotas, reply, restore, restriction,
+    schedule, scripting, split, string,
 };
 pub use checkpoint::contents::{Contents, GroupContents, MissingEntries};
 pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
@@ -67,6 +67,7 @@ pub use data::part_key::{
     page_of_part, page_part_key, stream_prefix, timetable_part_key,
 };
 pub use encoding::batch::{Batch, CommandRun};
+pub use machine::admission::{Headroom, Verdict};
 pub use machine::blocked_reads::{Deliverable, Undelivered};
 pub use machine::command_reads::{CommandOutlook, Unapplied};
 pub use machine::defaults::DefaultsDue;
@@ -75,5 +76,6 @@ pub use machine::promotion::{PromotedSlots, Standing};
 pub use machine::step::Applied;
 pub use machine::upkeep::{PartlySearched, UpkeepPosition};
 pub use shard::dirty::Dirty;
+pub use shard::early_drops::EarlyDrop;
 pub use shard::scan_index::SCAN_POSITION_BITS;
 pub use shard::state::State;

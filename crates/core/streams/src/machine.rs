@@ -1,6 +1,7 @@
 //! The entry points of the state machine.
 
 mod add_each;
+pub(crate) mod admission;
 mod apply;
 pub(crate) mod blocked_reads;
 mod call_steps;
@@ -10,6 +11,7 @@ pub(crate) mod defaults;
 mod exactly_once;
 pub(crate) mod fetch_forecast;
 mod finder;
+mod growth;
 mod outage;
 pub(crate) mod promotion;
 mod reply_bytes;

@@ -291,6 +291,13 @@ pub(super) static LIMITS: SectionSpec = SectionSpec {
             "Caches, buffers and queues together. The process takes more: see \
              [limits](limits.md#memory).",
         ),
+        key(
+            "process_memory",
+            Size(crate::memory::PROCESS_BYTES_MIN, crate::memory::BYTES_MAX),
+            Computed("the limit of the container or of systemd, or else the machine's memory"),
+            "What the whole process may take. The node refuses writes that would need more: see \
+             [limits](limits.md#memory). Set it if the node shares its machine.",
+        ),
         // gRPC clients accept messages of 4 MiB by default.
         key(
             "entry_bytes_max",

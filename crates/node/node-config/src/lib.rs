@@ -122,6 +122,8 @@ pub struct Listen {
 pub struct Limits {
     /// Bytes of caches, buffers and queues together.
     pub memory: u64,
+    /// Bytes for the states of the node's shards, which follow from `process_memory`.
+    pub state_memory: u64,
     pub entry_bytes_max: u64,
     /// Free bytes below which appends are refused. None: the node follows the size of its volume.
     pub disk_free_min: Option<u64>,
@@ -468,9 +470,15 @@ fn listen(section: &Section<'_>) -> Result<Listen, ConfigError> {
 
 fn limits(section: &Section<'_>) -> Result<Limits, ConfigError> {
     let connections_max = section.get("connections_max")?.number()?;
+    let process_memory = bytes_if_given(section, "process_memory")?.or_else(memory::limit);
+    let memory =
+        bytes_if_given(section, "memory")?.unwrap_or_else(|| memory::default_bytes(process_memory));
     Ok(Limits {
-        memory: bytes_if_given(section, "memory")?
-            .unwrap_or_else(|| memory::default_bytes(memory::limit())),
+        memory,
+        state_memory: memory::state_bytes(
+            process_memory.unwrap_or_else(memory::machine_bytes),
+            memory,
+        ),
         move_bytes_per_second: section.get("move_bytes_per_second")?.bytes()?,
         entry_bytes_max: section.get("entry_bytes_max")?.bytes()?,
         disk_free_min: bytes_if_given(section, "disk_free_min")?,

@@ -1,5 +1,5 @@
-//! The default of `limits.memory`, which follows the limit of the process's control group: that of a
-//! container, or systemd's `MemoryMax`. It is read once; nothing here watches memory.
+//! How the memory limit of the process is divided. It is that of the control group, such as a container's or
+//! systemd's `MemoryMax`, or else the machine's memory. It is read once; nothing here watches memory.
 
 use std::path::Path;
 
@@ -11,6 +11,12 @@ const UNLIMITED_DEFAULT: u64 = 1024 * MIB;
 /// The smallest `limits.memory` with which a node works.
 pub(crate) const BYTES_MIN: u64 = 64 * MIB;
 pub(crate) const BYTES_MAX: u64 = 1 << 40;
+
+/// What a node takes at rest.
+const PROGRAM_BYTES: u64 = 64 * MIB;
+
+/// The smallest `limits.process_memory`.
+pub(crate) const PROCESS_BYTES_MIN: u64 = BYTES_MIN + PROGRAM_BYTES;
 
 /// What an overloaded node takes beyond `limits.memory`: see docs/limits.md.
 const OVERHEAD_BYTES: u64 = 384 * MIB;
@@ -25,13 +31,24 @@ pub(crate) fn default_bytes(limit: Option<u64>) -> u64 {
     (limit / 2).min(limit.saturating_sub(OVERHEAD_BYTES)).clamp(BYTES_MIN, BYTES_MAX)
 }
 
+/// The memory for the states of a node's shards: half of what the program and `limits.memory` leave of the
+/// limit, and at least an eighth of the limit. A replica that catches up by a snapshot holds its old and its
+/// new state for a moment.
+pub(crate) fn state_bytes(limit: u64, memory_bytes: u64) -> u64 {
+    (limit.saturating_sub(memory_bytes + PROGRAM_BYTES) / 2).max(limit / 8)
+}
+
 /// The bytes that this process's control group may use, or the machine's memory if that is less.
 /// `None` if the group has no limit.
 pub(crate) fn limit() -> Option<u64> {
     let groups = std::fs::read_to_string("/proc/self/cgroup").ok()?;
     let limit = limit_in(Path::new("/sys/fs/cgroup"), &groups)?;
+    Some(limit.min(machine_bytes()))
+}
+
+pub(crate) fn machine_bytes() -> u64 {
     let machine = rustix::system::sysinfo();
-    Some(limit.min(machine.totalram.saturating_mul(machine.mem_unit.into())))
+    machine.totalram.saturating_mul(machine.mem_unit.into())
 }
 
 /// The lowest limit of the groups and their ancestors. `groups` has lines `ID:CONTROLLERS:PATH`.
@@ -66,6 +83,12 @@ mod tests {
             std::fs::write(path, format!("{text}\n")).unwrap();
         }
         limit_in(root.path(), groups)
+    }
+
+    #[test]
+    fn the_state_gets_half_of_what_is_left_and_never_nothing() {
+        let of_limit = |mib| state_bytes(mib * MIB, default_bytes(Some(mib * MIB))) / MIB;
+        assert_eq!([128, 512, 1024, 8192].map(of_limit), [16, 160, 224, 2016]);
     }
 
     #[test]

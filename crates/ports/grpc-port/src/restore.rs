@@ -6,16 +6,18 @@ use std::collections::BTreeMap;
 
 use acl::{Object, Permission};
 use base::Feature;
-use futures::future::try_join_all;
+use bytes::Bytes;
+use futures::future::join_all;
 use port_common::access::{Access, ChangeError, audit};
 use port_common::backend::Backend;
+use port_common::failure::OUT_OF_MEMORY;
 use port_common::failure::{CallFailure, Code};
 use port_common::rights::{self, Operation};
 use shard_api::defaults::{self, DefaultsChange};
 use shard_api::settings::RestoreRecord;
 use streams::command::Command;
 use streams::query::Query;
-use streams::reply::Reply;
+use streams::reply::{Entry, Reply};
 use streams::restore::Piece;
 use weir_proto::v1;
 
@@ -65,17 +67,45 @@ pub(super) async fn run(
             parts: parts.into_iter().map(|it| (it.name, it.value)).collect(),
         };
         let written = backend.write(Command::Restore { attempt, piece }, None);
-        async { written.await.map(|reply| (reply == Reply::Count(0)).then_some(key)) }
+        async { (key, written.await) }
     });
-    // Other pieces may have been restored, so the client must not simply repeat the request.
-    let existing = try_join_all(writes)
-        .await
-        .map_err(|failure| CallFailure::unknown("RESTORE_FAILED", failure.message()))?;
+    let existing = existing_keys(join_all(writes).await)?;
     if let Some(cluster) = cluster {
         let restored = cluster.restore(backend, access).await;
         restored.map_err(|failure| if has_pieces { failure.after_changes() } else { failure })?;
     }
-    Ok(v1::RestoreResponse { existing: existing.into_iter().flatten().collect() })
+    Ok(v1::RestoreResponse { existing })
+}
+
+/// The keys that existed already. If only memory was lacking, the failure lists the indexes of the pieces to
+/// send again, and of those whose keys existed.
+fn existing_keys(
+    outcomes: Vec<(Bytes, Result<Reply<Entry>, CallFailure>)>,
+) -> Result<Vec<Bytes>, CallFailure> {
+    let mut existing = Vec::new();
+    let mut unrestored = Vec::new();
+    let mut waiting_keys = BTreeMap::new();
+    for (at, (key, outcome)) in outcomes.iter().enumerate() {
+        match outcome {
+            Ok(Reply::Count(0)) => existing.push(at),
+            Ok(_) => {}
+            // The later pieces of a key that waits are refused, too.
+            Err(failure) if failure.reason() == OUT_OF_MEMORY || waiting_keys.contains_key(key) => {
+                waiting_keys.entry(key).or_insert(failure);
+                unrestored.push(at);
+            }
+            // Other pieces may have been restored, so the client must not simply repeat the request.
+            Err(failure) => return Err(CallFailure::unknown("RESTORE_FAILED", failure.message())),
+        }
+    }
+    let Some(failure) = waiting_keys.into_values().next() else {
+        return Ok(existing.into_iter().map(|at| outcomes[at].0.clone()).collect());
+    };
+    let listed =
+        |indexes: Vec<usize>| Vec::from_iter(indexes.iter().map(usize::to_string)).join(",");
+    Err(CallFailure::unknown(OUT_OF_MEMORY, failure.message())
+        .with("unrestored", listed(unrestored))
+        .with("existing", listed(existing)))
 }
 
 /// Stores `new`, if given, as the record of the last restore, and returns the record that the cluster

@@ -16,12 +16,16 @@ use Code::{
 use base::{NodeId, ShardId};
 use shard_api::lineage::Successor;
 use shard_api::{AdminError, NodeStatus, ProposeError, Shards};
-use streams::error::Refusal;
+use streams::collection::CollectionRefusal;
+use streams::error::{Refusal, StringRefusal};
 use streams::schedule::DueTimeInSeconds;
 
 use super::deadline::Deadline;
 use super::limits::RETRY_AFTER;
 use crate::access::caller::Rejection;
+
+/// The reason of a write that was refused because a node is short of memory.
+pub const OUT_OF_MEMORY: &str = "OUT_OF_MEMORY";
 
 /// The reason of a call that a fenced cluster refuses. Its code is `UNAVAILABLE`, so that clients try
 /// their other addresses, among which the successor may be.
@@ -306,6 +310,22 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
             let message =
                 format!("the backlog of the group {group:?} is full; retry when it has caught up");
             CallFailure::refused(ResourceExhausted, "BACKLOG_FULL", message)
+        }
+        Refusal::OutOfMemory(node) => {
+            let message = format!(
+                "node {node} is short of memory; `weir status` says what fills it, and what to do"
+            );
+            CallFailure::refused(ResourceExhausted, OUT_OF_MEMORY, message)
+                .with("node", node.to_string())
+        }
+        Refusal::StringsFull { .. } | Refusal::String(StringRefusal::Full) => {
+            exhausted("SHARD_FULL", "the strings of the shard would exceed shard-strings-max-bytes")
+        }
+        Refusal::CollectionsFull { .. } | Refusal::Collection(CollectionRefusal::Full) => {
+            exhausted(
+                "SHARD_FULL",
+                "the collections of the shard would exceed shard-collections-max-bytes",
+            )
         }
         Refusal::FairBesideOrder => failed(
             "FAIR_BESIDE_ORDER",

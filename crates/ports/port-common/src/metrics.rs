@@ -7,6 +7,7 @@ mod facts;
 pub mod figures;
 mod groups;
 mod metered;
+mod metric;
 mod observations;
 mod page;
 mod series;
@@ -42,7 +43,7 @@ pub fn render(facts: Option<&Facts>, groups: &Groups) -> String {
 /// than `/readyz` does.
 pub fn render_not_ready() -> String {
     let mut page = Page::default();
-    let ready = METRICS.iter().filter(|metric| matches!(metric.source, table::Source::Ready));
+    let ready = METRICS.iter().filter(|metric| matches!(metric.source, metric::Source::Ready));
     ready.for_each(|metric| metric.show(&mut page, None, &[]));
     page.into_text()
 }

@@ -185,7 +185,7 @@ impl Client {
 pub(super) fn status_of(failure: &CallFailure) -> StatusCode {
     match (failure.code(), failure.reason()) {
         (_, TOO_BIG | "ENTRY_TOO_BIG") => StatusCode::PAYLOAD_TOO_LARGE,
-        (_, "DISK_FULL") => StatusCode::INSUFFICIENT_STORAGE,
+        (_, "DISK_FULL" | "OUT_OF_MEMORY") => StatusCode::INSUFFICIENT_STORAGE,
         (Code::InvalidArgument, _) => StatusCode::BAD_REQUEST,
         (Code::Unauthenticated, _) => StatusCode::UNAUTHORIZED,
         (Code::PermissionDenied, _) => StatusCode::FORBIDDEN,

@@ -80,7 +80,7 @@ pub(crate) enum ImportError {
     CollectionExists { key: Vec<u8> },
     #[error("collection {}: the copy differs: stop the writers of the target", key.escape_ascii())]
     CollectionChanged { key: Vec<u8> },
-    #[error("collection {}: it is larger than the 128 MiB that a shard has for all", key.escape_ascii())]
+    #[error("collection {}: it is larger than the 128 MiB that an import copies of one", key.escape_ascii())]
     CollectionTooLarge { key: Vec<u8> },
 }
 

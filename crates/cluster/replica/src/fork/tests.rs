@@ -22,7 +22,7 @@ use super::*;
 use crate::bundles::Bundled;
 use crate::checkpoint::{Checkpointer, Options};
 use crate::machine::Machine;
-use crate::machine::data::{BlockCache, StreamsMemory};
+use crate::machine::data::{BlockCache, StateMemory};
 use crate::parts::stored_parts;
 use crate::runtime::offload::Offload;
 use crate::runtime::types::{Entry, Proposal, log_id};
@@ -34,7 +34,7 @@ const CUT: SlotId = SlotId(8192);
 const KEYS: u64 = 60;
 
 fn data(store: &Arc<dyn Store>, shard: ShardId, memory: usize) -> Data {
-    Data::new(shard, store.clone(), Arc::new(BlockCache::new(0)), StreamsMemory::new(memory))
+    Data::new(shard, store.clone(), Arc::new(BlockCache::new(0)), StateMemory::unlimited(memory))
 }
 
 /// The shard that is split, and beside it one that is not.
@@ -116,8 +116,14 @@ impl SplittingShard {
         let batch = |command, splits| {
             let lowest_unanswered = first.saturating_sub(20);
             let commands = vec![command];
-            let run =
-                CommandRun { origin, first, lowest_unanswered, skips: false, splits, commands };
+            let run = CommandRun {
+                origin,
+                first,
+                lowest_unanswered,
+                splits,
+                commands,
+                ..CommandRun::default()
+            };
             Batch { stamp: Stamp { now_ms: first }, runs: vec![run], ..Batch::default() }.encode()
         };
         self.log.push(batch(command.clone(), self.splits));

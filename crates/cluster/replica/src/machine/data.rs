@@ -29,6 +29,7 @@ mod cursors;
 mod fetching;
 mod held;
 mod lost;
+mod memory;
 mod reader;
 mod source;
 
@@ -37,31 +38,17 @@ use cursors::Cursors;
 pub(crate) use fetching::{FORECAST_BYTES, Missing};
 pub(crate) use held::Held;
 pub use lost::Proposing;
+use memory::MachineMemory;
+pub use memory::StateMemory;
 use reader::BlockReader;
 pub use source::{BlockCache, Source};
-
-/// A node's memory for streams that could be evicted. Each machine holds a clone and gets an equal
-/// share, since keys are spread evenly over the shards.
-#[derive(Clone)]
-pub struct StreamsMemory(Arc<usize>);
-
-impl StreamsMemory {
-    pub fn new(bytes: usize) -> Self {
-        Self(Arc::new(bytes))
-    }
-
-    /// The bytes for one machine. The node's own clone takes no share.
-    fn share(&self) -> usize {
-        *self.0 / (Arc::strong_count(&self.0) - 1).max(1)
-    }
-}
 
 /// A data shard's state machine.
 pub struct Data {
     state: State,
     blocks: BlockReader,
     cursors: Cursors,
-    memory: StreamsMemory,
+    memory: MachineMemory,
     event_senders: Vec<EventSender>,
     /// `None` only in tests without scripts.
     dialect: Option<&'static dyn Dialect>,
@@ -99,14 +86,14 @@ impl Data {
         shard: ShardId,
         store: Arc<dyn Store>,
         cache: Arc<BlockCache>,
-        memory: StreamsMemory,
+        memory: Arc<StateMemory>,
     ) -> Self {
         let blocks = BlockReader::new(Source::new(shard, store), cache);
         Self {
             state: State::new(),
             blocks,
             cursors: Cursors::default(),
-            memory,
+            memory: MachineMemory::new(memory),
             event_senders: Vec::new(),
             dialect: None,
             next_due_changed: Arc::default(),
@@ -160,6 +147,7 @@ impl Data {
     pub(crate) fn replace_state(&mut self, state: State) -> State {
         self.blocks.forget();
         let old = std::mem::replace(&mut self.state, state);
+        self.memory.set_held(self.state.held_bytes());
         self.cursors.loaded(&self.state, &self.blocks);
         self.next_due_changed.notify_one();
         old
@@ -207,13 +195,18 @@ impl Data {
     ) -> Vec<Command> {
         let has_old_rules = self.has_rules_before(rules);
         let mut commands = Vec::from_iter(self.state.is_clamping().then_some(Command::ClampTimes));
-        if !has_old_rules && !self.state.has_expiring() && !self.state.has_upkeep() {
+        if !has_old_rules
+            && !self.state.has_expiring()
+            && !self.state.has_upkeep()
+            && !self.state.has_expiring_ids()
+        {
             return commands;
         }
         let stamp = stamp();
         let may_tick = self.state.clock_ahead_ms(stamp).is_none();
         let needs_tick = has_old_rules && may_tick || self.state.is_due(stamp);
         commands.extend(needs_tick.then_some(Command::ExpireDue));
+        commands.extend(self.state.search_expired_ids(stamp));
         // A block that can't be read here is reported when a command or a query needs it.
         drop(self.blocks.open(|blocks| {
             let found = self.state.search_upkeep(blocks, stamp, position);
@@ -229,6 +222,7 @@ impl Data {
         self.has_rules_before(Rules::NEWEST)
             || self.state.is_clamping()
             || self.state.has_expiring()
+            || self.state.has_expiring_ids()
             || self.state.has_upkeep()
             || self.state.has_defaults()
     }
@@ -356,6 +350,7 @@ impl Data {
         let applied = if run.splits < state.splits() {
             Applied { reply: Reply::Refused(Refusal::ShardSplit), events: Vec::new() }
         } else {
+            state.restrict_next(run.restriction_of(sequence).cloned());
             blocks.open(|blocks| state.apply_with(*dialect, blocks, stamp, command))?
         };
         self.state.keep(&run.origin, sequence, &applied.reply);
@@ -466,11 +461,11 @@ impl Machine for Data {
     }
 
     fn is_pressed(&self) -> bool {
-        self.blocks.cache.is_pressed()
+        self.blocks.cache.is_pressed() || self.state.pinned_bytes() / 2 > self.memory.pinned_share()
     }
 
     fn wants_checkpoint(&self) -> bool {
-        self.state.wants_checkpoint()
+        self.state.wants_checkpoint() || self.state.pinned_bytes() > self.memory.pinned_share()
     }
 
     fn checkpoint(&mut self) -> Contents {
@@ -487,10 +482,13 @@ impl Machine for Data {
         let released = self.state.release();
         self.cursors.switched(&self.state, &released);
         self.blocks.switched(released);
+        self.memory.set_held(self.state.held_bytes());
     }
 
     fn shrink(&mut self) -> bool {
-        self.state.evict(self.memory.share())
+        let has_more = self.state.evict(self.memory.evictable_share());
+        self.memory.set_held(self.state.held_bytes());
+        has_more
     }
 
     fn unwanted(&self) -> Unwanted<'static> {

@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use crate::checkpoint::{Checkpointer, Options, Step};
 use crate::log::to_record;
-use crate::machine::data::{BlockCache, Data, StreamsMemory};
+use crate::machine::data::{BlockCache, Data, StateMemory};
 use crate::runtime::offload::Offload;
 use crate::runtime::types::{Entry, Proposal, log_id};
 use crate::snapshot::pin_checkpoint;
@@ -57,7 +57,7 @@ fn open_with(store: Arc<dyn Store>, dir: &Path, cache_bytes: usize) -> Process {
         journal: journal.clone(),
         store: store.clone(),
         offload: Offload::inline(),
-        machine: Data::new(SHARD, store, cache.clone(), StreamsMemory::new(0)),
+        machine: Data::new(SHARD, store, cache.clone(), StateMemory::unlimited(0)),
         fatal: Arc::new(|shard, broken| panic!("shard {shard}: {broken}")),
         dirty: Box::new(move |bytes| dirty.set_dirty(SHARD, bytes)),
     });
@@ -79,6 +79,7 @@ fn run(first: u64, commands: Vec<Command>) -> CommandRun {
         lowest_unanswered: first,
         skips: false,
         splits: 0,
+        restrictions: Vec::new(),
         commands,
     }
 }

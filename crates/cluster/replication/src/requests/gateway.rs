@@ -361,7 +361,14 @@ impl Gateway {
         let origin = self.setup.origin;
         let lowest_unanswered = self.lowest;
         let splits = self.splits();
-        let run = CommandRun { origin, first, lowest_unanswered, skips: false, splits, commands };
+        let run = CommandRun {
+            origin,
+            first,
+            lowest_unanswered,
+            splits,
+            commands,
+            ..CommandRun::default()
+        };
         let results = self.result_sender.clone();
         let attempt = self.attempt;
         let GatewaySetup { route, router, shard, .. } = &self.setup;

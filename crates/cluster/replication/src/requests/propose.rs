@@ -23,10 +23,12 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::group::typed::DataGroup;
 use crate::peers::clock::LeaderClock;
+use crate::peers::memory::MemoryGauge;
 use crate::peers::router::Router;
 use crate::peers::router::fence::FenceGate;
 use crate::requests::block_check::BlockCheck;
 use crate::requests::empty_reads::EmptyReads;
+use crate::requests::memory_check::MemoryCheck;
 use crate::requests::outages::OutageWatch;
 use crate::requests::pace::{Pace, Waiting};
 use crate::requests::queued::{QueuedRun, RequestError};
@@ -58,12 +60,19 @@ pub struct Proposer {
     empty_reads: EmptyReads,
     waits: WaitServer,
     block_check: BlockCheck,
+    memory: Arc<MemoryGauge>,
     format: InUse,
     fence: Arc<FenceGate>,
     outages: OutageWatch,
     /// The version of `apply`'s behaviour that the shard is known to use already.
     rules: Rules,
     refusals: u32,
+}
+
+/// What each log entry is checked against.
+pub struct Checks {
+    pub blocks: BlockCheck,
+    pub memory: Arc<MemoryGauge>,
 }
 
 type Written = Result<ClientWriteResult<TypeConfig>, oneshot::error::RecvError>;
@@ -75,7 +84,7 @@ impl Proposer {
         arriving: mpsc::UnboundedReceiver<QueuedRun>,
         empty_reads: EmptyReads,
         waits: WaitServer,
-        block_check: BlockCheck,
+        checks: Checks,
         router: Arc<Router>,
     ) -> Self {
         Self {
@@ -87,7 +96,8 @@ impl Proposer {
             unapplied: BTreeMap::new(),
             empty_reads,
             waits,
-            block_check,
+            block_check: checks.blocks,
+            memory: checks.memory,
             format: router.format.clone(),
             fence: router.fence.clone(),
             outages: OutageWatch::new(router),
@@ -215,13 +225,16 @@ impl Proposer {
     async fn propose(&mut self) -> impl Future<Output = (Vec<QueuedRun>, Written)> + Send + use<> {
         let mut runs = Vec::new();
         let mut bytes = 0;
-        while bytes < ENTRY_BYTES {
-            let Some(waiting) = self.waiting.pop_front() else { break };
+        let mut memory = MemoryCheck::new(&self.group, &self.memory);
+        while bytes < ENTRY_BYTES && !memory.is_spent() {
+            let Some(mut waiting) = self.waiting.pop_front() else { break };
+            memory.restrict(&mut waiting.run);
             bytes += waiting.bytes;
             runs.push(waiting);
         }
         self.pace.sent(runs.iter().map(|one| one.run.commands.len()).sum());
-        for read in self.waits.reads_behind(&runs) {
+        for mut read in self.waits.reads_behind(&runs) {
+            memory.restrict(&mut read.run);
             *self.unapplied.entry(read.run.origin.session()).or_default() += 1;
             runs.push(read);
         }

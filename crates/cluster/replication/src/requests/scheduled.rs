@@ -13,12 +13,13 @@ use streams::reply::{Entry, Reply};
 use tokio::time::{sleep, timeout};
 
 use crate::peers::clock::LeaderClock;
+use crate::peers::memory::MemoryGauge;
 use crate::requests::gateway::handle::{Handle, Request};
 use crate::requests::routing::Routing;
 use crate::requests::shard::Shard;
 
 /// How often a shard with scheduled entries checks for what no log entry announces: that this node
-/// leads, that the disks have space again, or that the clock was moved forward.
+/// leads, that disks and memory have room again, or that the clock was moved forward.
 const CHECK: Duration = Duration::from_millis(100);
 
 /// How often a shard without scheduled entries checks whether its replica has left this node.
@@ -35,6 +36,7 @@ pub struct Timer {
     pub shard: Weak<Shard>,
     pub clock: Arc<LeaderClock>,
     pub has_space: HasSpace,
+    pub memory: Arc<MemoryGauge>,
     pub gateway: Handle,
 }
 
@@ -69,10 +71,17 @@ impl Timer {
             return Next::Wait(CHECK);
         }
         let stamp = self.clock.stamp();
-        let commands = group.replica.with(|data| data.state().search_scheduled(stamp));
+        let headroom = self.memory.headroom(|| group.voters());
+        let commands = group.replica.with(|data| {
+            let has_room = |command: &Command| {
+                headroom.is_none_or(|it| data.state().judge(command, &it).restriction.is_none())
+            };
+            data.state().search_scheduled_among(stamp, has_room)
+        });
         if commands.is_empty() {
             let until_due = Duration::from_millis(next_ms.saturating_sub(stamp.now_ms));
-            return Next::Wait(until_due.min(CHECK));
+            let lacks_room = next_ms < stamp.now_ms;
+            return Next::Wait(if lacks_room { CHECK } else { until_due.min(CHECK) });
         }
         // Appends wait for space, whoever makes them.
         if (self.has_space)(&group.voters()) { Next::Propose(commands) } else { Next::Wait(CHECK) }

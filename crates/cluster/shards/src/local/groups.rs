@@ -71,12 +71,16 @@ impl Groups {
 
     /// The groups of the data shards that this node leads.
     pub(crate) fn led_data(&self) -> impl Iterator<Item = DataGroup> {
-        self.shards().into_iter().flat_map(LocalShards::data_groups).filter(|group| group.leads())
+        self.all_data().filter(|group| group.leads())
     }
 
     /// All running groups, ordered by shard.
     pub(crate) fn all(&self) -> Vec<RaftGroup> {
         self.shards().map(LocalShards::groups).unwrap_or_default()
+    }
+
+    pub(crate) fn all_data(&self) -> impl Iterator<Item = DataGroup> {
+        self.shards().into_iter().flat_map(LocalShards::data_groups)
     }
 
     pub(crate) fn meta_group(&self) -> Result<MetaGroup, Unavailable> {

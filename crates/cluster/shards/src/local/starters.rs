@@ -16,6 +16,7 @@ use replication::group::pulse;
 use replication::group::shard::{GroupSetup, RaftGroup, Times};
 use replication::group::typed::{DataGroup, GroupOf};
 use replication::peers::clock::LeaderClock;
+use replication::peers::memory::MemoryGauge;
 use replication::peers::router::Router;
 use replication::requests::barrier::Barrier;
 use replication::requests::block_check::BlockCheck;
@@ -23,7 +24,7 @@ use replication::requests::empty_reads::EmptyReads;
 use replication::requests::gateway::handle::{Budget, Handle};
 use replication::requests::gateway::{Gateway, GatewaySetup};
 use replication::requests::outages::OutageWatch;
-use replication::requests::propose::Proposer;
+use replication::requests::propose::{Checks, Proposer};
 use replication::requests::route::Route;
 use replication::requests::routing::Routing;
 use replication::requests::shard::Shard;
@@ -116,6 +117,7 @@ pub(super) struct GroupStarter {
     bus: Arc<Bus>,
     on_broken: OnBroken,
     gauge: Arc<DiskGauge>,
+    memory: Arc<MemoryGauge>,
 }
 
 impl GroupStarter {
@@ -129,6 +131,7 @@ impl GroupStarter {
             clock: parts.clock.clone(),
             bus: parts.bus.clone(),
             gauge: parts.gauge.clone(),
+            memory: parts.memory.clone(),
             on_broken: parts.data_dir.on_broken(&parts.fatal),
         }
     }
@@ -172,7 +175,7 @@ impl GroupStarter {
         let format = router.format.clone();
         let empty_reads =
             EmptyReads::new(group.clone(), clock.clone(), barrier.clone(), format.clone());
-        let check = BlockCheck::new(group.clone(), self.archive.clone(), format);
+        let blocks = BlockCheck::new(group.clone(), self.archive.clone(), format);
         let (waits, wait_requests) = mpsc::unbounded_channel();
         let wait_server =
             WaitServer::new(group.clone(), clock.clone(), router.clone(), wait_requests);
@@ -182,7 +185,7 @@ impl GroupStarter {
             runs,
             empty_reads,
             wait_server,
-            check,
+            Checks { blocks, memory: self.memory.clone() },
             router.clone(),
         );
         let outages = proposing.outages();
@@ -214,6 +217,7 @@ impl GroupStarter {
         let timer = scheduled::Timer {
             shard: shard.clone(),
             clock: clock.clone(),
+            memory: self.memory.clone(),
             has_space: Box::new(move |voters| gauge.blocking_voter(voters).is_none()),
             gateway: gateway.clone(),
         };

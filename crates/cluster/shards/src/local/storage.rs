@@ -10,7 +10,7 @@ use journal::{Journal, Witness};
 use replica::checkpoint::shrinker::{Conditions, ShrinkStatus, Shrinker};
 use replica::checkpoint::{Checkpointer, CheckpointerHandle};
 use replica::fork::is_unfinished_fork;
-use replica::machine::data::{BlockCache, Data, StreamsMemory};
+use replica::machine::data::{BlockCache, Data, StateMemory};
 use replica::machine::{Broken, OnBroken};
 use replica::meta::MetaMachine;
 use replica::runtime::offload::Offload;
@@ -44,7 +44,7 @@ pub(crate) struct Storage {
     archive: Arc<Archive>,
     offload: Offload,
     cache: Arc<BlockCache>,
-    streams_memory: StreamsMemory,
+    state_memory: Arc<StateMemory>,
     checkpointer: CheckpointerHandle,
     shrinking: ShrinkStatus,
     workers: Workers,
@@ -97,7 +97,7 @@ impl Storage {
             archive,
             offload: environment.driver.offload(),
             cache: Arc::new(BlockCache::new(saturating_usize(options.memory_bytes / BLOCKS_PART))),
-            streams_memory: StreamsMemory::new(saturating_usize(options.evictable_bytes)),
+            state_memory: parts.memory.state.clone(),
             checkpointer: handle,
             shrinking,
             workers,
@@ -169,7 +169,7 @@ impl Storage {
     }
 
     fn data_setup(&self, shard: ShardId, forked: Option<State>) -> Setup<Data> {
-        let memory = self.streams_memory.clone();
+        let memory = self.state_memory.clone();
         let data = Data::new(shard, self.store.clone(), self.cache.clone(), memory);
         self.setup(
             shard,

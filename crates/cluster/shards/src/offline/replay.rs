@@ -9,7 +9,7 @@ use bytes::Bytes;
 use journal::LogId;
 use openraft::EntryPayload;
 use replica::log::to_journal;
-use replica::machine::data::{BlockCache, Data, ReplicaMachine, StreamsMemory};
+use replica::machine::data::{BlockCache, Data, ReplicaMachine, StateMemory};
 use replica::machine::{Broken, JournalFault};
 use replica::parts::with_all_parts;
 use replica::root_meta::RootMeta;
@@ -84,7 +84,7 @@ pub(super) fn empty_shard(
     dialect: Option<&'static dyn Dialect>,
 ) -> Data {
     let cache = Arc::new(BlockCache::new(CACHE_BYTES));
-    Data::new(shard, store, cache, StreamsMemory::new(CACHE_BYTES)).with_dialect(dialect)
+    Data::new(shard, store, cache, StateMemory::unlimited(CACHE_BYTES)).with_dialect(dialect)
 }
 
 /// Replays a shard, and saves it in the chosen directory's store. Returns the place of

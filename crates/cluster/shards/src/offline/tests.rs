@@ -70,6 +70,7 @@ fn directory(node: u64, commands: Vec<(u64, Command)>, committed: u64) -> TempDi
             lowest_unanswered: first,
             skips: false,
             splits: 0,
+            restrictions: Vec::new(),
             commands,
         };
         let is_cut = matches!(run.commands[0], Command::Split { step: SplitStep::End, .. });

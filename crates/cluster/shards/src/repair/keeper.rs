@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use replica::repair::RefillError;
 use replica::{checkpoint, repair};
 use replication::group::snapshot_receive::IncomingSnapshots;
+use replication::peers::memory::MemoryGauge;
 use replication::peers::router::Router;
 use shard_api::problem::CopyStatus;
 use store::Stores;
@@ -42,6 +43,7 @@ pub(crate) struct ReplicaKeeper {
     groups: Arc<Groups>,
     router: Arc<Router>,
     gauge: Arc<DiskGauge>,
+    memory: Arc<MemoryGauge>,
     data_dir: Arc<DataDir>,
     stores: Arc<dyn Stores>,
     snapshots: Arc<IncomingSnapshots>,
@@ -61,6 +63,7 @@ impl ReplicaKeeper {
             groups,
             router: parts.router.clone(),
             gauge: parts.gauge.clone(),
+            memory: parts.memory.clone(),
             data_dir: parts.data_dir.clone(),
             stores: parts.environment.stores.clone(),
             snapshots,
@@ -188,8 +191,9 @@ impl ReplicaKeeper {
         bytes_per_second: u64,
         done: &str,
     ) -> Result<(), FatalCause> {
-        let Self { me, router, gauge, snapshots, .. } = self;
-        let refill = Refill { me: *me, shard, bytes_per_second, shards, router, gauge, snapshots };
+        let Self { me, router, gauge, memory, snapshots, .. } = self;
+        let refill =
+            Refill { me: *me, shard, bytes_per_second, shards, router, gauge, memory, snapshots };
         if let Err(error) = refill.run(from).await {
             *self.last_error.lock() = Some(error.to_string());
             return self.retry_later(shard, error);

@@ -18,6 +18,7 @@ use replication::group::refills::RefillRequest;
 use replication::group::snapshot_receive::IncomingSnapshots;
 use replication::group::transfer::{CHUNKS_MAX, ChunkSink, chunks_after};
 use replication::limits::time_on_slowest_line;
+use replication::peers::memory::MemoryGauge;
 use replication::peers::router::Router;
 use replication::peers::router::call::{Content, Method};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -45,6 +46,7 @@ pub(super) struct Refill<'a> {
     pub(super) shards: &'a LocalShards,
     pub(super) router: &'a Router,
     pub(super) gauge: &'a DiskGauge,
+    pub(super) memory: &'a MemoryGauge,
     pub(super) snapshots: &'a IncomingSnapshots,
 }
 
@@ -78,6 +80,9 @@ impl Refill<'_> {
         let is_repair = shard.is_meta() || meta.keeps_vote(me, shard);
         if !is_repair && self.gauge.is_full(me) {
             return Err(RefillError::DiskFull);
+        }
+        if !is_repair && !self.memory.has_room_for(shard) {
+            return Err(RefillError::OutOfMemory);
         }
         Ok(())
     }

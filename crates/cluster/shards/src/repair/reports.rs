@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{Feature, NodeId};
+use replication::peers::memory::MemoryGauge;
 use replication::peers::router::Router;
 use replication::peers::router::report::Report;
 use replication::requests::barrier::Reads;
@@ -12,6 +13,7 @@ use shard_api::Bus;
 use tokio::time::sleep;
 
 use crate::local::groups::Groups;
+use crate::local::memory;
 use crate::standby::lag::LagMeter;
 
 /// How often this node looks for something to report while some node lacks a replica. A new
@@ -21,11 +23,12 @@ const SPREAD_EVERY: Duration = Duration::from_millis(50);
 /// How often it looks while every node has every shard.
 const EVERY: Duration = Duration::from_millis(500);
 
-/// Regularly reports this node's replicas and leaderships to its peers, and tracks whether the peers
+/// Regularly reports this node's replicas, leaderships and memory to its peers, and tracks whether the peers
 /// want events, until the node stops.
 pub(crate) async fn run(
     groups: Arc<Groups>,
     router: Arc<Router>,
+    gauge: Arc<MemoryGauge>,
     bus: Arc<Bus>,
     lag: Arc<LagMeter>,
 ) {
@@ -38,7 +41,9 @@ pub(crate) async fn run(
             let reads_by_quorum =
                 groups.reads == Reads::Quorum && router.format.has(Feature::QuickElections);
             let complete_ms = lag.complete_ms();
-            router.report(&Report { wants_events, reads_by_quorum, complete_ms, replicas });
+            let memory =
+                router.format.has(Feature::MemoryLimits).then(|| memory::measure(&groups, &gauge));
+            router.report(&Report { wants_events, reads_by_quorum, complete_ms, replicas, memory });
         }
         let peers_want_events =
             is_spread && any_wants_events(&router, &reports.borrow_and_update());
@@ -47,6 +52,7 @@ pub(crate) async fn run(
             biased;
             () = bus.refreshed.notified() => {}
             () = router.report_outdated.notified() => {}
+            () = gauge.state.changed.notified() => {}
             Ok(()) = reports.changed() => {}
             () = sleep(if is_spread { SPREAD_EVERY } else { EVERY }) => {}
         }

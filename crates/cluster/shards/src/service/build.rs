@@ -189,6 +189,7 @@ impl NodeParts {
         self.tasks.spawn(reports::run(
             self.groups.clone(),
             router.clone(),
+            self.common.memory.clone(),
             bus.clone(),
             lag.clone(),
         ));

@@ -1,6 +1,7 @@
 //! Lists the problems that this node can see, from its status and its own work. A node that is cut
 //! off cannot tell who is at fault: `weir status` compares the lists of all nodes.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,8 +9,10 @@ use std::sync::Arc;
 use base::{NodeId, ShardId};
 use parking_lot::Mutex;
 use replication::peers::clock::LeaderClock;
+use replication::peers::memory::MemoryGauge;
 use shard_api::problem::{Diagnosis, Problem, ProblemBoard, ProblemKind, is_loopback, named};
 use shard_api::{NodeStatus, PeerStatus, ShardPlacement, problem};
+use streams::memory::MemoryLevel;
 use topology::{Meta, NodeState};
 use transport::Link;
 
@@ -18,12 +21,13 @@ use crate::disk::gauge::DiskGauge;
 use crate::lineage::LineageKeeper;
 use crate::local::groups::Groups;
 use crate::local::intake::Intake;
+use crate::local::memory::MemorySurvey;
 use crate::local::shards::{LocalShards, Presence};
 use crate::membership::admission::Admission;
 use crate::repair::keeper::{ReplicaKeeper, all_shards};
 use crate::split::state::fork_of;
 use crate::status::delays::Delays;
-use crate::status::{clusters, storage, zones};
+use crate::status::{clusters, memory, storage, zones};
 
 const FREE_SPACE: &str = "enlarge its volume, or delete data with XTRIM or DEL";
 
@@ -36,6 +40,7 @@ pub(crate) struct Diagnoser {
     clock: Arc<LeaderClock>,
     data_dir: PathBuf,
     gauge: Arc<DiskGauge>,
+    memory: Arc<MemoryGauge>,
     groups: Arc<Groups>,
     intake: Arc<Intake>,
     keeper: Arc<ReplicaKeeper>,
@@ -60,6 +65,7 @@ impl Diagnoser {
             clock: parts.clock.clone(),
             data_dir: parts.options.data_dir.clone(),
             gauge: parts.gauge.clone(),
+            memory: parts.memory.clone(),
             groups,
             intake,
             keeper,
@@ -81,11 +87,14 @@ impl Diagnoser {
 
     pub(crate) fn diagnose(&self, status: &NodeStatus) -> Diagnosis {
         let mut problems = self.board.of(self.me);
+        let survey = LazyCell::new(|| MemorySurvey::of(&self.groups));
         let foreign_nodes = self.lineage.foreign_nodes();
         for peer in status.peers.iter().filter(|it| !foreign_nodes.members.contains_key(&it.node)) {
             problems.extend(self.unreachable(status, peer));
             problems.extend(loopback(status, peer));
             problems.extend(self.disk(peer));
+            let low = self.memory.of(peer.node).filter(|it| it.level() >= MemoryLevel::Low);
+            problems.extend(low.map(|it| memory::of_node(status, peer, it, &survey)));
             problems.extend(standby_behind(peer));
         }
         problems.extend(clocks(status));
@@ -98,6 +107,7 @@ impl Diagnoser {
         problems.extend(storage::full_archive(self.me, &self.gauge));
         problems.extend(storage::foreign_copy(self.me, &self.data_dir));
         problems.extend(archive_backlog(status));
+        problems.extend(memory::of_dropped_ids(status));
         problems.extend(problem::of_full_shards(&status.shards));
         let meta = self.groups.meta().unwrap_or_default();
         problems.extend(zones::problems(&meta));
@@ -237,6 +247,12 @@ impl Diagnoser {
         }
         if to != self.me {
             return None;
+        }
+        let lacks_memory = |shard: &ShardId| {
+            self.groups.get(*shard).is_none() && !self.memory.has_room_for(*shard)
+        };
+        if shards.iter().any(lacks_memory) {
+            return stuck("waits for memory", "give it more memory, or remove it");
         }
         let seconds = self.delays.lock().stuck_moves()?.as_secs();
         let why = match self.keeper.last_error() {

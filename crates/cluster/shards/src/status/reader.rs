@@ -7,6 +7,7 @@ use std::time::Duration;
 use base::{Clock, NodeId, ShardId};
 use replication::group::shard::RaftGroup;
 use replication::peers::clock::LeaderClock;
+use replication::peers::memory::MemoryGauge;
 use replication::peers::router::Router;
 use shard_api::settings::LAST_BACKUP;
 use shard_api::{
@@ -43,6 +44,7 @@ pub(crate) struct StatusReader {
     users: Arc<UserSync>,
     formation: Arc<Formation>,
     lag: Arc<LagMeter>,
+    memory: Arc<MemoryGauge>,
 }
 
 impl StatusReader {
@@ -56,6 +58,7 @@ impl StatusReader {
     ) -> Self {
         Self {
             me: parts.me,
+            memory: parts.memory.clone(),
             options: parts.options.clone(),
             router: parts.router.clone(),
             clock: parts.environment.clock.clone(),
@@ -81,7 +84,7 @@ impl StatusReader {
     }
 
     fn gather(&self, is_full: bool) -> NodeStatus {
-        let mut status = self.of_nodes();
+        let mut status = NodeStatus { memory: self.memory.own(), ..self.of_nodes() };
         let Some(shards) = self.groups.shards() else { return status };
         let meta = shards.meta().unwrap_or_default();
         status.shards = shards.groups().iter().map(|it| self.of_replica(it, is_full)).collect();
@@ -114,6 +117,10 @@ impl StatusReader {
             expired_keys: data.expired_count(),
             strings_bytes: data.state().strings_bytes(),
             collections_bytes: data.state().collections_bytes(),
+            value_limits: data.state().value_limits(),
+            footprint: data.state().footprint(),
+            request_id_ms: data.state().settings().idempotence_ms,
+            early_drops: data.state().early_drops(now).cloned().collect(),
             idle_deleted_count: data.state().idle_deleted_count(),
             interrupted_count: data.state().interrupted_count(),
             repeated_count: data.state().repeated_count(),

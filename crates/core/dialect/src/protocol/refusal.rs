@@ -58,6 +58,13 @@ pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
                 Echo::new(key)
             ));
         }
+        Refusal::OutOfMemory(node) => {
+            return Cow::Owned(format!(
+                "OOM node {node} is short of memory; `weir status` says what fills it, and what to do"
+            ));
+        }
+        Refusal::StringsFull { bytes_max } => return over_setting("strings", *bytes_max),
+        Refusal::CollectionsFull { bytes_max } => return over_setting("collections", *bytes_max),
         Refusal::FairBesideOrder => {
             "ERR FAIRBY and ORDERBY exclude each other; FAIRBY <field> PERKEY 1 keeps the order"
         }
@@ -122,6 +129,13 @@ pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
             return Cow::Owned(no_group_for_key_text(key, group));
         }
     })
+}
+
+fn over_setting(noun: &str, bytes_max: u64) -> Cow<'static, str> {
+    Cow::Owned(format!(
+        "OOM the {noun} of this shard would exceed {bytes_max} bytes; remove some, or raise \
+         shard-{noun}-max-bytes"
+    ))
 }
 
 fn script_refusal_text(refusal: &ScriptRefusal) -> Cow<'static, str> {

@@ -4,10 +4,11 @@
 use script::Cost;
 
 use super::limits::{
-    COLLECTIONS_BYTES_MAX, COPY_BYTES_MAX, LARGE_SCRIPT_BYTES, LARGE_TRANSACTION_BYTES,
-    OVERSHOOT_BYTES_MAX, READ_BYTES_MAX, READ_ENTRIES_MAX, SCRIPT_BUDGET, SCRIPT_REPLY_BYTES_MAX,
-    SCRIPTS_BYTES_MAX, STRINGS_BYTES_MAX, TRANSACTION_REPLY_BYTES_MAX,
+    COPY_BYTES_MAX, LARGE_SCRIPT_BYTES, LARGE_TRANSACTION_BYTES, OVERSHOOT_BYTES_MAX,
+    READ_BYTES_MAX, READ_ENTRIES_MAX, SCRIPT_BUDGET, SCRIPT_REPLY_BYTES_MAX, SCRIPTS_BYTES_MAX,
+    TRANSACTION_REPLY_BYTES_MAX,
 };
+use super::settings::ValueLimits;
 
 /// The limits at which a request is refused. [`limits`](super::limits) describes the constant behind
 /// each field.
@@ -21,8 +22,8 @@ pub struct Budgets {
     pub script: Cost,
     pub script_reply_bytes: usize,
     pub scripts_bytes: u64,
-    pub strings_bytes: usize,
-    pub collections_bytes: usize,
+    /// In effect unless the settings of the shard have others.
+    pub value_limits: ValueLimits,
     pub overshoot_bytes: usize,
     pub large_script_bytes: u64,
     pub large_transaction_bytes: u64,
@@ -41,8 +42,7 @@ impl Default for Budgets {
             script: SCRIPT_BUDGET,
             script_reply_bytes: SCRIPT_REPLY_BYTES_MAX,
             scripts_bytes: SCRIPTS_BYTES_MAX,
-            strings_bytes: STRINGS_BYTES_MAX,
-            collections_bytes: COLLECTIONS_BYTES_MAX,
+            value_limits: ValueLimits::default(),
             overshoot_bytes: OVERSHOOT_BYTES_MAX,
             large_script_bytes: LARGE_SCRIPT_BYTES,
             large_transaction_bytes: LARGE_TRANSACTION_BYTES,

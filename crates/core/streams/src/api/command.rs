@@ -19,6 +19,7 @@ use super::split::SplitStep;
 use super::string::StringCommand;
 use super::texts::Texts;
 
+pub(crate) mod demands;
 pub(crate) mod properties;
 mod table;
 
@@ -159,6 +160,8 @@ pub enum Command {
     SetDefaults(Defaults),
     /// The leader's proposal for a stream with IDLE-MS: deletes it, if it is still idle.
     DeleteIdle { key: Bytes },
+    /// Forgets expired request ids of a stream. The leader proposes it.
+    ExpireIds { key: Bytes },
     /// An operator's request: removes blocks that every replica has lost, without reading them. The
     /// reply is the number of entries in those blocks.
     WriteOff(Vec<LostBlocks>),

@@ -1,6 +1,6 @@
 //! Two kinds of error: a `Refusal` is a reply to the client, and a `Fault` ends the process.
 
-use base::EntryId;
+use base::{EntryId, NodeId};
 use bytes::Bytes;
 
 use super::collection::CollectionRefusal;
@@ -55,6 +55,12 @@ pub enum Refusal {
     ClockAhead,
     /// This group of the stream has reached its MAXBACKLOG.
     BacklogFull { key: Bytes, group: Bytes },
+    /// The command would add to the state, for which this node has too little memory.
+    OutOfMemory(NodeId),
+    /// As [`StringRefusal::Full`], with the limit that a setting has put in place of the default.
+    StringsFull { bytes_max: u64 },
+    /// As [`CollectionRefusal::Full`], with the limit that a setting has put in place of the default.
+    CollectionsFull { bytes_max: u64 },
     /// A policy would have both ORDERBY and FAIRBY.
     FairBesideOrder,
     /// A policy patch would leave this option set without another option that it requires.
@@ -136,6 +142,9 @@ impl Refusal {
             | Self::TransactionReadsTooMuch
             | Self::ReadTooLarge
             | Self::BacklogFull { .. }
+            | Self::OutOfMemory(_)
+            | Self::StringsFull { .. }
+            | Self::CollectionsFull { .. }
             | Self::TrimReadsTooMuch
             | Self::PatternTooSlow
             | Self::NameTooLong

@@ -154,8 +154,24 @@ pub const IDEMPOTENCE_MS_MAX: u64 = 86_400_000;
 /// The most ids that a stream remembers of each producer; Redis's maximum.
 pub const IDEMPOTENCE_IDS_MAX: u64 = 10_000;
 
-/// The most memory that producers' ids take in one stream: all of them stay in memory.
-pub const IDEMPOTENCE_BYTES_MAX: u64 = 16 << 20;
+/// The most ids that a stream remembers for its whole duration, of all producers together.
+pub const GUARANTEED_IDS_MAX: usize = 84_000;
+
+/// For how long a stream remembers an id that newer ones have pushed out. A job is delivered again well
+/// within this time.
+pub const SURPLUS_ID_MS: u64 = 10 * 60_000;
+
+/// The most memory that the request ids of one stream are charged.
+pub const IDEMPOTENCE_BYTES_MAX: usize = 64 << 20;
+
+/// The memory that a request id is charged, whatever its length.
+pub const REQUEST_ID_BYTES: usize = 96;
+
+/// The most expired ids that an append forgets. The leader's upkeep forgets the others.
+pub const APPEND_EXPIRED_IDS_MAX: usize = 256;
+
+/// The most expired ids that any other command forgets: a few milliseconds of work.
+pub const EXPIRED_IDS_MAX: usize = 10_000;
 
 /// The greatest MAXDELIVER of a policy. Pending entries are sorted by delivery count up to it, and
 /// a group read looks at each count that occurs.
@@ -241,7 +257,7 @@ pub const SCHEDULED_LIST_BYTES: usize = 1 << 20;
 /// The longest string. A checkpoint writes a changed string whole, and a kept reply contains it.
 pub const STRING_BYTES_MAX: usize = 1 << 20;
 
-/// The most memory that the strings of one shard take: all of them stay in memory.
+/// The most memory that the strings of one shard take by default: all of them stay in memory.
 pub const STRINGS_BYTES_MAX: usize = 128 << 20;
 
 /// The memory that a string is charged in addition to its key and its value.
@@ -250,7 +266,7 @@ pub const STRING_OVERHEAD_BYTES: usize = 1024;
 /// The most bytes in the name and the value of an element. A checkpoint writes a changed one whole.
 pub const ELEMENT_BYTES_MAX: usize = 1 << 20;
 
-/// The most memory that the collections of one shard take: all of them stay in memory.
+/// The most memory that the collections of one shard take by default: all of them stay in memory.
 pub const COLLECTIONS_BYTES_MAX: usize = 128 << 20;
 
 /// The memory that a collection is charged in addition to its key and its elements.
@@ -258,6 +274,15 @@ pub const COLLECTION_OVERHEAD_BYTES: usize = 2048;
 
 /// The memory that an element is charged in addition to its name and its value.
 pub const ELEMENT_OVERHEAD_BYTES: usize = 256;
+
+/// A collection with at most so many elements is small: it has no index of their names.
+pub const SMALL_COLLECTION_ELEMENTS_MAX: usize = 8;
+
+/// What a small collection is charged in place of [`COLLECTION_OVERHEAD_BYTES`].
+pub const SMALL_COLLECTION_OVERHEAD_BYTES: usize = 400;
+
+/// What an element of a small collection is charged in place of [`ELEMENT_OVERHEAD_BYTES`].
+pub const SMALL_ELEMENT_OVERHEAD_BYTES: usize = 80;
 
 /// The largest reply about a collection. A reply must fit into a message, and the reply to a pop is
 /// kept for a retry.

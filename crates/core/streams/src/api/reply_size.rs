@@ -261,6 +261,9 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::NameTooLong
         | Refusal::AnswerTooLarge
         | Refusal::ArchiveDamaged
+        | Refusal::OutOfMemory(_)
+        | Refusal::StringsFull { .. }
+        | Refusal::CollectionsFull { .. }
         | Refusal::NotRestorable
         | Refusal::NoFrequency
         | Refusal::LastIdDiffers(_)

@@ -92,7 +92,7 @@ pub(super) fn producer_bytes(producer: Option<&Producer>) -> usize {
     producer.map_or(0, |it| it.name.len() + it.id.len())
 }
 
-pub(super) fn policy_bytes(policy: &Policy) -> usize {
+pub(crate) fn policy_bytes(policy: &Policy) -> usize {
     policy.names_bytes() + size_of_val(&policy.backoff_ms[..])
 }
 

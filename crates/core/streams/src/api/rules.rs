@@ -18,6 +18,7 @@ pub enum Rules {
     V12,
     V13,
     V14,
+    V15,
 }
 
 /// Something that `apply` does differently from some version of the rules on.
@@ -85,6 +86,11 @@ pub enum Behaviour {
     BoundsDelayIdleness,
     /// A command that MAXBACKLOG refuses moves the shard's clock, as other refused commands do.
     FullBacklogMovesClock,
+    /// A collection with few elements is charged less.
+    SmallCollections,
+    /// Streams keep request ids as fingerprints, keep young ones beyond their number, and lose expired
+    /// ones in upkeep.
+    IdFingerprints,
 }
 
 impl Behaviour {
@@ -122,13 +128,15 @@ impl Behaviour {
             | Self::ExtensionSeesConsumer
             | Self::BoundsDelayIdleness
             | Self::FullBacklogMovesClock => Rules::V14,
+            Self::SmallCollections | Self::IdFingerprints => Rules::V15,
         }
     }
 }
 
 impl Rules {
     /// All versions, in the order of the numbers by which they are encoded.
-    pub const ALL: [Self; 6] = [Self::V1, Self::V10, Self::V11, Self::V12, Self::V13, Self::V14];
+    pub const ALL: [Self; 7] =
+        [Self::V1, Self::V10, Self::V11, Self::V12, Self::V13, Self::V14, Self::V15];
 
     /// The rules of [`Format::NEWEST`].
     pub const NEWEST: Self = Self::ALL[Self::ALL.len() - 1];
@@ -152,6 +160,7 @@ impl Rules {
             Self::V12 => Feature::RulesV12,
             Self::V13 => Feature::RulesV13,
             Self::V14 => Feature::RulesV14,
+            Self::V15 => Feature::RulesV15,
         }
     }
 
@@ -165,6 +174,7 @@ impl Rules {
             Self::V12 => "careful",
             Self::V13 => "whole",
             Self::V14 => "just",
+            Self::V15 => "lean",
         })
     }
 }

@@ -1,9 +1,11 @@
 //! The settings of a shard that can change while it runs. They are part of the state and change by
 //! a command, so every replica applies a new value at the same place in the log.
 
+use base::Feature;
+
 use super::limits::{
     BLOCK_BYTES_DEFAULT, BLOCK_BYTES_MAX, BLOCK_ENTRIES_DEFAULT, BLOCK_ENTRIES_MAX,
-    IDEMPOTENCE_IDS_MAX, IDEMPOTENCE_MS_MAX,
+    COLLECTIONS_BYTES_MAX, IDEMPOTENCE_IDS_MAX, IDEMPOTENCE_MS_MAX, STRINGS_BYTES_MAX,
 };
 
 /// A shard's settings. A number out of range counts as the nearest one in range.
@@ -19,6 +21,24 @@ pub struct ShardSettings {
     pub idempotence_ms: u64,
     /// How many ids a stream remembers of each producer, unless XCFGSET has set it for the stream.
     pub idempotence_ids_max: u64,
+    /// `None` until a client sets one of them.
+    pub value_limits: Option<ValueLimits>,
+}
+
+/// The most memory that the strings of a shard may be charged, and its collections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ValueLimits {
+    pub strings_bytes: u64,
+    pub collections_bytes: u64,
+}
+
+impl Default for ValueLimits {
+    fn default() -> Self {
+        Self {
+            strings_bytes: STRINGS_BYTES_MAX as u64,
+            collections_bytes: COLLECTIONS_BYTES_MAX as u64,
+        }
+    }
 }
 
 impl Default for ShardSettings {
@@ -29,12 +49,18 @@ impl Default for ShardSettings {
             block_bytes_max: BLOCK_BYTES_DEFAULT,
             idempotence_ms: IDEMPOTENCE_MS_MAX,
             idempotence_ids_max: IDEMPOTENCE_IDS_MAX,
+            value_limits: None,
         }
     }
 }
 
 impl ShardSettings {
-    /// All numbers, in the order in which they are encoded.
+    /// The feature that the cluster's format must have before a shard may get these settings.
+    pub fn feature(&self) -> Feature {
+        if self.value_limits.is_some() { Feature::ValueLimits } else { Feature::Streams }
+    }
+
+    /// All numbers but `value_limits`, in the order in which they are encoded.
     pub(crate) fn numbers(&self) -> [u64; 5] {
         let Self { revision, block_entries_max, block_bytes_max, .. } = *self;
         let Self { idempotence_ms, idempotence_ids_max, .. } = *self;
@@ -44,7 +70,14 @@ impl ShardSettings {
     pub(crate) fn from_numbers(numbers: [u64; 5]) -> Self {
         let [revision, block_entries_max, block_bytes_max, idempotence_ms, idempotence_ids_max] =
             numbers;
-        Self { revision, block_entries_max, block_bytes_max, idempotence_ms, idempotence_ids_max }
+        Self {
+            revision,
+            block_entries_max,
+            block_bytes_max,
+            idempotence_ms,
+            idempotence_ids_max,
+            value_limits: None,
+        }
     }
 
     /// The effective limit of entries in a block: the setting, capped at `BLOCK_ENTRIES_MAX`.

@@ -27,13 +27,13 @@ impl Collection {
     /// Adds the collection's parts that changed since the last call to the checkpoint `parts`. A stored
     /// part that has become empty is listed as removed.
     pub(super) fn checkpoint(&mut self, number: StreamNumber, parts: &mut CheckpointParts) {
-        for part in std::mem::take(&mut self.changed_parts) {
+        for part in std::mem::take(&mut self.changed_parts).iter() {
             let key = PartKey::Elements(number, part).encode();
             let elements = self.part(part);
             if !elements.is_empty() {
                 parts.put.push((key, put_elements(&elements)));
                 self.stored_parts.insert(part);
-            } else if self.stored_parts.remove(&part) {
+            } else if self.stored_parts.remove(part) {
                 parts.removed.push(key);
             }
         }

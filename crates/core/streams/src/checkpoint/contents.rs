@@ -12,6 +12,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 use super::export::part_named;
+use super::request_ids;
 use super::{group_values, index_values, values};
 use crate::api::error::Fault;
 use crate::api::policy::Policy;
@@ -20,6 +21,7 @@ use crate::data::blocks::block::{Block, Entries};
 use crate::data::blocks::index_entry::IndexEntry;
 use crate::data::blocks::index_page::IndexPage;
 use crate::data::groups::group::GroupNumber;
+use crate::data::idempotence::fingerprints::Fingerprint;
 use crate::data::part_key::{PartKey, TimetablePart};
 use crate::data::timetable::page::{self, Kind};
 use crate::data::timetable::record::{Fields, Record};
@@ -113,9 +115,14 @@ impl Contents {
             PartKey::Group(..) | PartKey::PendingChunk(..) | PartKey::ConsumerChunk(..) => {
                 self.add_part_of_group(part, value)?;
             }
+            PartKey::FingerprintChunk(..) => {
+                let ids = request_ids::read_fingerprint_chunk(value)?;
+                self.request_ids.extend(ids.iter().map(|(_, it)| it.fingerprint.first_half()));
+            }
             PartKey::ProducerChunk(..) => {
-                for (_, added) in values::read_producer_chunk(value)? {
-                    self.request_ids.insert(hash_of(&[&added.producer, &added.id]));
+                for (_, added) in request_ids::legacy::read_producer_chunk(value)? {
+                    self.request_ids
+                        .insert(Fingerprint::of(&added.producer, &added.id).first_half());
                 }
             }
             PartKey::Timetable(_, TimetablePart::Fetched(_))

@@ -47,6 +47,7 @@ impl State {
             return;
         };
         self.evicted.insert(Stub(&Stub::bytes_of(stream, self.rules)));
+        self.account.remove(stream);
         self.names.remove(&stream.key);
         self.streams.remove(&number);
     }
@@ -115,6 +116,7 @@ impl State {
         } else {
             self.evictable.add(&stream, self.rules);
         }
+        self.account.add(&stream);
         self.names.insert(stream.key.clone(), number);
         self.streams.insert(number, Box::new(stream));
         self.loads += 1;

@@ -97,7 +97,7 @@ impl Piece {
 
 /// Decodes the name of a part in a backup piece. Such a name has no stream number, so the result has the
 /// stream number 0.
-pub(super) fn part_named(name: &[u8]) -> Option<PartKey> {
+pub(crate) fn part_named(name: &[u8]) -> Option<PartKey> {
     PartKey::decode(&part_key(StreamNumber(0), name))
 }
 
@@ -118,6 +118,7 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
             Err(_) => Feature::Restore,
         },
         PartKey::Elements(..) => Feature::Collections,
+        PartKey::FingerprintChunk(..) => Feature::RulesV15,
         PartKey::Stream(number) => match values::read_stream(number, value) {
             Ok(record) => record.collection().map_or(Feature::Restore, |it| it.of_type.feature()),
             Err(_) => Feature::Restore,

@@ -71,7 +71,7 @@ impl State {
         for number in &self.changed {
             let Some(stream) = self.streams.get_mut(number) else { continue };
             // As many pages as commands have made loose, so that folding keeps up with any load.
-            let sealed_pages = stream.changed.sealed.len().div_ceil(PAGE_BLOCKS as usize);
+            let sealed_pages = stream.unsaved.sealed.len().div_ceil(PAGE_BLOCKS as usize);
             let earned = sealed_pages + stream.index.unfolded.len();
             let mut pages: Vec<_> = stream.foldable_pages().take(earned + spare + 1).collect();
             self.folding.is_behind |= pages.len() > earned + spare;

@@ -43,6 +43,7 @@ impl State {
         if self.settings != ShardSettings::default() {
             hasher.buffer.put_raw(b"settings");
             self.settings.numbers().into_iter().for_each(|it| hasher.buffer.put_number(it));
+            self.settings.value_limits.iter().for_each(|it| it.put(&mut hasher.buffer));
         }
         if self.defaults.revision > 0 {
             hasher.buffer.put_raw(b"defaults");
@@ -243,15 +244,11 @@ impl Hasher {
         ] {
             to.put_number(number);
         }
-        to.put_size(idempotence.additions.len());
-        for (number, addition) in idempotence.additions.iter() {
-            let to = &mut self.buffer;
-            to.put_number(*number);
-            to.put_number(addition.added_ms);
-            to.put_bytes(&addition.producer);
-            to.put_bytes(&addition.id);
-            to.put_id(addition.entry);
-            self.drain();
+        to.put_size(idempotence.len());
+        if let Some(ids) = idempotence.fingerprints() {
+            to.put_u64_le(ids.hash());
+        } else if let Some(ids) = idempotence.texts() {
+            self.listed_ids(ids);
         }
     }
 

@@ -2,9 +2,10 @@
 //! [values](super::values).
 //!
 //! ```text
-//! header          1 to 7 | counters | from 3 on: slots
+//! header          1 to 8 | counters | from 3 on: slots
 //!   counters      clock ms | next stream number | from 2 on: settings | from 4 on: rules u8
-//!                 | from 6 on: defaults | in 7: lowering?
+//!                 | from 6 on: defaults | from 7 on: lowering?
+//!                 | in 8: the limits of strings and of collections?
 //!   lowering      the clock before it in ms | first unclamped stream number?
 //!   slots         owned? | splits | number of the last split | its progress u8 | departing?
 //!                 | the counters at the cut? Slots are the first and the last one
@@ -44,6 +45,8 @@ const VERSION_RULES_11: u8 = 5;
 const VERSION_DEFAULTS: u8 = 6;
 /// The version of a header whose clock was lowered.
 const VERSION_LOWERED: u8 = 7;
+/// The version of a header whose settings have limits for strings and collections.
+const VERSION_VALUE_LIMITS: u8 = 8;
 
 /// The properties of the state as a whole.
 pub(crate) struct Header {
@@ -85,7 +88,9 @@ const PROGRESS: [SplitProgress; 4] =
 
 pub(crate) fn put_header(header: &Header) -> Bytes {
     let Header { counters, slots, at_cut } = header;
-    let version = if counters.lowering.is_some() {
+    let version = if counters.settings.value_limits.is_some() {
+        VERSION_VALUE_LIMITS
+    } else if counters.lowering.is_some() {
         VERSION_LOWERED
     } else if counters.defaults.revision > 0 {
         VERSION_DEFAULTS
@@ -115,6 +120,9 @@ pub(crate) fn put_header(header: &Header) -> Bytes {
         if version >= VERSION_LOWERED {
             to.put_option(it.lowering, put_lowering);
         }
+        if version >= VERSION_VALUE_LIMITS {
+            it.settings.value_limits.put(to);
+        }
     };
     let put_range = |to: &mut Vec<u8>, range: &RangeInclusive<SlotId>| {
         [range.start(), range.end()].into_iter().for_each(|slot| to.put_number(slot.0.into()));
@@ -133,11 +141,11 @@ pub(crate) fn put_header(header: &Header) -> Bytes {
 }
 
 pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
-    let version = version_of(value, VERSION_LOWERED);
+    let version = version_of(value, VERSION_VALUE_LIMITS);
     let read_counters = |from: &mut Decoder| {
         let clock_ms = from.number()?;
         let stream_next = from.number()?;
-        let settings = match version {
+        let mut settings = match version {
             VERSION => ShardSettings::default(),
             _ => Encoded::read(from)?,
         };
@@ -146,6 +154,9 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
         let defaults = (version >= VERSION_DEFAULTS).then(|| read_defaults(from)).transpose()?;
         let defaults = Arc::new(defaults.unwrap_or_default());
         let lowering = if version >= VERSION_LOWERED { from.option(read_lowering)? } else { None };
+        if version >= VERSION_VALUE_LIMITS {
+            settings.value_limits = Encoded::read(from)?;
+        }
         Ok(Counters { clock_ms, lowering, stream_next, settings, rules, defaults })
     };
     let read_range = |from: &mut Decoder| Ok(Encoded::read(from)?..=Encoded::read(from)?);

@@ -24,7 +24,7 @@ use crate::data::blocks::index_page::IndexPage;
 use crate::data::blocks::section::{Section, are_in_order};
 use crate::data::groups::group::Group;
 use crate::data::part_key::{PartKey, TimetablePart};
-use crate::data::stream::{Resident, Stream};
+use crate::data::stream::Stream;
 use crate::data::values::collection::Collection;
 use crate::shard::restoring::Restoring;
 
@@ -76,6 +76,12 @@ impl Restoring {
         Some(())
     }
 
+    /// The parts that wait for the last piece.
+    pub(crate) fn kept_parts(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
+        let pieces = self.pieces.iter().filter_map(|it| restore_values::read_restored(it).ok());
+        pieces.flat_map(|(_, _, piece)| piece.parts)
+    }
+
     /// The name of the last part that was added.
     fn last_name(&self) -> Option<Bytes> {
         if let Some(progress) = &self.progress {
@@ -90,8 +96,8 @@ impl Restoring {
         // A copy: the value is a slice of a whole batch.
         let block = Arc::new(Block::decode(&Bytes::copy_from_slice(value)).ok()?);
         let entry = IndexEntry::of_block(number, &block);
-        self.blocks.resident.insert(number, Resident { block, stored: false });
-        self.blocks.changed.sealed.push(number);
+        self.blocks.resident.insert(number, block);
+        self.blocks.unsaved.sealed.push(number);
         if let Some(progress) = &mut self.progress {
             progress.balance = progress.balance.wrapping_add(entry.hash());
         }
@@ -173,10 +179,7 @@ fn is_consistent(stream: &Stream) -> bool {
             && group.pending.iter().all(|(_, it)| it.token.is_none_or(|it| it.get() < COUNTER_MAX))
     };
     are_below(stream.groups.values().map(|it| it.number.0), stream.group_next)
-        && are_below(
-            stream.idempotence.additions.iter().map(|(it, _)| *it),
-            stream.idempotence.number_next,
-        )
+        && stream.idempotence.number_next < COUNTER_MAX
         && stream.groups.values().all(is_group_consistent)
         && stream.last_live_id() <= stream.last_id
         && stream.length <= stream.entries_added

@@ -24,6 +24,7 @@ impl Piece {
                 later => Rules::of(later.since()),
             },
             Some(PartKey::Elements(..)) => Rules::V12,
+            Some(PartKey::FingerprintChunk(..)) => Rules::V15,
             _ => Rules::V1,
         };
         self.parts.iter().any(|part| of_part(part) > rules)

@@ -10,10 +10,11 @@ use crate::api::id::StreamNumber;
 use crate::api::rules::Behaviour;
 use crate::data::blocks::index::Index;
 use crate::data::groups::group::{Group, GroupNumber};
+use crate::data::idempotence::window::Tier;
 use crate::data::part_key::{PartKey, TimetablePart};
 use crate::data::stream::Stream;
 use crate::data::values::collection::Collection;
-use crate::shard::evictable::evictable_bytes;
+use crate::shard::evictable::is_evictable;
 use crate::shard::evicted::Evicted;
 use crate::shard::scan_index::ScanIndex;
 use crate::shard::slots::Departed;
@@ -26,6 +27,7 @@ use super::header::{Counters, Header, read_header};
 use super::index_values;
 use super::order_values;
 use super::quota_values::{read_number_chunk, read_reason_chunk};
+use super::request_ids;
 use super::restore_values;
 use super::timetable::TimetableLoader;
 use super::values;
@@ -46,10 +48,11 @@ impl State {
         loader.finish()
     }
 
-    fn with_counters(self, counters: Counters) -> Self {
+    fn with_counters(mut self, counters: Counters) -> Self {
         let Counters { clock_ms, lowering, stream_next, settings, rules, defaults } = counters;
         let clock = Stamp { now_ms: clock_ms };
-        Self { clock, lowering, stream_next, settings, rules, defaults, ..self }
+        self.set_rules(rules);
+        Self { clock, lowering, stream_next, settings, defaults, ..self }
     }
 }
 
@@ -129,10 +132,10 @@ impl Loader {
                 }
             }
             PartKey::ProducerChunk(number, chunk) => {
-                let items = values::read_producer_chunk(value)?;
-                if !self.stream(number)?.idempotence.load(chunk, items) {
-                    return Err(damaged("producer chunk out of order"));
-                }
+                load_id_texts(self.stream(number)?, chunk, value)?
+            }
+            PartKey::FingerprintChunk(number, tier, chunk) => {
+                load_fingerprints(self.stream(number)?, tier, chunk, value)?
             }
             PartKey::Tail(number) => {
                 let stream = self.stream(number)?;
@@ -209,14 +212,18 @@ impl Loader {
     /// The stream to which the last parts belong. Fails if they contradict each other.
     pub(super) fn finish_stream(&mut self) -> Result<Option<Stream>, Fault> {
         let Some(mut stream) = self.open.take() else { return Ok(None) };
-        stream.timetable = self.open_timetable.take().map(TimetableLoader::finish).transpose()?;
-        stream.index.is_irregular = !(stream.index.is_in_order() && stream.ends_in_order());
+        if let Some(timetable) = self.open_timetable.take() {
+            stream.timetable = Some(timetable.finish()?);
+        }
+        if !(stream.index.is_in_order() && stream.ends_in_order()) {
+            stream.index.is_irregular = true;
+        }
         checked(stream).map(Some)
     }
 
     /// As [`Loader::finish_stream`], for a stream whose parts lacked the block index: it gets `index`.
     pub(super) fn finish_stream_with(&mut self, index: Index) -> Result<Option<Stream>, Fault> {
-        self.open.take().map(|stream| checked(Stream { index, ..stream })).transpose()
+        self.open.take().map(|stream| checked(stream.with_index(index))).transpose()
     }
 
     fn piece(&mut self, number: StreamNumber, value: &Bytes) -> Result<(), Fault> {
@@ -289,6 +296,7 @@ impl Loader {
             state.expiring.insert((expires_ms, number));
         }
         state.timers.update(&stream);
+        state.id_timers.insert(number, stream.idempotence.timer());
         // A departed stream keeps the rules that the shard had at the cut.
         let at_cut = self.at_cut.as_ref().filter(|_| state.slots.departs(&stream.key));
         let rules = at_cut.map_or(state.rules, |at_cut| at_cut.rules);
@@ -299,12 +307,13 @@ impl Loader {
         state.folding.is_behind |= must_fold;
         if let Some(stubs) = &mut self.stubs
             && !must_fold
-            && evictable_bytes(&stream, rules).is_some()
+            && is_evictable(&stream, rules)
         {
             let is_new = stubs.insert(Stub(&Stub::bytes_of(&stream, rules)));
             return if is_new { Ok(()) } else { Err(damaged("stream twice")) };
         }
-        state.charges = state.charges + stream.charges();
+        state.account.add(&stream);
+        state.charges = state.charges + stream.charges(state.rules);
         if stream.needs_upkeep() {
             state.upkeep.insert(number);
         }
@@ -315,6 +324,23 @@ impl Loader {
         let number_is_new = state.streams.insert(number, Box::new(stream)).is_none();
         if key_is_new && number_is_new { Ok(()) } else { Err(damaged("stream twice")) }
     }
+}
+
+fn load_id_texts(stream: &mut Stream, chunk: u64, value: &Bytes) -> Result<(), Fault> {
+    let ids = stream.idempotence.texts.get_or_insert_default();
+    let is_in_order = ids.load(chunk, request_ids::legacy::read_producer_chunk(value)?);
+    if is_in_order { Ok(()) } else { Err(damaged("producer chunk out of order")) }
+}
+
+fn load_fingerprints(
+    stream: &mut Stream,
+    tier: Tier,
+    chunk: u64,
+    value: &Bytes,
+) -> Result<(), Fault> {
+    let ids = stream.idempotence.fingerprints.get_or_insert_default();
+    let is_in_order = ids.tier_mut(tier).load(chunk, request_ids::read_fingerprint_chunk(value)?);
+    if is_in_order { Ok(()) } else { Err(damaged("fingerprint chunk out of order")) }
 }
 
 fn load_pending(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
@@ -372,8 +398,11 @@ impl Stream {
 
 /// Fails if the parts of a stream contradict each other.
 fn checked(mut stream: Stream) -> Result<Stream, Fault> {
-    if !stream.groups.values_mut().all(Group::link) {
+    if !stream.body.iter_mut().flat_map(|body| body.groups.values_mut()).all(Group::link) {
         return Err(damaged("pending entries without their consumer, or keys without their order"));
+    }
+    if !stream.body.iter_mut().all(|body| body.idempotence.link()) {
+        return Err(damaged("numbers of request ids"));
     }
     let tail_live = stream.tail.as_ref().map_or(0, |tail| tail.live);
     if stream.index.totals().live + u64::from(tail_live) != stream.length {
@@ -382,6 +411,7 @@ fn checked(mut stream: Stream) -> Result<Stream, Fault> {
     if stream.collection().is_some_and(|collection| collection.len() == 0) {
         return Err(damaged("collection without elements"));
     }
+    stream.count_anew();
     Ok(stream)
 }
 

@@ -24,8 +24,8 @@ const VERSION: u8 = 1;
 
 impl Stream {
     pub(super) fn checkpoint_timetable(&mut self, parts: &mut CheckpointParts) {
-        let Some(timetable) = &mut self.timetable else { return };
         let stream = self.number;
+        let Some(timetable) = &mut self.timetable else { return };
         let key = |part| PartKey::Timetable(stream, part).encode();
         let mut unsaved = std::mem::take(&mut timetable.parts.unsaved);
         if unsaved.removes_all {
@@ -40,6 +40,7 @@ impl Stream {
             parts.put.push((key(TimetablePart::Fetched(*number)), value.clone()));
         }
         parts.removed.extend(unsaved.removed.iter().map(|it| key(TimetablePart::Fetched(*it))));
+        timetable.parts.frozen_bytes += unsaved.added_bytes;
         timetable.parts.frozen.append(&mut unsaved.added);
     }
 
@@ -47,6 +48,7 @@ impl Stream {
     /// state and into `released`.
     pub(super) fn release_timetable(&mut self, released: &mut Released) {
         let Some(timetable) = &mut self.timetable else { return };
+        timetable.parts.frozen_bytes = 0;
         for (number, value) in std::mem::take(&mut timetable.parts.frozen) {
             let key = timetable.parts.key(PartRef::of(number, &value));
             released.timetable_parts.push((key, value));

@@ -1,6 +1,6 @@
 //! The values of a checkpoint's parts. Each begins with its version. Numbers are LEB128 unless
 //! noted otherwise; names and texts are a length and bytes. `header` has the header, `index_values`
-//! the chunks of the block index, and `group_values` the groups.
+//! the chunks of the block index, `group_values` the groups, and `request_ids` the ids of producers.
 //!
 //! ```text
 //! stream          1 to 3 | key | length | last id | greatest deleted id | entries added | rewound
@@ -9,7 +9,6 @@
 //!   idempotence   duration ms? | ids a producer? | next number | added | duplicates | dropped
 //! string          4 | key | value; in the place of a stream
 //! collection      5 | key | type u8; in the place of a stream. `collection` has its elements
-//! producer chunk  1 | count | (number | added ms | producer | its id | entry id) ...
 //! open block      1 | number | listpack bytes | deletions? | the block as if sealed
 //!   retention     age ms? | bytes? | entries?
 //! expiry          1 | the last millisecond
@@ -27,8 +26,8 @@ use crate::api::limits::BLOCK_ENTRIES_MAX;
 use crate::data::blocks::block::{Block, OpenBlock};
 use crate::data::blocks::deletions::{put_deletions, read_deletions};
 use crate::data::blocks::tail::Tail;
-use crate::data::idempotence::{Addition, Idempotence};
-use crate::data::stream::{Changed, Stream};
+use crate::data::idempotence::Idempotence;
+use crate::data::stream::{Body, Changed, Stream};
 use crate::data::values::collection::Collection;
 use crate::data::values::key_value::KeyValue;
 use crate::encoding::Encoded;
@@ -109,10 +108,7 @@ pub(crate) fn read_stream(number: StreamNumber, value: &Bytes) -> Result<Stream,
             });
             return Ok(Stream { number, key, changed, value, ..Stream::default() });
         }
-        let mut stream = Stream {
-            number,
-            key,
-            changed,
+        let mut body = Body {
             length: from.number()?,
             last_id: from.id()?,
             max_deleted_id: from.id()?,
@@ -120,53 +116,27 @@ pub(crate) fn read_stream(number: StreamNumber, value: &Bytes) -> Result<Stream,
             rewound: from.bool()?,
             block_next: from.number()?,
             group_next: from.number()?,
-            ..Stream::default()
+            ..Body::default()
         };
         if version >= VERSION_PRODUCERS {
-            stream.idempotence = read_idempotence(from)?;
+            body.idempotence = read_idempotence(from)?;
         }
         if version >= VERSION_RETENTION {
-            stream.retention = Encoded::read(from)?;
+            body.retention = Encoded::read(from)?;
         }
-        Ok(stream)
+        Ok(Stream { number, key, changed, body: Some(body.into()), ..Stream::default() })
     })
 }
 
 fn read_idempotence(from: &mut Decoder) -> Result<Idempotence, Fault> {
-    let mut idempotence = Idempotence::default();
-    idempotence.duration_ms = from.option(Decoder::number)?;
-    idempotence.ids_max = from.option(Decoder::number)?;
-    idempotence.number_next = from.number()?;
-    idempotence.added = from.number()?;
-    idempotence.duplicates = from.number()?;
-    idempotence.dropped = from.number()?;
-    Ok(idempotence)
-}
-
-pub(crate) fn put_producer_chunk(chunk: &[(u64, Addition)]) -> Bytes {
-    let mut to = vec![VERSION];
-    to.put_list(chunk, |to, (number, addition)| {
-        to.put_number(*number);
-        to.put_number(addition.added_ms);
-        to.put_bytes(&addition.producer);
-        to.put_bytes(&addition.id);
-        to.put_id(addition.entry);
-    });
-    Bytes::from(to)
-}
-
-pub(crate) fn read_producer_chunk(value: &Bytes) -> Result<Vec<(u64, Addition)>, Fault> {
-    Decoder::decode(value, "producer chunk", VERSION, |from| {
-        from.list(|from| {
-            let number = from.number()?;
-            let addition = Addition {
-                added_ms: from.number()?,
-                producer: from.copied_bytes()?,
-                id: from.copied_bytes()?,
-                entry: from.id()?,
-            };
-            Ok((number, addition))
-        })
+    Ok(Idempotence {
+        duration_ms: from.option(Decoder::number)?,
+        ids_max: from.option(Decoder::number)?,
+        number_next: from.number()?,
+        added: from.number()?,
+        duplicates: from.number()?,
+        dropped: from.number()?,
+        ..Idempotence::default()
     })
 }
 

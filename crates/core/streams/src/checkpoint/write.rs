@@ -12,8 +12,10 @@ use crate::api::schedule::TimetableKey;
 use crate::data::blocks::block::Block;
 use crate::data::blocks::index_page::IndexPage;
 use crate::data::containers::chunks::ChunkMap;
+use crate::data::idempotence::Idempotence;
+use crate::data::idempotence::window::Tier;
 use crate::data::part_key::PartKey;
-use crate::data::stream::Stream;
+use crate::data::stream::{Body, Stream};
 use crate::shard::dirty::Dirty;
 use crate::shard::state::State;
 
@@ -22,6 +24,7 @@ use super::header::{Header, put_header};
 use super::index_values;
 use super::order_values;
 use super::quota_values::{put_number_chunk, put_reason_chunk};
+use super::request_ids;
 use super::restore_values;
 use super::values;
 
@@ -73,6 +76,7 @@ impl State {
                 && std::mem::take(&mut stream.changed.listed)
             {
                 stream.checkpoint(&mut parts, &mut self.awaiting_release);
+                self.account.recount(stream);
                 self.folding.note(stream, self.rules);
                 self.evictable.remove(number);
                 self.frozen.push(number);
@@ -109,6 +113,7 @@ impl State {
             departed.is_frozen = true;
         }
         self.dirty = Dirty::default();
+        self.evictable.freeze_pinned();
         parts
     }
 
@@ -117,6 +122,7 @@ impl State {
     /// that have not changed since become evictable.
     pub fn release(&mut self) -> Released {
         let mut released = Released::default();
+        self.evictable.release_pinned();
         let mut restoring: BTreeMap<_, _> =
             self.restoring.values_mut().map(|it| (it.blocks.number, &mut it.blocks)).collect();
         for key in std::mem::take(&mut self.awaiting_release) {
@@ -124,7 +130,7 @@ impl State {
                 .streams
                 .get_mut(&key.stream)
                 .or_else(|| restoring.get_mut(&key.stream).map(|it| &mut **it));
-            if let Some(resident) = stream.and_then(|stream| stream.resident.remove(&key.block)) {
+            if let Some(resident) = stream.and_then(|stream| stream.resident.remove(key.block)) {
                 released.blocks.push((key, resident.block));
             }
         }
@@ -132,6 +138,7 @@ impl State {
         for number in std::mem::take(&mut self.frozen) {
             let Some(stream) = self.streams.get_mut(&number) else { continue };
             stream.release_pages(&mut released);
+            self.account.recount(stream);
             if !stream.changed.listed && !self.folding.streams.contains(&number) {
                 self.evictable.add(stream, self.rules);
             }
@@ -153,32 +160,38 @@ impl Stream {
         if std::mem::take(&mut self.changed.meta) {
             parts.put.push((PartKey::Stream(number).encode(), values::put_stream(self)));
         }
+        if self.body.is_some() {
+            self.checkpoint_body(parts, awaiting);
+        }
+        self.checkpoint_numbers(parts);
+        if let Some(collection) = self.collection_mut() {
+            collection.checkpoint(number, parts);
+        }
+        self.changed.stored = true;
+    }
+
+    fn checkpoint_body(&mut self, parts: &mut CheckpointParts, awaiting: &mut Vec<BlockKey>) {
+        let number = self.number;
         self.checkpoint_index(parts);
         self.checkpoint_tail(parts);
-        self.checkpoint_numbers(parts);
         self.checkpoint_producers(parts);
         self.catch_up_dormant();
-        for name in std::mem::take(&mut self.changed.groups) {
+        for name in std::mem::take(&mut self.unsaved.groups) {
             self.checkpoint_group(&name, parts);
         }
-        for block in std::mem::take(&mut self.changed.sealed) {
+        for block in std::mem::take(&mut self.unsaved.sealed) {
             let key = BlockKey { stream: number, block };
-            if let Some(resident) = self.resident.get_mut(&block) {
-                resident.stored = true;
+            if let Some(block) = self.resident.mark_stored(block) {
                 awaiting.push(key);
-                parts.put.push((PartKey::Block(key).encode(), resident.block.bytes().clone()));
+                parts.put.push((PartKey::Block(key).encode(), block.bytes().clone()));
             }
         }
         self.checkpoint_pages(parts);
         self.checkpoint_timetable(parts);
-        if let Some(collection) = self.collection_mut() {
-            collection.checkpoint(number, parts);
-        }
-        parts.removed.append(&mut self.changed.removed);
-        self.changed.freed_bytes = 0;
-        self.changed.unfolded_blocks = 0;
-        parts.dropped_prefixes.append(&mut self.changed.dropped_prefixes);
-        self.changed.stored = true;
+        parts.removed.append(&mut self.unsaved.removed);
+        self.unsaved.freed_bytes = 0;
+        self.unsaved.unfolded_blocks = 0;
+        parts.dropped_prefixes.append(&mut self.unsaved.dropped_prefixes);
     }
 
     fn checkpoint_index(&mut self, parts: &mut CheckpointParts) {
@@ -213,6 +226,9 @@ impl Stream {
 
     /// Hands over the resident pages that a checkpoint contains.
     fn release_pages(&mut self, released: &mut Released) {
+        if self.body.is_none() {
+            return;
+        }
         self.release_timetable(released);
         let stored: Vec<_> = self.index.resident.extract_if(.., |_, it| it.stored).collect();
         for (_, resident) in stored {
@@ -225,21 +241,23 @@ impl Stream {
             return;
         }
         let key = PartKey::Tail(self.number).encode();
+        let was_stored = self.changed.tail_stored;
         match &mut self.tail {
             Some(tail) => parts.put.push((key, values::put_tail(tail))),
-            None if self.changed.tail_stored => parts.removed.push(key),
+            None if was_stored => parts.removed.push(key),
             None => {}
         }
         self.changed.tail_stored = self.tail.is_some();
     }
 
     fn checkpoint_numbers(&mut self, parts: &mut CheckpointParts) {
+        let touched_ms = self.touched_ms;
         let changed = &mut self.changed;
         let expiry = (&mut changed.expiry, &mut changed.expiry_stored);
         let watch = (&mut changed.watch, &mut changed.watch_stored);
         let touched = (&mut changed.touched, &mut changed.touched_stored);
         for ((changed, stored), key, number) in [
-            (touched, PartKey::Touched(self.number), self.touched_ms),
+            (touched, PartKey::Touched(self.number), touched_ms),
             (expiry, PartKey::Expiry(self.number), self.expires_ms),
             (watch, PartKey::Watch(self.number), self.watched),
         ] {
@@ -257,21 +275,35 @@ impl Stream {
 
     fn checkpoint_producers(&mut self, parts: &mut CheckpointParts) {
         let stream = self.number;
-        let key = |chunk| PartKey::ProducerChunk(stream, chunk);
-        parts.add_chunks(&mut self.idempotence.additions, key, values::put_producer_chunk);
+        let Idempotence { texts, fingerprints, .. } = &mut self.idempotence;
+        if let Some(ids) = texts {
+            let key = |chunk| PartKey::ProducerChunk(stream, chunk);
+            parts.add_chunks(&mut ids.additions, key, request_ids::legacy::put_producer_chunk);
+        }
+        if let Some(ids) = fingerprints {
+            for tier in Tier::ALL {
+                let key = |chunk| PartKey::FingerprintChunk(stream, tier, chunk);
+                parts.add_chunks(ids.tier_mut(tier), key, request_ids::put_fingerprint_chunk);
+            }
+        }
+        // Their last parts are removed now, so nothing of them has to stay.
+        texts.take_if(|ids| ids.additions.len() == 0);
+        fingerprints.take_if(|ids| ids.len() == 0);
     }
 
     fn checkpoint_group(&mut self, name: &Bytes, parts: &mut CheckpointParts) {
-        let Some(group) = self.groups.get_mut(name) else { return };
+        let stream = self.number;
+        let Body { groups, counted, .. } = &mut **self;
+        let Some(group) = groups.get_mut(name) else { return };
+        counted.note_change(name, group);
         if !std::mem::take(&mut group.listed) {
             return;
         }
         if std::mem::take(&mut group.changed) {
-            let key = PartKey::Group(self.number, group.number).encode();
+            let key = PartKey::Group(stream, group.number).encode();
             parts.put.push((key, group_values::put_group(name, group)));
         }
         group.stored = true;
-        let stream = self.number;
         let number = group.number;
         let key = |chunk| PartKey::ConsumerChunk(stream, number, chunk);
         parts.add_chunks(&mut group.consumers, key, group_values::put_consumer_chunk);

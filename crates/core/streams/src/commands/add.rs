@@ -6,8 +6,6 @@ use crate::api::command::{Add, AddId};
 use crate::api::error::Refusal;
 use crate::api::event::Event;
 use crate::api::reply::Reply;
-use crate::api::settings::ShardSettings;
-use crate::data::stream::Stream;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
@@ -34,8 +32,9 @@ impl ApplyContext<'_> {
 
     /// The id of the entry that this XADD's producer has already added under the same IDMP id, if any.
     pub(super) fn added_before(&mut self, add: &Add) -> Option<EntryId> {
-        let settings = self.state.settings;
-        self.state.stream_mut(&add.key)?.find_duplicate(add, &settings, self.now_ms)
+        let number = self.state.stream_mut(&add.key)?.number;
+        let producer = add.producer.as_ref()?;
+        self.state.change_ids(number, |ids| ids.find_duplicate(producer))
     }
 
     pub(super) fn add(&mut self, add: &Add) -> Outcome {
@@ -54,59 +53,42 @@ impl ApplyContext<'_> {
             // A repeated request trims nothing.
             return self.added_before(add).map(Reply::Added).ok_or(stop);
         }
-        let stream = match number.and_then(|number| self.state.numbered_mut(number)) {
-            Some(stream) => stream,
+        let number = match number {
+            Some(number) => number,
             None if add.must_exist => return Ok(Reply::Nil),
             None => {
                 // Checked here, so that a refusal doesn't create the key.
                 next_id(EntryId::MIN, self.now_ms, add.id)?;
-                self.state.add_stream(&add.key)
+                self.state.add_stream(&add.key).number
             }
         };
-        if let Some(id) = stream.find_duplicate(add, &settings, self.now_ms) {
+        if let Some(producer) = &add.producer
+            && let Some(id) = self.state.change_ids(number, |ids| ids.find_duplicate(producer))
+        {
             return Ok(Reply::Added(id));
         }
+        let stream = self.state.numbered_mut(number).expect("the stream was found or added");
         let id = next_id(stream.last_id, self.now_ms, add.id)?;
-        if let Some(producer) = &add.producer {
-            let window = stream.idempotence.window(&settings);
-            stream.idempotence.remember(&producer.name, &producer.id, id, self.now_ms, window);
-        }
         let sealed = stream.append(id, &add.fields, &settings);
         let trimmed = match trim {
             Some((trim, losses)) => stream.trim(self.blocks, &trim, losses, rules)?,
             None => 0,
         };
+        if let Some(producer) = &add.producer {
+            self.state.change_ids(number, |ids| ids.remember(producer, id));
+            self.state.dirty.bytes +=
+                dirty::PRODUCER_ID_BYTES + producer.name.len() + producer.id.len();
+        }
         self.events.push(Event::Added { key: add.key.clone(), id });
         if trimmed > 0 {
             self.events.push(Event::Trimmed { key: add.key.clone() });
         }
         let estimate = &mut self.state.dirty;
         estimate.bytes += dirty::ADDED_ENTRY_BYTES + add.fields.encoded_bytes();
-        if let Some(producer) = &add.producer {
-            estimate.bytes += dirty::PRODUCER_ID_BYTES + producer.name.len() + producer.id.len();
-        }
         if sealed {
             estimate.parts += dirty::SEALED_BLOCK_PARTS;
         }
         Ok(Reply::Added(id))
-    }
-}
-
-impl Stream {
-    /// The entry that the producer added before with the same id.
-    fn find_duplicate(
-        &mut self,
-        add: &Add,
-        settings: &ShardSettings,
-        now_ms: u64,
-    ) -> Option<EntryId> {
-        let producer = add.producer.as_ref()?;
-        self.idempotence.expire(now_ms, self.idempotence.window(settings));
-        let duplicate =
-            producer.names().find_map(|name| self.idempotence.find(name, &producer.id))?;
-        self.idempotence.duplicates = self.idempotence.duplicates.saturating_add(1);
-        self.changed.meta = true;
-        Some(duplicate)
     }
 }
 

@@ -7,14 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::command::{Command, Stamp, Step};
+use crate::api::command::{Command, Stamp};
 use crate::api::error::Refusal;
+use crate::api::schedule::{Naming, Schedule};
 use crate::api::scripting::Effect;
 use crate::data::groups::pending::Mark;
 use crate::data::stream::Stream;
 use crate::shard::state::State;
 
 use super::add_all::for_count;
+use super::schedule::request;
 
 /// The pending entries that a transaction acknowledges, by stream and group.
 type Acknowledged<'a> = BTreeMap<(&'a Bytes, &'a Bytes), BTreeSet<EntryId>>;
@@ -29,7 +31,7 @@ impl State {
         }
         let now_ms = self.clock.max(stamp).now_ms;
         let acknowledged = LazyCell::new(|| self.acknowledged_by(command));
-        for append in with_steps(command) {
+        for append in command.with_steps() {
             let Some(stream) = append.appends().and_then(|(key, _)| self.loaded(key)) else {
                 continue;
             };
@@ -49,7 +51,7 @@ impl State {
     /// The keys to which a command's scripts may append, and in whose streams a group has reached
     /// MAXBACKLOG. Only running the scripts tells whether they do append.
     pub(crate) fn full_script_keys<'a>(&self, command: &'a Command) -> BTreeSet<&'a Bytes> {
-        let keys = with_steps(command).flat_map(|command| match command {
+        let keys = command.with_steps().flat_map(|command| match command {
             Command::Script(script) if script.effect == Effect::Grows => &script.keys[..],
             _ => &[],
         });
@@ -57,9 +59,9 @@ impl State {
             .collect()
     }
 
-    fn acknowledged_by<'a>(&self, command: &'a Command) -> Acknowledged<'a> {
+    pub(crate) fn acknowledged_by<'a>(&self, command: &'a Command) -> Acknowledged<'a> {
         let mut all = Acknowledged::new();
-        for step in with_steps(command) {
+        for step in command.with_steps() {
             if let Command::Ack { key, group: name, ids }
             | Command::AckDelete { key, group: name, ids, .. } = step
                 && let Some(group) = self.loaded(key).and_then(|stream| stream.groups.get(name))
@@ -72,30 +74,18 @@ impl State {
         all
     }
 
-    fn is_repeated(&self, stream: &Stream, append: &Command, now_ms: u64) -> bool {
+    pub(super) fn is_repeated(&self, stream: &Stream, append: &Command, now_ms: u64) -> bool {
         let producer = match append {
             Command::Add(add) | Command::AddIfLast { add, .. } => add.producer.clone(),
             Command::AddAll(all) => {
                 all.producer.as_ref().map(|it| for_count(it, all.entries.len()))
             }
+            Command::Schedule(Schedule { naming: Naming::Request(name), .. }) => {
+                Some(request(name))
+            }
             _ => None,
         };
         let window = stream.idempotence.window(&self.settings);
-        producer.is_some_and(|it| {
-            it.names().any(|name| stream.idempotence.remembers(name, &it.id, now_ms, window))
-        })
+        producer.is_some_and(|it| stream.idempotence.find(&it, window, now_ms).is_some())
     }
-}
-
-/// A command, and the commands among its steps if it is a transaction.
-fn with_steps(command: &Command) -> impl Iterator<Item = &Command> {
-    let steps = match command {
-        Command::Transaction(transaction) => &transaction.steps[..],
-        _ => &[],
-    };
-    let commands = steps.iter().filter_map(|step| match step {
-        Step::Command(command) => Some(command),
-        Step::Query(_) => None,
-    });
-    std::iter::once(command).chain(commands)
 }

@@ -69,7 +69,10 @@ impl ApplyContext<'_> {
         if !times.is_empty()
             && let Some(stream) = self.state.numbered_mut(number)
         {
+            let timer_before = stream.idempotence.timer();
             times.iter().for_each(|time| stream.clamp(time, clamp));
+            let timer = stream.idempotence.timer();
+            self.state.id_timers.replace(number, timer_before, timer);
             self.state.dirty.bytes += times.len() * dirty::RECORD_BYTES;
         }
         Ok(times.len())

@@ -94,15 +94,17 @@ impl ApplyContext<'_> {
         if key.len() > NAME_BYTES_MAX {
             return Err(Refusal::NameTooLong.into());
         }
-        let mut charge = collection.elements_charge();
+        let mut size = collection.size();
         for (name, content) in &puts.contents {
             if content.bytes_with(name) > ELEMENT_BYTES_MAX {
                 return Err(CollectionRefusal::TooLong.into());
             }
-            charge += content.charge_with(name);
-            charge -= collection.get(name).map_or(0, |old| old.charge_with(name));
+            size = size.with(name, content);
+            if let Some(old) = collection.get(name) {
+                size = size.without(name, old);
+            }
         }
-        self.check_room(Charges::of_collection(key, charge), self.charges_of(key))
+        self.check_room(Charges::of_collection(key, size, self.state.rules), self.charges_of(key))
     }
 
     fn put_elements(&mut self, key: &Bytes, of_type: CollectionType, puts: Puts) {

@@ -3,16 +3,16 @@
 //! memory at once, so a stream that is too large for that is refused, and so are further copies in a
 //! transaction once they are too large together.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 
 use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
 use crate::api::policy::Retention;
 use crate::api::reply::Reply;
+use crate::api::rules::Rules;
 use crate::data::blocks::block::Blocks;
-use crate::data::stream::{Changed, Resident, Stream};
+use crate::data::blocks::residents::Residents;
+use crate::data::stream::{Body, Changed, Stream, Unsaved};
 
 use super::context::{ApplyContext, Outcome};
 
@@ -29,14 +29,15 @@ impl ApplyContext<'_> {
             return Ok(Reply::Count(0));
         }
         self.check_replacing(stream, to)?;
-        self.check_room(stream.charges_as(to), self.charges_of(to))?;
+        self.check_room(stream.charges_as(to, self.state.rules), self.charges_of(to))?;
         let copied = self.state.copied_bytes;
         let bytes_max = self.state.budgets.copy_bytes;
         // The blocks alone limit the first stream; a second one must fit with everything it
         // contains.
         let fits = |bytes: &u64| copied == 0 || copied + bytes <= bytes_max;
         let blocks_bytes = Some(stream.blocks_bytes()).filter(|bytes| *bytes <= bytes_max);
-        let bytes = blocks_bytes.map(|bytes| bytes + other_bytes(stream)).filter(fits);
+        let bytes =
+            blocks_bytes.map(|bytes| bytes + other_bytes(stream, self.state.rules)).filter(fits);
         let Some(bytes) = bytes else { return Err(Refusal::TooBigToCopy.into()) };
         let copy = stream.copy(self.blocks)?;
         self.state.drop_stream(to);
@@ -49,8 +50,8 @@ impl ApplyContext<'_> {
 }
 
 /// The approximate size of everything in a stream except its blocks.
-fn other_bytes(stream: &Stream) -> u64 {
-    let mut bytes = stream.idempotence.bytes() + stream.charges().total() as u64;
+fn other_bytes(stream: &Stream, rules: Rules) -> u64 {
+    let mut bytes = stream.idempotence.bytes() + stream.charges(rules).total() as u64;
     for (name, group) in &stream.groups {
         let names: usize = group.consumers.iter().map(|(_, consumer)| consumer.name.len()).sum();
         let count = 1 + group.pending.len() + group.consumers.len();
@@ -64,27 +65,34 @@ fn other_bytes(stream: &Stream) -> u64 {
 impl Stream {
     /// A copy of the stream that no checkpoint contains yet.
     fn copy(&self, blocks: &dyn Blocks) -> Result<Self, Fault> {
+        let Some(body) = &self.body else { return Ok(self.clone().unsaved()) };
         // Not a clone of the whole: no limit counts the timetable, which may be huge.
-        let kept = Self {
-            key: self.key.clone(),
+        let body = Body {
             index: self.loose_index(blocks)?,
-            resident: BTreeMap::new(),
+            resident: Residents::default(),
+            counted: self.counted.clone(),
             tail: self.tail.clone(),
             groups: self.groups.clone(),
             idempotence: self.idempotence.clone(),
             timetable: None,
-            value: self.value.clone(),
-            changed: Changed::default(),
+            unsaved: Unsaved::default(),
             bounds: self.bounds.clone(),
+            ..**body
+        };
+        let kept = Self {
+            key: self.key.clone(),
+            value: self.value.clone(),
+            body: Some(body.into()),
+            changed: Changed::default(),
             ..*self
         };
         let mut copy = kept.unsaved();
         copy.remove_policies_and_retention();
-        for entry in copy.index.loose_entries() {
+        for entry in Vec::from_iter(copy.index.loose_entries()) {
             let number = entry.meta.number;
             let block = self.block(blocks, number)?;
-            copy.changed.sealed.push(number);
-            copy.resident.insert(number, Resident { block, stored: false });
+            copy.unsaved.sealed.push(number);
+            copy.resident.insert(number, block);
         }
         Ok(copy)
     }
@@ -92,6 +100,30 @@ impl Stream {
     /// Marks the whole stream as not yet saved, so that the next checkpoint writes it. The caller must
     /// do that for the sealed blocks and their index.
     pub(super) fn unsaved(mut self) -> Self {
+        if let Some(body) = &mut self.body {
+            body.mark_unsaved();
+        }
+        if let Some(collection) = self.collection_mut() {
+            collection.mark_unsaved();
+        }
+
+        let changed = Changed { meta: true, tail: true, expiry: true, ..Changed::default() };
+        Self { watched: None, changed, ..self }
+    }
+
+    pub(super) fn remove_policies_and_retention(&mut self) {
+        let Some(body) = &mut self.body else { return };
+        body.retention = Retention::default();
+        for name in Vec::from_iter(self.groups.keys().cloned()) {
+            let Some(group) = self.group_mut(&name) else { continue };
+            group.set_policy(None);
+            group.last_dead_letter = None;
+        }
+    }
+}
+
+impl Body {
+    fn mark_unsaved(&mut self) {
         for group in self.groups.values_mut() {
             group.pending = group.pending.copy();
             group.consumers = group.consumers.copy();
@@ -109,21 +141,8 @@ impl Stream {
             group.listed = true;
             group.stored = false;
         }
-        if let Some(collection) = self.collection_mut() {
-            collection.mark_unsaved();
-        }
-        let groups = self.groups.keys().cloned().collect();
-        let changed =
-            Changed { meta: true, tail: true, expiry: true, groups, ..Changed::default() };
-        Self { watched: None, idempotence: self.idempotence.copy(), changed, ..self }
-    }
-
-    pub(super) fn remove_policies_and_retention(&mut self) {
-        self.retention = Retention::default();
-        for name in Vec::from_iter(self.groups.keys().cloned()) {
-            let Some(group) = self.group_mut(&name) else { continue };
-            group.set_policy(None);
-            group.last_dead_letter = None;
-        }
+        self.idempotence.mark_unsaved();
+        self.unsaved =
+            Unsaved { groups: self.groups.keys().cloned().collect(), ..Unsaved::default() };
     }
 }

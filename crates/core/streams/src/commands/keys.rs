@@ -40,7 +40,10 @@ impl ApplyContext<'_> {
         }
         if let Some(source) = self.state.stream(key) {
             self.check_replacing(source, to)?;
-            self.check_room(source.charges_as(to), source.charges() + self.charges_of(to))?;
+            self.check_room(
+                source.charges_as(to, self.state.rules),
+                source.charges(self.state.rules) + self.charges_of(to),
+            )?;
         }
         self.state.drop_stream(to);
         self.state.rename_stream(key, to);

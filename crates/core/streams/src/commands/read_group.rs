@@ -15,6 +15,7 @@ use crate::api::command::{ReadFrom, ReadGroup};
 use crate::api::error::{Fault, Stop};
 use crate::api::event::Event;
 use crate::api::reply::{Delivery, EntryRef, PreviousDelivery, Reply};
+use crate::api::restriction::Intake;
 use crate::api::rules::Rules;
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::Group;
@@ -92,6 +93,8 @@ impl ApplyContext<'_> {
     ) -> Result<Portion, Stop> {
         let Self { blocks, now_ms, .. } = *self;
         let rules = self.state.rules;
+        let intake =
+            self.state.restriction.as_ref().map_or(Intake::UNLIMITED, |it| it.intake_of(key));
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Portion::default()) };
         let Some(mut group) = stream.take_group(&read.group) else { return Ok(Portion::default()) };
         let (consumer, created) = group.consumer_or_new(&read.consumer, now_ms);
@@ -99,6 +102,7 @@ impl ApplyContext<'_> {
         let mut reader = ReadingConsumer {
             offer: group.offer(rules, read.receiver, now_ms),
             free_places: 0,
+            intake,
             stream,
             group: &mut group,
             blocks,
@@ -117,12 +121,15 @@ impl ApplyContext<'_> {
             ReadFrom::New => reader.deliver_new(read)?,
             ReadFrom::History(after) => reader.deliver_history(read, after)?,
         };
-        let ReadingConsumer { exhausted, has_last, redelivered, keys_read, .. } = reader;
+        let ReadingConsumer { exhausted, has_last, redelivered, keys_read, intake, .. } = reader;
         let uncounted = if is_planted(Bug::RateIgnoresRetries) { redelivered } else { 0 };
         group.charge_rate(now_ms, entries.len() - uncounted);
         // The read may have dropped a pending entry, which frees its key and its room.
         let may_deliver_more = group.waits_for_pending();
         stream.put_group(&read.group, group);
+        if let Some(left) = self.state.restriction.as_mut().and_then(|it| it.intakes.get_mut(key)) {
+            *left = intake;
+        }
         if may_deliver_more {
             self.wake_readers(key, &read.group);
         }
@@ -162,6 +169,8 @@ struct ReadingConsumer<'a> {
     offer: Offer,
     /// The places of MAXPENDING that are left for entries which no worker holds.
     free_places: u64,
+    /// What the memory of the nodes still allows.
+    intake: Intake,
     rules: Rules,
     now_ms: u64,
     /// The entries that the read came to after their last delivery. The caller gives them up.
@@ -201,16 +210,28 @@ impl ReadingConsumer<'_> {
         let Some(range) = RangeRead::after(self.group.last_id, read.count, self.streams) else {
             return Ok(Vec::new());
         };
+        let entries_max = entries_max.min(self.new_entries_max(read));
         let ids = RangeRead { entries_max, ..range }.ids(self.stream, self.blocks, self.budget)?;
         self.move_past(&ids);
         if !read.no_ack {
             for id in &ids {
                 // An entry may be pending already, if the group was moved back. Its count starts
                 // anew.
-                self.group.set_pending(*id, Pending::of(self.consumer, self.now_ms, 1));
+                self.make_pending(*id);
             }
         }
         Ok(ids)
+    }
+
+    /// How many more new entries the intake lets the read deliver.
+    fn new_entries_max(&self, read: &ReadGroup) -> u64 {
+        if read.no_ack { u64::MAX } else { self.intake.pending }
+    }
+
+    /// Records the first delivery of an entry.
+    fn make_pending(&mut self, id: EntryId) {
+        self.intake.pending -= 1;
+        self.group.set_pending(id, Pending::of(self.consumer, self.now_ms, 1));
     }
 
     /// Returns how many of the wanted entries RATE allows, and counts the free places for them.

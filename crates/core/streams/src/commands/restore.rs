@@ -79,7 +79,7 @@ impl ApplyContext<'_> {
             policy.check(&piece.key)?;
         }
         self.check_strings(stream.string().map(|value| (&piece.key, value.len())))?;
-        self.check_room(stream.charges_as(&piece.key), Charges::default())?;
+        self.check_room(stream.charges_as(&piece.key, self.state.rules), Charges::default())?;
         Ok(Some(stream))
     }
 
@@ -94,10 +94,11 @@ impl ApplyContext<'_> {
             }
         }
         let is_stored = restoring.is_stored();
-        let Stream { resident, changed, .. } = *restoring.blocks;
-        stream.resident = resident;
-        stream.changed.sealed = changed.sealed;
-        stream.changed.stored = changed.stored;
+        if let Some((body, blocks)) = stream.body.as_mut().zip(restoring.blocks.body) {
+            body.resident = blocks.resident;
+            body.unsaved.sealed = blocks.unsaved.sealed;
+        }
+        stream.changed.stored = is_stored;
         state.dropped_prefixes.extend(is_stored.then(|| pieces_prefix(stream.number)));
         state.dirty.bytes += restoring.pieces.iter().map(|piece| piece.len()).sum::<usize>();
         // No later delivery may get the token of a restored one.

@@ -2,7 +2,8 @@
 
 use crate::api::collection::CollectionRefusal;
 use crate::api::error::{Refusal, Stop, StringRefusal};
-use crate::data::stream::Stream;
+use crate::api::settings::ValueLimits;
+use crate::data::values::collection::size;
 use crate::data::values::key_value::Charges;
 use crate::shard::state::State;
 
@@ -20,8 +21,13 @@ impl State {
     }
 
     /// The memory limits for the shard's strings and for its collections.
+    pub fn value_limits(&self) -> ValueLimits {
+        self.settings.value_limits.unwrap_or(self.budgets.value_limits)
+    }
+
     pub(crate) fn charges_max(&self) -> Charges {
-        Charges { strings: self.budgets.strings_bytes, collections: self.budgets.collections_bytes }
+        let ValueLimits { strings_bytes, collections_bytes } = self.value_limits();
+        Charges { strings: size(strings_bytes), collections: size(collections_bytes) }
     }
 
     /// The memory limits plus the allowed overshoot, for a command that can no longer be refused as a
@@ -30,16 +36,18 @@ impl State {
         let bytes = self.budgets.overshoot_bytes;
         self.charges_max() + Charges { strings: bytes, collections: bytes }
     }
-}
 
-impl Charges {
     /// Returns a refusal if the charge for strings or for collections exceeds its limit in `most`.
-    pub(crate) fn check_within(self, most: Self) -> Result<(), Refusal> {
-        if self.strings > most.strings {
-            return Err(Refusal::String(StringRefusal::Full));
+    pub(crate) fn check_charges(&self, charges: Charges, most: Charges) -> Result<(), Refusal> {
+        let chosen = self.settings.value_limits;
+        if charges.strings > most.strings {
+            let refusal = chosen.map(|it| Refusal::StringsFull { bytes_max: it.strings_bytes });
+            return Err(refusal.unwrap_or(Refusal::String(StringRefusal::Full)));
         }
-        if self.collections > most.collections {
-            return Err(Refusal::Collection(CollectionRefusal::Full));
+        if charges.collections > most.collections {
+            let refusal =
+                chosen.map(|it| Refusal::CollectionsFull { bytes_max: it.collections_bytes });
+            return Err(refusal.unwrap_or(Refusal::Collection(CollectionRefusal::Full)));
         }
         Ok(())
     }
@@ -52,11 +60,11 @@ impl ApplyContext<'_> {
     pub(super) fn check_room(&self, added: Charges, freed: Charges) -> Result<(), Stop> {
         let state = &*self.state;
         let most = state.charges_max().max(state.charges).max(state.charges_granted);
-        Ok((state.charges + added - freed).check_within(most)?)
+        Ok(state.check_charges(state.charges + added - freed, most)?)
     }
 
     /// The bytes that a key now counts against the memory limits for strings and collections.
     pub(super) fn charges_of(&self, key: &[u8]) -> Charges {
-        self.state.stream(key).map(Stream::charges).unwrap_or_default()
+        self.state.stream(key).map(|it| it.charges(self.state.rules)).unwrap_or_default()
     }
 }

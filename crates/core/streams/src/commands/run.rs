@@ -92,6 +92,7 @@ impl ApplyContext<'_> {
             Command::SetSettings(settings) => self.set_settings(*settings),
             Command::SetDefaults(defaults) => self.set_defaults(defaults),
             Command::DeleteIdle { key } => self.delete_idle(key),
+            Command::ExpireIds { key } => self.expire_ids(key),
             Command::LowerClock => self.lower_clock(),
             Command::ClampTimes => self.clamp_times(),
             Command::WriteOff(all) => self.write_off(all),

@@ -318,7 +318,7 @@ impl ApplyContext<'_> {
 }
 
 /// The producer under which a stream remembers the request that scheduled an entry.
-fn request(name: &Bytes) -> Producer {
+pub(super) fn request(name: &Bytes) -> Producer {
     Producer::new(name.clone(), Bytes::from_static(b"scheduled"))
 }
 

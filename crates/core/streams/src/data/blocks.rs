@@ -7,5 +7,6 @@ pub(crate) mod index_entry;
 pub(crate) mod index_page;
 pub(super) mod listpack;
 pub(super) mod paging;
+pub(crate) mod residents;
 pub(crate) mod section;
 pub(crate) mod tail;

@@ -91,9 +91,9 @@ impl Stream {
     /// from the latest end of the claim order, so the cost grows with those that are found.
     pub(crate) fn times_ahead(&self, clamp: Clamp) -> impl Iterator<Item = StoredTime> {
         let touched = self.touched_ms.filter(|ms| *ms > clamp.past_ms).map(|_| StoredTime::Touched);
-        let additions = self.idempotence.additions.iter();
-        let additions = additions.filter(move |(_, it)| it.added_ms > clamp.past_ms);
-        let additions = additions.map(|(number, _)| StoredTime::Addition(*number));
+        let additions = self.idempotence.times();
+        let additions = additions.filter(move |(_, added_ms)| *added_ms > clamp.past_ms);
+        let additions = additions.map(|(number, _)| StoredTime::Addition(number));
         let of_groups = self.groups.iter().flat_map(move |(name, it)| it.times_ahead(name, clamp));
         touched.into_iter().chain(additions).chain(of_groups)
     }
@@ -105,9 +105,7 @@ impl Stream {
                 self.changed.touched = true;
             }
             StoredTime::Addition(number) => {
-                if let Some(addition) = self.idempotence.additions.get_mut(number) {
-                    addition.added_ms = now_ms;
-                }
+                self.idempotence.set_added_ms(*number, now_ms);
             }
             StoredTime::Consumer { group, number } => {
                 let group = self.group_mut(group);
@@ -140,7 +138,7 @@ impl Stream {
     /// Clears each consumer's `seen_by_leader_ms`, which only the leader knows, if it lies after
     /// `now_ms`.
     pub(crate) fn forget_sightings_after(&mut self, now_ms: u64) {
-        for group in self.groups.values_mut() {
+        for group in self.body.iter_mut().flat_map(|body| body.groups.values_mut()) {
             let ahead = group.consumers.iter().filter(|(_, it)| it.seen_by_leader_ms > now_ms);
             for number in Vec::from_iter(ahead.map(|(number, _)| *number)) {
                 if let Some(consumer) = group.consumers.get_unstored_mut(&number) {

@@ -3,3 +3,5 @@
 pub(crate) mod chunks;
 pub(crate) mod number_queue;
 pub(super) mod ranked;
+pub(crate) mod small_set;
+mod spare;

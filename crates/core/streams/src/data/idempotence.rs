@@ -1,52 +1,35 @@
-//! The ids that producers gave to their entries (IDMP), so that a repeated XADD adds nothing. A
+//! The request ids that producers gave to their entries (IDMP), so that a repeated XADD adds nothing. A
 //! stream remembers them within bounds of age, number and memory.
-//!
-//! ```text
-//! number   n ... n+k      the additions, oldest first; a checkpoint writes them in chunks
-//! producer -> id -> number
-//! ```
 
-use std::collections::BTreeMap;
+pub(crate) mod fingerprints;
+pub(crate) mod legacy;
+pub(crate) mod window;
 
 use base::EntryId;
 use bytes::Bytes;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
-use crate::api::limits::{IDEMPOTENCE_BYTES_MAX, IDEMPOTENCE_IDS_MAX, IDEMPOTENCE_MS_MAX};
+use crate::api::command::Producer;
+use crate::api::limits::{APPEND_EXPIRED_IDS_MAX, GUARANTEED_IDS_MAX, REQUEST_ID_BYTES};
 use crate::api::reply::IdempotenceInfo;
+use crate::api::rules::{Behaviour, Rules};
 use crate::api::settings::ShardSettings;
+use crate::data::heap::HeapBytes;
 
-use super::containers::chunks::ChunkMap;
+use self::fingerprints::{Fingerprint, FingerprintIds, Record};
+use self::legacy::{Addition, TextIds};
+use self::window::{Dropped, Tier, Window};
 
-/// Additions in a chunk, which a checkpoint writes as a whole.
-pub(crate) const IDEMPOTENCE_CHUNK_ITEMS: usize = 64;
+const _: () = assert!(
+    legacy::BYTES_MAX / legacy::OVERHEAD_BYTES <= GUARANTEED_IDS_MAX as u64,
+    "an id that earlier rules remember is guaranteed"
+);
 
-/// An entry that a producer added, with the producer's id for it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Addition {
-    /// The shard clock when the entry was added.
-    pub(crate) added_ms: u64,
-    pub(crate) producer: Bytes,
-    pub(crate) id: Bytes,
-    pub(crate) entry: EntryId,
-}
+/// How long expired ids may wait for younger ones, so that upkeep doesn't load a stream for each of them.
+const EXPIRY_SLACK_MS: u64 = 60_000;
 
-impl Addition {
-    /// The approximate size in memory. A fixed number, not `size_of`: it decides what is forgotten,
-    /// which must not depend on the compiler.
-    fn bytes(&self) -> u64 {
-        const OVERHEAD: u64 = 200;
-        OVERHEAD + self.producer.len() as u64 + self.id.len() as u64
-    }
-}
-
-/// How long a stream remembers ids, and how many.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Window {
-    pub(crate) duration_ms: u64,
-    /// The most ids of each producer.
-    pub(crate) ids_max: u64,
-}
+/// The times of timers are rounded up to this, so that few appends move one.
+const TIMER_STEP_MS: u64 = 1000;
 
 /// The producers' ids that a stream remembers.
 #[derive(Clone, Debug, Default)]
@@ -61,18 +44,19 @@ pub(crate) struct Idempotence {
     pub(crate) duplicates: u64,
     /// Ids that were forgotten early, to make room.
     pub(crate) dropped: u64,
-    /// The remembered additions by their number, so the oldest comes first.
-    pub(crate) additions: ChunkMap<u64, Addition, IDEMPOTENCE_CHUNK_ITEMS>,
-    /// Derived from `additions`.
-    producers: BTreeMap<Bytes, ProducerIds>,
-    bytes: u64,
+    /// The ids under older rules. Once they are replaced by fingerprints, this stays, empty, until a
+    /// checkpoint has removed their parts.
+    pub(crate) texts: Option<Box<TextIds>>,
+    pub(crate) fingerprints: Option<Box<FingerprintIds>>,
 }
 
-/// The ids of one producer and the numbers of their additions.
-#[derive(Clone, Debug, Default)]
-struct ProducerIds {
-    by_id: BTreeMap<Bytes, u64>,
-    by_number: BTreeMap<u64, Bytes>,
+/// When the leader's upkeep has to visit a stream's ids.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct IdTimer {
+    /// If set, the visit is due once this tier's lifetime has passed since `ms`, by the settings of the
+    /// shard. Those may change while the stream is evicted. Otherwise it is due at `ms`.
+    pub(crate) after: Option<Tier>,
+    pub(crate) ms: u64,
 }
 
 impl Idempotence {
@@ -81,122 +65,103 @@ impl Idempotence {
         self.number_next > 0 || self.duration_ms.is_some() || self.ids_max.is_some()
     }
 
-    /// The approximate size in memory.
+    /// The ids with texts, if there are any.
+    pub(crate) fn texts(&self) -> Option<&TextIds> {
+        self.texts.as_deref().filter(|ids| ids.additions.len() > 0)
+    }
+
+    /// The ids with fingerprints, if there are any.
+    pub(crate) fn fingerprints(&self) -> Option<&FingerprintIds> {
+        self.fingerprints.as_deref().filter(|ids| ids.len() > 0)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.texts().map_or(0, |ids| ids.additions.len())
+            + self.fingerprints().map_or(0, FingerprintIds::len)
+    }
+
+    /// What the ids are charged, which is the same on all replicas.
     pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
+        self.texts().map_or((self.len() * REQUEST_ID_BYTES) as u64, |ids| ids.bytes)
     }
 
     /// The bounds in effect: those of XCFGSET, or the shard's.
     pub(crate) fn window(&self, settings: &ShardSettings) -> Window {
-        let ShardSettings { idempotence_ms, idempotence_ids_max, .. } = settings;
-        let shard_ms = (*idempotence_ms).clamp(1, IDEMPOTENCE_MS_MAX);
-        let shard_ids_max = (*idempotence_ids_max).clamp(1, IDEMPOTENCE_IDS_MAX);
+        let of_shard = Window::of(settings);
         Window {
-            duration_ms: self.duration_ms.unwrap_or(shard_ms),
-            ids_max: self.ids_max.unwrap_or(shard_ids_max),
+            duration_ms: self.duration_ms.unwrap_or(of_shard.duration_ms),
+            ids_max: self.ids_max.unwrap_or(of_shard.ids_max),
         }
     }
 
-    /// A copy that no checkpoint contains yet.
-    pub(crate) fn copy(&self) -> Self {
-        Self { additions: self.additions.copy(), ..self.clone() }
-    }
-
-    /// The entry that a producer added with this id, if the id is remembered.
-    pub(crate) fn find(&self, producer: &[u8], id: &[u8]) -> Option<EntryId> {
-        Some(self.addition(producer, id)?.entry)
-    }
-
-    /// Remembers an addition, and forgets the oldest ones if there is no room.
-    pub(crate) fn remember(
-        &mut self,
-        producer: &[u8],
-        id: &[u8],
-        entry: EntryId,
-        now_ms: u64,
-        window: Window,
-    ) {
-        // Copies: the arguments are slices of a whole batch.
-        let producer = Bytes::copy_from_slice(producer);
-        let id = Bytes::copy_from_slice(id);
-        let addition = Addition { added_ms: now_ms, producer: producer.clone(), id, entry };
-        let number = self.number_next;
-        self.number_next += 1;
-        self.added = self.added.saturating_add(1);
-        self.index(number, &addition);
-        self.additions.insert(number, addition);
-        self.forget_excess(&producer, window);
-        while self.bytes > IDEMPOTENCE_BYTES_MAX && self.additions.len() > 1 {
-            self.drop_oldest();
+    /// Forgets that checkpoints contain any of the ids.
+    pub(crate) fn mark_unsaved(&mut self) {
+        if let Some(ids) = &mut self.texts {
+            ids.additions = ids.additions.copy();
+        }
+        if let Some(ids) = &mut self.fingerprints {
+            Tier::ALL.into_iter().for_each(|tier| *ids.tier_mut(tier) = ids.tier(tier).copy());
         }
     }
 
-    /// Forgets the oldest ids of each producer that has too many.
-    pub(crate) fn forget_all_excess(&mut self, window: Window) {
-        let producers: Vec<Bytes> = self.producers.keys().cloned().collect();
-        producers.iter().for_each(|producer| self.forget_excess(producer, window));
+    /// The entry that a producer has added with its request id, unless the id has expired.
+    pub(crate) fn find(&self, producer: &Producer, window: Window, now_ms: u64) -> Option<EntryId> {
+        producer.names().find_map(|name| match self.texts() {
+            Some(ids) => ids
+                .find(name, &producer.id)
+                .filter(|it| !it.is_expired(window, now_ms))
+                .map(|it| it.entry),
+            None => self.fingerprints()?.find(Fingerprint::of(name, &producer.id), window, now_ms),
+        })
     }
 
-    fn forget_excess(&mut self, producer: &[u8], Window { ids_max, .. }: Window) {
-        while let Some(of) = self.producers.get(producer)
-            && of.by_number.len() as u64 > ids_max
-            && let Some((number, _)) = of.by_number.first_key_value()
-        {
-            self.forget(*number);
-            self.dropped = self.dropped.saturating_add(1);
+    /// The number of each id, and when it was added.
+    pub(crate) fn times(&self) -> impl Iterator<Item = (u64, u64)> {
+        let texts = self.texts.iter().flat_map(|ids| ids.additions.iter());
+        let fingerprints = self.fingerprints.iter().flat_map(|ids| ids.iter());
+        texts
+            .map(|(number, it)| (*number, it.added_ms))
+            .chain(fingerprints.map(|(_, number, it)| (number, it.added_ms)))
+    }
+
+    pub(crate) fn set_added_ms(&mut self, number: u64, added_ms: u64) {
+        if let Some(addition) = self.texts.as_mut().and_then(|ids| ids.additions.get_mut(&number)) {
+            addition.added_ms = added_ms;
+        } else if let Some(ids) = &mut self.fingerprints {
+            ids.set_added_ms(number, added_ms);
         }
     }
 
-    fn drop_oldest(&mut self) {
-        if let Some((number, _)) = self.additions.first() {
-            self.forget(*number);
-            self.dropped = self.dropped.saturating_add(1);
+    /// When upkeep has to forget ids, or to replace texts by fingerprints; `None` without ids.
+    pub(crate) fn timer(&self) -> Option<IdTimer> {
+        if self.texts().is_some() {
+            return Some(IdTimer { after: None, ms: 0 });
         }
-    }
-
-    /// Whether an id would be found after [`Idempotence::expire`].
-    pub(crate) fn remembers(
-        &self,
-        producer: &[u8],
-        id: &[u8],
-        now_ms: u64,
-        window: Window,
-    ) -> bool {
-        self.addition(producer, id).is_some_and(|it| !is_expired(it, window.duration_ms, now_ms))
-    }
-
-    fn addition(&self, producer: &[u8], id: &[u8]) -> Option<&Addition> {
-        self.additions.get(self.producers.get(producer)?.by_id.get(id)?)
-    }
-
-    /// Forgets ids that are too old.
-    pub(crate) fn expire(&mut self, now_ms: u64, Window { duration_ms, .. }: Window) {
-        while let Some((number, addition)) = self.additions.first()
-            && is_expired(addition, duration_ms, now_ms)
-        {
-            self.forget(*number);
+        let ids = self.fingerprints()?;
+        // The surplus is gone within minutes, and each visit looks at both tiers.
+        let tier = if ids.tier(Tier::Surplus).len() > 0 { Tier::Surplus } else { Tier::Guaranteed };
+        let oldest_ms = ids.tier(tier).first()?.1.added_ms;
+        let newest_ms = ids.tier(tier).last()?.1.added_ms;
+        let ms = newest_ms.clamp(oldest_ms, oldest_ms.saturating_add(EXPIRY_SLACK_MS));
+        let ms = ms.div_ceil(TIMER_STEP_MS).saturating_mul(TIMER_STEP_MS);
+        if self.duration_ms.is_none() && (tier == Tier::Guaranteed || self.ids_max.is_none()) {
+            return Some(IdTimer { after: Some(tier), ms });
         }
-    }
-
-    /// The numbers of producers and ids that are remembered at `now_ms`.
-    pub(crate) fn tracked(&self, now_ms: u64, duration_ms: u64) -> (u64, u64) {
-        let expired = self
-            .additions
-            .iter()
-            .take_while(|(_, addition)| is_expired(addition, duration_ms, now_ms));
-        let expired = expired.count();
-        let first = self.additions.iter().nth(expired).map_or(u64::MAX, |(number, _)| *number);
-        let newest = |producer: &&ProducerIds| {
-            producer.by_number.last_key_value().is_some_and(|(number, _)| *number >= first)
+        // The default settings are the widest, so this timer is never early.
+        let ms = match self.window(&ShardSettings::default()).lifetime_ms(tier) {
+            0 => 0,
+            lifetime_ms => ms.saturating_add(lifetime_ms),
         };
-        let producers = self.producers.values().filter(newest).count();
-        (producers as u64, (self.additions.len() - expired) as u64)
+        Some(IdTimer { after: None, ms })
     }
 
     /// The figures for XINFO.
     pub(crate) fn info(&self, settings: &ShardSettings, now_ms: u64) -> IdempotenceInfo {
-        let Window { duration_ms, ids_max } = self.window(settings);
-        let (producers_count, ids_count) = self.tracked(now_ms, duration_ms);
+        let window @ Window { duration_ms, ids_max } = self.window(settings);
+        let (producers_count, ids_count) = match self.texts() {
+            Some(ids) => ids.tracked(window, now_ms),
+            None => self.fingerprints().map_or((0, 0), |ids| ids.tracked(window, now_ms)),
+        };
         let Self { added, duplicates, dropped, .. } = *self;
         IdempotenceInfo {
             duration_ms,
@@ -209,36 +174,105 @@ impl Idempotence {
         }
     }
 
-    fn index(&mut self, number: u64, addition: &Addition) {
-        self.bytes += addition.bytes();
-        let producer = self.producers.entry(addition.producer.clone()).or_default();
-        producer.by_id.insert(addition.id.clone(), number);
-        producer.by_number.insert(number, addition.id.clone());
-    }
-
-    fn forget(&mut self, number: u64) {
-        let Some(addition) = self.additions.remove(&number) else { return };
-        self.bytes -= addition.bytes();
-        let Some(producer) = self.producers.get_mut(&addition.producer) else { return };
-        producer.by_id.remove(&addition.id);
-        producer.by_number.remove(&number);
-        if producer.by_number.is_empty() {
-            self.producers.remove(&addition.producer);
-        }
-    }
-
-    /// Adds a chunk from a checkpoint. Returns `false` if it contradicts what is loaded.
-    pub(crate) fn load(&mut self, chunk: u64, items: Vec<(u64, Addition)>) -> bool {
-        let fits = items.iter().all(|(number, addition)| {
-            *number < self.number_next && self.find(&addition.producer, &addition.id).is_none()
-        });
-        items.iter().for_each(|(number, addition)| self.index(*number, addition));
-        fits && self.additions.load(chunk, items)
+    /// Completes the ids after their last chunk was loaded. Returns `false` if they contradict each other.
+    pub(crate) fn link(&mut self) -> bool {
+        self.times().all(|(number, _)| number < self.number_next)
+            && self.fingerprints.as_mut().is_none_or(|ids| self.texts.is_none() && ids.link())
     }
 }
 
-fn is_expired(addition: &Addition, duration_ms: u64, now_ms: u64) -> bool {
-    addition.added_ms.saturating_add(duration_ms) <= now_ms
+/// One command's change of a stream's ids.
+pub(crate) struct IdChange<'a> {
+    pub(crate) ids: &'a mut Idempotence,
+    settings: &'a ShardSettings,
+    rules: Rules,
+    now_ms: u64,
+    dropped: Dropped,
+}
+
+impl<'a> IdChange<'a> {
+    /// Begins a change. If the rules have fingerprints, first replaces the texts of ids by them.
+    pub(crate) fn begin(
+        ids: &'a mut Idempotence,
+        settings: &'a ShardSettings,
+        rules: Rules,
+        now_ms: u64,
+    ) -> Self {
+        if let Some(texts) = ids.texts.as_mut().filter(|_| rules.has(Behaviour::IdFingerprints)) {
+            let fingerprints = ids.fingerprints.get_or_insert_default();
+            for (number, Addition { producer, id, added_ms, entry }) in texts.drain() {
+                fingerprints.insert(
+                    Tier::Guaranteed,
+                    number,
+                    Record::new(&producer, &id, added_ms, entry),
+                );
+            }
+        }
+        Self { ids, settings, rules, now_ms, dropped: Dropped::default() }
+    }
+
+    /// Ends the change, and returns the ids that it has forgotten early.
+    pub(crate) fn end(self) -> Dropped {
+        self.ids.dropped = self.ids.dropped.saturating_add(self.dropped.count);
+        self.dropped
+    }
+
+    /// Forgets expired ids: up to `count_max` fingerprints of each tier, or all texts.
+    pub(crate) fn expire(&mut self, count_max: usize) {
+        let window = self.ids.window(self.settings);
+        self.ids.texts.iter_mut().for_each(|ids| ids.expire(window, self.now_ms));
+        if let Some(ids) = &mut self.ids.fingerprints {
+            ids.expire(window, self.now_ms, count_max, &mut self.dropped);
+        }
+    }
+
+    /// Pushes out the oldest ids of each producer that has too many.
+    pub(crate) fn fit(&mut self) {
+        let window = self.ids.window(self.settings);
+        self.ids.texts.iter_mut().for_each(|ids| ids.fit(window, &mut self.dropped));
+        if let Some(ids) = &mut self.ids.fingerprints {
+            ids.fit(window, self.now_ms, &mut self.dropped);
+        }
+    }
+
+    /// The entry that the producer has added before with its request id. The append counts as a duplicate.
+    pub(crate) fn find_duplicate(&mut self, producer: &Producer) -> Option<EntryId> {
+        self.expire(APPEND_EXPIRED_IDS_MAX);
+        let entry = match self.ids.texts() {
+            // Older rules don't check the age of an id that `expire` has left.
+            Some(ids) => producer.names().find_map(|name| ids.find(name, &producer.id))?.entry,
+            None => self.ids.find(producer, self.ids.window(self.settings), self.now_ms)?,
+        };
+        self.ids.duplicates = self.ids.duplicates.saturating_add(1);
+        Some(entry)
+    }
+
+    /// Remembers that a producer has added an entry with its request id.
+    pub(crate) fn remember(&mut self, Producer { name, id, .. }: &Producer, entry: EntryId) {
+        let window = self.ids.window(self.settings);
+        let number = self.ids.number_next;
+        self.ids.number_next += 1;
+        self.ids.added = self.ids.added.saturating_add(1);
+        if self.rules.has(Behaviour::IdFingerprints) {
+            let record = Record::new(name, id, self.now_ms, entry);
+            self.ids.fingerprints.get_or_insert_default().remember(
+                number,
+                record,
+                window,
+                &mut self.dropped,
+            );
+        } else {
+            // Copies: the arguments are slices of a whole batch.
+            let [producer, id] = [name, id].map(|text| Bytes::copy_from_slice(text));
+            let addition = Addition { added_ms: self.now_ms, producer, id, entry };
+            self.ids.texts.get_or_insert_default().remember(
+                number,
+                addition,
+                window,
+                &mut self.dropped,
+            );
+        }
+    }
 }
 
 /// IDMPAUTO: an id calculated from an entry's fields. The same pairs of names and values give the
@@ -261,62 +295,15 @@ pub fn id_of_fields(fields: &[Bytes]) -> Bytes {
     Bytes::copy_from_slice(&xxh3_128(&all).to_le_bytes())
 }
 
+impl HeapBytes for Idempotence {
+    fn heap_bytes(&self) -> usize {
+        self.texts.heap_bytes() + self.fingerprints.heap_bytes()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const WINDOW: Window = Window { duration_ms: 86_400_000, ids_max: 10_000 };
-
-    fn id(number: u64) -> Bytes {
-        Bytes::from(number.to_string())
-    }
-
-    #[test]
-    fn a_producer_with_too_many_ids_loses_the_oldest() {
-        let window = Window { ids_max: 2, ..WINDOW };
-        let mut all = Idempotence::default();
-        for number in 0..3 {
-            all.remember(b"p", &id(number), EntryId::new(number, 0), number, window);
-            all.remember(b"q", &id(number), EntryId::new(number, 1), number, window);
-        }
-        assert_eq!(all.find(b"p", b"0"), None);
-        assert_eq!(all.find(b"p", b"1"), Some(EntryId::new(1, 0)));
-        assert_eq!(all.find(b"q", b"2"), Some(EntryId::new(2, 1)));
-        assert_eq!((all.added, all.dropped, all.tracked(2, window.duration_ms)), (6, 2, (2, 4)));
-    }
-
-    #[test]
-    fn an_id_that_is_too_old_is_forgotten_and_does_not_count_as_dropped() {
-        let window = Window { duration_ms: 10, ..WINDOW };
-        let mut all = Idempotence::default();
-        all.remember(b"p", b"a", EntryId::new(1, 0), 100, window);
-        all.remember(b"q", b"b", EntryId::new(2, 0), 105, window);
-        assert_eq!(
-            (all.tracked(109, 10), all.tracked(110, 10), all.tracked(115, 10)),
-            ((2, 2), (1, 1), (0, 0))
-        );
-        all.expire(110, window);
-        assert_eq!((all.find(b"p", b"a"), all.find(b"q", b"b")), (None, Some(EntryId::new(2, 0))));
-        all.expire(115, window);
-        assert_eq!(
-            (all.dropped, all.bytes, all.producers.len(), all.additions.len()),
-            (0, 0, 0, 0)
-        );
-    }
-
-    #[test]
-    fn memory_is_bounded_and_the_newest_id_always_stays() {
-        let mut all = Idempotence::default();
-        let big = vec![b'x'; usize::try_from(IDEMPOTENCE_BYTES_MAX / 4).unwrap()];
-        for number in 0..6 {
-            let producer = [&big[..], &[number]].concat();
-            all.remember(&producer, b"a", EntryId::new(1, 0), 1, WINDOW);
-            assert!(all.bytes <= IDEMPOTENCE_BYTES_MAX);
-        }
-        assert_eq!((all.additions.len(), all.dropped), (3, 3));
-        all.remember(&vec![b'y'; 5 * big.len()], b"a", EntryId::new(2, 0), 1, WINDOW);
-        assert_eq!((all.additions.len(), all.dropped), (1, 6));
-    }
 
     #[test]
     fn an_id_of_fields_depends_on_the_pairs_and_not_on_their_order() {

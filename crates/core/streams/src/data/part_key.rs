@@ -14,7 +14,7 @@
 //! "s" stream 4 group 6 chunk u64          a chunk of the times of its last deliveries, for RATE
 //! "s" stream 4 group 7 chunk u64          a chunk of the reasons of its pending entries
 //! "s" stream 5 block u64                  a sealed block
-//! "s" stream 6 chunk u64                  a chunk of its producers' ids
+//! "s" stream 6 chunk u64                  a chunk of its request ids with their texts
 //! "s" stream 7 page u64                   a page of its block index
 //! "s" stream 8 chunk u64                  a chunk of the summaries of those pages
 //! "s" stream 9                            the counters of its timetable
@@ -22,6 +22,7 @@
 //! "s" stream 11 chunk u64                 a chunk of the summaries of its pages of their names
 //! "s" stream 12 number u64                such a page, or the long fields of a scheduled entry
 //! "s" stream 13 part u64                  elements, if the key is a collection
+//! "s" stream 14 tier u64 chunk u64        a chunk of the fingerprints of its request ids
 //! "s" stream 20                           when it was last touched, for IDLE-MS
 //! "s" stream 60                           its expiry
 //! "s" stream 61                           its number for WATCH
@@ -42,6 +43,7 @@ use crate::api::schedule::TimetableKey;
 use crate::api::session::{Seat, SessionId};
 
 use super::groups::group::GroupNumber;
+use super::idempotence::window::Tier;
 
 const STREAM: u8 = b's';
 const SESSION: u8 = b'x';
@@ -60,6 +62,7 @@ const TIMETABLE_ENTRIES: u8 = 10;
 const TIMETABLE_NAMES: u8 = 11;
 const TIMETABLE_FETCHED: u8 = 12;
 const ELEMENTS: u8 = 13;
+const FINGERPRINTS: u8 = 14;
 const TOUCHED: u8 = 20;
 const EXPIRY: u8 = 60;
 const WATCH: u8 = 61;
@@ -95,6 +98,7 @@ pub(crate) enum PartKey {
     Expiry(StreamNumber),
     Watch(StreamNumber),
     ProducerChunk(StreamNumber, u64),
+    FingerprintChunk(StreamNumber, Tier, u64),
     Timetable(StreamNumber, TimetablePart),
     Elements(StreamNumber, u64),
     Session(SessionId),
@@ -160,6 +164,9 @@ impl PartKey {
             Self::Watch(stream) => put(&mut key, stream, WATCH, &[]),
             Self::Block(block) => put(&mut key, block.stream, BLOCK, &[block.block.0]),
             Self::ProducerChunk(stream, chunk) => put(&mut key, stream, PRODUCERS, &[chunk]),
+            Self::FingerprintChunk(stream, tier, chunk) => {
+                put(&mut key, stream, FINGERPRINTS, &[tier as u64, chunk])
+            }
             Self::Elements(stream, part) => put(&mut key, stream, ELEMENTS, &[part]),
             Self::Timetable(stream, part) => put_timetable(&mut key, stream, part),
         }
@@ -188,6 +195,7 @@ impl PartKey {
             | Self::Expiry(stream)
             | Self::Watch(stream)
             | Self::ProducerChunk(stream, _)
+            | Self::FingerprintChunk(stream, ..)
             | Self::Timetable(stream, _)
             | Self::Elements(stream, _)
             | Self::Piece(stream, _) => Some(stream),
@@ -245,6 +253,10 @@ impl PartKey {
             TIMETABLE_NAMES => Self::Timetable(stream, TimetablePart::NameSummaries(number(from)?)),
             TIMETABLE_FETCHED => Self::Timetable(stream, TimetablePart::Fetched(number(from)?)),
             ELEMENTS => Self::Elements(stream, number(from)?),
+            FINGERPRINTS => {
+                let tier = *Tier::ALL.get(number(from)? as usize).ok_or(())?;
+                Self::FingerprintChunk(stream, tier, number(from)?)
+            }
             TOUCHED => Self::Touched(stream),
             EXPIRY => Self::Expiry(stream),
             WATCH => Self::Watch(stream),

@@ -12,13 +12,15 @@
 //! however small it is; and a block that an exact MINID empties is removed at once.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::ops::{Deref, DerefMut};
+use std::sync::{Arc, LazyLock};
 
 use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::api::id::{BlockKey, BlockNumber, StreamNumber};
+use crate::api::memory::Footprint;
 use crate::api::policy::Retention;
 use crate::api::reply::EntryRef;
 use crate::api::settings::ShardSettings;
@@ -28,6 +30,7 @@ use super::blocks::block::{Block, Blocks, RawEntry};
 use super::blocks::deletions::Deletions;
 use super::blocks::index::Index;
 use super::blocks::index_entry::IndexEntry;
+use super::blocks::residents::Residents;
 use super::blocks::section::Span;
 use super::blocks::tail::Tail;
 use super::groups::dormant::Bounds;
@@ -37,34 +40,15 @@ use super::part_key;
 use super::timetable::Timetable;
 use super::values::key_value::KeyValue;
 
-/// A sealed block that is kept in memory until it can be fetched from the store.
-#[derive(Clone, Debug)]
-pub(crate) struct Resident {
-    pub(crate) block: Arc<Block>,
-    /// Whether a checkpoint contains the block.
-    pub(crate) stored: bool,
-}
-
 /// What changed in a stream since the last checkpoint. Each `ChunkMap` tracks its own changes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Changed {
     /// Whether this stream is already in the state's list of changed streams.
     pub(crate) listed: bool,
+    /// Whether the shard's account has yet to count a change.
+    pub(crate) uncounted: bool,
     pub(crate) meta: bool,
     pub(crate) tail: bool,
-    /// The changed groups. May name one that no longer exists.
-    pub(crate) groups: Vec<Bytes>,
-    /// The blocks sealed since the last checkpoint.
-    pub(crate) sealed: Vec<BlockNumber>,
-    /// The keys of parts of earlier checkpoints that are obsolete.
-    pub(crate) removed: Vec<Bytes>,
-    /// See [`Stream::take_freed_bytes`].
-    pub(crate) freed_bytes: u64,
-    /// The number of index entries that unfolding pages has brought into memory, and whose memory the
-    /// shard has not charged yet.
-    pub(crate) unfolded_blocks: usize,
-    /// The prefixes of keys whose parts are all obsolete.
-    pub(crate) dropped_prefixes: Vec<Bytes>,
     /// Whether a checkpoint contains the stream. `tail_stored` says whether one contains its open block.
     pub(crate) stored: bool,
     pub(crate) tail_stored: bool,
@@ -82,11 +66,66 @@ pub(crate) struct Changed {
     pub(crate) touched_stored: bool,
 }
 
-/// A stream.
+/// The changes of a stream's blocks and groups that the next checkpoint has to save.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Unsaved {
+    /// The changed groups. May name one that no longer exists.
+    pub(crate) groups: Vec<Bytes>,
+    /// The blocks sealed since the last checkpoint.
+    pub(crate) sealed: Vec<BlockNumber>,
+    /// The keys of parts of earlier checkpoints that are obsolete.
+    pub(crate) removed: Vec<Bytes>,
+    /// See [`Stream::take_freed_bytes`].
+    pub(crate) freed_bytes: u64,
+    /// The number of index entries that unfolding pages has brought into memory, and whose memory the
+    /// shard has not charged yet.
+    pub(crate) unfolded_blocks: usize,
+    /// The prefixes of keys whose parts are all obsolete.
+    pub(crate) dropped_prefixes: Vec<Bytes>,
+}
+
+/// The memory of a stream's body, when it was last counted: see [`super::footprint`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Counted {
+    pub(crate) whole: Footprint,
+    /// The sum over the groups that have not changed since.
+    pub(crate) groups: Footprint,
+    /// The other groups. May name one that no longer exists.
+    pub(crate) changed_groups: Vec<Bytes>,
+}
+
+impl Counted {
+    /// Takes a group that is about to change out of the sum, until the next count.
+    pub(crate) fn note_change(&mut self, name: &Bytes, group: &mut Group) {
+        if let Some(bytes) = group.counted.take() {
+            self.groups = self.groups - bytes.into();
+            self.changed_groups.push(name.clone());
+        }
+    }
+}
+
+/// The record of a key: a stream, or the holder of a string or a collection. It dereferences to its
+/// [`Body`], which is allocated at its first change, so strings and collections don't pay for one.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stream {
     pub(crate) number: StreamNumber,
     pub(crate) key: Bytes,
+    /// The last millisecond at which the stream exists.
+    pub(crate) expires_ms: Option<u64>,
+    /// The number that WATCH returned for the stream, if the stream hasn't changed since.
+    pub(crate) watched: Option<u64>,
+    /// The string or collection that the key holds; `None` if the key is a stream. See
+    /// [`super::values::key_value`].
+    pub(crate) value: Option<KeyValue>,
+    pub(crate) changed: Changed,
+    /// The memory of the record and its value, when it was last counted.
+    pub(crate) counted_bytes: usize,
+    pub(crate) body: Option<Box<Body>>,
+}
+
+/// What only streams have.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Body {
     pub(crate) length: u64,
     pub(crate) last_id: EntryId,
     pub(crate) max_deleted_id: EntryId,
@@ -95,17 +134,13 @@ pub(crate) struct Stream {
     /// an id that was ever in the stream and lies in a block without deletions still exists.
     pub(crate) rewound: bool,
     pub(crate) index: Index,
-    pub(crate) resident: BTreeMap<BlockNumber, Resident>,
+    pub(crate) resident: Residents,
     pub(crate) tail: Option<Tail>,
     pub(crate) block_next: u64,
     pub(crate) groups: BTreeMap<Bytes, Group>,
     pub(crate) group_next: u64,
     /// Tracks the groups that have MAXBACKLOG. `None` only if no group has it.
     pub(crate) bounds: Option<Box<Bounds>>,
-    /// The last millisecond at which the stream exists.
-    pub(crate) expires_ms: Option<u64>,
-    /// The number that WATCH returned for the stream, if the stream hasn't changed since.
-    pub(crate) watched: Option<u64>,
     pub(crate) idempotence: Idempotence,
     pub(crate) retention: Retention,
     /// For a stream under a key prefix with IDLE-MS: the shard clock when the stream last got an entry,
@@ -114,13 +149,26 @@ pub(crate) struct Stream {
     pub(crate) touched_ms: Option<u64>,
     /// The scheduled entries; `None` until the first is scheduled.
     pub(crate) timetable: Option<Box<Timetable>>,
-    /// The string or collection that the key holds; `None` if the key is a stream. See
-    /// [`super::values::key_value`].
-    pub(crate) value: Option<KeyValue>,
-    pub(crate) changed: Changed,
+    pub(crate) unsaved: Unsaved,
+    pub(crate) counted: Counted,
 }
 
-impl Changed {
+impl Deref for Stream {
+    type Target = Body;
+
+    fn deref(&self) -> &Body {
+        static EMPTY: LazyLock<Body> = LazyLock::new(Body::default);
+        self.body.as_deref().unwrap_or_else(|| &EMPTY)
+    }
+}
+
+impl DerefMut for Stream {
+    fn deref_mut(&mut self) -> &mut Body {
+        self.body.get_or_insert_default()
+    }
+}
+
+impl Unsaved {
     /// Adds a group to the stream's list of changed groups, which the next checkpoint examines.
     pub(super) fn list_group(&mut self, name: &Bytes, group: &mut Group) {
         if !group.listed {
@@ -136,6 +184,14 @@ impl Stream {
         self.expires_ms.is_some_and(|last_ms| now_ms > last_ms)
     }
 
+    /// Gives a stream the index of its sealed blocks.
+    pub(crate) fn with_index(mut self, index: Index) -> Self {
+        if index.totals().blocks > 0 {
+            self.index = index;
+        }
+        self
+    }
+
     /// Whether any entry is scheduled.
     pub(crate) fn has_scheduled(&self) -> bool {
         self.timetable.as_ref().is_some_and(|timetable| timetable.entries.len() > 0)
@@ -143,7 +199,8 @@ impl Stream {
 
     /// The stream's scheduled entries. Creates an empty timetable if the stream has none.
     pub(crate) fn timetable_mut(&mut self) -> &mut Timetable {
-        self.timetable.get_or_insert_with(|| Box::new(Timetable::new(self.number)))
+        let number = self.number;
+        self.timetable.get_or_insert_with(|| Box::new(Timetable::new(number)))
     }
 
     pub(crate) fn block_key(&self, block: BlockNumber) -> BlockKey {
@@ -194,8 +251,8 @@ impl Stream {
         blocks: &dyn Blocks,
         number: BlockNumber,
     ) -> Result<Arc<Block>, Fault> {
-        if let Some(resident) = self.resident.get(&number) {
-            return Ok(Arc::clone(&resident.block));
+        if let Some(block) = self.resident.get(number) {
+            return Ok(Arc::clone(block));
         }
         let key = self.block_key(number);
         blocks.block(key).ok_or(Fault::BlockMissing(key))
@@ -312,8 +369,8 @@ impl Stream {
         entry.meta.live = tail.live;
         entry.deletions = tail.deletions;
         self.index.insert(entry);
-        self.resident.insert(tail.number, Resident { block, stored: false });
-        self.changed.sealed.push(tail.number);
+        self.resident.insert(tail.number, block);
+        self.unsaved.sealed.push(tail.number);
         self.changed.tail = true;
         true
     }
@@ -329,17 +386,18 @@ impl Stream {
         };
         self.unfold_block(blocks, span.base)?;
         self.index.remove(span.base);
-        let resident = self.resident.remove(&number);
+        let resident = self.resident.remove(number);
         if resident.is_none_or(|resident| resident.stored) {
-            self.changed.removed.push(part_key::block_part_key(self.block_key(number)));
-            self.changed.freed_bytes += span.bytes;
+            let part = part_key::block_part_key(self.block_key(number));
+            self.unsaved.removed.push(part);
+            self.unsaved.freed_bytes += span.bytes;
         }
         Ok(())
     }
 
     /// The size of the stored blocks that were removed since the last call or checkpoint.
     pub(crate) fn take_freed_bytes(&mut self) -> u64 {
-        std::mem::take(&mut self.changed.freed_bytes)
+        std::mem::take(&mut self.unsaved.freed_bytes)
     }
 
     /// Deletes the entries at these positions of a block. `left` are the first and the last id that
@@ -373,9 +431,11 @@ impl Stream {
 
     /// The group with this name, for changing it. The group is added to the list of changed groups.
     pub(crate) fn group_mut(&mut self, name: &[u8]) -> Option<&mut Group> {
-        let (name, group) = self.groups.range_mut::<[u8], _>((bound(name), bound(name))).next()?;
-        self.changed.list_group(name, group);
-        if let Some(bounds) = &mut self.bounds {
+        let Body { groups, unsaved, counted, bounds, .. } = &mut **self;
+        let (name, group) = groups.range_mut::<[u8], _>((bound(name), bound(name))).next()?;
+        unsaved.list_group(name, group);
+        counted.note_change(name, group);
+        if let Some(bounds) = bounds {
             bounds.wake(name, group);
         }
         Some(group)
@@ -405,7 +465,8 @@ impl Stream {
             listed: true,
             ..Group::default()
         };
-        self.changed.groups.push(name.clone());
+        self.unsaved.groups.push(name.clone());
+        self.counted.changed_groups.push(name.clone());
         self.changed.meta = true;
         self.groups.insert(name, group);
     }
@@ -413,11 +474,13 @@ impl Stream {
     /// Removes a group. Returns whether it existed.
     pub(crate) fn drop_group(&mut self, name: &[u8]) -> bool {
         let Some((name, mut group)) = self.groups.remove_entry(name) else { return false };
+        self.counted.note_change(&name, &mut group);
         if let Some(bounds) = &mut self.bounds {
             bounds.wake(&name, &mut group);
         }
         if group.stored {
-            self.changed.dropped_prefixes.push(part_key::group_prefix(self.number, group.number));
+            let prefix = part_key::group_prefix(self.number, group.number);
+            self.unsaved.dropped_prefixes.push(prefix);
         }
         self.changed.meta = true;
         true

@@ -22,6 +22,7 @@ use crate::api::id::StreamNumber;
 use crate::api::limits::SCHEDULED_INLINE_BYTES_MAX;
 use crate::api::schedule::Repeat;
 use crate::api::texts::Texts;
+use crate::data::heap::HeapBytes;
 
 use super::blocks::block::Blocks;
 use map::{PagedMap, Summary};
@@ -193,5 +194,11 @@ impl Timetable {
             Some(name) => self.names.remove(&mut self.parts, blocks, name),
             None => Ok(()),
         }
+    }
+}
+
+impl HeapBytes for Timetable {
+    fn heap_bytes(&self) -> usize {
+        self.entries.heap_bytes() + self.names.heap_bytes()
     }
 }

@@ -12,7 +12,7 @@ use crate::api::error::Fault;
 use crate::api::lost::LostBlocks;
 use crate::api::policy::RedriveRange;
 use crate::api::restore::Piece;
-use crate::api::settings::ShardSettings;
+use crate::api::settings::{ShardSettings, ValueLimits};
 use crate::api::texts::Texts;
 
 use super::encoded::{Encoded, numbered, records};
@@ -327,6 +327,11 @@ impl Encoded for Action {
     }
 }
 
+records! {
+    ValueLimits { strings_bytes, collections_bytes }
+}
+
+/// Without `value_limits`, which follow wherever a tag or a version announces them.
 impl Encoded for ShardSettings {
     fn put(&self, to: &mut impl Put) {
         self.numbers().into_iter().for_each(|number| to.put_number(number));

@@ -1,9 +1,11 @@
 //! One Raft entry of a data shard.
 //!
 //! ```text
-//! version u8 | stamp | from 7 on: rules u8 | in 8: from and until ms of an outage | runs count | run ...
+//! version u8 | stamp | from 7 on: rules u8 | in 8: outage | in 9: outage, optional | runs count | run ...
+//! outage: from and until ms
 //! run: node | incarnation count, random | first sequence | lowest unanswered | from 2 on: skips u8
 //!      | from 3 on: splits | from 7 on: seat, optional | commands count | command ...
+//!      | in 9: count | (sequence number | restriction) ...
 //! ```
 //! Version 2 is written only if a run skips sequence numbers, which needs format 7 of the cluster.
 //! Version 3 is written only for a shard that has been split, which needs format 7.
@@ -11,6 +13,7 @@
 //! Version 6 switches it to rules V12, which needs format 12.
 //! Version 7 is written only if a run has a seat, which needs format 12, or to switch to later rules.
 //! Version 8 is written only after an outage, which needs format 14.
+//! Version 9 is written only if a command is restricted, which needs format 15.
 
 mod legacy;
 
@@ -20,6 +23,7 @@ use bytes::Bytes;
 use crate::api::clock::Outage;
 use crate::api::command::{Command, Stamp};
 use crate::api::error::Fault;
+use crate::api::restriction::Restriction;
 use crate::api::rules::Rules;
 use crate::api::session::{Origin, Seat};
 
@@ -35,6 +39,8 @@ const VERSION_SPLITS: u8 = 3;
 const VERSION_SEATS: u8 = 7;
 /// The version of a batch that tells of an outage.
 const VERSION_OUTAGE: u8 = 8;
+/// The version of a batch in which a command is restricted.
+const VERSION_RESTRICTIONS: u8 = 9;
 
 /// The commands of one Raft entry. After decoding, their byte strings are slices of the entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -63,6 +69,16 @@ pub struct CommandRun {
     /// [`State::splits`](crate::State::splits).
     pub splits: u16,
     pub commands: Vec<Command>,
+    /// The leader's restrictions of these commands, by ascending sequence number. A gateway sends none.
+    pub restrictions: Vec<(u64, Restriction)>,
+}
+
+impl CommandRun {
+    pub fn restriction_of(&self, sequence: u64) -> Option<&Restriction> {
+        let at =
+            self.restrictions.binary_search_by_key(&sequence, |(sequence, _)| *sequence).ok()?;
+        Some(&self.restrictions[at].1)
+    }
 }
 
 impl Batch {
@@ -77,6 +93,9 @@ impl Batch {
         if version >= VERSION_SEATS {
             buffer.put_choice(&Rules::ALL, &self.rules);
         }
+        if version >= VERSION_RESTRICTIONS {
+            buffer.put_bool(self.outage.is_some());
+        }
         if let Some(outage) = self.outage {
             buffer.put_number(outage.from_ms);
             buffer.put_number(outage.until_ms);
@@ -86,6 +105,9 @@ impl Batch {
     }
 
     fn version(&self) -> u8 {
+        if self.runs.iter().any(|run| !run.restrictions.is_empty()) {
+            return VERSION_RESTRICTIONS;
+        }
         if self.outage.is_some() {
             return VERSION_OUTAGE;
         }
@@ -105,19 +127,21 @@ impl Batch {
 
     /// Decodes the result of [`Batch::encode`]; any other bytes are a [`Fault`].
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {
-        let version = bytes.first().copied().filter(|it| (VERSION..=VERSION_OUTAGE).contains(it));
+        let version =
+            bytes.first().copied().filter(|it| (VERSION..=VERSION_RESTRICTIONS).contains(it));
         let version = version.unwrap_or(VERSION);
         Decoder::decode(bytes, "batch", version, |from| {
             let stamp = Stamp { now_ms: from.number()? };
             let rules = match version {
-                VERSION_SEATS | VERSION_OUTAGE => from.choice(&Rules::ALL)?,
+                VERSION_SEATS.. => from.choice(&Rules::ALL)?,
                 _ => legacy::rules_begun_by(version).unwrap_or_default(),
             };
-            let outage = match version {
-                VERSION_OUTAGE => {
-                    Some(Outage { from_ms: from.number()?, until_ms: from.number()? })
-                }
-                _ => None,
+            let has_outage =
+                version == VERSION_OUTAGE || version >= VERSION_RESTRICTIONS && from.bool()?;
+            let outage = if has_outage {
+                Some(Outage { from_ms: from.number()?, until_ms: from.number()? })
+            } else {
+                None
             };
             let runs = from.list(|from| read_run(from, version))?;
             let batch = Self { stamp, rules, outage, runs };
@@ -156,6 +180,9 @@ fn put_run(buffer: &mut Vec<u8>, run: &CommandRun, version: u8) {
         buffer.put_option(run.origin.seat, |to, seat| to.put_number(seat.0.into()));
     }
     run.commands.put(buffer);
+    if version >= VERSION_RESTRICTIONS {
+        run.restrictions.put(buffer);
+    }
 }
 
 fn read_run(reader: &mut Decoder, version: u8) -> Result<CommandRun, Fault> {
@@ -168,7 +195,10 @@ fn read_run(reader: &mut Decoder, version: u8) -> Result<CommandRun, Fault> {
     let seat = if version >= VERSION_SEATS { reader.option(Decoder::u16)? } else { None };
     let origin = Origin { node, seat: seat.map(Seat), incarnation };
     let commands = reader.list(Command::read)?;
-    let run = CommandRun { origin, first, lowest_unanswered, skips, splits, commands };
+    let restrictions =
+        if version >= VERSION_RESTRICTIONS { Encoded::read(reader)? } else { Vec::new() };
+    let run =
+        CommandRun { origin, first, lowest_unanswered, skips, splits, commands, restrictions };
     if run.first.checked_add(run.commands.len() as u64).is_none() {
         return Err(reader.damaged("sequence"));
     }

@@ -7,6 +7,7 @@ use crate::api::error::Fault;
 use crate::api::policy::{Policy, PolicyPatch, ReleasedPatch};
 use crate::api::query::Query;
 use crate::api::scripting::Edition;
+use crate::api::settings::ShardSettings;
 
 use super::appends::{put_appends, read_appends, read_appends_with_options};
 use super::arguments::{put_nack, read_nack};
@@ -65,6 +66,7 @@ tagged! {
         DeleteKeys { keys },
         Expire { key, time, condition },
         ExpireDue,
+        ExpireIds { key },
         Extend { key, group, consumer, ids },
         Flush,
         GroupCreate { key, group, start, make_stream, entries_read },
@@ -88,7 +90,6 @@ tagged! {
         SetId { key, last_id, entries_added, max_deleted_id },
         SetPolicy { key, group, policy },
         SetRetention { key, changes, duration_ms, ids_max },
-        SetSettings(settings),
         Settle { key, group, settlements },
         Split { number, step },
         String(command),
@@ -112,6 +113,12 @@ tagged! {
         Self::NackFor { nack, delay_ms } => put_nack(to, nack, Some(*delay_ms)),
         Self::ReadGroup(read) => put_tagged_read(to, read, READ_TAGS),
         Self::Script(script) => put_script(to, script),
+        Self::SetSettings(settings) => {
+            let limits = settings.value_limits;
+            to.put_tag(if limits.is_some() { Tag::SetSettingsWithLimits } else { Tag::SetSettings });
+            settings.put(to);
+            limits.iter().for_each(|limits| limits.put(to));
+        },
         Self::UpdatePolicy { key, group, patch } => put_policy_update(to, key, group, patch),
     }
     read(from) {
@@ -125,6 +132,11 @@ tagged! {
         Tag::Fetch => Self::Fetch(read_fetch(from, |_| Ok(Receiver::OwnReply))?),
         Tag::FetchDeferring => Self::Fetch(read_fetch(from, |_| Ok(Receiver::SharedReply))?),
         Tag::FetchInCall => Self::Fetch(read_fetch(from, read_call)?),
+        Tag::SetSettings => Self::SetSettings(Encoded::read(from)?),
+        Tag::SetSettingsWithLimits => {
+            let settings = ShardSettings::read(from)?;
+            Self::SetSettings(ShardSettings { value_limits: Some(Encoded::read(from)?), ..settings })
+        },
         Tag::Nack => Self::Nack(read_nack(from)?),
         Tag::NackFor => {
             let delay_ms = from.number()?;

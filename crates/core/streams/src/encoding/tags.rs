@@ -111,6 +111,8 @@ tags! {
         FetchInCall = 212,
         MoveItem = 213,
         AddEachWithOptions = 214,
+        SetSettingsWithLimits = 220,
+        ExpireIds = 221,
     }
 }
 
@@ -308,6 +310,9 @@ tags! {
         FairBesideOrder = 206,
         CronWithoutTime = 207,
         PolicyIncomplete = 210,
+        StringsFull = 220,
+        CollectionsFull = 221,
+        OutOfMemory = 222,
     }
 }
 

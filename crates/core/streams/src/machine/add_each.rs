@@ -47,7 +47,7 @@ impl State {
                     Command::Add(Add { key, fields, trim, producer, ..Add::default() })
                 }
             };
-            let applied = self.apply(blocks, stamp, &alone)?;
+            let applied = self.apply_uncounted(None, blocks, stamp, &alone)?;
             events.extend(applied.events);
             match applied.reply {
                 Reply::Added(id) => ids.push(id),
@@ -64,12 +64,13 @@ impl State {
         Ok(Applied { reply: Reply::Transaction(replies), events })
     }
 
-    /// The stream of a key, if it is in memory, has not expired, and has neither a bound nor a watcher.
+    /// The stream of a key, if it is in memory, is neither expired nor closed, and has neither a bound nor a watcher.
     fn ready_stream(&self, key: &Bytes) -> Option<StreamNumber> {
         let stream = self.loaded(key)?;
         let needs_check = stream.value.is_some()
             || stream.is_expired(self.clock.now_ms)
             || stream.bounds.is_some()
+            || self.restriction.as_ref().is_some_and(|it| it.closed_keys.contains(key))
             || stream.watched.is_some()
             || key.len() > NAME_BYTES_MAX;
         (!needs_check).then_some(stream.number)

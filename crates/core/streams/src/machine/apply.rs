@@ -6,6 +6,7 @@ use crate::api::error::{Fault, Refusal};
 use crate::api::limits::SAVED_ITEM_BYTES;
 use crate::api::query::Query;
 use crate::api::reply::{Entry, EntryRef, Reply};
+use crate::api::restriction::Restriction;
 use crate::api::rules::Behaviour;
 use crate::commands::delivery_preview;
 use crate::data::blocks::block::Blocks;
@@ -43,6 +44,25 @@ impl State {
         stamp: Stamp,
         command: &Command,
     ) -> Result<Applied, Fault> {
+        let applied = self.apply_uncounted(dialect, blocks, stamp, command);
+        self.restriction = None;
+        self.recount();
+        applied
+    }
+
+    /// Restricts the next command that is applied.
+    pub fn restrict_next(&mut self, restriction: Option<Restriction>) {
+        self.restriction = restriction;
+    }
+
+    /// Applies a command, and leaves it to the caller to update the account of memory.
+    pub(super) fn apply_uncounted(
+        &mut self,
+        dialect: Option<&dyn Dialect>,
+        blocks: &dyn Blocks,
+        stamp: Stamp,
+        command: &Command,
+    ) -> Result<Applied, Fault> {
         self.copied_bytes = 0;
         self.script_bytes = 0;
         self.saved_items = 0;
@@ -53,7 +73,11 @@ impl State {
         if let Command::AddEach(appends) = command {
             return self.add_each(blocks, stamp, appends);
         }
-        if let Err(full) = self.check_backlog(stamp, command) {
+        let refusal = self
+            .check_restriction(blocks, stamp, command)?
+            .or_else(|| self.check_intake(stamp, command))
+            .or_else(|| self.check_backlog(stamp, command).err());
+        if let Some(full) = refusal {
             // Joined appends move the clock even if all are refused, and a single one must do the same.
             if self.rules.has(Behaviour::FullBacklogMovesClock) {
                 self.clock = self.clock.max(stamp);

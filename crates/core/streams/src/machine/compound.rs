@@ -44,6 +44,8 @@ pub(super) struct Compound<'a> {
     /// How far the command was at its savepoint. It stays if that is given up: none gets a second one.
     mark: Option<Mark>,
     charges_before: Charges,
+    /// Whether a restricted script has read, claimed or acknowledged entries of a group.
+    is_worker: bool,
     /// The streams of scripts that were full at the start, and have not taken an append since.
     full: BTreeSet<&'a Bytes>,
 }
@@ -91,6 +93,7 @@ impl<'a> Compound<'a> {
             has_changed: false,
             handled_bytes: 0,
             mark: None,
+            is_worker: false,
         }
     }
 
@@ -115,6 +118,40 @@ impl<'a> Compound<'a> {
         } else {
             Ok(Reply::Refused(limit))
         }
+    }
+
+    /// Halts a script at a call that the leader's restriction refuses, and prepares to undo the others.
+    ///
+    /// A copy of many pending entries for each job would slow down the workers that drain them. A script that
+    /// has worked on such a group therefore can't be undone, and goes on.
+    pub(super) fn check_restriction(&mut self, call: &Step) -> Result<(), Halt> {
+        let (Step::Command(command), Some(restriction)) = (call, &self.state.restriction) else {
+            return Ok(());
+        };
+        if self.is_worker && self.has_lasting_change() {
+            return Ok(());
+        }
+        let has_closed_keys = !restriction.closed_keys.is_empty();
+        let refusal = self.state.check_restriction(self.blocks, self.stamp, command)?;
+        // Undoing an acknowledgement for the sake of a read would free nothing.
+        let starved = || self.state.check_intake(self.stamp, command).filter(|_| !self.is_worker);
+        if let Some(refusal) = refusal.or_else(starved) {
+            return Err(Halt::Limit(refusal));
+        }
+        self.is_worker |= matches!(
+            command,
+            Command::Ack { .. }
+                | Command::AckDelete { .. }
+                | Command::ReadGroup(_)
+                | Command::Claim(_)
+                | Command::AutoClaim(_)
+        );
+        self.save(if has_closed_keys && !self.is_worker {
+            SAVED_ITEMS_MAX
+        } else {
+            SAVED_ITEMS_FEW
+        });
+        Ok(())
     }
 
     /// Applies a command while MAXBACKLOG may yet refuse the whole.

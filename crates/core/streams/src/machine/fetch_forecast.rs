@@ -301,7 +301,7 @@ impl Stream {
     /// Whether reading a section may need the store.
     fn may_fetch(&self, section: &Section) -> bool {
         match section {
-            Section::Block(span) => span.sealed.is_some_and(|it| !self.resident.contains_key(&it)),
+            Section::Block(span) => span.sealed.is_some_and(|it| self.resident.get(it).is_none()),
             Section::Page(_) => true,
         }
     }

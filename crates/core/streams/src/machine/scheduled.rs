@@ -44,19 +44,37 @@ impl State {
     /// Half of the work is for the streams that are longest overdue, and half for those that have
     /// just fallen due, so that backlogs don't make all others late.
     pub fn search_scheduled(&self, stamp: Stamp) -> Vec<Command> {
+        self.search_scheduled_among(stamp, |_| true)
+    }
+
+    /// As [`State::search_scheduled`], but passes over the commands that lack room.
+    pub fn search_scheduled_among(
+        &self,
+        stamp: Stamp,
+        has_room: impl Fn(&Command) -> bool,
+    ) -> Vec<Command> {
         let now_ms = reached_ms(stamp);
         let mut due = self.timers.due(now_ms);
-        let mut commands = self.serve(&mut due, now_ms);
-        commands.append(&mut self.serve(due.rev(), now_ms));
+        let mut commands = self.serve(&mut due, now_ms, &has_room);
+        commands.append(&mut self.serve(due.rev(), now_ms, &has_room));
         commands
     }
 
     /// Commands for the first of these streams, up to [`WORK_MAX`].
-    fn serve(&self, due: impl Iterator<Item = StreamNumber>, now_ms: u64) -> Vec<Command> {
+    fn serve(
+        &self,
+        due: impl Iterator<Item = StreamNumber>,
+        now_ms: u64,
+        has_room: impl Fn(&Command) -> bool,
+    ) -> Vec<Command> {
         let mut commands = Vec::new();
         let mut work = 0;
-        for listed in due.filter_map(|number| self.listed_as(number)) {
-            commands.push(Command::ScheduleDue { key: listed.to_key() });
+        for listed in due.filter_map(|number| self.listed_as(number)).take(WORK_MAX) {
+            let command = Command::ScheduleDue { key: listed.to_key() };
+            if !has_room(&command) {
+                continue;
+            }
+            commands.push(command);
             work += COMMAND_WORK + self.step_entries_max(listed.number(), now_ms);
             if work >= WORK_MAX {
                 break;

@@ -42,7 +42,8 @@ impl Compound<'_> {
             return Ok(refused(ScriptRefusal::Undecodable));
         };
         // Only its run tells whether the script drains a full shard or adds to it.
-        let is_full = self.state.charges.check_within(self.state.charges_max()).is_err();
+        let is_full =
+            self.state.check_charges(self.state.charges, self.state.charges_max()).is_err();
         if is_full && script.effect == Effect::Grows {
             self.save(SAVED_ITEMS_MAX);
         }
@@ -99,6 +100,7 @@ impl Compound<'_> {
             self.save(SAVED_ITEMS_FEW);
         }
         self.charge(steps_left, |state| state.steps_before(step))?;
+        self.check_restriction(step)?;
         let reply = self.step(step)?;
         self.charge(steps_left, |state| state.steps_after(step, &reply))?;
         let reply_bytes = self.state.reply_bytes_by(self.blocks, &reply, |stream, span| {

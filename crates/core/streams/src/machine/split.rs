@@ -44,9 +44,7 @@ impl State {
             return Ok(());
         };
         self.resolve_kept(blocks)?;
-        let mut state = self.take_departing();
-        // The new shard goes on by the rules that its keys had.
-        state.rules = self.rules;
+        let state = self.take_departing();
         self.departed = Some(Box::new(Departed { state, is_frozen: false, is_stored: false }));
         self.slots.owned = Some(*owned.start()..=SlotId(departing.start().0.saturating_sub(1)));
         self.slots.splits = self.slots.splits.saturating_add(1);

@@ -70,7 +70,7 @@ impl State {
                 && let Some(stream) = self.names.get(key).and_then(|it| self.streams.get_mut(it))
             {
                 self.dirty.freed_bytes += stream.take_freed_bytes();
-                let unfolded_blocks = std::mem::take(&mut stream.changed.unfolded_blocks);
+                let unfolded_blocks = std::mem::take(&mut stream.unsaved.unfolded_blocks);
                 self.dirty.bytes += unfolded_blocks * dirty::INDEX_ENTRY_BYTES;
             }
         }
@@ -79,18 +79,10 @@ impl State {
     /// Restores the numbers that WATCH returned for streams, if the command has changed nothing.
     /// Access to a stream that may change it removes its number in advance.
     fn restore_watched(&mut self, applied: &Applied) {
-        if self.unwatched.is_empty() {
-            return;
+        if applied.is_without_effect() {
+            self.keep_watched();
         }
-        let unwatched = std::mem::take(&mut self.unwatched);
-        if !applied.is_without_effect() {
-            return;
-        }
-        for (number, watched) in unwatched {
-            if let Some(stream) = self.streams.get_mut(&number) {
-                stream.watched = Some(watched);
-            }
-        }
+        self.unwatched.clear();
     }
 }
 

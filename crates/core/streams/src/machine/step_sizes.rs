@@ -19,7 +19,7 @@ use crate::api::string::StringCommand;
 use crate::data::blocks::block::Blocks;
 use crate::data::reading::range::{RangeRead, entries_max};
 use crate::data::stream::Stream;
-use crate::data::values::collection::Collection;
+use crate::data::values::collection::{Collection, Size};
 use crate::data::values::key_value::Charges;
 use crate::shard::state::State;
 
@@ -73,14 +73,17 @@ impl State {
                 Charges { strings: keys.chain(values).sum(), collections: 0 }
             }
             Step::Command(Command::Collection { key, change }) if change.adds() => {
-                let texts =
-                    change.texts().into_iter().map(|text| ELEMENT_OVERHEAD_BYTES + text.len());
-                Charges::of_collection(key, texts.sum())
+                let texts = change.texts();
+                let added =
+                    Size { count: texts.len(), bytes: texts.into_iter().map(Bytes::len).sum() };
+                Charges::of_added(key, added, self.rules)
             }
             // The item's charge passes from the source to the target, so only a new target key adds memory.
-            Step::Command(Command::MoveItem(request)) => Charges::of_collection(&request.target, 0),
+            Step::Command(Command::MoveItem(request)) => {
+                Charges::of_added(&request.target, Size::default(), self.rules)
+            }
             Step::Command(Command::Copy { key, to, .. }) => {
-                self.loaded(key).map(|source| source.charges_as(to)).unwrap_or_default()
+                self.loaded(key).map(|source| source.charges_as(to, self.rules)).unwrap_or_default()
             }
             Step::Command(_) | Step::Query(_) => Charges::default(),
         }
@@ -117,7 +120,7 @@ impl State {
             }
             // A later step may read all of it under the new key.
             Command::Copy { key, .. } | Command::Rename { key, .. } => {
-                self.of_key(key, |it| it.blocks_bytes() + it.charges().total() as u64)
+                self.of_key(key, |it| it.blocks_bytes() + it.charges(self.rules).total() as u64)
             }
             // Its calls are unknown.
             Command::Script(script) => SCRIPT_BYTES + script.input_bytes(),
@@ -216,14 +219,15 @@ impl State {
     /// The size of some elements of mean size in a reply.
     fn elements_bytes(&self, key: &[u8], count: impl FnOnce(&Collection) -> u64) -> u64 {
         let Some(collection) = self.loaded(key).and_then(Stream::collection) else { return 0 };
-        let all_bytes =
-            collection.elements_charge() - collection.len() * (ELEMENT_OVERHEAD_BYTES - ITEM_BYTES);
+        let all_bytes = collection.size().bytes + collection.len() * ITEM_BYTES;
         times_mean(count(collection), all_bytes as u64, collection.len() as u64)
     }
 
     /// The bytes that a search through all items of the list under `key` is charged as having read.
     pub(super) fn searched_bytes(&self, key: &[u8]) -> u64 {
-        self.of_key(key, |record| record.collection().map_or(0, Collection::elements_charge) as u64)
+        let size =
+            self.loaded(key).and_then(Stream::collection).map(Collection::size).unwrap_or_default();
+        (size.bytes + size.count * ELEMENT_OVERHEAD_BYTES) as u64
     }
 
     fn string_bytes(&self, key: &[u8]) -> u64 {

@@ -47,8 +47,9 @@ impl Compound<'_> {
             strings: if growth.strings > 0 { state.charges.strings } else { 0 },
             collections: if growth.collections > 0 { state.charges.collections } else { 0 },
         };
-        growing.check_within(state.charges_max()).map_err(Halt::Limit)?;
-        let may_overflow = (growing + growth).check_within(state.charges_with_overshoot()).is_err();
+        state.check_charges(growing, state.charges_max()).map_err(Halt::Limit)?;
+        let may_overflow =
+            state.check_charges(growing + growth, state.charges_with_overshoot()).is_err();
         if may_overflow || state.are_large(self.blocks, steps)? {
             self.save(SAVED_ITEMS_MAX);
         }

@@ -2,7 +2,8 @@
 //!
 //! An element keeps its number for as long as it exists, and a new one gets a greater number than all
 //! others. The elements that a scan must return therefore come first, and it may end once it has
-//! examined as many as the collection had at its start.
+//! examined as many as the collection had at its start. With more than a million elements, the cursor has
+//! no room for that count, and the scan goes on to the last element.
 //!
 //! ```text
 //! cursor   the number of the next element; or 2^45 + (that number << 20 | elements left to examine)
@@ -12,10 +13,7 @@ use bytes::Bytes;
 
 use crate::api::error::Refusal;
 use crate::api::glob;
-use crate::api::limits::{
-    COLLECTIONS_BYTES_MAX, ELEMENT_OVERHEAD_BYTES, ELEMENT_SCAN_BYTES, ELEMENT_SCAN_MAX,
-    ELEMENT_SCAN_MIN, OVERSHOOT_BYTES_MAX,
-};
+use crate::api::limits::{ELEMENT_SCAN_BYTES, ELEMENT_SCAN_MAX, ELEMENT_SCAN_MIN};
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::values::collection::{Collection, Element, size};
 
@@ -24,9 +22,6 @@ const COUNTING: u64 = 1 << 45;
 
 const LEFT_BITS: u32 = 20;
 const LEFT_MAX: u64 = (1 << LEFT_BITS) - 1;
-const _: () = assert!(
-    (COLLECTIONS_BYTES_MAX + OVERSHOOT_BYTES_MAX) / ELEMENT_OVERHEAD_BYTES < LEFT_MAX as usize
-);
 
 /// The elements that match, and the next cursor, which is 0 at the end.
 pub(super) struct Scanned<'a> {
@@ -66,5 +61,5 @@ pub(super) fn scan<'a>(
 fn cursor_of(rules: Rules, number: u64, left: u64) -> u64 {
     let counting =
         number.checked_mul(1 << LEFT_BITS).and_then(|bits| bits.checked_add(COUNTING + left));
-    counting.filter(|_| rules.has(Behaviour::FiniteScans)).unwrap_or(number)
+    counting.filter(|_| left <= LEFT_MAX && rules.has(Behaviour::FiniteScans)).unwrap_or(number)
 }

@@ -95,7 +95,7 @@ pub(super) fn object(
         KeyAttribute::IdleTime => Reply::Count(0),
         KeyAttribute::Frequency => return Err(Refusal::NoFrequency),
         KeyAttribute::Bytes if stream.value.is_some() => {
-            Reply::Count(stream.charges().total() as u64)
+            Reply::Count(stream.charges(view.rules()).total() as u64)
         }
         KeyAttribute::Bytes => Reply::Count(bytes_of(stream)),
     })

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::api::id::StreamNumber;
+use crate::data::heap::HeapBytes;
 
 /// The numbers that share an entry. More would save memory, and cost more examinations.
 const NEIGHBOURS: u64 = 16;
@@ -97,5 +98,15 @@ impl Agenda {
         self.turn.extend(std::iter::from_fn(|| self.examining.pop_first()).take(TURN_STREAMS));
         self.turn.sort_unstable();
         self.turn.dedup();
+    }
+}
+
+impl HeapBytes for Agenda {
+    fn heap_bytes(&self) -> usize {
+        self.due_ms.heap_bytes()
+            + self.by_time.heap_bytes()
+            + self.changed.heap_bytes()
+            + self.examining.heap_bytes()
+            + self.turn.heap_bytes()
     }
 }

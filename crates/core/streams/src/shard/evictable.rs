@@ -6,10 +6,12 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::api::id::StreamNumber;
+use crate::api::limits::IDEMPOTENCE_IDS_MAX;
 use crate::api::rules::{Behaviour, Rules};
+use crate::data::heap::HeapBytes;
 use crate::data::stream::Stream;
 
-/// A stream with more sealed blocks, producers' ids, groups, consumers and pending entries together
+/// A stream with more sealed blocks, groups, consumers and pending entries together
 /// stays in memory: loading it would delay every other command of its shard.
 const ITEMS_MAX: usize = 256;
 
@@ -17,24 +19,16 @@ const ITEMS_MAX: usize = 256;
 /// load fast, and the stub keeps nothing of them.
 const INDEX_ITEMS_PER_ITEM: usize = 8;
 
-/// The approximate memory of a stream without its key and its open block, of a group with the first
-/// nodes of its trees, and of any other item.
-const STREAM_BYTES: usize = 1024;
-const GROUP_BYTES: usize = 6 << 10;
-const ITEM_BYTES: usize = 200;
-
-/// The approximate memory of a loose entry or a summary of the index.
-const INDEX_ITEM_BYTES: usize = 100;
-
-/// The approximate memory of a timetable with the first nodes of its trees.
-const TIMETABLE_BYTES: usize = 2 << 10;
-
 /// The streams that may be evicted, unless they have changed since they were added.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Evictable {
     streams: BTreeMap<StreamNumber, Candidate>,
     /// The memory of all of them.
     bytes: usize,
+    /// The memory of the streams that have left because they were changed: since the last checkpoint, and
+    /// before it if the store doesn't have it yet.
+    changed_bytes: usize,
+    frozen_bytes: usize,
     /// The stream that the hand passed last.
     hand: StreamNumber,
 }
@@ -53,7 +47,8 @@ impl Evictable {
     /// Adds a stream that the store has, unless it is of a kind that stays in memory.
     pub(crate) fn add(&mut self, stream: &Stream, rules: Rules) {
         self.remove(stream.number);
-        if let Some(bytes) = evictable_bytes(stream, rules) {
+        if is_evictable(stream, rules) {
+            let bytes = stream.footprint().lasting();
             self.bytes += bytes;
             self.streams.insert(stream.number, Candidate { bytes, is_used: true });
         }
@@ -63,12 +58,32 @@ impl Evictable {
         self.bytes -= self.streams.remove(&number).map_or(0, |candidate| candidate.bytes);
     }
 
+    /// Removes a stream that is about to change. It is pinned in memory until the store has that change.
+    pub(crate) fn pin(&mut self, number: StreamNumber) {
+        self.changed_bytes += self.streams.get(&number).map_or(0, |candidate| candidate.bytes);
+        self.remove(number);
+    }
+
+    pub(crate) fn pinned_bytes(&self) -> usize {
+        self.changed_bytes + self.frozen_bytes
+    }
+
+    /// Notes that a checkpoint has taken the changes of the pinned streams.
+    pub(crate) fn freeze_pinned(&mut self) {
+        self.frozen_bytes += std::mem::take(&mut self.changed_bytes);
+    }
+
+    /// Notes that the store has that checkpoint.
+    pub(crate) fn release_pinned(&mut self) {
+        self.frozen_bytes = 0;
+    }
+
     /// Removes and returns the streams that meet a condition.
     pub(crate) fn take(&mut self, meets: impl Fn(&StreamNumber) -> bool) -> Self {
         let streams: BTreeMap<_, _> = self.streams.extract_if(.., |it, _| meets(it)).collect();
         let bytes = streams.values().map(|candidate| candidate.bytes).sum();
         self.bytes -= bytes;
-        Self { streams, bytes, hand: self.hand }
+        Self { streams, bytes, hand: self.hand, ..Self::default() }
     }
 
     pub(crate) fn note_used(&mut self, number: StreamNumber) {
@@ -91,22 +106,27 @@ impl Evictable {
     }
 }
 
-/// The approximate memory that evicting a stream frees; `None` if it stays in memory. Strings and
+/// Whether a stream may leave memory once the store has it. Strings and
 /// collections stay because they have limits of their own, and streams with upkeep because the leader
 /// examines them all the time.
-pub(crate) fn evictable_bytes(stream: &Stream, rules: Rules) -> Option<usize> {
+pub(crate) fn is_evictable(stream: &Stream, rules: Rules) -> bool {
     let groups = stream.groups.len();
     if groups > ITEMS_MAX || stream.value.is_some() || stream.needs_upkeep() {
-        return None;
+        return false;
     }
+    // A stub would have to keep the texts of these ids, for the state's hash.
+    let ids_with_texts = stream.idempotence.texts().map_or(0, |ids| ids.additions.len());
     let in_groups = stream.groups.values().map(|group| group.pending.len() + group.consumers.len());
-    let items = stream.idempotence.additions.len() + in_groups.sum::<usize>();
-    let open_bytes = stream.tail.as_ref().map_or(0, |tail| tail.open.memory_bytes());
-    let own_bytes = STREAM_BYTES + stream.timetable.as_ref().map_or(0, |_| TIMETABLE_BYTES);
-    let bytes = own_bytes + open_bytes + groups * GROUP_BYTES + items * ITEM_BYTES;
+    let items = ids_with_texts + in_groups.sum::<usize>();
     let timetable_pages = stream.timetable.as_ref().map_or(0, |it| it.pages_count());
     let indexed = stream.index.loose.len() + stream.index.folded.len() + timetable_pages;
     let weight =
         if rules.has(Behaviour::PagedIndex) { indexed / INDEX_ITEMS_PER_ITEM } else { indexed };
-    (groups + items + weight <= ITEMS_MAX).then_some(bytes + indexed * INDEX_ITEM_BYTES)
+    groups + items + weight <= ITEMS_MAX && stream.idempotence.len() as u64 <= IDEMPOTENCE_IDS_MAX
+}
+
+impl HeapBytes for Evictable {
+    fn heap_bytes(&self) -> usize {
+        self.streams.heap_bytes()
+    }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use crate::api::id::StreamNumber;
+use crate::data::heap::HeapBytes;
 
 use super::stub::{Outline, Stub};
 use super::stubs::Stubs;
@@ -138,6 +139,17 @@ fn listed(stubs: &Stubs, number: StreamNumber) -> Stub<'_> {
 /// Where a key is in a section, or else where it would be.
 fn search(stubs: &Stubs, section: &[StreamNumber], key: &[u8]) -> Result<usize, usize> {
     section.binary_search_by(|number| listed(stubs, *number).key().cmp(key))
+}
+
+impl HeapBytes for Evicted {
+    fn heap_bytes(&self) -> usize {
+        // The key of a section is taken to be as long as the mean stub.
+        let keys_bytes = self.stubs.heap_bytes() / self.len().max(1) * self.sections.len();
+        self.stubs.heap_bytes()
+            + self.sections.heap_bytes()
+            + keys_bytes
+            + self.len() * size_of::<StreamNumber>()
+    }
 }
 
 #[cfg(test)]

@@ -53,10 +53,11 @@ impl State {
         if self.stream(key).is_none() {
             self.put_stream(key, Stream { value: Some(empty), ..Stream::default() });
         }
+        let rules = self.rules;
         let record = self.stream_mut(key).expect("the key exists");
-        let charges_before = record.charges();
+        let charges_before = record.charges(rules);
         let result = change(record);
-        let charges = record.charges();
+        let charges = record.charges(rules);
         self.charges = self.charges - charges_before + charges;
         result
     }

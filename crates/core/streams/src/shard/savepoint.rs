@@ -63,7 +63,7 @@ impl Stream {
         let scheduled = self.timetable.as_ref().map_or(0, |timetable| timetable.entries.len());
         RECORD_ITEMS
             + groups.sum::<u64>()
-            + self.idempotence.additions.len() as u64
+            + self.idempotence.len() as u64
             + scheduled / SCHEDULED_PER_ITEM
             + self.blocks_count() / PAGE_BLOCKS
             + self.tail_span().map_or(0, |tail| tail.bytes / BYTES_PER_ITEM)

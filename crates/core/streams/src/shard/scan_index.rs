@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::api::id::StreamNumber;
+use crate::data::heap::HeapBytes;
 
 /// The size of a position in bits. Together with the number of a shard, which has 14 bits, it fits
 /// the 53 bits of a floating-point number: some clients have no 64-bit integers.
@@ -98,6 +99,12 @@ impl ScanIndex {
             heads.extend(rests[at].next().map(|next| Reverse((next, at))));
             Some(least)
         })
+    }
+}
+
+impl HeapBytes for ScanIndex {
+    fn heap_bytes(&self) -> usize {
+        self.sets.heap_bytes() + self.sets.values().map(BTreeSet::heap_bytes).sum::<usize>()
     }
 }
 

@@ -7,6 +7,7 @@ use base::Incarnation;
 
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::session::{Origin, SEQUENCE_FIRST, SessionId};
+use crate::data::heap::HeapBytes;
 
 /// The sessions of all gateways.
 #[derive(Clone, Debug, Default)]
@@ -80,5 +81,15 @@ impl Sessions {
             self.changed.push(origin.session());
         }
         session
+    }
+}
+
+impl HeapBytes for Sessions {
+    fn heap_bytes(&self) -> usize {
+        let kept = self
+            .by_id
+            .values()
+            .map(|it| it.kept_bytes + it.kept.capacity() * size_of::<Reply<EntryRef>>());
+        self.by_id.heap_bytes() + kept.sum::<usize>()
     }
 }

@@ -125,6 +125,7 @@ impl State {
     /// Moves the keys of the departing slots into a state of their own, with their changes since the
     /// last checkpoint. Takes time in proportion to the number of keys.
     pub(crate) fn take_departing(&mut self) -> Self {
+        self.recount();
         let Self { clock, lowering, stream_next, settings, .. } = *self;
         let slots = self.slots.clone();
         let defaults = self.defaults.clone();
@@ -143,6 +144,11 @@ impl State {
             ScanIndex::partition(std::mem::take(&mut self.scan_index), departs);
         new.evictable = self.evictable.take(departs);
         new.folding = self.folding.take(departs);
+        for stream in new.streams.values() {
+            self.account.remove(stream);
+            new.account.add(stream);
+        }
+        new.id_timers = self.id_timers.take(departs);
         new.timers = self.timers.take(departs);
         new.expiring = self.expiring.extract_if(.., |(_, it)| departs(it)).collect();
         new.upkeep = self.upkeep.extract_if(.., |it| departs(it)).collect();
@@ -150,7 +156,8 @@ impl State {
         new.frozen = self.frozen.extract_if(.., |it| departs(it)).collect();
         new.awaiting_release =
             self.awaiting_release.extract_if(.., |it| departs(&it.stream)).collect();
-        new.charges = new.streams.values().fold(new.charges, |sum, it| sum + it.charges());
+        // The new shard goes on by the rules that its keys had.
+        new.set_rules(self.rules);
         self.charges = self.charges - new.charges;
         new
     }

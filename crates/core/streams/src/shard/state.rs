@@ -6,12 +6,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::account::Account;
 use super::agenda::Agenda;
 use super::defaults::ShardDefaults;
 use super::dirty::{self, Dirty};
+use super::early_drops::EarlyDrops;
 use super::evictable::Evictable;
 use super::evicted::Evicted;
 use super::folding::Folding;
+use super::id_timers::IdTimers;
 use super::listed::Listed;
 use super::restoring::Restoring;
 use crate::api::activity::Activity;
@@ -19,6 +22,7 @@ use crate::api::budgets::Budgets;
 use crate::api::command::Stamp;
 use crate::api::error::Fault;
 use crate::api::id::{BlockKey, StreamNumber};
+use crate::api::restriction::Restriction;
 use crate::api::rules::{Behaviour, Rules};
 use crate::api::schedule::ExpiredScheduled;
 use crate::api::settings::ShardSettings;
@@ -67,6 +71,9 @@ pub struct State {
     /// such as trimming for retention. May also contain streams that no longer need the search.
     pub(crate) upkeep: BTreeSet<StreamNumber>,
     pub(crate) timers: Timers,
+    pub(crate) id_timers: IdTimers,
+    pub(crate) early_drops: EarlyDrops,
+    pub(crate) account: Account,
     /// The next number for a stream, a watched key, a token or a scheduled entry. None is used twice.
     pub(crate) stream_next: u64,
     /// The memory that all strings and collections count against their limits, derived from `streams`.
@@ -109,6 +116,8 @@ pub struct State {
     /// The data needed to undo the current command's changes. Present only during a large transaction
     /// or script.
     pub(crate) savepoint: Option<Box<Savepoint>>,
+    /// The leader's restriction of the current command, less the intake that its reads have used.
+    pub(crate) restriction: Option<Restriction>,
     /// The number of items that the savepoint of the current command has copied.
     pub(crate) saved_items: u64,
     /// The blocks in the last checkpoint, which stay in memory until the store has them.
@@ -174,7 +183,7 @@ impl State {
         }
         let begins_paging =
             rules.has(Behaviour::PagedIndex) && !self.rules.has(Behaviour::PagedIndex);
-        self.rules = rules;
+        self.set_rules(rules);
         self.dirty.parts += 1;
         if begins_paging {
             // The visit also makes those streams evictable that only the new rules allow to be.
@@ -182,6 +191,13 @@ impl State {
             self.folding.streams.extend(indexed.map(|stream| stream.number));
             self.folding.is_behind = true;
         }
+    }
+
+    /// Sets the rules, and charges the strings and collections by them.
+    pub(crate) fn set_rules(&mut self, rules: Rules) {
+        self.rules = rules;
+        self.charges =
+            self.streams.values().fold(Charges::default(), |sum, it| sum + it.charges(rules));
     }
 
     /// Whether any key has an expiry, or is being restored and may be abandoned.
@@ -250,7 +266,9 @@ impl State {
     pub(crate) fn numbered_mut(&mut self, number: StreamNumber) -> Option<&mut Stream> {
         self.save_before_change(number);
         let stream = self.streams.get_mut(&number)?;
+        self.account.note_change(stream);
         if !stream.changed.listed {
+            self.evictable.pin(number);
             stream.changed.listed = true;
             self.changed.push(number);
             self.dirty.parts += dirty::CHANGED_STREAM_PARTS;
@@ -265,12 +283,22 @@ impl State {
         Some(stream)
     }
 
+    /// Gives back the numbers for WATCH that the current command has taken from streams.
+    pub(crate) fn keep_watched(&mut self) {
+        for (number, watched) in self.unwatched.drain(..) {
+            if let Some(stream) = self.streams.get_mut(&number) {
+                stream.watched = Some(watched);
+            }
+        }
+    }
+
     /// Removes a key and its stream, which may be evicted. The state drops the stream at once; the
     /// store deletes its parts in the background. Returns whether the key existed.
     pub(crate) fn drop_stream(&mut self, key: &[u8]) -> bool {
         let loaded = self.names.remove(key).and_then(|number| self.streams.remove(&number));
         let (outline, is_stored) = if let Some(stream) = loaded {
-            self.charges = self.charges - stream.charges();
+            self.charges = self.charges - stream.charges(self.rules);
+            self.account.remove(&stream);
             let removed = (Outline::of(&stream), stream.changed.stored);
             self.save_removed(stream);
             removed
@@ -279,7 +307,8 @@ impl State {
         } else {
             return false;
         };
-        let Outline { number, expires_ms, bytes, .. } = outline;
+        let Outline { number, expires_ms, bytes, id_timer, .. } = outline;
+        self.id_timers.remove(number, id_timer);
         self.scan_index.remove(key, number);
         if let Some(last_ms) = expires_ms {
             self.expiring.remove(&(last_ms, number));
@@ -322,6 +351,8 @@ impl State {
         self.expiring.clear();
         self.upkeep.clear();
         self.streams.clear();
+        self.account = Account::default();
+        self.id_timers = IdTimers::default();
         self.charges = Charges::default();
         self.changed.clear();
         self.dropped_prefixes.retain(|it| !it.starts_with(&part_key::streams_prefix()));
@@ -335,12 +366,13 @@ impl State {
     pub(crate) fn rename_stream(&mut self, key: &[u8], to: &[u8]) {
         // A copy: the argument is a slice of a whole batch.
         let to = Bytes::copy_from_slice(to);
+        let rules = self.rules;
         let Some(stream) = self.stream_mut(key) else { return };
-        let charges_before = stream.charges();
+        let charges_before = stream.charges(rules);
         stream.key = to.clone();
         stream.changed.meta = true;
         let number = stream.number;
-        let charges = stream.charges();
+        let charges = stream.charges(rules);
         self.charges = self.charges - charges_before + charges;
         self.names.remove(key);
         self.scan_index.remove(key, number);
@@ -361,7 +393,7 @@ impl State {
         stream.changed.listed = false;
         stream.changed.meta = true;
         // A copy or a restored stream is new here, whenever its entries were appended.
-        stream.touched_ms = None;
+        stream.body.iter_mut().for_each(|body| body.touched_ms = None);
         self.defaults.touch(&mut stream, self.clock.now_ms);
         self.dirty.bytes += dirty::NEW_STREAM_BYTES;
         self.enter_stream(Box::new(stream))
@@ -379,7 +411,11 @@ impl State {
         }
         self.expiring.extend(stream.expires_ms.map(|expires_ms| (expires_ms, number)));
         self.timers.update(&stream);
-        self.charges = self.charges + stream.charges();
+        self.id_timers.insert(number, stream.idempotence.timer());
+        stream.count_anew();
+        self.account.add(&stream);
+        self.account.note_change(&mut stream);
+        self.charges = self.charges + stream.charges(self.rules);
         if !std::mem::replace(&mut stream.changed.listed, true) {
             self.changed.push(number);
             self.dirty.parts += dirty::CHANGED_STREAM_PARTS;

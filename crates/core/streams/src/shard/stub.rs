@@ -2,9 +2,10 @@
 //! expiry, defaults, blocked reads and the state's hash need, so that none of them reads the store.
 //!
 //! ```text
-//! stub        number | size | key | bytes of blocks | groups | flags | expiry ms if flagged
-//!             | last live id XOR last id | size | hash input | aging | sighting ...
+//! stub        number | size | key | bytes of blocks | memory | groups | flags | expiry ms if flagged
+//!             | id timer | last live id XOR last id | size | hash input | aging | sighting ...
 //! flags       1: it has an expiry; 2: the hash input has the sum of its blocks' hashes
+//! id timer    0 for none; or 1 for a fixed time, or 2 plus the tier | ms
 //! hash input  length | last id | the rest of what the stream adds to the hash
 //! sighting    group number | consumer number | when the leader last saw that consumer
 //! ```
@@ -16,6 +17,8 @@ use crate::api::id::StreamNumber;
 use crate::api::number::read_number;
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::groups::pending::ConsumerNumber;
+use crate::data::idempotence::IdTimer;
+use crate::data::idempotence::window::Tier;
 use crate::data::stream::Stream;
 use crate::encoding::primitives::Put;
 
@@ -35,6 +38,9 @@ pub(crate) struct Outline {
     pub(crate) last_live_id: EntryId,
     pub(crate) groups_count: u64,
     pub(crate) expires_ms: Option<u64>,
+    pub(crate) id_timer: Option<IdTimer>,
+    /// What the stream takes while it is in memory.
+    pub(crate) memory_bytes: usize,
 }
 
 impl Outline {
@@ -47,6 +53,8 @@ impl Outline {
             last_live_id: stream.last_live_id(),
             groups_count: stream.groups.len() as u64,
             expires_ms: stream.expires_ms,
+            id_timer: stream.idempotence.timer(),
+            memory_bytes: stream.footprint().lasting(),
         }
     }
 }
@@ -60,6 +68,21 @@ pub(super) fn take_number(from: &mut &[u8]) -> u64 {
 fn take_bytes<'a>(from: &mut &'a [u8]) -> &'a [u8] {
     let size = take_number(from) as usize;
     from.split_off(..size).expect("`Stub::encode` wrote this many bytes")
+}
+
+fn put_id_timer(to: &mut Vec<u8>, timer: Option<IdTimer>) {
+    let Some(IdTimer { after, ms }) = timer else { return to.put_number(0) };
+    to.put_number(after.map_or(1, |tier| 2 + tier as u64));
+    to.put_number(ms);
+}
+
+fn take_id_timer(from: &mut &[u8]) -> Option<IdTimer> {
+    let after = match take_number(from) {
+        0 => return None,
+        1 => None,
+        code => Some(Tier::ALL[code as usize - 2]),
+    };
+    Some(IdTimer { after, ms: take_number(from) })
 }
 
 /// The fields of a stub behind its key.
@@ -80,14 +103,25 @@ impl<'a> Stub<'a> {
     /// under `rules`, after its number and key.
     pub(crate) fn encode(stream: &Stream, rules: Rules, hash_input: &[u8]) -> Vec<u8> {
         let mut to = Vec::with_capacity(stream.key.len() + hash_input.len() + 64);
-        let Outline { number, bytes, groups_count, last_id, last_live_id, .. } =
-            Outline::of(stream);
+        let Outline {
+            number,
+            bytes,
+            groups_count,
+            last_id,
+            last_live_id,
+            id_timer,
+            memory_bytes,
+            ..
+        } = Outline::of(stream);
         to.put_number(number.0);
         to.put_bytes(&stream.key);
-        [bytes, groups_count].into_iter().for_each(|number| to.put_number(number));
+        [bytes, memory_bytes as u64, groups_count]
+            .into_iter()
+            .for_each(|number| to.put_number(number));
         let expires = u64::from(stream.expires_ms.is_some()) * EXPIRES;
         to.put_number(expires + u64::from(rules.has(Behaviour::PagedIndex)) * SUMMED);
         stream.expires_ms.into_iter().for_each(|expires_ms| to.put_number(expires_ms));
+        put_id_timer(&mut to, id_timer);
         // Mostly two zeros.
         to.put_number(last_live_id.ms ^ last_id.ms);
         to.put_number(last_live_id.seq ^ last_id.seq);
@@ -133,8 +167,9 @@ impl<'a> Stub<'a> {
         let from = &mut { self.0 };
         let number = take_number(from);
         take_bytes(from);
-        let [bytes, groups_count, flags] = [(); 3].map(|()| take_number(from));
+        let [bytes, memory_bytes, groups_count, flags] = [(); 4].map(|()| take_number(from));
         let expires_ms = (flags & EXPIRES != 0).then(|| take_number(from));
+        let id_timer = take_id_timer(from);
         let [live_ms, live_seq] = [(); 2].map(|()| take_number(from));
         let hash_input = take_bytes(from);
         let mut head = hash_input;
@@ -147,6 +182,8 @@ impl<'a> Stub<'a> {
             last_live_id: EntryId::new(ms ^ live_ms, seq ^ live_seq),
             groups_count,
             expires_ms,
+            id_timer,
+            memory_bytes: memory_bytes as usize,
         };
         let aging = Aging::take(from, outline.last_id);
         Decoded { outline, is_summed: flags & SUMMED != 0, hash_input, aging, sightings: from }

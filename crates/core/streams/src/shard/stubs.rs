@@ -8,6 +8,7 @@ use std::ops::Range;
 use crate::api::id::StreamNumber;
 use crate::api::number::number_len;
 use crate::api::texts::each_text;
+use crate::data::heap::HeapBytes;
 use crate::encoding::primitives::Put;
 
 use super::stub::Stub;
@@ -21,6 +22,8 @@ pub(crate) struct Stubs {
     /// The size and the bytes of each stub, in the order of their numbers. No page is empty.
     pages: BTreeMap<u64, Box<[u8]>>,
     count: usize,
+    /// The size of all pages.
+    bytes: usize,
 }
 
 impl Stubs {
@@ -52,6 +55,7 @@ impl Stubs {
             size.put_size(stub.0.len());
             *page = [&page[..place.start], &size, stub.0, &page[place.end..]].concat().into();
             self.count += 1;
+            self.bytes += size.len() + stub.0.len();
         }
         place.is_empty()
     }
@@ -59,6 +63,7 @@ impl Stubs {
     pub(crate) fn remove(&mut self, number: StreamNumber) {
         let Some(page) = self.pages.get_mut(&page_of(number)) else { return };
         let place = place_in(page, number);
+        self.bytes -= place.len();
         self.count -= usize::from(!place.is_empty());
         *page = [&page[..place.start], &page[place.end..]].concat().into();
         if page.is_empty() {
@@ -83,6 +88,7 @@ impl Stubs {
             // A size takes one byte or two, unless the stub is very long.
             let mut page = Vec::with_capacity(stubs.iter().map(|stub| stub.0.len() + 2).sum());
             stubs.iter().for_each(|stub| page.put_bytes(stub.0));
+            self.bytes += page.len();
             self.pages.insert(at, page.into());
             self.count += stubs.len();
         }
@@ -110,4 +116,10 @@ fn place_in(page: &[u8], number: StreamNumber) -> Range<usize> {
         }
     }
     start..start
+}
+
+impl HeapBytes for Stubs {
+    fn heap_bytes(&self) -> usize {
+        self.pages.heap_bytes() + self.bytes
+    }
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::EntryId;
 
 use crate::api::id::StreamNumber;
+use crate::data::heap::HeapBytes;
 use crate::data::stream::Stream;
 
 /// What is known of a stream's scheduled entries without loading the stream.
@@ -99,5 +100,11 @@ impl Timers {
 
     fn order_of(&mut self, timer: Timer) -> &mut BTreeSet<(u64, StreamNumber)> {
         if timer.is_stuck { &mut self.stuck } else { &mut self.running }
+    }
+}
+
+impl HeapBytes for Timers {
+    fn heap_bytes(&self) -> usize {
+        self.by_stream.heap_bytes() + self.running.heap_bytes() + self.stuck.heap_bytes()
     }
 }

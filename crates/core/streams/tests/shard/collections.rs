@@ -480,3 +480,54 @@ fn samples_reach_every_member_about_equally_often_and_repeat_none() {
         assert!((240..360).contains(&count), "{member:?}: {count}");
     }
 }
+
+/// A hash such as Centrifugo keeps for each channel.
+#[test]
+fn two_hundred_thousand_small_hashes_fit_and_take_about_what_they_are_charged() {
+    const COUNT: u64 = 2000;
+    let mut shard = Stored::default();
+    for number in 0..COUNT {
+        let key = format!("centrifugo.stream.meta.channel-{number:06}").into();
+        let fields = vec![("e".into(), "1798788000".into()), ("s".into(), "12".into())];
+        shard.apply(
+            NOW,
+            &Command::Collection {
+                key,
+                change: Change::SetFields { fields, mode: FieldMode::Counted },
+            },
+        );
+    }
+    shard.evict();
+    let charged = shard.state.collections_bytes() / COUNT;
+    let taken = crate::paging::bytes_of(shard.state) / COUNT;
+    println!("a small hash is charged {charged} bytes, and takes {taken}");
+    assert!(200_000 * charged <= COLLECTIONS_BYTES_MAX as u64 && taken < charged * 3 / 2);
+}
+
+#[test]
+fn a_setting_replaces_the_limit_and_the_refusal_names_it() {
+    let mut shard = Stored::default();
+    shard.apply(NOW, &command("set 1 limits 100 1000"));
+    shard.reload();
+    assert_eq!(shard.apply(NOW, &on("h", set_field(0, 300))), Reply::Count(1));
+    assert_eq!(
+        shard.apply(NOW, &on("h", set_field(1, 300))),
+        Reply::Refused(Refusal::CollectionsFull { bytes_max: 1000 })
+    );
+    assert_eq!(
+        shard.apply(NOW, &command("incr n")),
+        Reply::Refused(Refusal::StringsFull { bytes_max: 100 })
+    );
+    shard.apply(NOW, &command("set 2 limits 100 2000"));
+    assert_eq!(shard.apply(NOW, &on("h", set_field(1, 300))), Reply::Count(1));
+}
+
+#[test]
+fn small_collections_are_charged_anew_when_the_rules_switch() {
+    let [mut old, mut new] = [Rules::V14, Rules::NEWEST].map(Stored::under);
+    for shard in [&mut old, &mut new] {
+        shard.apply(NOW, &on("h", set_field(0, 10)));
+    }
+    assert_eq!(old.state.collections_bytes(), 2048 + 1 + 256 + 16);
+    assert_eq!(old.upgraded().state.collections_bytes(), new.state.collections_bytes());
+}

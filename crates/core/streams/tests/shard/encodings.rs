@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 19] = [
+const CHECKPOINTS: [&str; 20] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -156,6 +156,7 @@ const CHECKPOINTS: [&str; 19] = [
     "checkpoint_quotas.txt",
     "checkpoint_calls.txt",
     "checkpoint_lists.txt",
+    "checkpoint_fingerprints.txt",
 ];
 
 #[test]
@@ -178,6 +179,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_quotas.txt", samples::quotas::state());
     check_checkpoint("checkpoint_calls.txt", samples::rules_14::state());
     check_checkpoint("checkpoint_lists.txt", samples::lists::state());
+    check_checkpoint("checkpoint_fingerprints.txt", samples::rules_15::state());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {

@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "in a test it is an assertion")]
 
+mod admission;
 mod clock;
 mod collections;
 mod contents;
@@ -15,6 +16,7 @@ mod increments;
 mod joined_appends;
 mod long_ranges;
 mod lost_blocks;
+mod memory;
 mod ordering;
 mod paged_sequences;
 mod paging;
@@ -24,6 +26,7 @@ mod producers;
 mod quotas;
 mod random;
 mod replicas;
+mod request_ids;
 mod restore;
 mod rules_10;
 mod rules_14;

@@ -246,6 +246,7 @@ impl Script {
             revision: self.below(6),
             block_entries_max: any(&[0, 1, 3, 10, 100, 128, 1000]),
             block_bytes_max: any(&[0, 1, 300, 4096, 10_000]),
+            value_limits: None,
             idempotence_ms: any(&[5, 50, 86_400_000]),
             idempotence_ids_max: any(&[1, 3, 10_000]),
         })

@@ -15,6 +15,7 @@ pub(crate) mod rules_11;
 mod rules_12;
 mod rules_13;
 pub(crate) mod rules_14;
+pub(crate) mod rules_15;
 pub(crate) mod scheduled;
 mod scripting;
 pub(crate) mod strings;
@@ -79,6 +80,7 @@ pub(crate) fn commands() -> Vec<Command> {
         rules_14::commands(),
         lists::commands(),
         vec![crate::joined_appends::sample_with_options()],
+        rules_15::commands(),
     ]
     .concat()
 }
@@ -476,6 +478,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(collections::replies());
     replies.extend(rules_14::replies());
     replies.extend(lists::replies());
+    replies.extend(rules_15::replies());
     replies
 }
 
@@ -492,6 +495,7 @@ pub(crate) fn batches() -> Vec<Batch> {
         lowest_unanswered: 5,
         skips: false,
         splits: 0,
+        restrictions: Vec::new(),
         commands: commands_of_batches(),
     };
     let empty = CommandRun {
@@ -500,6 +504,7 @@ pub(crate) fn batches() -> Vec<Batch> {
         lowest_unanswered: 1,
         skips: false,
         splits: 0,
+        restrictions: Vec::new(),
         commands: Vec::new(),
     };
     let skipping = CommandRun { skips: true, ..run.clone() };
@@ -521,6 +526,7 @@ pub(crate) fn batches() -> Vec<Batch> {
             outage: Some(Outage { from_ms: 5, until_ms: 300 }),
             runs: vec![empty],
         },
+        rules_15::batch(),
     ]
 }
 

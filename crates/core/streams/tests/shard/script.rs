@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use base::EntryId;
 use bytes::Bytes;
 use streams::ShardSettings;
+use streams::ValueLimits;
 use streams::command::{
     Add, AddId, AutoClaim, CallId, Claim, Command, Delivered, ExpireCondition, ExpireTime,
     GroupStart, Keep, Nack, NackMode, Producer, ReadFrom, ReadGroup, ReadLimits, Receiver,
@@ -233,6 +234,10 @@ impl Words {
                 .after("entries", Self::number)
                 .unwrap_or(default.block_entries_max),
             block_bytes_max: self.after("bytes", Self::number).unwrap_or(default.block_bytes_max),
+            value_limits: self.after("limits", |words| ValueLimits {
+                strings_bytes: words.number(),
+                collections_bytes: words.number(),
+            }),
             idempotence_ms: self.after("duration", Self::number).unwrap_or(default.idempotence_ms),
             idempotence_ids_max: self
                 .after("ids", Self::number)

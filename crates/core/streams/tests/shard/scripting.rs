@@ -15,7 +15,7 @@ const NOW: Stamp = Stamp { now_ms: 1_000 };
 
 /// The argument of a call is a line of a text script, or the channel of `publish`. Its value is the
 /// reply as text.
-struct Lines;
+pub(crate) struct Lines;
 
 impl Dialect for Lines {
     fn parse(&self, words: &[Bytes], _: &Script, _: Stamp) -> Call {
@@ -35,7 +35,7 @@ impl Dialect for Lines {
     }
 }
 
-fn script(text: &str) -> Script {
+pub(crate) fn script(text: &str) -> Script {
     Script {
         program: ::script::compile(text.as_bytes()).unwrap().encode(),
         keys: vec!["s".into(), "t".into()],

@@ -146,6 +146,19 @@ impl Stored {
         due
     }
 
+    /// Applies what the leader proposes for request ids, until none has expired. Returns how many commands
+    /// that took.
+    pub(crate) fn expire_ids(&mut self, stamp: Stamp) -> usize {
+        let mut count = 0;
+        while let commands @ [_, ..] = &self.state.search_expired_ids(stamp)[..] {
+            count += commands.len();
+            for command in commands {
+                assert_ne!(self.apply(stamp, command), Reply::Count(0), "the leader would spin");
+            }
+        }
+        count
+    }
+
     /// Answers a query whose streams may be evicted.
     pub(crate) fn load_and_answer(&mut self, stamp: Stamp, query: &Query) -> Reply<Entry> {
         let mut state = std::mem::take(&mut self.state);

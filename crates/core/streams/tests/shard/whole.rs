@@ -8,6 +8,7 @@ mod requests;
 use std::collections::BTreeSet;
 
 use ::script::Cost;
+use streams::ValueLimits;
 use streams::command::{Command, Stamp, Step, Transaction};
 use streams::error::Refusal;
 use streams::event::Event;
@@ -30,8 +31,7 @@ const TINY: Budgets = Budgets {
     script: Cost { steps: 700, bytes: 6000 },
     script_reply_bytes: 5000,
     scripts_bytes: 12_000,
-    strings_bytes: 3500,
-    collections_bytes: 8000,
+    value_limits: ValueLimits { strings_bytes: 3500, collections_bytes: 2500 },
     overshoot_bytes: 2000,
     large_script_bytes: 1000,
     large_transaction_bytes: 1000,
@@ -120,9 +120,13 @@ impl Comparison<'_> {
             }
         }
         let state = &self.tight.state;
-        assert!(state.strings_bytes() as usize <= TINY.strings_bytes + TINY.overshoot_bytes);
         assert!(
-            state.collections_bytes() as usize <= TINY.collections_bytes + TINY.overshoot_bytes
+            state.strings_bytes() as usize
+                <= TINY.value_limits.strings_bytes as usize + TINY.overshoot_bytes
+        );
+        assert!(
+            state.collections_bytes() as usize
+                <= TINY.value_limits.collections_bytes as usize + TINY.overshoot_bytes
         );
     }
 

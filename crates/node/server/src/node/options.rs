@@ -59,6 +59,7 @@ pub(super) fn for_shards(config: &Config, problems: ProblemBoard) -> Options {
         election: config.cluster.election,
         request_timeout: node.limits.request_timeout,
         memory_bytes: node.limits.memory,
+        state_bytes: node.limits.state_memory,
         evictable_bytes: node.limits.memory / EVICTABLE_SHARE,
         disk_free_min: disk_free_min.unwrap_or(defaults.disk_free_min),
         unset,

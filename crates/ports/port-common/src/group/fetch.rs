@@ -6,6 +6,7 @@
 
 use std::mem::take;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use base::planted::{Bug, is_planted};
 use base::{Feature, ShardId};
@@ -23,9 +24,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::call::GroupCall;
 use super::legacy::LastDelivery;
-use crate::failure::CallFailure;
+use crate::failure::{CallFailure, OUT_OF_MEMORY};
 use crate::limits::{DELIVERIES_BYTES_MAX, ITEMS_MAX};
 use crate::rights::Step;
+
+/// The pause before a lasting call repeats a fetch that was refused for memory.
+const MEMORY_RETRY: Duration = Duration::from_millis(200);
 
 /// The consumer that entries are fetched for.
 #[derive(Clone)]
@@ -120,7 +124,7 @@ impl GroupCall {
         let delay = (!is_planted(Bug::UnsentKept)).then(|| self.backend.shards.stop_delays().add());
         let kept = unsent.clone();
         shard_api::tasks::spawn(async move {
-            let waited = self.wait_for_entries(fetch, &recipient, until, &left, &kept).await;
+            let waited = self.wait_for_room(fetch, &recipient, until, &left, &kept).await;
             if !kept.lock().entries.is_empty() {
                 let policy = self.policy_here().await;
                 kept.lock().policy = policy;
@@ -138,6 +142,30 @@ impl GroupCall {
             let _leaving = leaving;
             outcome.await.map_err(|_| CallFailure::stopping())??;
             Ok(take(&mut *unsent.lock()))
+        }
+    }
+
+    /// As [`GroupCall::wait_for_entries`]. A lasting call also outlasts a shortage of memory: an error would
+    /// end the worker whose acknowledgements make room.
+    async fn wait_for_room(
+        &self,
+        fetch: Fetch,
+        recipient: &Recipient,
+        until: Option<Instant>,
+        left: &CancellationToken,
+        unsent: &Unsent,
+    ) -> Result<(), CallFailure> {
+        loop {
+            match self.wait_for_entries(fetch.clone(), recipient, until, left, unsent).await {
+                Err(failure) if failure.reason() == OUT_OF_MEMORY && recipient.call.is_some() => {}
+                outcome => return outcome,
+            }
+            tokio::select! {
+                biased;
+                () = left.cancelled() => return Ok(()),
+                () = recipient.stop.cancelled() => return Ok(()),
+                () = sleep_until(Instant::now() + MEMORY_RETRY) => {}
+            }
         }
     }
 

@@ -9,6 +9,7 @@ use base::{Clock, ShardId, SystemClock};
 use parking_lot::{Mutex, const_mutex};
 use shard_api::{Observer, Outcome, ProposeError};
 use streams::command::Command;
+use streams::error::Refusal::OutOfMemory;
 use streams::reply::Reply;
 
 /// The upper bounds of the latency buckets, in seconds: from a sync of a fast disk to the request
@@ -49,16 +50,18 @@ pub(super) enum Refusal {
     NoLeader,
     Overloaded,
     DiskFull,
+    Memory,
     Format,
     Stopping,
     Fenced,
 }
 
 impl Refusal {
-    pub(super) const ALL: [Self; 6] = [
+    pub(super) const ALL: [Self; 7] = [
         Self::NoLeader,
         Self::Overloaded,
         Self::DiskFull,
+        Self::Memory,
         Self::Format,
         Self::Stopping,
         Self::Fenced,
@@ -69,6 +72,7 @@ impl Refusal {
             Self::NoLeader => "no_leader",
             Self::Overloaded => "overloaded",
             Self::DiskFull => "disk_full",
+            Self::Memory => "memory",
             Self::Format => "format",
             Self::Stopping => "stopping",
             Self::Fenced => "fenced",
@@ -187,6 +191,7 @@ fn write_done(elapsed: Duration, count: u64, outcome: &Outcome) {
 /// Counts a write that was refused, or whose outcome is unknown.
 pub(super) fn count_failure(outcome: &Outcome) {
     match outcome {
+        Ok(Reply::Refused(OutOfMemory(_))) => count_refusal(Refusal::Memory),
         Ok(_) => {}
         Err(ProposeError::Unknown) => {
             WRITES_UNKNOWN.fetch_add(1, Ordering::Relaxed);

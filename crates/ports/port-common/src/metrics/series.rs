@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use shard_api::problem::ProblemKind;
 use shard_api::{NodeStatus, PeerStatus, ShardPlacement, ShardStatus};
 use streams::Activity;
+use streams::memory::MemoryKind;
 
 use super::facts::Facts;
 use super::observations::{BACKUPS, Port, REFUSALS, REQUESTS, Refusal};
@@ -53,6 +54,15 @@ pub(super) fn activity(facts: &Facts, value: fn(Activity) -> u64) -> Series {
 /// A value for each data shard that this node leads.
 pub(super) fn led(facts: &Facts, value: fn(&ShardStatus) -> u64) -> Series {
     facts.led().map(|it| (it.shard.to_string(), value(it).into())).collect()
+}
+
+pub(super) fn request_id_lifetimes(facts: &Facts) -> Series {
+    led(facts, |it| it.request_id_lifetime_ms() / 1000)
+}
+
+pub(super) fn memory_by_kind(facts: &Facts) -> Series {
+    let footprint = facts.status.footprint();
+    MemoryKind::ALL.map(|kind| (kind.name().to_owned(), (footprint[kind] as u64).into())).into()
 }
 
 pub(super) fn elections(facts: &Facts) -> Series {

@@ -2,52 +2,14 @@
 //! docs/metrics.md are written from this table, so a metric cannot exist without its line on that
 //! page. Names are `weir_<noun>_<unit>[_total]`.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-
-use shard_api::{NodeStatus, ShardStatus};
-
-use super::facts::{Facts, resident_bytes};
-use super::groups::Backlog;
+use super::facts::resident_bytes;
+use super::metric::{Metric, Source};
 use super::observations::{
     APPEND_LATENCY, APPENDS, ATOMIC_APPENDS, CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_ACCEPTED,
-    CONNECTIONS_REFUSED, DELIVERIES_EXTENDED, Histogram, JOURNAL_SYNCS, LATENCY_BOUNDS, Port,
-    REQUEST_LATENCY, SCRIPTS, WRITES_REFUSED, WRITES_UNKNOWN, last_backup_s,
+    CONNECTIONS_REFUSED, DELIVERIES_EXTENDED, Histogram, JOURNAL_SYNCS, SCRIPTS, WRITES_REFUSED,
+    WRITES_UNKNOWN, last_backup_s,
 };
-use super::series::{self, Series};
-use super::text::{Page, label};
-
-/// The definition of one Prometheus metric: its name, its help text and the source of its values.
-pub(super) struct Metric {
-    pub(super) name: &'static str,
-    pub(super) help: &'static str,
-    pub(super) source: Source,
-}
-
-/// Where the values of a metric come from. Decides its type and its labels, too.
-pub(super) enum Source {
-    Counter(&'static AtomicU64),
-    Gauge(&'static AtomicU64),
-    /// A histogram of durations in seconds.
-    Histogram(&'static Histogram),
-    Node(fn(&NodeStatus) -> u64),
-    NodeCounter(fn(&NodeStatus) -> u64),
-    /// Unlike the other facts of a node, it has a value while the node opens its data.
-    Ready,
-    Shard(fn(&ShardStatus) -> u64),
-    /// The lag of each follower, known to the leader of a shard.
-    Followers,
-    /// The lag of each standby, known to every node.
-    Standbys,
-    Group(fn(&Backlog) -> u64),
-    GroupCounter(fn(&Backlog) -> u64),
-    Fact(fn(&Facts) -> u64),
-    FactCounter(fn(&Facts) -> u64),
-    /// A gauge with one label: the label's name, and a function that returns a value for each label
-    /// value.
-    Gauges(&'static str, fn(&Facts) -> Series),
-    Counters(&'static str, fn(&Facts) -> Series),
-    RequestLatency,
-}
+use super::series;
 
 /// All metrics, in the order in which `/metrics` lists them.
 pub(super) static METRICS: &[Metric] = &[
@@ -248,6 +210,26 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Gauges("shard", |facts| series::led(facts, |it| it.collections_bytes)),
     },
     Metric {
+        name: "weir_shard_request_id_lifetime_seconds",
+        help: "How long request ids really last: the least age at which a stream has dropped one in the last ten minutes, or else stream-idmp-duration. Shown by the leader.",
+        source: Source::Gauges("shard", series::request_id_lifetimes),
+    },
+    Metric {
+        name: "weir_state_memory_bytes",
+        help: "The memory that this node's shards hold and can't evict.",
+        source: Source::Node(|status| status.memory.held_bytes),
+    },
+    Metric {
+        name: "weir_state_memory_limit_bytes",
+        help: "The limit of weir_state_memory_bytes. From 80 % of it on, some writes are refused.",
+        source: Source::Node(|status| status.memory.limit_bytes),
+    },
+    Metric {
+        name: "weir_state_memory_by_kind_bytes",
+        help: "All that this node's shards keep in memory, by kind, with buffers and streams that could be evicted.",
+        source: Source::Gauges("kind", series::memory_by_kind),
+    },
+    Metric {
         name: "weir_writes_refused_total",
         help: "Writes that certainly did not happen: no leader, overload, disk full, shutdown.",
         source: Source::Counter(&WRITES_REFUSED),
@@ -259,7 +241,7 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_refusals_total",
-        help: "Refused writes by reason: no_leader, overloaded, disk_full, format, stopping, fenced.",
+        help: "Refused writes by reason: no_leader, overloaded, disk_full, memory, format, stopping, fenced.",
         source: Source::Counters("reason", series::refusals),
     },
     Metric {
@@ -492,107 +474,3 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Node(|node| node.peers.iter().filter(|it| it.connected).count() as u64),
     },
 ];
-
-impl Source {
-    /// The metric's type, as Prometheus calls it.
-    pub(super) fn kind(&self) -> &'static str {
-        match self {
-            Self::Counter(_)
-            | Self::NodeCounter(_)
-            | Self::GroupCounter(_)
-            | Self::FactCounter(_)
-            | Self::Counters(..) => "counter",
-            Self::Histogram(_) | Self::RequestLatency => "histogram",
-            Self::Gauge(_)
-            | Self::Node(_)
-            | Self::Ready
-            | Self::Shard(_)
-            | Self::Followers
-            | Self::Standbys
-            | Self::Group(_)
-            | Self::Fact(_)
-            | Self::Gauges(..) => "gauge",
-        }
-    }
-
-    pub(super) fn labels(&self) -> &[&'static str] {
-        match self {
-            Self::Shard(_) => &["shard"],
-            Self::Followers => &["shard", "node"],
-            Self::Group(_) | Self::GroupCounter(_) => &["stream", "group"],
-            Self::Gauges(label, _) | Self::Counters(label, _) => std::slice::from_ref(label),
-            Self::Standbys => &["node"],
-            Self::RequestLatency => &["port"],
-            Self::Counter(_)
-            | Self::Gauge(_)
-            | Self::Histogram(_)
-            | Self::Node(_)
-            | Self::Ready
-            | Self::NodeCounter(_)
-            | Self::Fact(_)
-            | Self::FactCounter(_) => &[],
-        }
-    }
-}
-
-impl Metric {
-    /// Adds the metric's values to `/metrics`. `groups` come with their labels.
-    pub(super) fn show(
-        &self,
-        page: &mut Page,
-        facts: Option<&Facts>,
-        groups: &[(String, Backlog)],
-    ) {
-        let status = facts.map(|facts| &facts.status);
-        let shards = status.map_or(&[][..], |status| &status.shards);
-        let shard_label = |shard: &ShardStatus| label("shard", &shard.shard.to_string());
-        let mut add = |labels: &str, value: u64| page.value(self, labels, value);
-        match &self.source {
-            Source::Counter(value) | Source::Gauge(value) => {
-                add("", value.load(Ordering::Relaxed));
-            }
-            Source::Histogram(histogram) => {
-                let (counts, sum) = histogram.read();
-                page.histogram(self, "", &LATENCY_BOUNDS, &counts, sum);
-            }
-            Source::RequestLatency => {
-                for port in Port::ALL {
-                    let (counts, sum) = REQUEST_LATENCY[port as usize].read();
-                    let port = label("port", port.name());
-                    page.histogram(self, &port, &LATENCY_BOUNDS, &counts, sum);
-                }
-            }
-            Source::Fact(value) | Source::FactCounter(value) => {
-                facts.into_iter().for_each(|facts| add("", value(facts)));
-            }
-            Source::Gauges(name, series) | Source::Counters(name, series) => {
-                for (text, value) in facts.into_iter().flat_map(series) {
-                    page.value(self, &label(name, &text), value);
-                }
-            }
-            Source::Node(value) | Source::NodeCounter(value) => {
-                status.into_iter().for_each(|status| add("", value(status)));
-            }
-            Source::Ready => add("", status.is_some_and(|status| status.ready).into()),
-            Source::Shard(value) => {
-                shards.iter().for_each(|shard| add(&shard_label(shard), value(shard)));
-            }
-            Source::Standbys => {
-                for (node, lag) in status.into_iter().flat_map(series::standby_lags) {
-                    page.value(self, &label("node", &node), lag);
-                }
-            }
-            Source::Followers => {
-                for shard in shards {
-                    for (node, lag) in &shard.lag {
-                        let node = label("node", &node.to_string());
-                        add(&format!("{},{node}", shard_label(shard)), *lag);
-                    }
-                }
-            }
-            Source::Group(value) | Source::GroupCounter(value) => {
-                groups.iter().for_each(|(labels, group)| add(labels, value(group)));
-            }
-        }
-    }
-}

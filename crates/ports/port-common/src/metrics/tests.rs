@@ -10,8 +10,8 @@ use shard_api::{Pending, ProposeError};
 use streams::command::{AddAll, Command};
 use streams::reply::Reply;
 
+use super::metric::Metric;
 use super::observations::{APPENDS, Histogram, WRITES_UNKNOWN, count_failure, observer_of};
-use super::table::Metric;
 use super::*;
 
 #[test]
@@ -21,7 +21,7 @@ fn latencies_are_cumulative_and_end_at_infinity() {
     HISTOGRAM.observe(Duration::from_millis(2));
     HISTOGRAM.observe(Duration::from_secs(60));
     let mut page = Page::default();
-    let source = table::Source::Histogram(&HISTOGRAM);
+    let source = metric::Source::Histogram(&HISTOGRAM);
     Metric { name: "weir_x_seconds", help: "X.", source }.show(&mut page, None, &[]);
     let text = page.into_text();
     assert!(text.starts_with("# HELP weir_x_seconds X.\n# TYPE weir_x_seconds histogram\n"));

@@ -5,7 +5,7 @@
 
 use std::fmt::{Display, Write};
 
-use super::table::Metric;
+use super::metric::Metric;
 
 /// Builds the text of `/metrics` line by line. The lines of one metric must follow each other.
 #[derive(Debug, Default)]

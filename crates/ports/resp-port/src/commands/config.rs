@@ -12,6 +12,7 @@ use dialect::protocol::setting_error::SettingError;
 use dialect::spec::{Doc, DocGroup};
 use port_common::number::Number;
 use shard_api::settings::{self, Compatibility, Settings as Shared};
+use streams::ValueLimits;
 use streams::glob::{self, Case};
 use streams::limits::{
     BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, IDEMPOTENCE_IDS_MAX, IDEMPOTENCE_MS_MAX,
@@ -95,6 +96,8 @@ enum Change {
     Number(u64, u64, fn(&PortState) -> &Number),
     /// For the whole cluster, to a number in this range.
     Shared(u64, u64),
+    /// A size for the whole cluster, which may have a unit.
+    SharedSize,
     /// For the whole cluster, to a version of Redis.
     Version,
 }
@@ -166,6 +169,16 @@ static SETTINGS: &[Setting] = &[
     fixed("port", |port| port.address.port().to_string()),
     fixed("proto-max-bulk-len", |port| port.request_limits(true).bulk_bytes_max.to_string()),
     fixed("save", |_| String::new()),
+    Setting {
+        name: settings::COLLECTIONS_BYTES,
+        show: |port| value_limits(port).collections_bytes.to_string(),
+        change: Change::SharedSize,
+    },
+    Setting {
+        name: settings::STRINGS_BYTES,
+        show: |port| value_limits(port).strings_bytes.to_string(),
+        change: Change::SharedSize,
+    },
     number!("slowlog-log-slower-than", slow_us, 0, MICROSECONDS_MAX),
     number!("slowlog-max-len", slow_count_max, 0, SLOW_COUNT_MAX),
     shared!(settings::IDEMPOTENCE_SECONDS, 1, IDEMPOTENCE_MS_MAX / 1000, |settings| {
@@ -185,6 +198,31 @@ const MICROSECONDS_MAX: u64 = MILLISECONDS_MAX * 1000;
 const CONNECTIONS_MAX: u64 = 1_000_000;
 /// Each request may take some kilobytes.
 const SLOW_COUNT_MAX: u64 = 10_000;
+
+/// A smaller limit could not hold one value of the largest size.
+const SIZE_MIN: u64 = 1 << 20;
+const SIZE_MAX: u64 = 1 << 40;
+
+fn value_limits(port: &PortState) -> ValueLimits {
+    port.shards.settings().shards.value_limits.unwrap_or_default()
+}
+
+/// Reads a size as Redis does, where `1k` is 1,000 and `1kb` is 1,024, or with the units of Weir's files.
+fn size_in_bytes(value: &[u8]) -> Option<u64> {
+    let text = std::str::from_utf8(value).ok()?.to_ascii_lowercase();
+    let (digits, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
+    let factor = match unit.trim_start() {
+        "" | "b" => 1,
+        "k" => 1_000,
+        "m" => 1_000_000,
+        "g" => 1_000_000_000,
+        "kb" | "kib" => 1 << 10,
+        "mb" | "mib" => 1 << 20,
+        "gb" | "gib" => 1 << 30,
+        _ => return None,
+    };
+    digits.parse::<u64>().ok()?.checked_mul(factor)
+}
 
 pub(crate) fn get(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
     let patterns = &args[2..];
@@ -216,7 +254,7 @@ impl SettingsChange {
                 Change::Never | Change::Fixed => {}
                 Change::Number(_, _, number) => number(port).set(value),
                 Change::Events => port.set_events(Classes::from_bits(value)),
-                Change::Shared(..) | Change::Version => {
+                Change::Shared(..) | Change::SharedSize | Change::Version => {
                     shared.insert(setting.name.to_owned(), value);
                 }
             }
@@ -256,7 +294,7 @@ fn version_name(version: Compatibility) -> &'static str {
 
 impl Setting {
     fn is_shared(&self) -> bool {
-        matches!(self.change, Change::Shared(..) | Change::Version)
+        matches!(self.change, Change::Shared(..) | Change::SharedSize | Change::Version)
     }
 
     /// Parses a new value into the number that represents it, or returns why the setting can't have
@@ -275,6 +313,11 @@ impl Setting {
                 let found = VERSIONS.iter().find(|it| is_word(value, version_name(**it)));
                 let choices = VERSIONS.iter().map(|it| version_name(*it)).collect();
                 found.map(|version| version.number()).ok_or(SettingError::NotAmong { choices })
+            }
+            Change::SharedSize => {
+                let bytes = size_in_bytes(value).ok_or(SettingError::NotInteger)?;
+                let fitting = (SIZE_MIN..=SIZE_MAX).contains(&bytes).then_some(bytes);
+                fitting.ok_or(SettingError::NotBetween { min: SIZE_MIN, max: SIZE_MAX })
             }
             Change::Number(min, max, _) | Change::Shared(min, max) => {
                 let number = resp::signed(value).ok_or(SettingError::NotInteger)?;

@@ -8,7 +8,9 @@ use dialect::protocol::arguments::{Args, is_word};
 use dialect::protocol::error::SyntaxError;
 use dialect::spec::{Doc, DocGroup};
 use port_common::metrics::resident_bytes;
+use shard_api::NodeStatus;
 use shard_api::{PeerStatus, ShardStatus};
+use streams::memory::{MemoryKind, NodeMemory};
 
 use crate::address::host_and_port;
 use crate::commands::cluster;
@@ -141,8 +143,7 @@ const APPLIED_ENTRY_BYTES: u64 = 128;
 ///
 /// The number must change with every write. Some clients estimate memory between two equal readings
 /// by adding up what they sent, until they believe that the memory is full.
-fn used_memory(port: &PortState) -> u64 {
-    let status = port.shards.outline();
+fn used_memory(port: &PortState, status: &NodeStatus) -> u64 {
     let unsaved = |it: &ShardStatus| it.applied_index.saturating_sub(it.checkpoint_index);
     let entries: u64 = status.shards.iter().map(unsaved).sum();
     let changed = status.unsaved_bytes + entries * APPLIED_ENTRY_BYTES;
@@ -150,7 +151,8 @@ fn used_memory(port: &PortState) -> u64 {
 }
 
 fn memory(text: &mut String, port: &PortState) -> std::fmt::Result {
-    let used = used_memory(port);
+    let status = port.shards.outline();
+    let used = used_memory(port, &status);
     let limit = port.options.memory_bytes;
     write!(text, "used_memory:{used}\r\nused_memory_human:{}\r\n", human(used))?;
     write!(text, "used_memory_rss:{}\r\nused_memory_lua:0\r\n", resident_bytes())?;
@@ -159,7 +161,18 @@ fn memory(text: &mut String, port: &PortState) -> std::fmt::Result {
     }
     write!(text, "maxmemory:{limit}\r\nmaxmemory_human:{}\r\n", human(limit))?;
     let of_clients = port.shards.reply_memory().total.bytes() + port.request_memory.bytes();
-    write!(text, "maxmemory_policy:noeviction\r\nmem_clients_normal:{of_clients}\r\n")
+    write!(text, "maxmemory_policy:noeviction\r\nmem_clients_normal:{of_clients}\r\n")?;
+    let NodeMemory { held_bytes, limit_bytes, .. } = status.memory;
+    write!(text, "state_memory:{held_bytes}\r\nstate_memory_human:{}\r\n", human(held_bytes))?;
+    write!(
+        text,
+        "state_memory_limit:{limit_bytes}\r\nstate_memory_limit_human:{}\r\n",
+        human(limit_bytes)
+    )?;
+    let footprint = status.footprint();
+    MemoryKind::ALL
+        .into_iter()
+        .try_for_each(|kind| write!(text, "state_memory_{}:{}\r\n", kind.name(), footprint[kind]))
 }
 
 fn human(bytes: u64) -> String {

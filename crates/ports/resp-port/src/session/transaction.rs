@@ -304,10 +304,10 @@ impl ExecReply {
         out: &mut Writer<'_>,
         reply: &Reply<Entry>,
     ) -> Option<Cow<'static, str>> {
-        // Like DISKFULL, FULL stays the code of the error: clients retry by it.
+        // Like DISKFULL, FULL and OOM stay the code of the error: clients retry by them.
         if let Reply::Refused(refusal) = reply
             && refusal.is_limit()
-            && !matches!(refusal, Refusal::BacklogFull { .. })
+            && !matches!(refusal, Refusal::BacklogFull { .. } | Refusal::OutOfMemory(_))
         {
             let text =
                 format!("EXECABORT Transaction discarded because of: {}", refusal_text(refusal));

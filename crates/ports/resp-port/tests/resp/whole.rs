@@ -27,7 +27,11 @@ async fn exec(client: &mut Client, requests: &[&str]) -> String {
 
 /// The stream `{t}s` has five entries, all pending, of which one read may return two.
 async fn with_long_stream(rules: Rules) -> (TestServer, Client) {
-    let budgets = Budgets { read_entries: 2, collections_bytes: 2400, ..Budgets::default() };
+    // Room for one member.
+    let collections_bytes =
+        if rules.has(streams::Behaviour::SmallCollections) { 550 } else { 2400 };
+    let value_limits = streams::ValueLimits { collections_bytes, ..Default::default() };
+    let budgets = Budgets { read_entries: 2, value_limits, ..Budgets::default() };
     let (server, mut client) = open(rules, budgets).await;
     client.call("XGROUP CREATE {t}s g 0 MKSTREAM").await;
     for ms in 1..=5 {

@@ -14,6 +14,7 @@
 //! | 6 | rules V12, the sessions of seats, collections, messages of scripts |
 //! | 7 | rules V13 with their refusals, the last dead letter of a group, a lowered clock, lineages |
 //! | 8 | lists, and what format 14 adds to groups, pending entries and scheduled entries |
+//! | 9 | rules V15, fingerprints of request ids, limits of strings and collections, refusals for memory |
 //!
 //! Versions 3 and 4 are subsets of 5. They are read, and never written.
 
@@ -24,7 +25,7 @@ use super::frame::{frame_as, opened};
 
 /// The version of a new store, which every program can read.
 pub(crate) const FIRST: u8 = 1;
-pub(crate) const NEWEST: u8 = 8;
+pub(crate) const NEWEST: u8 = 9;
 
 pub(crate) const FILE: &str = "format";
 const KEY: &[u8] = b"format";
@@ -32,7 +33,9 @@ const PAYLOAD: &[u8] = b"weir store";
 
 /// The version of a store in a cluster with this format.
 pub(crate) fn version_for(format: Format) -> u8 {
-    if format.has(Feature::PolicyPatches) {
+    if format.has(Feature::RulesV15) {
+        9
+    } else if format.has(Feature::PolicyPatches) {
         8
     } else if format.has(Feature::RulesV13) {
         7

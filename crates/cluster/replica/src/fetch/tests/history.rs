@@ -15,7 +15,7 @@ use streams::{Batch, CommandRun, Origin, Rules, ShardSettings, Texts};
 
 use crate::checkpoint::{Checkpointer, Options, Step};
 use crate::fetch::{Fetcher, Unanswered};
-use crate::machine::data::{BlockCache, Data, StreamsMemory};
+use crate::machine::data::{BlockCache, Data, StateMemory};
 use crate::rig::NodeStorage;
 use crate::runtime::offload::Offload;
 use crate::runtime::types::{Entry, Proposal, log_id};
@@ -92,7 +92,7 @@ fn open(
         journal: journal.clone(),
         store: store.clone(),
         offload: offload.clone(),
-        machine: Data::new(SHARD, store, cache, StreamsMemory::new(streams_bytes)),
+        machine: Data::new(SHARD, store, cache, StateMemory::unlimited(streams_bytes)),
         fatal: Arc::new(|_, broken| panic!("{broken}")),
         dirty: Box::new(|_| {}),
     });

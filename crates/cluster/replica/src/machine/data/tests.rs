@@ -21,7 +21,7 @@ fn origin(node: u64) -> Origin {
 
 fn data(store: &Memory, cache_bytes: usize) -> Data {
     let cache = Arc::new(BlockCache::new(cache_bytes));
-    Data::new(SHARD, Arc::new(store.clone()), cache, StreamsMemory::new(cache_bytes))
+    Data::new(SHARD, Arc::new(store.clone()), cache, StateMemory::unlimited(cache_bytes))
 }
 
 /// The only receiver of the machine's events.

@@ -2,16 +2,19 @@
 //! knows the shard's leader.
 //!
 //! ```text
-//! 1, flags u8, with flag 4 a time u64, for each replica: shard u16, the term in which the node leads or 0 as u64
+//! 1, flags u8, with flag 4 a time u64, with flag 8 the memory,
+//!    for each replica: shard u16, the term in which the node leads or 0 as u64
+//! memory: held, limit, size of a large key, each u64, main kind u8, count u16, for each: shard u16, bytes u64
 //! ```
 //!
 //! The flags are 1 for "wants events" and, from format 12 on, 2 for "reads by quorum". Only a standby
-//! sets 4.
+//! sets 4. Flag 8 is set from format 15 on.
 
 use std::collections::BTreeMap;
 
 use base::ShardId;
-use bytes::{BufMut, Bytes};
+use bytes::{Buf, BufMut, Bytes};
+use streams::memory::{MemoryKind, NodeMemory};
 
 /// A shard and a term.
 const REPLICA_BYTES: usize = 2 + 8;
@@ -19,6 +22,7 @@ const REPLICA_BYTES: usize = 2 + 8;
 const WANTS_EVENTS: u8 = 1;
 const READS_BY_QUORUM: u8 = 2;
 const HAS_TIME: u8 = 4;
+const HAS_MEMORY: u8 = 8;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
@@ -31,6 +35,40 @@ pub struct Report {
     pub complete_ms: Option<u64>,
     /// The shards whose groups run on the reporting node, each with the term if that node leads it.
     pub replicas: BTreeMap<ShardId, Option<u64>>,
+    pub memory: Option<MemoryReport>,
+}
+
+/// A node's account of memory, with rounded figures.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MemoryReport {
+    pub total: NodeMemory,
+    /// What each shard holds. Small ones are left out.
+    pub shards: BTreeMap<ShardId, u64>,
+}
+
+impl MemoryReport {
+    fn put(&self, out: &mut Vec<u8>) {
+        let NodeMemory { held_bytes, limit_bytes, main_kind, large_key_bytes } = self.total;
+        [held_bytes, limit_bytes, large_key_bytes].into_iter().for_each(|it| out.put_u64_le(it));
+        out.put_u8(main_kind as u8);
+        out.put_u16_le(u16::try_from(self.shards.len()).expect("a shard's number has 16 bits"));
+        for (shard, bytes) in &self.shards {
+            out.put_u16_le(shard.0);
+            out.put_u64_le(*bytes);
+        }
+    }
+
+    fn take(from: &mut &[u8]) -> Option<Self> {
+        let total = NodeMemory {
+            held_bytes: from.try_get_u64_le().ok()?,
+            limit_bytes: from.try_get_u64_le().ok()?,
+            large_key_bytes: from.try_get_u64_le().ok()?,
+            main_kind: *MemoryKind::ALL.get(usize::from(from.try_get_u8().ok()?))?,
+        };
+        let count = from.try_get_u16_le().ok()?;
+        let shard = |_| Some((ShardId(from.try_get_u16_le().ok()?), from.try_get_u64_le().ok()?));
+        Some(Self { total, shards: (0..count).map(shard).collect::<Option<_>>()? })
+    }
 }
 
 impl Report {
@@ -38,11 +76,13 @@ impl Report {
         let flag = |is_set, flag| if is_set { flag } else { 0 };
         let flags = flag(self.wants_events, WANTS_EVENTS)
             | flag(self.reads_by_quorum, READS_BY_QUORUM)
-            | flag(self.complete_ms.is_some(), HAS_TIME);
+            | flag(self.complete_ms.is_some(), HAS_TIME)
+            | flag(self.memory.is_some(), HAS_MEMORY);
         let mut out = vec![1, flags];
         if let Some(ms) = self.complete_ms {
             out.put_u64_le(ms);
         }
+        self.memory.iter().for_each(|memory| memory.put(&mut out));
         for (shard, term) in &self.replicas {
             out.put_u16_le(shard.0);
             out.put_u64_le(term.unwrap_or(0));
@@ -51,19 +91,22 @@ impl Report {
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let [1, flags @ 0..=7, rest @ ..] = bytes else { return None };
-        let (complete_ms, replicas) = if flags & HAS_TIME == 0 {
+        let [1, flags @ 0..=15, rest @ ..] = bytes else { return None };
+        let (complete_ms, mut rest) = if flags & HAS_TIME == 0 {
             (None, rest)
         } else {
             let (time, replicas) = rest.split_first_chunk()?;
             (Some(u64::from_le_bytes(*time)), replicas)
         };
-        let (replicas, []) = replicas.as_chunks::<REPLICA_BYTES>() else { return None };
+        let memory =
+            if flags & HAS_MEMORY == 0 { None } else { Some(MemoryReport::take(&mut rest)?) };
+        let (replicas, []) = rest.as_chunks::<REPLICA_BYTES>() else { return None };
         let mut report = Self {
             wants_events: flags & WANTS_EVENTS != 0,
             reads_by_quorum: flags & READS_BY_QUORUM != 0,
             complete_ms,
             replicas: BTreeMap::new(),
+            memory,
         };
         for &[low, high, term @ ..] in replicas {
             let shard = ShardId(u16::from_le_bytes([low, high]));

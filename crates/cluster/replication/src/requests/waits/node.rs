@@ -99,6 +99,7 @@ impl Sender {
             lowest_unanswered: ticket.number,
             skips: false,
             splits: self.splits,
+            restrictions: Vec::new(),
             commands: vec![command],
         }
     }

@@ -166,6 +166,7 @@ impl Command {
 
             // What leaders and gateways propose by themselves
             Self::ExpireDue => changes(Streams, Keys::None),
+            Self::ExpireIds { key } => changes(Feature::RulesV15, One(key)),
             Self::GroupDue { key, group, ids } => {
                 grows(Policies, One(key)).with(group).with_ids(ids)
             }
@@ -175,7 +176,7 @@ impl Command {
                 grows(Feature::Repeats, One(key)).with_bytes(times.len() * CRON_BYTES_MAX)
             }
             Self::DeleteIdle { key } => changes(Defaults, One(key)),
-            Self::SetSettings(_) => changes(Streams, Keys::None),
+            Self::SetSettings(settings) => changes(settings.feature(), Keys::None),
             Self::SetDefaults(defaults) => changes(Defaults, Keys::None).with_list(defaults),
             Self::WriteOff(all) => changes(WriteOffs, Keys::None).with_bytes(size_of_val(&all[..])),
             Self::LowerClock | Self::ClampTimes => changes(RulesV13, Keys::None),

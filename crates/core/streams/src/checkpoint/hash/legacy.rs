@@ -1,9 +1,11 @@
-//! Hashes the sealed blocks of a stream under rules without a paged index, which list every block.
+//! Hashes sealed blocks and request ids under older rules, which list each one in place of a sum.
 
 use bytes::Bytes;
 
 use crate::api::error::Fault;
+use crate::checkpoint::request_ids::legacy::put_addition;
 use crate::data::blocks::index_entry::IndexEntry;
+use crate::data::idempotence::legacy::TextIds;
 use crate::data::stream::Stream;
 use crate::encoding::primitives::{Decoder, Put};
 
@@ -13,6 +15,13 @@ use super::Hasher;
 const COUNTERS: usize = 9;
 
 impl Hasher {
+    pub(super) fn listed_ids(&mut self, ids: &TextIds) {
+        for (number, addition) in ids.additions.iter() {
+            put_addition(&mut self.buffer, *number, addition);
+            self.drain();
+        }
+    }
+
     pub(super) fn listed_blocks(&mut self, stream: &Stream) {
         self.buffer.put_number(stream.index.totals().blocks);
         for entry in stream.index.loose_entries() {

@@ -22,11 +22,11 @@ pub(super) fn with_summarised_blocks(
             return None;
         }
     }
-    let sealed = stream.index.loose_entries().map(|entry| entry.meta.number.0);
-    let numbers = sealed.chain(stream.tail.as_ref().map(|tail| tail.number.0));
-    let has_its_blocks = summaries.is_empty() && are_below(numbers, stream.block_next);
+    let mut numbers = Vec::from_iter(stream.index.loose_entries().map(|entry| entry.meta.number.0));
+    numbers.extend(stream.tail.as_ref().map(|tail| tail.number.0));
+    let has_its_blocks = summaries.is_empty() && are_below(numbers.into_iter(), stream.block_next);
     let index = stream.loose_index(&NoBlocks).ok()?;
-    (has_its_blocks && is_consistent(&stream)).then_some(Stream { index, ..stream })
+    (has_its_blocks && is_consistent(&stream)).then_some(stream.with_index(index))
 }
 
 /// What the index of a stream must say about a block.

@@ -73,7 +73,10 @@ impl ReadingConsumer<'_> {
             ..*progress
         };
         self.read_ahead(&mut search)?;
-        if self.stream.last_live_id() > self.group.last_id && self.group.may_block() {
+        if self.stream.last_live_id() > self.group.last_id
+            && self.group.may_block()
+            && self.intake.blocked > 0
+        {
             // The next read may find further keys, so each of the known ones gets a single turn.
             let keys_count = self.group.order_mut().turns.line.len() as u64;
             progress.entries_max = progress.entries_max.min(keys_count.max(1));
@@ -96,6 +99,15 @@ impl ReadingConsumer<'_> {
                 self.retry_in_turn(progress, id, &pending)?;
                 continue;
             }
+            if self.new_entries_max(progress.read) == 0 {
+                if !self.group.is_fair() {
+                    break;
+                }
+                // A key further back in the line may have a retry, which needs no memory.
+                self.group.order_mut().end_turn();
+                progress.scans_left -= 1;
+                continue;
+            }
             // Under rules V1 a removal leaves its blocked entries in the order.
             if !self.stream.still_contains(self.blocks, id)? {
                 self.group.lose_blocked(&[id]);
@@ -109,7 +121,7 @@ impl ReadingConsumer<'_> {
             if progress.read.no_ack {
                 self.group.order_mut().remove(id, Stage::Blocked)
             } else {
-                self.group.set_pending(id, Pending::of(self.consumer, self.now_ms, 1))
+                self.make_pending(id)
             }
             progress.delivered.push(first_delivery(progress.read, id));
         }
@@ -183,7 +195,8 @@ impl ReadingConsumer<'_> {
     }
 
     fn may_read_ahead(&self, progress: &OrderedRead<'_>) -> bool {
-        self.may_go_on(progress) && self.group.may_block()
+        let has_intake = self.intake.blocked > 0 && self.new_entries_max(progress.read) > 0;
+        has_intake && self.may_go_on(progress) && self.group.may_block()
     }
 
     /// Delivers or blocks the next entry. Returns `false` if the reply has no room for it, which
@@ -195,6 +208,7 @@ impl ReadingConsumer<'_> {
             // The entry may be pending already, if the group was moved back. It starts anew.
             self.group.drop_pending(id);
             self.group.order_mut().insert(id, key, Stage::Blocked);
+            self.intake.blocked -= 1;
             progress.scans_left -= 1;
             return true;
         }
@@ -203,7 +217,7 @@ impl ReadingConsumer<'_> {
         }
         self.budget.charge_texts(entry.texts_count as u64);
         if !progress.read.no_ack {
-            self.group.set_pending(id, Pending::of(self.consumer, self.now_ms, 1));
+            self.make_pending(id);
         }
         if !progress.read.no_ack || self.group.pending.get(&id).is_some() {
             self.group.order_mut().insert(id, key, Stage::Pending);

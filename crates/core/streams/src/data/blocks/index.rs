@@ -15,6 +15,7 @@ use std::sync::Arc;
 use base::EntryId;
 
 use crate::api::id::PageNumber;
+use crate::data::heap::HeapBytes;
 
 use super::index_entry::{BlockMeta, DeletionsByBlock, IndexEntry};
 use super::index_page::{Folded, IndexPage, PageSummary};
@@ -222,4 +223,13 @@ fn merge(
         let page_base = page.base();
         loose.next_if(|block| comes_first(block.base(), page_base)).or_else(|| folded.next())
     })
+}
+
+impl HeapBytes for Index {
+    fn heap_bytes(&self) -> usize {
+        self.loose.heap_bytes()
+            + self.deletions.heap_bytes()
+            + self.folded.heap_bytes()
+            + self.unfolded.heap_bytes()
+    }
 }

@@ -61,7 +61,7 @@ impl Stream {
         self.forget_page(&folded);
         page.entries().for_each(|entry| self.index.insert(entry));
         self.index.unfolded.insert(folded.summary.number);
-        self.changed.unfolded_blocks += page.blocks_count();
+        self.unsaved.unfolded_blocks += page.blocks_count();
         Ok(())
     }
 
@@ -87,17 +87,19 @@ impl Stream {
         let summary = folded.summary;
         self.forget_page(folded);
         self.length -= u64::from(summary.live);
-        self.resident.extract_if(summary.number.blocks(), |_, _| true).for_each(drop);
+        self.resident.remove_range(summary.number.blocks());
         self.changed.meta = true;
-        self.changed.dropped_prefixes.push(page_blocks_prefix(self.number, summary.number));
-        self.changed.freed_bytes += summary.bytes;
+        let prefix = page_blocks_prefix(self.number, summary.number);
+        self.unsaved.dropped_prefixes.push(prefix);
+        self.unsaved.freed_bytes += summary.bytes;
     }
 
     /// Removes the summary of a page, and its part.
     fn forget_page(&mut self, folded: &Folded) {
         let is_stored = self.index.remove_page(folded);
         if is_stored {
-            self.changed.removed.push(page_part_key(self.number, folded.summary.number));
+            let part = page_part_key(self.number, folded.summary.number);
+            self.unsaved.removed.push(part);
         }
     }
 }

@@ -23,6 +23,7 @@ use super::key_queue::{KeyQueue, Standing};
 use super::turns::Turns;
 use crate::data::containers::chunks::ChunkMap;
 use crate::data::groups::claim_order::RetryTurn;
+use crate::data::heap::{HeapBytes, forest_bytes, free_if_empty};
 
 /// Keys in a chunk, which a checkpoint writes as a whole.
 const KEY_CHUNK_ITEMS: usize = 128;
@@ -112,6 +113,15 @@ pub(crate) struct Order {
 }
 
 impl Order {
+    pub(crate) fn free_empty_trees(&mut self) {
+        free_if_empty(&mut self.queues);
+        free_if_empty(&mut self.ready);
+        free_if_empty(&mut self.blocking);
+        free_if_empty(&mut self.largest);
+        free_if_empty(&mut self.passed_over);
+        free_if_empty(&mut self.unknown);
+    }
+
     pub(super) fn new(discipline: Discipline) -> Self {
         Self { discipline, ..Self::default() }
     }
@@ -150,7 +160,9 @@ impl Order {
         let Some(Key::Hash(hash)) = self.keys.get(&id).copied() else { return false };
         self.change(hash, |queue| match turn {
             RetryTurn::Awaited => queue.retries.insert(id),
-            RetryTurn::None | RetryTurn::Granted | RetryTurn::SetAside => queue.retries.remove(id),
+            RetryTurn::None | RetryTurn::Granted | RetryTurn::SetAside => {
+                queue.retries.remove(id);
+            }
         });
         self.remove_passed_over(hash, id);
         if PASSED_OVER.contains(&turn) {
@@ -316,7 +328,9 @@ impl Order {
                     queue.retries.remove(id);
                 });
             }
-            (Key::Hash(hash), Stage::Blocked) => self.change(hash, |it| it.blocked.remove(id)),
+            (Key::Hash(hash), Stage::Blocked) => self.change(hash, |it| {
+                it.blocked.remove(id);
+            }),
         }
     }
 
@@ -408,5 +422,21 @@ impl Order {
                 self.blocking.insert((Reverse(blocked_count), pending));
             }
         }
+    }
+}
+
+impl HeapBytes for Order {
+    fn heap_bytes(&self) -> usize {
+        // The first entry of a key is inside its queue.
+        let further_count = self.keys.len().saturating_sub(self.queues.len() + self.unknown.len());
+        forest_bytes::<EntryId>(self.queues.len(), further_count)
+            + self.keys.heap_bytes()
+            + self.queues.heap_bytes()
+            + self.ready.heap_bytes()
+            + self.blocking.heap_bytes()
+            + self.largest.heap_bytes()
+            + self.passed_over.heap_bytes()
+            + self.unknown.heap_bytes()
+            + self.turns.heap_bytes()
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::data::containers::number_queue::NumberQueue;
+use crate::data::heap::HeapBytes;
 
 /// The keys that may have an entry delivered, the next one first.
 #[derive(Clone, Debug, Default)]
@@ -47,5 +48,11 @@ impl Turns {
     pub(super) fn link(&mut self) -> bool {
         self.places = self.line.iter().map(|(place, key)| (*key, *place)).collect();
         self.places.len() == self.line.len()
+    }
+}
+
+impl HeapBytes for Turns {
+    fn heap_bytes(&self) -> usize {
+        self.line.heap_bytes() + self.places.heap_bytes()
     }
 }

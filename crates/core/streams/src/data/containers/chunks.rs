@@ -9,13 +9,17 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use super::spare;
+use crate::data::heap::{HeapBytes, free_if_empty};
 use crate::data::steps;
 
 /// A map from `K` to `V` in chunks of at most `MAX` items.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct ChunkMap<K, V, const MAX: usize> {
     chunks: BTreeMap<K, Chunk<K, V>>,
     len: usize,
+    /// The items for which all chunks together have room.
+    capacity: usize,
     number_next: u64,
     /// The bounds of changed chunks. May name a chunk twice, or one that no longer exists.
     changed: Vec<K>,
@@ -32,6 +36,35 @@ struct Chunk<K, V> {
     items: Vec<(K, V)>,
 }
 
+impl<K, V> Chunk<K, V> {
+    /// Changes the items, and keeps the `capacity` of their map up to date.
+    fn change<T>(&mut self, capacity: &mut usize, change: impl FnOnce(&mut Vec<(K, V)>) -> T) -> T {
+        let len_before = self.items.len();
+        *capacity -= self.items.capacity();
+        let result = change(&mut self.items);
+        if self.items.len() < len_before {
+            spare::release(&mut self.items);
+        }
+        *capacity += self.items.capacity();
+        result
+    }
+}
+
+impl<K: Clone, V: Clone, const MAX: usize> Clone for ChunkMap<K, V, MAX> {
+    fn clone(&self) -> Self {
+        let chunks = self.chunks.clone();
+        // A cloned chunk lacks the spare room of its original.
+        let capacity = chunks.values().map(|chunk| chunk.items.capacity()).sum();
+        Self {
+            chunks,
+            capacity,
+            changed: self.changed.clone(),
+            removed: self.removed.clone(),
+            ..*self
+        }
+    }
+}
+
 /// The changes since the last checkpoint.
 pub(crate) struct Changes<'a, K, V> {
     /// The changed chunks: the number and all items of each.
@@ -45,6 +78,7 @@ impl<K: Ord + Copy, V, const MAX: usize> Default for ChunkMap<K, V, MAX> {
         Self {
             chunks: BTreeMap::new(),
             len: 0,
+            capacity: 0,
             number_next: 0,
             changed: Vec::new(),
             removed: Vec::new(),
@@ -153,7 +187,9 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
         }
         match chunk.items.binary_search_by(|(mine, _)| mine.cmp(&key)) {
             Ok(at) => return Some(std::mem::replace(&mut chunk.items[at].1, value)),
-            Err(at) if chunk.items.len() < MAX => chunk.items.insert(at, (key, value)),
+            Err(at) if chunk.items.len() < MAX => {
+                chunk.change(&mut self.capacity, |items| items.insert(at, (key, value)));
+            }
             Err(at) => self.insert_split(bound, at, (key, value)),
         }
         self.len += 1;
@@ -175,6 +211,7 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
     }
 
     fn add_chunk(&mut self, bound: K, items: Vec<(K, V)>) {
+        self.capacity += items.capacity();
         let chunk = Chunk { number: self.number_next, changed: true, stored: false, items };
         self.number_next += 1;
         self.changed.push(bound);
@@ -202,7 +239,7 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
         let (bound, chunk) = self.chunks.range_mut(..=key).next_back()?;
         let bound = *bound;
         let at = chunk.items.binary_search_by(|(mine, _)| mine.cmp(key)).ok()?;
-        let (_, value) = chunk.items.remove(at);
+        let (_, value) = chunk.change(&mut self.capacity, |items| items.remove(at));
         self.len -= 1;
         if !chunk.changed {
             chunk.changed = true;
@@ -219,6 +256,8 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
 
     fn drop_chunk(&mut self, bound: &K) -> Vec<(K, V)> {
         let chunk = self.chunks.remove(bound).expect("the caller found it");
+        self.capacity -= chunk.items.capacity();
+        free_if_empty(&mut self.chunks);
         if chunk.stored {
             self.removed.push(chunk.number);
         }
@@ -234,7 +273,8 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
         }
         let next = *next;
         let items = self.drop_chunk(&next);
-        self.chunks.get_mut(&bound).expect("the caller found it").items.extend(items);
+        let chunk = self.chunks.get_mut(&bound).expect("the caller found it");
+        chunk.change(&mut self.capacity, |own| own.extend(items));
     }
 
     /// Adds a chunk of a checkpoint. Returns `false` unless its items are sorted and don't overlap
@@ -253,6 +293,7 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
             return false;
         }
         self.len += items.len();
+        self.capacity += items.capacity();
         self.number_next = self.number_next.max(number.saturating_add(1));
         self.chunks.insert(first, Chunk { number, changed: false, stored: true, items });
         true
@@ -288,6 +329,15 @@ fn find<'a, K: Ord + Copy, V>(
     let (bound, chunk) = chunks.range_mut(..=key).next_back()?;
     let at = chunk.items.binary_search_by(|(mine, _)| mine.cmp(key)).ok()?;
     Some((*bound, chunk, at))
+}
+
+impl<K, V, const MAX: usize> HeapBytes for ChunkMap<K, V, MAX> {
+    fn heap_bytes(&self) -> usize {
+        self.capacity * size_of::<(K, V)>()
+            + self.chunks.heap_bytes()
+            + self.changed.heap_bytes()
+            + self.removed.heap_bytes()
+    }
 }
 
 #[cfg(test)]

@@ -3,6 +3,8 @@
 
 use std::ops::Range;
 
+use super::spare;
+use crate::data::heap::HeapBytes;
 use crate::data::steps;
 
 /// A change moves up to a chunk of items, and a rank adds up the lengths of all chunks.
@@ -18,9 +20,20 @@ pub(crate) struct Ranked<T> {
     chunks: Vec<Vec<T>>,
 }
 
-impl<T: Ord> Ranked<T> {
+impl<T> Ranked<T> {
     pub(crate) fn new() -> Self {
         Self { chunks: Vec::new() }
+    }
+
+    /// The bytes on the heap, if the list has `len` items.
+    pub(crate) fn heap_bytes(&self, len: usize) -> usize {
+        let items_bytes = match &self.chunks[..] {
+            [] => 0,
+            [only] => only.heap_bytes(),
+            // Chunks are between half full and full.
+            _ => len * size_of::<T>() * 4 / 3,
+        };
+        self.chunks.heap_bytes() + items_bytes
     }
 
     pub(crate) fn last(&self) -> Option<&T> {
@@ -31,6 +44,12 @@ impl<T: Ord> Ranked<T> {
     pub(crate) fn rank(&self, is_before: impl Fn(&T) -> bool) -> usize {
         let (chunk, offset) = self.place(is_before);
         self.chunks[..chunk].iter().map(Vec::len).sum::<usize>() + offset
+    }
+
+    /// The first item for which `is_before` doesn't hold.
+    pub(crate) fn first_from(&self, is_before: impl Fn(&T) -> bool) -> Option<&T> {
+        let (chunk, offset) = self.place(is_before);
+        self.chunks.get(chunk)?.get(offset)
     }
 
     /// All items. Unlike [`Self::range`], this reaches either end without visiting the other chunks.
@@ -76,27 +95,34 @@ impl<T: Ord> Ranked<T> {
         })
     }
 
-    /// Adds an item that the list lacks.
-    pub(crate) fn insert(&mut self, item: T) {
-        let (at, offset) = self.place(|other| *other < item);
-        match self.chunks.get_mut(at) {
-            Some(chunk) => chunk.insert(offset, item),
-            None => return self.chunks.push(vec![item]),
-        }
+    /// Adds an item that the list lacks. `is_less` gives the order of the list.
+    pub(crate) fn insert(&mut self, item: T, is_less: impl Fn(&T, &T) -> bool) {
+        let (at, offset) = self.place(|other| is_less(other, &item));
+        let Some(chunk) = self.chunks.get_mut(at) else {
+            self.chunks = vec![vec![item]];
+            return;
+        };
+        spare::reserve_one(chunk);
+        chunk.insert(offset, item);
         self.split_if_full(at);
     }
 
-    /// Removes an item that the list has.
-    pub(crate) fn remove(&mut self, item: &T) {
-        let (at, offset) = self.place(|other| other < item);
+    /// Removes the first item for which `is_before` doesn't hold. There must be one.
+    pub(crate) fn remove(&mut self, is_before: impl Fn(&T) -> bool) -> T {
+        let (at, offset) = self.place(is_before);
         let removed = self.chunks[at].remove(offset);
-        debug_assert!(removed == *item, "the list has the item");
-        if self.chunks[at].len() >= CHUNK_ITEMS_MIN {
-            return;
+        spare::release(&mut self.chunks[at]);
+        if self.chunks[at].len() < CHUNK_ITEMS_MIN {
+            self.merge(at);
         }
+        removed
+    }
+
+    fn merge(&mut self, at: usize) {
         if self.chunks.len() > 1 {
             let lower = at.saturating_sub(1);
             let upper = self.chunks.remove(lower + 1);
+            self.chunks[lower].reserve_exact(upper.len());
             self.chunks[lower].extend(upper);
             self.split_if_full(lower);
         } else if self.chunks[at].is_empty() {
@@ -141,9 +167,9 @@ mod tests {
             let item = entropy.below(4000);
             let is_growing = step < 10_000;
             if is_growing && model.insert(item) {
-                list.insert(item);
+                list.insert(item, u64::lt);
             } else if !is_growing && model.remove(&item) {
-                list.remove(&item);
+                assert_eq!(list.remove(|other| *other < item), item);
             }
             if step % 50 == 0 {
                 let rank = model.range(..item).count();
@@ -153,7 +179,7 @@ mod tests {
                 assert!(list.chunks.len() <= 1 + model.len() / CHUNK_ITEMS_MIN);
             }
         }
-        model.iter().for_each(|item| list.remove(item));
+        model.iter().for_each(|item| assert_eq!(list.remove(|other| other < item), *item));
         assert!(list.chunks.is_empty());
     }
 }

@@ -13,7 +13,7 @@ use super::dormant::{Bounds, Dormant};
 use super::group::Group;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::Section;
-use crate::data::stream::Stream;
+use crate::data::stream::{Body, Stream};
 
 impl Bounds {
     /// Brings the count of a dormant group up to date, and leaves it dormant.
@@ -92,8 +92,9 @@ impl Stream {
         bounds.appends += 1;
         let last_live_id = self.last_live_id();
         let Bounds { appends, awake, dormant } = &mut *bounds;
+        let Body { groups, unsaved, .. } = &mut **self;
         awake.retain(|name| {
-            let Some(group) = self.groups.get_mut(name) else { return false };
+            let Some(group) = groups.get_mut(name) else { return false };
             let Some(backlog_max) = group.backlog_max() else { return false };
             if id <= group.last_id {
                 return true;
@@ -101,7 +102,7 @@ impl Stream {
             let before = if last_live_id > group.last_id { group.ahead_count } else { 0 };
             group.ahead_count = before.saturating_add(1);
             group.changed = true;
-            self.changed.list_group(name, group);
+            unsaved.list_group(name, group);
             let room = backlog_max.saturating_sub(group.backlog(group.ahead_count));
             if room > 0 {
                 let full_at = appends.saturating_add(room);
@@ -121,11 +122,11 @@ impl Stream {
 
     /// Brings the counts of the dormant groups up to date, for a checkpoint.
     pub(crate) fn catch_up_dormant(&mut self) {
-        let Some(bounds) = &self.bounds else { return };
+        let Body { bounds: Some(bounds), groups, unsaved, .. } = &mut **self else { return };
         for (_, name) in &bounds.dormant {
-            if let Some(group) = self.groups.get_mut(name) {
+            if let Some(group) = groups.get_mut(name) {
                 bounds.catch_up(group);
-                self.changed.list_group(name, group);
+                unsaved.list_group(name, group);
             }
         }
     }

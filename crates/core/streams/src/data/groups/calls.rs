@@ -6,6 +6,7 @@ use std::ops::Bound;
 use base::EntryId;
 
 use crate::api::read::CallId;
+use crate::data::heap::HeapBytes;
 
 use super::pending::CallDelivery;
 
@@ -46,4 +47,10 @@ impl Calls {
 
 fn end_of(call: CallId) -> CallDelivery {
     CallDelivery { call, delivered_ms: u64::MAX, id: EntryId::MAX }
+}
+
+impl HeapBytes for Calls {
+    fn heap_bytes(&self) -> usize {
+        self.deliveries.heap_bytes() + self.stalled.heap_bytes()
+    }
 }

@@ -20,6 +20,7 @@ use std::ops::Bound;
 use base::EntryId;
 
 use crate::api::limits::{DELIVERIES_MAX, POLICY_DELIVERIES_MAX, POLICY_MS_MAX};
+use crate::data::heap::{HeapBytes, free_if_empty};
 
 use super::jitter;
 
@@ -133,6 +134,11 @@ pub(crate) struct ClaimOrder {
 type Lane = BTreeSet<ClaimPosition>;
 
 impl ClaimOrder {
+    pub(crate) fn free_empty_trees(&mut self) {
+        free_if_empty(&mut self.first_lane);
+        self.further_lanes.iter_mut().for_each(free_if_empty::<Lane>);
+    }
+
     pub(crate) fn insert(&mut self, position: ClaimPosition) {
         self.lane_of(position).insert(position);
     }
@@ -235,6 +241,13 @@ pub(crate) fn merge<'a, R: Iterator<Item = &'a ClaimPosition>, K: Ord>(
         heads.extend(next_head(at, &mut tiers[at]));
         Some(position)
     })
+}
+
+impl HeapBytes for ClaimOrder {
+    fn heap_bytes(&self) -> usize {
+        let further: usize = self.further_lanes.iter().map(Lane::heap_bytes).sum();
+        self.first_lane.heap_bytes() + self.further_lanes.heap_bytes() + further
+    }
 }
 
 #[cfg(test)]

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use crate::data::heap::HeapBytes;
+
 /// The groups of a stream that have MAXBACKLOG. In no checkpoint and no hash.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Bounds {
@@ -22,4 +24,10 @@ pub(crate) struct Dormant {
     /// goes.
     pub(super) counted: u64,
     pub(super) full_at: u64,
+}
+
+impl HeapBytes for Bounds {
+    fn heap_bytes(&self) -> usize {
+        self.awake.heap_bytes() + self.dormant.heap_bytes()
+    }
 }

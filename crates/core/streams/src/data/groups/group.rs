@@ -10,6 +10,7 @@ use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
 use crate::api::activity::Activity;
+use crate::api::memory::{Footprint, MemoryKind};
 use crate::api::policy::{Fate, Policy};
 use crate::api::read::CallId;
 use crate::api::rules::{Behaviour, Rules};
@@ -24,6 +25,7 @@ use super::reasons::Reasons;
 use crate::data::by_key::order::Order;
 use crate::data::containers::chunks::ChunkMap;
 use crate::data::containers::number_queue::NumberQueue;
+use crate::data::heap::free_if_empty;
 
 /// The most pending entries in one chunk. A checkpoint writes a chunk as a whole.
 pub(crate) const PENDING_CHUNK_ITEMS: usize = 128;
@@ -45,6 +47,25 @@ pub(crate) struct Consumer {
     pub(crate) active_ms: Option<u64>,
     /// The ids of its pending entries, derived from the group's `pending`.
     pub(crate) pending: BTreeSet<EntryId>,
+}
+
+/// The memory of a group: the few kinds of a [`Footprint`] that it can have.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct GroupBytes {
+    pub(crate) own: usize,
+    pub(crate) consumers: usize,
+    pub(crate) pending: usize,
+    pub(crate) blocked: usize,
+}
+
+impl From<GroupBytes> for Footprint {
+    fn from(bytes: GroupBytes) -> Self {
+        Self::default()
+            .with(MemoryKind::Groups, bytes.own)
+            .with(MemoryKind::Consumers, bytes.consumers)
+            .with(MemoryKind::Pending, bytes.pending)
+            .with(MemoryKind::Blocked, bytes.blocked)
+    }
 }
 
 /// A consumer group.
@@ -69,6 +90,8 @@ pub(crate) struct Group {
     pub(crate) grace: Option<Box<Grace>>,
     pub(crate) consumers: ChunkMap<ConsumerNumber, Consumer, CONSUMER_CHUNK_ITEMS>,
     pub(crate) names: BTreeMap<Bytes, ConsumerNumber>,
+    /// The size of the names of all consumers.
+    pub(crate) names_bytes: usize,
     pub(crate) consumer_next: u64,
     /// The group's delivery policy. Change it with [`Group::set_policy`], which also updates derived
     /// state.
@@ -92,6 +115,8 @@ pub(crate) struct Group {
     pub(crate) last_dead_letter: Option<Box<(Bytes, EntryId)>>,
     /// Deleted consumers whose pending entries have yet to be released. They are no longer in `names`.
     pub(crate) leaving: BTreeSet<ConsumerNumber>,
+    /// What the stream has counted for the group; `None` if the group may have changed since.
+    pub(crate) counted: Option<GroupBytes>,
     /// Whether anything but pending entries and consumers changed since the last checkpoint.
     pub(crate) changed: bool,
     /// Whether this group is already in the stream's list of changed groups.
@@ -122,6 +147,7 @@ impl Group {
         let name = Bytes::copy_from_slice(name);
         let consumer = Consumer { name: name.clone(), seen_ms: now_ms, ..Consumer::default() };
         self.consumers.insert(number, consumer);
+        self.names_bytes += name.len();
         self.names.insert(name, number);
         self.changed = true;
         (number, true)
@@ -196,6 +222,7 @@ impl Group {
         self.removed_count -= u64::from(pending.has(Mark::Removed));
         if let Some((delivery, calls)) = pending.in_call(id).zip(self.calls.as_mut()) {
             calls.deliveries.remove(&delivery);
+            free_if_empty(&mut calls.deliveries);
         }
     }
 
@@ -231,6 +258,7 @@ impl Group {
             && let Some(consumer) = self.consumers.get_unstored_mut(&number)
         {
             consumer.pending.remove(&id);
+            free_if_empty(&mut consumer.pending);
         }
     }
 
@@ -359,6 +387,7 @@ impl Group {
         chunk: u64,
         items: Vec<(ConsumerNumber, Consumer)>,
     ) -> bool {
+        self.names_bytes += items.iter().map(|(_, it)| it.name.len()).sum::<usize>();
         let mut name = |(number, consumer): &(ConsumerNumber, Consumer)| {
             self.leaving.contains(number)
                 || self.names.insert(consumer.name.clone(), *number).is_none()
@@ -415,18 +444,25 @@ impl Group {
                 }
                 released += 1;
             }
-            self.consumers.remove(&number);
+            self.remove_consumer(number);
             self.leaving.remove(&number);
             self.changed = true;
         }
         released
     }
 
+    fn remove_consumer(&mut self, number: ConsumerNumber) -> Option<Consumer> {
+        let consumer = self.consumers.remove(&number)?;
+        self.names_bytes -= consumer.name.len();
+        free_if_empty(&mut self.names);
+        Some(consumer)
+    }
+
     /// Removes a consumer with its pending entries. Returns their number, or `None` if there is no
     /// such consumer.
     pub(crate) fn drop_consumer(&mut self, name: &[u8]) -> Option<u64> {
         let number = self.names.remove(name)?;
-        let consumer = self.consumers.remove(&number)?;
+        let consumer = self.remove_consumer(number)?;
         for id in &consumer.pending {
             if let Some(pending) = self.pending.remove(id) {
                 self.unindex(*id, &pending);

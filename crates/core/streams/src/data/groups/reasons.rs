@@ -4,6 +4,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::limits::GROUP_REASONS_BYTES_MAX;
+use crate::data::heap::HeapBytes;
 
 use super::group::Group;
 use crate::data::containers::chunks::ChunkMap;
@@ -71,4 +72,10 @@ impl Group {
 
 fn charge(reason: &Bytes) -> usize {
     OVERHEAD_BYTES + reason.len()
+}
+
+impl HeapBytes for Reasons {
+    fn heap_bytes(&self) -> usize {
+        self.texts.heap_bytes() + self.bytes - self.texts.len() * OVERHEAD_BYTES
+    }
 }

@@ -16,6 +16,7 @@ use crate::api::error::Fault;
 use crate::api::limits::SCHEDULED_PAGE_BYTES_MAX;
 use crate::data::blocks::block::Blocks;
 use crate::data::containers::chunks::ChunkMap;
+use crate::data::heap::{HeapBytes, SHARING_BYTES, free_if_empty};
 
 use super::page::{self, Item, Kind};
 use super::parts::{PartRef, Parts, damaged};
@@ -41,6 +42,8 @@ pub(crate) struct PagedMap {
     kind: Kind,
     /// The slot of each page, by its first key.
     slots: BTreeMap<Arc<[u8]>, u64>,
+    /// The memory of those keys.
+    keys_bytes: usize,
     pub(crate) summaries: ChunkMap<u64, Summary, CHUNK_SUMMARIES>,
     len: u64,
     /// The wrapping sum of the hashes of all pages.
@@ -49,7 +52,14 @@ pub(crate) struct PagedMap {
 
 impl PagedMap {
     pub(super) fn new(kind: Kind) -> Self {
-        Self { kind, slots: BTreeMap::new(), summaries: ChunkMap::default(), len: 0, hash: 0 }
+        Self {
+            kind,
+            slots: BTreeMap::new(),
+            keys_bytes: 0,
+            summaries: ChunkMap::default(),
+            len: 0,
+            hash: 0,
+        }
     }
 
     /// The number of items.
@@ -221,6 +231,7 @@ impl PagedMap {
     fn list(&mut self, slot: u64, summary: Summary) -> bool {
         self.len += summary.count as u64;
         self.hash = self.hash.wrapping_add(summary.part.hash());
+        self.keys_bytes += SHARING_BYTES + summary.first.len();
         self.slots.insert(summary.first, slot).is_none()
     }
 
@@ -228,6 +239,8 @@ impl PagedMap {
         self.len -= summary.count as u64;
         self.hash = self.hash.wrapping_sub(summary.part.hash());
         self.slots.remove(&summary.first);
+        free_if_empty(&mut self.slots);
+        self.keys_bytes -= SHARING_BYTES + summary.first.len();
         parts.remove(summary.part);
     }
 
@@ -255,4 +268,10 @@ fn halves<'a, 'b>(items: &'a [Item<'b>]) -> (&'a [Item<'b>], &'a [Item<'b>]) {
         lower_bytes <= half_bytes
     });
     items.split_at(lower.count())
+}
+
+impl HeapBytes for PagedMap {
+    fn heap_bytes(&self) -> usize {
+        self.slots.heap_bytes() + self.summaries.heap_bytes() + self.keys_bytes
+    }
 }

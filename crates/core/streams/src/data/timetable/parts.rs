@@ -14,6 +14,7 @@ use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::schedule::TimetableKey;
 use crate::data::blocks::block::Blocks;
+use crate::data::heap::HeapBytes;
 use crate::encoding::primitives::{Decoder, Put};
 
 /// A reference to a part of a timetable: its number, and the checksum and size of its content.
@@ -71,12 +72,14 @@ pub(crate) struct Parts {
     pub(crate) unsaved: Unsaved,
     /// The parts in the last checkpoint, which stay in memory until the store has them.
     pub(crate) frozen: BTreeMap<u64, Bytes>,
+    /// Their size at that checkpoint.
+    pub(crate) frozen_bytes: usize,
 }
 
 impl Parts {
     pub(super) fn new(stream: StreamNumber) -> Self {
         let unsaved = Unsaved::default();
-        Self { stream, number_next: 0, bytes: 0, unsaved, frozen: BTreeMap::new() }
+        Self { stream, number_next: 0, bytes: 0, unsaved, frozen: BTreeMap::new(), frozen_bytes: 0 }
     }
 
     pub(crate) fn key(&self, part: PartRef) -> TimetableKey {
@@ -137,4 +140,13 @@ impl Parts {
 
 pub(super) fn damaged(detail: impl Into<String>) -> Fault {
     Fault::Damaged { what: "scheduled entries", detail: detail.into() }
+}
+
+impl HeapBytes for Parts {
+    fn heap_bytes(&self) -> usize {
+        self.unsaved.added_bytes
+            + self.unsaved.added.heap_bytes()
+            + self.unsaved.removed.heap_bytes()
+            + self.frozen_bytes
+    }
 }

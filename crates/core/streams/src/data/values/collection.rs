@@ -11,7 +11,9 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::api::collection::{CollectionType, Edge, End, MemberRange, Score, Value};
-use crate::api::limits::ELEMENT_OVERHEAD_BYTES;
+use crate::api::limits::SMALL_COLLECTION_ELEMENTS_MAX;
+use crate::data::containers::small_set::SmallSet;
+use crate::data::heap::{HeapBytes, SHARING_BYTES};
 
 use super::list;
 use crate::data::containers::ranked::Ranked;
@@ -68,11 +70,6 @@ impl Content {
         }
     }
 
-    /// The bytes that an element with this content counts against the limit of its shard.
-    pub(crate) fn charge_with(&self, name: &[u8]) -> usize {
-        ELEMENT_OVERHEAD_BYTES + self.bytes_with(name)
-    }
-
     /// The hash of an element with this content.
     pub(crate) fn hash_with(&self, name: &[u8]) -> u64 {
         let of_content = match self {
@@ -119,38 +116,60 @@ pub(crate) struct Former {
 #[derive(Clone, Debug)]
 pub(crate) struct Collection {
     pub(crate) of_type: CollectionType,
-    by_name: BTreeMap<Bytes, Element>,
-    by_number: Ranked<(u64, Bytes)>,
+    by_number: Ranked<(Bytes, Element)>,
+    /// The number of each element. Empty in a small collection, which is searched instead.
+    by_name: BTreeMap<Bytes, u64>,
     /// Empty unless it is a sorted set.
     by_score: Ranked<(Score, Bytes)>,
-    /// The sums of the charges and of the hashes of all elements.
-    charge: usize,
+    size: Size,
+    /// The sum of the hashes of all elements.
     hash: u64,
     /// The parts that have changed since the last checkpoint, and those that a checkpoint contains.
-    pub(crate) changed_parts: BTreeSet<u64>,
-    pub(crate) stored_parts: BTreeSet<u64>,
+    pub(crate) changed_parts: SmallSet<u64>,
+    pub(crate) stored_parts: SmallSet<u64>,
+}
+
+/// The number of a collection's elements, and the bytes of their names and values.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Size {
+    pub(crate) count: usize,
+    pub(crate) bytes: usize,
+}
+
+impl Size {
+    pub(crate) fn with(self, name: &[u8], content: &Content) -> Self {
+        Self { count: self.count + 1, bytes: self.bytes + content.bytes_with(name) }
+    }
+
+    pub(crate) fn without(self, name: &[u8], content: &Content) -> Self {
+        Self { count: self.count - 1, bytes: self.bytes - content.bytes_with(name) }
+    }
+
+    pub(crate) fn is_small(self) -> bool {
+        self.count <= SMALL_COLLECTION_ELEMENTS_MAX
+    }
 }
 
 impl Collection {
     pub(crate) fn new(of_type: CollectionType) -> Self {
         Self {
             of_type,
-            by_name: BTreeMap::new(),
             by_number: Ranked::new(),
+            by_name: BTreeMap::new(),
             by_score: Ranked::new(),
-            charge: 0,
+            size: Size::default(),
             hash: 0,
-            changed_parts: BTreeSet::new(),
-            stored_parts: BTreeSet::new(),
+            changed_parts: SmallSet::Empty,
+            stored_parts: SmallSet::Empty,
         }
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.by_name.len()
+        self.size.count
     }
 
-    pub(crate) fn elements_charge(&self) -> usize {
-        self.charge
+    pub(crate) fn size(&self) -> Size {
+        self.size
     }
 
     pub(crate) fn hash(&self) -> u64 {
@@ -158,7 +177,7 @@ impl Collection {
     }
 
     pub(crate) fn get(&self, name: &[u8]) -> Option<&Content> {
-        self.by_name.get(name).map(|element| &element.content)
+        self.named(name).map(|(_, element)| &element.content)
     }
 
     /// Adds an element, or replaces its content.
@@ -180,7 +199,7 @@ impl Collection {
     fn number_for_new(&self, name: &[u8]) -> u64 {
         match self.of_type {
             CollectionType::Hash | CollectionType::Set | CollectionType::SortedSet => {
-                self.by_number.last().map_or(0, |(last, _)| last + 1)
+                self.by_number.last().map_or(0, |(_, last)| last.number + 1)
             }
             CollectionType::List => list::number_of(name),
         }
@@ -192,7 +211,7 @@ impl Collection {
 
     /// An element as it is now, for [`Collection::revert`].
     pub(crate) fn former(&self, name: &Bytes) -> Former {
-        match self.by_name.get_key_value(name) {
+        match self.named(name) {
             Some((name, element)) => Former { name: name.clone(), element: Some(element.clone()) },
             None => Former { name: name.clone(), element: None },
         }
@@ -211,7 +230,7 @@ impl Collection {
     pub(crate) fn load(&mut self, name: Bytes, element: Element) -> bool {
         let next = self.numbered_from(element.number, 1).next();
         let is_taken = next.is_some_and(|(_, other)| other.number == element.number);
-        if is_taken || self.by_name.contains_key(&name) {
+        if is_taken || self.named(&name).is_some() {
             return false;
         }
         self.stored_parts.insert(element.part(&name));
@@ -221,35 +240,52 @@ impl Collection {
 
     /// Forgets that checkpoints contain any of it.
     pub(crate) fn mark_unsaved(&mut self) {
-        self.changed_parts.append(&mut self.stored_parts);
+        std::mem::take(&mut self.stored_parts)
+            .iter()
+            .for_each(|part| self.changed_parts.insert(part));
     }
 
     fn insert(&mut self, name: Bytes, element: Element) {
-        self.charge += element.content.charge_with(&name);
+        self.size = self.size.with(&name, &element.content);
         self.hash = self.hash.wrapping_add(element.hash(&name));
-        self.by_number.insert((element.number, name.clone()));
         if let Some(score) = element.content.score() {
-            self.by_score.insert((score, name.clone()));
+            self.by_score.insert((score, name.clone()), PartialOrd::lt);
         }
-        self.by_name.insert(name, element);
+        if !self.size.is_small() {
+            if self.by_name.is_empty() {
+                self.by_name
+                    .extend(self.by_number.iter().map(|(name, it)| (name.clone(), it.number)));
+            }
+            self.by_name.insert(name.clone(), element.number);
+        }
+        self.by_number.insert((name, element), |(_, one), (_, other)| one.number < other.number);
     }
 
     /// Removes an element, and returns its name and number.
     fn take(&mut self, name: &[u8]) -> Option<(Bytes, u64)> {
-        let (name, element) = self.by_name.remove_entry(name)?;
-        self.charge -= element.content.charge_with(&name);
+        let number = self.named(name)?.1.number;
+        let (name, element) = self.by_number.remove(|(_, other)| other.number < number);
+        self.size = self.size.without(&name, &element.content);
+        if self.size.is_small() {
+            self.by_name.clear();
+        } else {
+            self.by_name.remove(&name);
+        }
         self.hash = self.hash.wrapping_sub(element.hash(&name));
         self.changed_parts.insert(element.part(&name));
-        self.by_number.remove(&(element.number, name.clone()));
+
         if let Some(score) = element.content.score() {
-            self.by_score.remove(&(score, name.clone()));
+            self.by_score.remove(|(other, member)| (*other, member) < (score, &name));
         }
         Some((name, element.number))
     }
 
-    /// An element that exists.
-    fn named<'a>(&'a self, name: &'a Bytes) -> (&'a Bytes, &'a Element) {
-        (name, &self.by_name[name])
+    fn named(&self, name: &[u8]) -> Option<&(Bytes, Element)> {
+        if self.size.is_small() {
+            return self.by_number.iter().find(|(other, _)| other == name);
+        }
+        let number = *self.by_name.get(name)?;
+        self.by_number.first_from(|(_, other)| other.number < number)
     }
 
     /// The elements with these ranks, in the order of their numbers.
@@ -257,14 +293,14 @@ impl Collection {
         &self,
         ranks: Range<usize>,
     ) -> impl DoubleEndedIterator<Item = (&Bytes, &Element)> + use<'_> {
-        self.by_number.range(ranks).map(|(_, name)| self.named(name))
+        self.by_number.range(ranks).map(|(name, element)| (name, element))
     }
 
     /// All elements, in the order of their numbers.
     pub(super) fn all_in_order(
         &self,
     ) -> impl DoubleEndedIterator<Item = (&Bytes, &Element)> + use<'_> {
-        self.by_number.iter().map(|(_, name)| self.named(name))
+        self.by_number.iter().map(|(name, element)| (name, element))
     }
 
     /// At most `count` elements, from a number on.
@@ -273,7 +309,7 @@ impl Collection {
         number: u64,
         count: usize,
     ) -> impl Iterator<Item = (&Bytes, &Element)> + use<'_> {
-        let first = self.by_number.rank(|(other, _)| *other < number);
+        let first = self.by_number.rank(|(_, other)| other.number < number);
         self.in_order(first..first.saturating_add(count))
     }
 
@@ -364,7 +400,7 @@ impl Collection {
     pub(crate) fn draws(&self, seed: u64) -> impl Iterator<Item = (&Bytes, &Element)> + use<'_> {
         let turns = (0..).take_while(|_| self.len() > 0);
         let ranks = turns.map(move |turn| draw(seed, turn, self.len()));
-        self.by_number.at(ranks).map(|(_, name)| self.named(name))
+        self.by_number.at(ranks).map(|(name, element)| (name, element))
     }
 
     /// At most `count` distinct elements that a seed chooses, by Floyd's algorithm.
@@ -379,7 +415,7 @@ impl Collection {
                 ranks.insert(top);
             }
         }
-        self.by_number.at(ranks.into_iter()).map(|(_, name)| self.named(name))
+        self.by_number.at(ranks.into_iter()).map(|(name, element)| (name, element))
     }
 }
 
@@ -402,4 +438,16 @@ fn draw(seed: u64, turn: usize, end: usize) -> usize {
 /// A count of elements that a client has named. It may be more than any collection has.
 pub(crate) fn size(count: u64) -> usize {
     usize::try_from(count).unwrap_or(usize::MAX)
+}
+
+impl HeapBytes for Collection {
+    fn heap_bytes(&self) -> usize {
+        self.size.bytes
+            + self.len() * SHARING_BYTES
+            + self.by_number.heap_bytes(self.len())
+            + self.by_score.heap_bytes(self.len())
+            + self.by_name.heap_bytes()
+            + self.changed_parts.heap_bytes()
+            + self.stored_parts.heap_bytes()
+    }
 }

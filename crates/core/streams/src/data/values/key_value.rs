@@ -6,9 +6,13 @@ use std::ops::{Add, Sub};
 use bytes::Bytes;
 
 use crate::api::key::KeyType;
-use crate::api::limits::{COLLECTION_OVERHEAD_BYTES, STRING_OVERHEAD_BYTES};
+use crate::api::limits::{
+    COLLECTION_OVERHEAD_BYTES, ELEMENT_OVERHEAD_BYTES, SMALL_COLLECTION_ELEMENTS_MAX,
+    SMALL_COLLECTION_OVERHEAD_BYTES, SMALL_ELEMENT_OVERHEAD_BYTES, STRING_OVERHEAD_BYTES,
+};
+use crate::api::rules::{Behaviour, Rules};
 
-use super::collection::Collection;
+use super::collection::{Collection, Size};
 use crate::data::stream::Stream;
 
 /// What a key has in the place of entries and groups.
@@ -30,8 +34,24 @@ impl Charges {
         Self { strings: STRING_OVERHEAD_BYTES + key.len() + value_bytes, collections: 0 }
     }
 
-    pub(crate) fn of_collection(key: &[u8], elements_charge: usize) -> Self {
-        Self { strings: 0, collections: COLLECTION_OVERHEAD_BYTES + key.len() + elements_charge }
+    pub(crate) fn of_collection(key: &[u8], size: Size, rules: Rules) -> Self {
+        let overhead = if size.is_small() && rules.has(Behaviour::SmallCollections) {
+            SMALL_COLLECTION_OVERHEAD_BYTES + size.count * SMALL_ELEMENT_OVERHEAD_BYTES
+        } else {
+            COLLECTION_OVERHEAD_BYTES + size.count * ELEMENT_OVERHEAD_BYTES
+        };
+        Self { strings: 0, collections: overhead + key.len() + size.bytes }
+    }
+
+    /// The most that new elements add to the charge of a collection, which may be missing or cease to be
+    /// small.
+    pub(crate) fn of_added(key: &[u8], added: Size, rules: Rules) -> Self {
+        let charged_anew = if rules.has(Behaviour::SmallCollections) {
+            SMALL_COLLECTION_ELEMENTS_MAX + 1
+        } else {
+            0
+        };
+        Self::of_collection(key, Size { count: added.count + charged_anew, ..added }, rules)
     }
 
     /// The greater of each charge.
@@ -90,17 +110,17 @@ impl Stream {
     }
 
     /// The bytes that the key counts against the shard's memory limits; nothing if it is a stream.
-    pub(crate) fn charges(&self) -> Charges {
-        self.charges_as(&self.key)
+    pub(crate) fn charges(&self, rules: Rules) -> Charges {
+        self.charges_as(&self.key, rules)
     }
 
     /// The bytes that the value would count against the shard's memory limits if it were stored under
     /// `key`.
-    pub(crate) fn charges_as(&self, key: &[u8]) -> Charges {
+    pub(crate) fn charges_as(&self, key: &[u8], rules: Rules) -> Charges {
         match &self.value {
             None => Charges::default(),
             Some(KeyValue::String(value)) => Charges::of_string(key, value.len()),
-            Some(KeyValue::Collection(it)) => Charges::of_collection(key, it.elements_charge()),
+            Some(KeyValue::Collection(it)) => Charges::of_collection(key, it.size(), rules),
         }
     }
 }

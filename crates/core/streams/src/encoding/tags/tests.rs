@@ -26,7 +26,11 @@ const RELEASED_FORMAT: u32 = 14;
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, u8, Feature); 0] = [];
+const NEW_IN_REPLIES: [(&str, u8, Feature); 3] = [
+    ("refusal", RefusalTag::OutOfMemory as u8, Feature::MemoryLimits),
+    ("refusal", RefusalTag::StringsFull as u8, Feature::ValueLimits),
+    ("refusal", RefusalTag::CollectionsFull as u8, Feature::ValueLimits),
+];
 
 /// The position of the tag in a sample: behind the version.
 const TAG_AT: usize = 1;

@@ -41,6 +41,7 @@ pub(super) fn settings() -> ShardSettings {
         block_bytes_max: 0,
         idempotence_ms: 100_000,
         idempotence_ids_max: 100,
+        value_limits: None,
     }
 }
 

@@ -1,0 +1,95 @@
+//! The memory that the states of a node's shards hold together, and each one's share of the node's limits.
+//! Shares are equal, since keys are spread evenly over the shards.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+
+use tokio::sync::Notify;
+
+/// Divisor of the limit: streams that only their unsaved changes keep in memory may take a sixteenth of it
+/// before that causes a checkpoint.
+const PINNED_PART: u64 = 16;
+
+/// A node's memory for the states of its shards.
+#[derive(Debug, Default)]
+pub struct StateMemory {
+    /// The memory for streams that could be evicted.
+    evictable_bytes: usize,
+    /// The memory for what can't.
+    pub limit_bytes: u64,
+    held_bytes: AtomicU64,
+    machines_count: AtomicUsize,
+    /// Notified when the held bytes change after [rounding](StateMemory::rounded).
+    pub changed: Notify,
+}
+
+impl StateMemory {
+    pub fn new(evictable_bytes: usize, limit_bytes: u64) -> Arc<Self> {
+        Arc::new(Self { evictable_bytes, limit_bytes, ..Self::default() })
+    }
+
+    /// For machines that serve no clients, and so have nothing to refuse.
+    pub fn unlimited(evictable_bytes: usize) -> Arc<Self> {
+        Self::new(evictable_bytes, u64::MAX)
+    }
+
+    /// The sum of [`State::held_bytes`](streams::State::held_bytes).
+    pub fn held_bytes(&self) -> u64 {
+        self.held_bytes.load(Relaxed)
+    }
+
+    /// The number of shards, and at least 1.
+    pub fn machines_count(&self) -> usize {
+        self.machines_count.load(Relaxed).max(1)
+    }
+
+    /// Rounds down to a whole percent of the limit, so that peers need to hear of few changes.
+    pub fn rounded(&self, bytes: u64) -> u64 {
+        bytes - bytes % (self.limit_bytes / 100).max(1)
+    }
+}
+
+/// One machine's part of a [`StateMemory`]. Dropping it subtracts the part.
+pub(super) struct MachineMemory {
+    node: Arc<StateMemory>,
+    held_bytes: u64,
+}
+
+impl MachineMemory {
+    pub(super) fn new(node: Arc<StateMemory>) -> Self {
+        node.machines_count.fetch_add(1, Relaxed);
+        Self { node, held_bytes: 0 }
+    }
+
+    pub(super) fn evictable_share(&self) -> usize {
+        self.node.evictable_bytes / self.node.machines_count()
+    }
+
+    /// The pinned bytes above which the machine wants a checkpoint. Streams that are in use all the time are
+    /// pinned again after each one, so there is room for all evictable ones.
+    pub(super) fn pinned_share(&self) -> usize {
+        let of_node = usize::try_from(self.node.limit_bytes / PINNED_PART).unwrap_or(usize::MAX);
+        self.evictable_share().saturating_add(of_node / self.node.machines_count())
+    }
+
+    pub(super) fn set_held(&mut self, bytes: usize) {
+        // One addition, also for a decrease, so that no reader sees a sum that never was.
+        let change = (bytes as u64).wrapping_sub(self.held_bytes);
+        if change == 0 {
+            return;
+        }
+        self.held_bytes = bytes as u64;
+        let before = self.node.held_bytes.fetch_add(change, Relaxed);
+        if self.node.rounded(before) != self.node.rounded(before.wrapping_add(change)) {
+            self.node.changed.notify_one();
+        }
+    }
+}
+
+impl Drop for MachineMemory {
+    fn drop(&mut self) {
+        self.set_held(0);
+        self.node.machines_count.fetch_sub(1, Relaxed);
+    }
+}

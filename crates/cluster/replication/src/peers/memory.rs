@@ -1,0 +1,95 @@
+//! Knows the memory of this node by its account, and that of its peers by their reports. What to do about a
+//! shortage is up to the callers.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use base::{Feature, NodeId, ShardId};
+use parking_lot::Mutex;
+use replica::machine::data::StateMemory;
+use streams::Headroom;
+use streams::memory::{MemoryLevel, NodeMemory};
+
+use crate::peers::router::Router;
+
+/// Divisor of the room below the first threshold. The shards share a quarter of it for their next log
+/// entries, since each can have three in flight.
+const STEP_PART_OF_ROOM: u64 = 4;
+
+/// Divisor of the limit, for the steps of a node that has little or no such room.
+const STEP_PART_OF_LIMIT: u64 = 64;
+
+pub struct MemoryGauge {
+    me: NodeId,
+    router: Arc<Router>,
+    pub state: Arc<StateMemory>,
+    /// This node's memory when its shards were last surveyed.
+    surveyed: Mutex<NodeMemory>,
+}
+
+impl MemoryGauge {
+    pub fn new(me: NodeId, router: Arc<Router>, state: Arc<StateMemory>) -> Self {
+        Self { me, router, state, surveyed: Mutex::default() }
+    }
+
+    /// Notes what fills this node, and which of its keys count as large.
+    pub fn set_surveyed(&self, memory: NodeMemory) {
+        *self.surveyed.lock() = memory;
+    }
+
+    pub fn own(&self) -> NodeMemory {
+        NodeMemory {
+            held_bytes: self.state.held_bytes(),
+            limit_bytes: self.state.limit_bytes,
+            ..*self.surveyed.lock()
+        }
+    }
+
+    /// The memory of this node or of a connected peer.
+    pub fn of(&self, node: NodeId) -> Option<NodeMemory> {
+        if node == self.me {
+            return Some(self.own());
+        }
+        let reported = self.router.reports.borrow().get(&node)?.memory.as_ref()?.total;
+        self.router.is_connected(node).then_some(reported)
+    }
+
+    /// The room of a shard that this node leads. Every voter must apply everything, so it is that of the
+    /// fullest connected one. `None` while the cluster's format allows no restrictions.
+    pub(crate) fn headroom(&self, voters: impl FnOnce() -> Vec<NodeId>) -> Option<Headroom> {
+        if !self.router.format.has(Feature::MemoryLimits) {
+            return None;
+        }
+        let room = |it: &NodeMemory| (Reverse(it.level()), it.room_below(MemoryLevel::Short));
+        let own = self.own();
+        let has_fuller_peer = self
+            .router
+            .reports
+            .borrow()
+            .values()
+            .filter_map(|it| it.memory.as_ref())
+            .any(|it| room(&it.total) < room(&own));
+        let voters = if has_fuller_peer { voters() } else { Vec::new() };
+        let connected = voters.into_iter().filter_map(|node| Some((node, self.of(node)?)));
+        let (node, memory) = connected.min_by_key(|(_, it)| room(it)).unwrap_or((self.me, own));
+        let step_bytes = (memory.room_below(MemoryLevel::Short) / STEP_PART_OF_ROOM)
+            .max(memory.limit_bytes / STEP_PART_OF_LIMIT);
+        Some(Headroom { node, memory, step_bytes: step_bytes / self.state.machines_count() as u64 })
+    }
+
+    /// Whether a shard may move to this node. It must stay below the first threshold, or else become
+    /// no fuller than a node that has the shard now: a full cluster can still replace a node.
+    pub fn has_room_for(&self, shard: ShardId) -> bool {
+        let reports = self.router.reports.borrow();
+        let holders = || {
+            reports
+                .values()
+                .filter(|it| it.replicas.contains_key(&shard))
+                .filter_map(|it| it.memory.as_ref())
+        };
+        let bytes = holders().filter_map(|it| it.shards.get(&shard)).max();
+        let after = self.own().plus(bytes.copied().unwrap_or(0));
+        after.level() < MemoryLevel::Short
+            || holders().any(|it| after.percent() <= it.total.percent())
+    }
+}

@@ -1,0 +1,46 @@
+//! Keeps a log entry within the memory of its shard's voters. Once committed, it would end every replica
+//! that lacks the memory, and again at each start.
+
+use streams::{CommandRun, Headroom};
+
+use crate::group::typed::DataGroup;
+use crate::peers::memory::MemoryGauge;
+
+/// Checks the runs of one log entry, before the leader proposes it.
+pub(crate) struct MemoryCheck<'a> {
+    group: &'a DataGroup,
+    headroom: Option<Headroom>,
+    /// About what the commands so far add.
+    bytes: u64,
+}
+
+impl<'a> MemoryCheck<'a> {
+    pub(crate) fn new(group: &'a DataGroup, gauge: &MemoryGauge) -> Self {
+        Self { group, headroom: gauge.headroom(|| group.voters()), bytes: 0 }
+    }
+
+    /// Whether the log entry may add so much that further commands should wait for the next one.
+    pub(crate) fn is_spent(&self) -> bool {
+        self.headroom.is_some_and(|it| self.bytes > it.step_bytes)
+    }
+
+    /// Gives a run's commands their restrictions, and cuts off those that should wait. A gateway sends the
+    /// commands again for which it gets no reply.
+    pub(crate) fn restrict(&mut self, run: &mut CommandRun) {
+        run.restrictions.clear();
+        let Some(headroom) = self.headroom else { return };
+        let mut admitted_count = 0;
+        self.group.replica.with(|data| {
+            for (sequence, command) in (run.first..).zip(&run.commands) {
+                let verdict = data.state().judge(command, &headroom);
+                run.restrictions.extend(verdict.restriction.map(|it| (sequence, it)));
+                self.bytes += verdict.bytes;
+                admitted_count += 1;
+                if self.is_spent() {
+                    break;
+                }
+            }
+        });
+        run.commands.truncate(admitted_count);
+    }
+}

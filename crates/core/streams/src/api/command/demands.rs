@@ -1,0 +1,92 @@
+//! The ways in which a command may add to the memory of its shard. The leader decides by them what to
+//! restrict, and `apply` what a restriction refuses. A command without a demand is never refused for memory.
+
+use bytes::Bytes;
+
+use super::{AutoClaim, Claim, Command, ReadFrom, Step};
+use crate::api::delivery::Fetch;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Demand<'a> {
+    /// Creates this key, or adds to it.
+    Data(&'a Bytes),
+    /// Creates a group unless it exists.
+    Group { key: &'a Bytes, group: &'a Bytes },
+    /// Creates a consumer unless it exists.
+    Consumer(Member<'a>),
+    /// Delivers up to `count` new entries; 0 stands for any number.
+    Deliveries { to: Member<'a>, count: u64 },
+}
+
+/// A consumer of a group.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Member<'a> {
+    pub(crate) key: &'a Bytes,
+    pub(crate) group: &'a Bytes,
+    pub(crate) consumer: &'a Bytes,
+}
+
+impl Command {
+    /// Calls `visit` with each demand. Transactions, scripts and joined appends have none of their own: their
+    /// steps, calls and appends have them.
+    pub(crate) fn visit_demands<'a>(&'a self, mut visit: impl FnMut(Demand<'a>)) {
+        match self {
+            Self::GroupCreate { key, group, .. } | Self::GroupEnsure { key, group, .. } => {
+                visit(Demand::Group { key, group })
+            }
+            Self::ConsumerCreate { key, group, consumer } => {
+                visit(Demand::Consumer(Member { key, group, consumer }))
+            }
+            Self::ReadGroup(read) => {
+                for (key, from) in &read.streams {
+                    let to = Member { key, group: &read.group, consumer: &read.consumer };
+                    visit(Demand::Consumer(to));
+                    if *from == ReadFrom::New {
+                        visit(Demand::Deliveries { to, count: read.count });
+                    }
+                }
+            }
+            Self::Fetch(Fetch { key, group, consumer, entries_max, .. }) => {
+                let to = Member { key, group, consumer };
+                visit(Demand::Consumer(to));
+                visit(Demand::Deliveries { to, count: *entries_max });
+            }
+            Self::AutoClaim(AutoClaim { key, group, consumer, .. }) => {
+                visit(Demand::Consumer(Member { key, group, consumer }))
+            }
+            Self::Claim(Claim { key, group, consumer, force, .. }) => {
+                visit(Demand::Consumer(Member { key, group, consumer }));
+                if *force {
+                    visit(Demand::Data(key));
+                }
+            }
+            Self::Nack(nack) | Self::NackFor { nack, .. } if nack.force => {
+                visit(Demand::Data(&nack.key))
+            }
+            // A stream with a policy, a pause or a retention stays in memory.
+            Self::SetPolicy { key, policy: Some(_), .. }
+            | Self::UpdatePolicy { key, .. }
+            | Self::Pause { key, .. }
+            | Self::SetRetention { key, .. } => visit(Demand::Data(key)),
+            Self::Copy { to, .. } => visit(Demand::Data(to)),
+            // A moved item is in memory already, and a dead letter takes the place of a pending entry.
+            Self::MoveItem(_) | Self::GroupDue { .. } => {}
+            Self::Transaction(_) | Self::Script(_) | Self::AddEach(_) => {}
+            _ if self.needs_disk_space() => self.keys().map(Demand::Data).for_each(visit),
+            _ => {}
+        }
+    }
+
+    /// The command, and the commands among its steps if it is a transaction.
+    pub(crate) fn with_steps(&self) -> impl Iterator<Item = &Command> {
+        let steps = match self {
+            Self::Transaction(transaction) => &transaction.steps[..],
+            _ => &[],
+        };
+        let commands = steps.iter().filter_map(|step| match step {
+            Step::Command(command) => Some(command),
+            Step::Query(_) => None,
+        });
+        std::iter::once(self).chain(commands)
+    }
+}

@@ -1,0 +1,123 @@
+//! Carries out the leader's [`Restriction`] of a command. Only the state in which the command is applied
+//! tells whether it repeats an earlier one, or whether its group exists by now.
+
+use bytes::Bytes;
+
+use crate::api::command::demands::{Demand, Member};
+use crate::api::command::{Command, ReadFrom, ReadGroup, Stamp};
+use crate::api::error::{Fault, Refusal};
+use crate::api::restriction::Restriction;
+use crate::data::blocks::block::Blocks;
+use crate::data::groups::deadlines::is_retry;
+use crate::data::groups::group::Group;
+use crate::shard::state::State;
+use crate::shard::view::View;
+
+use super::delivery_preview::{has_new, redeliveries};
+
+impl State {
+    /// The refusal of a command, or of a transaction with a step, that the restriction doesn't allow.
+    pub(crate) fn check_restriction(
+        &mut self,
+        blocks: &dyn Blocks,
+        stamp: Stamp,
+        command: &Command,
+    ) -> Result<Option<Refusal>, Fault> {
+        if self.restriction.is_some() {
+            command.keys().try_for_each(|key| self.load_key(blocks, key))?;
+        }
+        let Some(restriction) = &self.restriction else { return Ok(None) };
+        let view = self.as_of(stamp);
+        let mut demands = Vec::new();
+        for step in command.with_steps() {
+            step.visit_demands(|demand| demands.push((step, demand)));
+        }
+        for (step, demand) in demands {
+            let is_allowed = match demand {
+                Demand::Data(key) => {
+                    !restriction.closed_keys.contains(key)
+                        || self.adds_nothing(view, blocks, step, key)?
+                }
+                Demand::Group { key, group } => {
+                    restriction.admits_groups || group_of(view, key, group).is_some()
+                }
+                Demand::Consumer(Member { key, group, consumer }) => {
+                    restriction.admits_consumers
+                        || group_of(view, key, group)
+                            .is_none_or(|it| it.names.contains_key(consumer))
+                }
+                // The read itself keeps within the intake.
+                Demand::Deliveries { .. } => true,
+            };
+            if !is_allowed {
+                return Ok(Some(Refusal::OutOfMemory(restriction.node)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The refusal of a group read that would deliver nothing only because of the restriction. An empty
+    /// reply would hide that, and a blocked reader would be woken again at once.
+    pub(crate) fn check_intake(&self, stamp: Stamp, command: &Command) -> Option<Refusal> {
+        let restriction = self.restriction.as_ref()?;
+        let is_starved = match command {
+            Command::ReadGroup(read) => is_starved(self.as_of(stamp), read, restriction),
+            Command::Fetch(fetch) => is_starved(self.as_of(stamp), &fetch.as_read(), restriction),
+            _ => false,
+        };
+        is_starved.then_some(Refusal::OutOfMemory(restriction.node))
+    }
+
+    /// Whether a command repeats a remembered request id, or replaces a scheduled entry by its name.
+    fn adds_nothing(
+        &self,
+        view: View<'_>,
+        blocks: &dyn Blocks,
+        command: &Command,
+        key: &Bytes,
+    ) -> Result<bool, Fault> {
+        let Some(stream) = view.stream(key) else { return Ok(false) };
+        if let Command::Schedule(schedule) = command
+            && let Some((timetable, name)) = stream.timetable.as_ref().zip(schedule.naming.name())
+            && timetable.has_given_name(blocks, name)?
+        {
+            return Ok(true);
+        }
+        Ok(self.is_repeated(stream, command, view.now_ms()))
+    }
+}
+
+fn group_of<'a>(view: View<'a>, key: &[u8], name: &[u8]) -> Option<&'a Group> {
+    view.stream(key)?.groups.get(name)
+}
+
+/// Whether the restriction withholds new entries from a read that gets nothing else.
+fn is_starved(view: View<'_>, read: &ReadGroup, restriction: &Restriction) -> bool {
+    let rules = view.rules();
+    let now_ms = view.now_ms();
+    let mut is_withheld = false;
+    for (key, from) in &read.streams {
+        let Some((stream, group)) = view.stream(key).zip(group_of(view, key, &read.group)) else {
+            return false;
+        };
+        let has_retry = !redeliveries(group, rules, read, now_ms, 1).is_empty()
+            || group.is_fair()
+                && group
+                    .deadlines(rules)
+                    .is_some_and(|it| it.due(is_retry, now_ms).next().is_some());
+        if *from != ReadFrom::New || has_retry {
+            return false;
+        }
+        if group.is_held(now_ms) || !has_new(stream, group, rules, now_ms) {
+            continue;
+        }
+        let intake = restriction.intake_of(key);
+        let has_ready = group.order.as_ref().is_some_and(|order| order.ready_count() > 0);
+        let may_find = intake.blocked > 0 || !group.is_ordered() || has_ready;
+        if may_find && (intake.pending > 0 || read.no_ack) {
+            return false;
+        }
+        is_withheld = true;
+    }
+    is_withheld
+}

@@ -1,0 +1,73 @@
+//! A sorted set for places where most sets have a single item. It allocates nothing for that one.
+
+use std::collections::BTreeSet;
+
+use crate::data::heap::HeapBytes;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) enum SmallSet<T> {
+    #[default]
+    Empty,
+    One(T),
+    #[expect(clippy::box_collection, reason = "keeps the set as small as one item")]
+    Many(Box<BTreeSet<T>>),
+}
+
+impl<T: Ord + Copy> SmallSet<T> {
+    pub(crate) fn first(&self) -> Option<T> {
+        match self {
+            Self::Empty => None,
+            Self::One(item) => Some(*item),
+            Self::Many(items) => items.first().copied(),
+        }
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = T> {
+        let others = match self {
+            Self::Many(items) => Some(items.iter().skip(1)),
+            Self::Empty | Self::One(_) => None,
+        };
+        self.first().into_iter().chain(others.into_iter().flatten().copied())
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Self::Empty => 0,
+            Self::One(_) => 1,
+            Self::Many(items) => items.len(),
+        }
+    }
+
+    pub(crate) fn insert(&mut self, item: T) {
+        match self {
+            Self::Empty => *self = Self::One(item),
+            Self::One(only) if *only == item => {}
+            Self::One(other) => *self = Self::Many(BTreeSet::from([*other, item]).into()),
+            Self::Many(items) => drop(items.insert(item)),
+        }
+    }
+
+    /// Returns whether the set had the item.
+    pub(crate) fn remove(&mut self, item: T) -> bool {
+        let len_before = self.len();
+        match self {
+            Self::One(only) if *only == item => *self = Self::Empty,
+            Self::Empty | Self::One(_) => {}
+            Self::Many(items) => {
+                if items.remove(&item) && items.len() == 1 {
+                    *self = items.pop_first().map_or(Self::Empty, Self::One);
+                }
+            }
+        }
+        self.len() < len_before
+    }
+}
+
+impl<T> HeapBytes for SmallSet<T> {
+    fn heap_bytes(&self) -> usize {
+        match self {
+            Self::Empty | Self::One(_) => 0,
+            Self::Many(items) => size_of::<BTreeSet<T>>() + items.heap_bytes(),
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Counts the memory of one key. A count takes constant time for each group that has changed since the
+//! last one, so a shard can repeat it after every command.
+
+use base::EntryId;
+use bytes::Bytes;
+
+use super::blocks::index_entry::BlockMeta;
+use super::groups::group::{Group, GroupBytes};
+use super::heap::{HeapBytes, SHARING_BYTES, forest_bytes, free_if_empty};
+use super::stream::{Body, Counted, Stream};
+use super::values::key_value::KeyValue;
+use crate::api::limits::PAGE_BLOCKS;
+use crate::api::memory::{Footprint, MemoryKind};
+use crate::api::request_size::policy_bytes;
+
+/// The memory of a full page of the index.
+const PAGE_BYTES: usize = PAGE_BLOCKS as usize * size_of::<(EntryId, BlockMeta)>();
+
+/// The size of the key of a checkpoint's part.
+const PART_KEY_BYTES: usize = 32;
+
+impl Stream {
+    /// The key's memory at its last count.
+    pub(crate) fn footprint(&self) -> Footprint {
+        let kind = match self.value {
+            None => MemoryKind::Keys,
+            Some(KeyValue::String(_)) => MemoryKind::Strings,
+            Some(KeyValue::Collection(_)) => MemoryKind::Collections,
+        };
+        self.counted.whole.with(kind, self.counted_bytes)
+    }
+
+    /// Counts a key that was loaded, copied or restored, with all its groups.
+    pub(crate) fn count_anew(&mut self) {
+        if let Some(body) = &mut self.body {
+            body.groups.values_mut().for_each(|group| group.counted = None);
+            let changed_groups = body.groups.keys().cloned().collect();
+            body.counted = Counted { changed_groups, ..Counted::default() };
+        }
+        self.recount();
+    }
+
+    /// Brings [`Stream::footprint`] up to date.
+    pub(crate) fn recount(&mut self) {
+        let value_bytes = match &self.value {
+            None => 0,
+            Some(KeyValue::String(value)) => SHARING_BYTES + value.len(),
+            Some(KeyValue::Collection(it)) => size_of_val(&**it) + it.heap_bytes(),
+        };
+        self.counted_bytes = size_of::<Self>() + SHARING_BYTES + self.key.len() + value_bytes;
+        self.changed.uncounted = false;
+        if let Some(body) = &mut self.body {
+            body.recount();
+        }
+    }
+}
+
+impl Body {
+    fn recount(&mut self) {
+        for name in std::mem::take(&mut self.counted.changed_groups) {
+            if let Some(group) = self.groups.get_mut(&name).filter(|it| it.counted.is_none()) {
+                self.counted.groups = self.counted.groups + group.count(&name).into();
+            }
+        }
+        free_if_empty(&mut self.groups);
+        free_if_empty(&mut self.index.deletions);
+        self.counted.whole = self.counted.groups + self.own_footprint();
+    }
+
+    /// The memory without that which the groups own.
+    pub(crate) fn own_footprint(&self) -> Footprint {
+        let open_bytes = self.tail.as_ref().map_or(0, |tail| tail.open.memory_bytes());
+        Footprint::default()
+            .with(MemoryKind::Keys, size_of::<Self>())
+            .with(MemoryKind::Blocks, open_bytes + self.index.heap_bytes())
+            .with(MemoryKind::RequestIds, self.idempotence.heap_bytes())
+            .with(MemoryKind::Groups, self.groups.heap_bytes() + self.bounds.heap_bytes())
+            .with(MemoryKind::Schedules, self.timetable.heap_bytes())
+            .with(MemoryKind::Buffers, self.unsaved_bytes())
+    }
+
+    fn unsaved_bytes(&self) -> usize {
+        let obsolete_count = self.unsaved.removed.len() + self.unsaved.dropped_prefixes.len();
+        self.resident.heap_bytes()
+            + self.index.resident.len() * PAGE_BYTES
+            + self.timetable.as_ref().map_or(0, |it| it.parts.heap_bytes())
+            + self.unsaved.groups.heap_bytes()
+            + self.unsaved.sealed.heap_bytes()
+            + part_keys_bytes(obsolete_count)
+    }
+}
+
+/// The memory of a list with the keys of so many parts.
+pub(crate) fn part_keys_bytes(count: usize) -> usize {
+    count * (size_of::<Bytes>() + PART_KEY_BYTES)
+}
+
+impl Group {
+    fn count(&mut self, name: &[u8]) -> GroupBytes {
+        self.claim_order.free_empty_trees();
+        self.order.iter_mut().for_each(|order| order.free_empty_trees());
+        let policy = self.policy.as_deref().map_or(0, |it| size_of_val(it) + policy_bytes(it));
+        let own = SHARING_BYTES + name.len() + policy + self.delivery_times.heap_bytes();
+        let consumers = self.consumers.heap_bytes()
+            + self.names.heap_bytes()
+            + self.consumers.len() * SHARING_BYTES
+            + self.names_bytes;
+        let pending = self.pending.heap_bytes()
+            + self.claim_order.heap_bytes()
+            + forest_bytes::<EntryId>(self.consumers.len(), self.owned_count as usize)
+            + self.calls.heap_bytes()
+            + self.reasons.heap_bytes();
+        *self.counted.insert(GroupBytes {
+            own,
+            consumers,
+            pending,
+            blocked: self.order.heap_bytes(),
+        })
+    }
+}

@@ -1,0 +1,295 @@
+//! The leader's decision on what a command may add to memory. It changes nothing, and reaches the replicas
+//! only as a [`Restriction`] in the log, so it may change without a new format.
+//!
+//! Each demand has a [level](MemoryLevel) from which it is refused. What drains a shard, or is needed to
+//! drain it, is refused last or never.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use base::NodeId;
+use bytes::Bytes;
+
+use super::growth::{GROUP_BYTES, ITEM_BYTES, KEY_BYTES};
+use crate::api::command::Command;
+use crate::api::command::demands::{Demand, Member};
+use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX, READ_ENTRIES_MAX, REQUEST_ID_BYTES};
+use crate::api::memory::MemoryLevel::{self, Full, HalfReserve, Overdrawn, Short};
+use crate::api::memory::{MemoryKind, NodeMemory};
+use crate::api::restriction::{Intake, Restriction};
+use crate::api::scripting::{Effect, Script};
+use crate::data::groups::group::Group;
+use crate::shard::listed::Listed;
+use crate::shard::state::State;
+
+/// In one of the largest keys, a consumer gets new entries until it holds so many. A worker that
+/// acknowledges stays below that, and a reader that doesn't is stopped.
+const WINDOW_ENTRIES: u64 = 1000;
+
+/// A group may have so many pending entries at any level, so that no queue stands still.
+const TRICKLE_ENTRIES: u64 = 16;
+
+/// A consumer may join at any level while its group has more pending entries than this for each consumer.
+/// Workers that restart under new names can then claim them.
+const PENDING_PER_CONSUMER: usize = 8;
+
+/// The groups of a stream that are examined for a script, which doesn't say which one it reads.
+const SCRIPT_GROUPS_MAX: usize = 100;
+
+/// A read with ORDERBY blocks only entries whose keys are taken. It is charged for one in so many.
+const SCANS_PER_BLOCKED: u64 = 32;
+
+/// The memory of the voter that has the least room.
+#[derive(Clone, Copy, Debug)]
+pub struct Headroom {
+    pub node: NodeId,
+    pub memory: NodeMemory,
+    /// What one log entry should add at most. The account shows it only once the entry is applied.
+    pub step_bytes: u64,
+}
+
+#[derive(Clone, Debug)]
+pub struct Verdict {
+    /// About what the command adds within its restriction, with the evicted streams that it loads.
+    pub bytes: u64,
+    pub restriction: Option<Restriction>,
+}
+
+impl State {
+    /// Decides what a command may add.
+    pub fn judge(&self, command: &Command, headroom: &Headroom) -> Verdict {
+        let unrestricted = Restriction::none(headroom.node);
+        let mut judge =
+            Judge { state: self, headroom, bytes: 0, restriction: unrestricted.clone() };
+        if self.evicted.len() > 0 && !matches!(command, Command::DeleteKeys { .. }) {
+            let stubs = command
+                .keys()
+                .filter(|key| !self.names.contains_key(*key))
+                .filter_map(|key| self.evicted.get(key));
+            let distinct = BTreeMap::from_iter(
+                stubs.map(|it| (it.number(), it.outline().memory_bytes as u64)),
+            );
+            judge.bytes = distinct.values().sum();
+        }
+        judge.command(command);
+        Verdict {
+            bytes: judge.bytes,
+            restriction: Some(judge.restriction).filter(|it| *it != unrestricted),
+        }
+    }
+}
+
+/// The verdict on one command, as it is being made.
+struct Judge<'a> {
+    state: &'a State,
+    headroom: &'a Headroom,
+    bytes: u64,
+    restriction: Restriction,
+}
+
+impl<'a> Judge<'a> {
+    fn command(&mut self, command: &Command) {
+        let state = self.state;
+        // A transaction may append an entry for each one that it acknowledges.
+        let acknowledged_count = LazyCell::new(|| {
+            state.acknowledged_by(command).values().map(BTreeSet::len).sum::<usize>()
+        });
+        let mut replaced_count = 0;
+        for step in command.with_steps() {
+            match step {
+                Command::Script(script) => self.script(script),
+                Command::AddEach(appends) => {
+                    let bytes =
+                        step.approximate_bytes() + appends.options().len() * REQUEST_ID_BYTES;
+                    self.spread(appends.keys(), bytes as u64);
+                }
+                Command::Add(add)
+                    if replaced_count < *acknowledged_count && state.listed(&add.key).is_some() =>
+                {
+                    replaced_count += 1;
+                    if add.producer.is_some() {
+                        self.data(&add.key, REQUEST_ID_BYTES as u64, Some(Overdrawn));
+                    }
+                }
+                _ => self.step(step),
+            }
+        }
+    }
+
+    fn step(&mut self, step: &Command) {
+        let state = self.state;
+        let bytes_per_key = LazyCell::new(|| match step {
+            Command::String(_) => state.added_bytes(step).div_ceil(step.keys().count() as u64),
+            _ => state.added_bytes(step),
+        });
+        step.visit_demands(|demand| match demand {
+            Demand::Data(key) => self.data(key, *bytes_per_key, self.ceiling_of_command(step, key)),
+            Demand::Group { key, group } => {
+                if self.group(key, group).is_none() {
+                    self.restriction.admits_groups &=
+                        self.grant(GROUP_BYTES + (key.len() + group.len()) as u64, Short);
+                }
+            }
+            Demand::Consumer(member) => self.consumer(step, member),
+            Demand::Deliveries { to, count } => self.deliveries(to, count),
+        });
+    }
+
+    /// Counts bytes, unless the node has reached the level `ceiling`, or would go well beyond its start. A
+    /// small command may cross it, so that the status shows the level at which the next ones are refused.
+    fn grant(&mut self, bytes: u64, ceiling: MemoryLevel) -> bool {
+        let memory = &self.headroom.memory;
+        let room = memory.room_below(ceiling);
+        let fits = room > 0 && self.bytes + bytes < room + memory.limit_bytes / 100;
+        self.bytes += if fits { bytes } else { 0 };
+        fits
+    }
+
+    fn is_below(&self, level: MemoryLevel) -> bool {
+        self.bytes < self.headroom.memory.room_below(level)
+    }
+
+    fn group(&self, key: &[u8], name: &[u8]) -> Option<&'a Group> {
+        self.state.loaded(key)?.groups.get(name)
+    }
+
+    /// What a key is full of, if it is among the largest.
+    fn large_kind(&self, key: &[u8]) -> Option<MemoryKind> {
+        let footprint = self.state.loaded(key)?.footprint();
+        self.headroom.memory.is_large(&footprint).then(|| footprint.main_kind())
+    }
+
+    /// The level from which a command is refused, unless its key decides that.
+    fn ceiling_of_command(&self, command: &Command, key: &[u8]) -> Option<MemoryLevel> {
+        match command {
+            // The backup may be that of a cluster which had reached the first threshold.
+            Command::Restore { .. } => Some(HalfReserve),
+            // These add to other keys than their own.
+            Command::Redrive { .. } | Command::RedriveRange(_) => Some(Short),
+            Command::SetPolicy { .. } | Command::UpdatePolicy { .. } | Command::Pause { .. } => {
+                Some(self.ceiling_for_workers(key))
+            }
+            Command::SetRetention { .. } => Some(Overdrawn),
+            Command::ScheduleDue { .. } | Command::CronsDue { .. } => {
+                (self.large_kind(key) == Some(MemoryKind::Schedules)).then_some(Full)
+            }
+            _ => None,
+        }
+    }
+
+    /// The level from which a worker can't declare its policy or join its group. A stream with entries may
+    /// need that worker.
+    fn ceiling_for_workers(&self, key: &[u8]) -> MemoryLevel {
+        if self.state.listed(key).is_some_and(|it| it.outline().length > 0) {
+            Overdrawn
+        } else {
+            Full
+        }
+    }
+
+    fn data(&mut self, key: &Bytes, bytes: u64, ceiling: Option<MemoryLevel>) {
+        let (bytes, ceiling_of_key) = match self.state.listed(key) {
+            None => (bytes + KEY_BYTES + key.len() as u64, Short),
+            Some(Listed::Loaded(it)) if self.headroom.memory.is_large(&it.footprint()) => {
+                (bytes, Short)
+            }
+            Some(_) => (bytes, Full),
+        };
+        if bytes > 0 && !self.grant(bytes, ceiling.unwrap_or(ceiling_of_key)) {
+            self.restriction.closed_keys.insert(key.clone());
+        }
+    }
+
+    /// Judges data that goes to any of several keys.
+    fn spread(&mut self, keys: &[Bytes], bytes: u64) {
+        keys.iter().for_each(|key| self.data(key, bytes.div_ceil(keys.len() as u64), None));
+    }
+
+    /// Only its run tells what a script demands, so it gets a limit for everything.
+    fn script(&mut self, script: &Script) {
+        if script.effect == Effect::Reads {
+            return;
+        }
+        self.spread(&script.keys, ITEM_BYTES + script.input_bytes());
+        self.restriction.admits_groups &= self.is_below(Short);
+        self.restriction.admits_consumers &= self.is_below(Overdrawn);
+        for key in &script.keys {
+            if self.must_not_grow(key) {
+                let groups = self.state.loaded(key).into_iter().flat_map(|it| it.groups.values());
+                let fullest = groups.take(SCRIPT_GROUPS_MAX).max_by_key(|it| it.pending.len());
+                self.limit(key, self.intake_for_draining(fullest, None));
+            }
+        }
+    }
+
+    fn must_not_grow(&self, key: &[u8]) -> bool {
+        !self.is_below(Short) && (self.large_kind(key).is_some() || !self.is_below(Full))
+    }
+
+    fn consumer(&mut self, command: &Command, Member { key, group, consumer }: Member<'_>) {
+        let is_needed = |it: &Group| it.pending.len() > PENDING_PER_CONSUMER * it.consumers.len();
+        if self.group(key, group).is_some_and(|it| it.names.contains_key(consumer) || is_needed(it))
+        {
+            return;
+        }
+        let ceiling = match (self.large_kind(key), command) {
+            (Some(MemoryKind::Consumers), Command::ConsumerCreate { .. }) => Short,
+            (Some(MemoryKind::Consumers), _) => HalfReserve,
+            _ => self.ceiling_for_workers(key),
+        };
+        self.restriction.admits_consumers &=
+            self.grant(ITEM_BYTES + consumer.len() as u64, ceiling);
+    }
+
+    fn deliveries(&mut self, to: Member<'_>, count: u64) {
+        let Some(listed) = self.state.listed(to.key) else { return };
+        let group = self.group(to.key, to.group);
+        let unread = match (listed, group) {
+            (Listed::Loaded(stream), Some(group)) => stream.lag(group).unwrap_or(stream.length),
+            _ => listed.outline().length,
+        };
+        let count = if count == 0 { READ_ENTRIES_MAX } else { count };
+        let scans = count.clamp(ORDER_SCAN_MAX, FAIR_SCAN_MAX);
+        let wanted = Intake {
+            pending: count.min(unread + group.map_or(0, Group::blocked_count)),
+            blocked: if group.is_some_and(|it| it.is_ordered() && it.may_block()) {
+                scans.min(unread)
+            } else {
+                0
+            },
+        };
+        let step_count = (self.headroom.step_bytes / ITEM_BYTES).max(WINDOW_ENTRIES);
+        let left_count = step_count.saturating_sub(self.bytes / ITEM_BYTES).max(TRICKLE_ENTRIES);
+        if self.must_not_grow(to.key) {
+            self.limit(to.key, self.intake_for_draining(group, Some(to.consumer)));
+        } else if wanted.pending.max(wanted.blocked) > left_count {
+            self.limit(to.key, Intake { pending: left_count, blocked: left_count });
+        }
+        let Intake { pending, blocked } = self.restriction.intake_of(to.key);
+        let scans_per_blocked =
+            if group.is_some_and(Group::is_fair) { 1 } else { SCANS_PER_BLOCKED };
+        self.bytes += (wanted.pending.min(pending)
+            + wanted.blocked.min(blocked) / scans_per_blocked)
+            * ITEM_BYTES;
+    }
+
+    /// What a read may take in although its key must not grow: enough for workers to get through it.
+    fn intake_for_draining(&self, group: Option<&Group>, consumer: Option<&Bytes>) -> Intake {
+        let (count, pending_count) = if self.is_below(HalfReserve) {
+            let consumer = group.and_then(|it| it.consumers.get(it.names.get(consumer?)?));
+            (WINDOW_ENTRIES, consumer.map_or(0, |it| it.pending.len()))
+        } else {
+            (TRICKLE_ENTRIES, group.map_or(0, |it| it.pending.len()))
+        };
+        Intake {
+            pending: count.saturating_sub(pending_count as u64),
+            blocked: count.saturating_sub(group.map_or(0, Group::blocked_count)),
+        }
+    }
+
+    fn limit(&mut self, key: &Bytes, most: Intake) {
+        let intake = self.restriction.intakes.entry(key.clone()).or_insert(most);
+        intake.pending = intake.pending.min(most.pending);
+        intake.blocked = intake.blocked.min(most.blocked);
+    }
+}

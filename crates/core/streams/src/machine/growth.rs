@@ -1,0 +1,85 @@
+//! Estimates the memory that a command would add, before it enters the log. Only the leader does this, so
+//! the figures may change without a new format.
+
+use bytes::Bytes;
+
+use crate::api::command::Command;
+use crate::api::limits::{ELEMENT_OVERHEAD_BYTES, REQUEST_ID_BYTES};
+use crate::api::number::read_number;
+use crate::api::restore::Piece;
+use crate::api::string::StringCommand;
+use crate::checkpoint::export::part_named;
+use crate::data::part_key::PartKey;
+use crate::shard::evictable::is_evictable;
+use crate::shard::state::State;
+
+/// The memory of a new stream, of its first group, and of a consumer or a pending or blocked entry.
+pub(super) const KEY_BYTES: u64 = 1 << 10;
+pub(super) const GROUP_BYTES: u64 = 8 << 10;
+pub(super) const ITEM_BYTES: u64 = 200;
+
+/// The most items in a chunk of a checkpoint.
+const CHUNK_ITEMS_MAX: u64 = 128;
+
+impl State {
+    /// What a command with a demand for data adds; 0 if it only replaces what is there.
+    pub(super) fn added_bytes(&self, command: &Command) -> u64 {
+        match command {
+            Command::String(command) => self.added_to_strings(command),
+            Command::Collection { change, .. } => change
+                .texts()
+                .into_iter()
+                .map(|text| (ELEMENT_OVERHEAD_BYTES + text.len()) as u64)
+                .sum(),
+            Command::Copy { key, .. } => {
+                self.listed(key).map_or(0, |it| it.outline().memory_bytes as u64)
+            }
+            Command::SetPolicy { key, .. }
+            | Command::UpdatePolicy { key, .. }
+            | Command::Pause { key, .. }
+            | Command::SetRetention { key, .. } => {
+                if self.loaded(key).is_some_and(|it| !is_evictable(it, self.rules)) {
+                    0
+                } else {
+                    GROUP_BYTES
+                }
+            }
+            Command::Restore { piece, .. } => self.restored_bytes(piece),
+            _ => (command.approximate_bytes() + REQUEST_ID_BYTES) as u64,
+        }
+    }
+
+    fn added_to_strings(&self, command: &StringCommand) -> u64 {
+        let written: usize = command.values().into_iter().map(Bytes::len).sum();
+        let present = command.keys().into_iter().filter_map(|key| self.loaded(key)?.string());
+        let is_append = matches!(command, StringCommand::Append { .. });
+        let replaced = if is_append { 0 } else { present.map(Bytes::len).sum() };
+        written.saturating_sub(replaced) as u64
+    }
+
+    /// The parts of a key stay encoded until its last piece, and then take several times their size.
+    fn restored_bytes(&self, piece: &Piece) -> u64 {
+        let earlier = self.restoring.get(&piece.key).filter(|_| piece.is_last);
+        let parts =
+            earlier.into_iter().flat_map(|it| it.kept_parts()).chain(piece.parts.iter().cloned());
+        KEY_BYTES + parts.map(|(name, value)| decoded_bytes(&name, &value)).sum::<u64>()
+    }
+}
+
+/// The memory that a part of a backup takes once it is decoded, beyond that of its texts.
+fn decoded_bytes(name: &[u8], value: &[u8]) -> u64 {
+    // A chunk begins with its version and the number of its items.
+    let count =
+        value.get(1..).and_then(read_number).map_or(0, |(count, _)| count.min(CHUNK_ITEMS_MAX));
+    match part_named(name) {
+        Some(
+            PartKey::PendingChunk(..)
+            | PartKey::ConsumerChunk(..)
+            | PartKey::Elements(..)
+            | PartKey::ProducerChunk(..),
+        ) => count * ITEM_BYTES * 3 / 4,
+        Some(PartKey::FingerprintChunk(..) | PartKey::KeyChunk(..)) => count * ITEM_BYTES / 4,
+        Some(PartKey::Group(..)) => KEY_BYTES,
+        _ => 0,
+    }
+}

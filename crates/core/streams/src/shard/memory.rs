@@ -1,0 +1,80 @@
+//! The memory of a whole shard: that of its keys, and of the lists around them. `apply` keeps the account
+//! up to date, and never reads it.
+
+use super::state::State;
+use crate::api::memory::{Footprint, KeySizes, LargeKey, MemoryKind};
+use crate::data::footprint::part_keys_bytes;
+use crate::data::heap::HeapBytes;
+
+impl State {
+    /// Everything that the state keeps in memory.
+    pub fn footprint(&self) -> Footprint {
+        let buffers = self.sessions.heap_bytes()
+            + self.changed.heap_bytes()
+            + self.frozen.heap_bytes()
+            + self.awaiting_release.heap_bytes()
+            + part_keys_bytes(self.dropped_prefixes.len());
+        self.footprint_of_keys().with(MemoryKind::Buffers, buffers)
+    }
+
+    /// The memory that counts against the node's limit for state: all but buffers, and the streams that
+    /// could be evicted now. Those have limits of their own.
+    pub fn held_bytes(&self) -> usize {
+        self.footprint_of_keys().lasting().saturating_sub(self.evictable.bytes())
+    }
+
+    /// The memory of the streams that could be evicted until they were changed. Only a checkpoint lets them
+    /// leave again.
+    pub fn pinned_bytes(&self) -> usize {
+        self.evictable.pinned_bytes()
+    }
+
+    pub fn key_sizes(&self) -> &KeySizes {
+        &self.account.sizes
+    }
+
+    /// The large keys, beginning with the largest.
+    pub fn largest_keys(&self) -> impl Iterator<Item = LargeKey> {
+        let streams = self.account.by_rank.iter().rev().filter_map(|(_, it)| self.streams.get(it));
+        streams.map(|stream| {
+            let footprint = stream.footprint();
+            LargeKey {
+                key: stream.key.clone(),
+                bytes: footprint.lasting(),
+                kind: footprint.main_kind(),
+            }
+        })
+    }
+
+    /// Counts the keys that have changed since the last call.
+    pub(crate) fn recount(&mut self) {
+        while let Some(number) = self.account.uncounted.pop() {
+            if let Some(stream) = self.streams.get_mut(&number) {
+                self.account.recount(stream);
+            }
+        }
+    }
+
+    fn footprint_of_keys(&self) -> Footprint {
+        let lists = self.names.heap_bytes()
+            + self.streams.heap_bytes()
+            + self.scan_index.heap_bytes()
+            + self.evicted.heap_bytes()
+            + self.evictable.heap_bytes()
+            + self.expiring.heap_bytes()
+            + self.upkeep.heap_bytes()
+            + self.agenda.heap_bytes();
+        let own = self
+            .account
+            .total
+            .with(MemoryKind::Keys, lists)
+            .with(MemoryKind::RequestIds, self.id_timers.heap_bytes())
+            .with(MemoryKind::Schedules, self.timers.heap_bytes());
+        let restores = self.restoring.values().map(|it| {
+            let pieces_bytes = it.pieces.iter().map(|piece| piece.len()).sum();
+            it.blocks.own_footprint().with(MemoryKind::Restores, pieces_bytes)
+        });
+        let departed = self.departed.iter().map(|it| it.state.footprint_of_keys());
+        restores.chain(departed).fold(own, |sum, it| sum + it)
+    }
+}

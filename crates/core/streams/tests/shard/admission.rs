@@ -1,0 +1,198 @@
+//! What a shard refuses while a node is short of memory, and that workers can still drain it.
+
+use base::NodeId;
+use streams::Headroom;
+use streams::command::{Command, Stamp};
+use streams::error::Refusal;
+use streams::memory::MemoryLevel::{self, Full, HalfReserve, Low, Overdrawn, Short};
+use streams::memory::NodeMemory;
+use streams::reply::{Entry, Reply};
+
+use crate::joined_appends::joined;
+use crate::script::command;
+use crate::scripting::{Lines, script};
+use crate::stored::Stored;
+
+const NOW: Stamp = Stamp { now_ms: 1000 };
+const LIMIT_BYTES: u64 = 100 << 20;
+const REFUSED: Reply<Entry> = Reply::Refused(Refusal::OutOfMemory(NodeId(2)));
+
+/// A shard whose largest key is `s`, with 3,000 entries of which the consumer `hoarder` has read 1,500.
+fn shard(policy: &str) -> Stored {
+    let mut shard = Stored::default();
+    let appends = (1..=3000).map(|ms| format!("xadd s {ms} k {}", ms % 2000));
+    let ensure = format!("ensure s g 0 {policy}");
+    let others = [
+        &ensure,
+        "xreadgroup group g hoarder count 1500 streams s >",
+        "xadd s idmp p known * k 1",
+        "xschedule s every 60000 name tick f v",
+        "xadd t idmp p known * f v",
+        "xgroup create t g 0",
+        "incr counter",
+    ];
+    appends
+        .chain(others.map(str::to_owned))
+        .for_each(|line| drop(shard.apply(NOW, &command(&line))));
+    shard
+}
+
+fn headroom(shard: &Stored, level: MemoryLevel) -> Headroom {
+    let footprint = shard.state.footprint();
+    let memory = NodeMemory {
+        held_bytes: LIMIT_BYTES / 100 * level.percent(),
+        limit_bytes: LIMIT_BYTES,
+        main_kind: footprint.main_kind(),
+        large_key_bytes: shard.state.key_sizes().size_holding(footprint.lasting() / 2) as u64,
+    };
+    Headroom { node: NodeId(2), memory, step_bytes: 1 << 20 }
+}
+
+/// Judges and applies a command, as a leader does.
+fn propose(shard: &mut Stored, headroom: Headroom, command: &Command) -> Reply<Entry> {
+    let mut state = std::mem::take(&mut shard.state);
+    state.restrict_next(state.judge(command, &headroom).restriction);
+    let applied = state.apply_with(Some(&Lines), shard, NOW, command).unwrap();
+    shard.state = state;
+    shard.state.resolve(shard, applied.reply).unwrap()
+}
+
+fn run(shard: &mut Stored, level: MemoryLevel, line: &str) -> Reply<Entry> {
+    propose(shard, headroom(shard, level), &command(line))
+}
+
+fn calling(calls: [&str; 2]) -> Command {
+    Command::Script(script(&calls.map(|it| format!("redis.call('x', '{it}')")).join(" ")))
+}
+
+fn delivered(reply: Reply<Entry>) -> Vec<Entry> {
+    match reply {
+        Reply::Streams(mut streams) => streams.remove(0).1,
+        Reply::Nil => Vec::new(),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Commands for [`shard`], and the level from which each is refused.
+const FIRST_REFUSED: &[(&str, Option<MemoryLevel>)] = &[
+    ("xadd new * f v", Some(Short)),
+    ("incr new", Some(Short)),
+    ("copy t new", Some(Short)),
+    ("xgroup create t new 0", Some(Short)),
+    ("xadd s * f v", Some(Short)),
+    ("xschedule s in 5 f v", Some(Short)),
+    ("xclaim s g hoarder 0 2000 force", Some(Short)),
+    ("multi ; xadd t * f v ; xadd s * f v", Some(Short)),
+    ("xreadgroup group g hoarder count 1 streams s >", Some(Short)),
+    ("fetch s g hoarder 1", Some(Short)),
+    ("xreadgroup group g restarted count 1 streams s >", Some(HalfReserve)),
+    ("xadd t idmp p new * f v", Some(Full)),
+    ("xgroup createconsumer t g new", Some(Overdrawn)),
+    ("xreadgroup group g hoarder count 1 streams s t > >", Some(Overdrawn)),
+    ("multi ; xack s g 1 ; xadd t idmp p new * f v", Some(Overdrawn)),
+    ("xretain t keeplen 5", Some(Overdrawn)),
+    ("xretain s keeplen 5", None),
+    ("xgroup setpolicy t g ackwait 5", Some(Overdrawn)),
+    ("xadd s idmp p known * k 1", None),
+    ("xadd t idmp p known * f v", None),
+    ("xschedule s every 60000 name tick f v", None),
+    ("incr counter", None),
+    ("xgroup create t g 0 mkstream", None),
+    ("ensure s g 0 ackwait 60000", None),
+    ("xgroup setpolicy s g ackwait 5", None),
+    ("xautoclaim s g restarted 0 0 count 10", None),
+    ("xreadgroup group g hoarder count 1 streams s 0", None),
+    ("xreadgroup group g hoarder count 1 noack streams s >", None),
+    ("multi ; xadd s * f v ; xack s g 1", None),
+    ("xack s g 1", None),
+    ("xnack s g fail 1", None),
+    ("xtrim s maxlen 5", None),
+    ("xcfgset s maxsize 1", None),
+    ("del s", None),
+];
+
+#[test]
+fn each_command_is_refused_from_its_level_on_and_then_changes_nothing() {
+    let loaded = shard("ackwait 60000");
+    let mut evicted = loaded.clone();
+    evicted.evict_streams();
+    let scripts = [
+        (calling(["xtrim t maxlen 0", "xadd s * f v"]), Some(Short)),
+        (calling(["xack s g 1", "xadd t * f v"]), Some(Full)),
+        (calling(["xlen s", "xreadgroup group g hoarder streams s >"]), Some(HalfReserve)),
+        (calling(["xack s g 1", "xdel s 1"]), None),
+    ];
+    for (command, first_refused) in
+        FIRST_REFUSED.iter().map(|(line, level)| (command(line), *level)).chain(scripts)
+    {
+        for level in [Low, Short, HalfReserve, Full, Overdrawn] {
+            for mut shard in [loaded.clone(), evicted.clone()] {
+                let is_refused = propose(&mut shard, headroom(&loaded, level), &command) == REFUSED;
+                assert_eq!(
+                    is_refused,
+                    first_refused.is_some_and(|it| level >= it),
+                    "{level:?}: {command:?}"
+                );
+                assert!(!is_refused || shard.state.hash() == loaded.state.hash(), "{command:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn joined_appends_are_refused_one_by_one() {
+    let mut shard = shard("ackwait 60000");
+    let appends = joined(&["s", "t", "new", "t"].map(Into::into), "v", Vec::new());
+    let headroom = headroom(&shard, Short);
+    let Reply::Transaction(replies) = propose(&mut shard, headroom, &appends) else { panic!() };
+    assert_eq!(Vec::from_iter(replies.iter().map(|it| *it == REFUSED)), [true, false, true, false]);
+}
+
+#[test]
+fn one_read_takes_in_no_more_than_a_step() {
+    let mut shard = shard("ackwait 60000");
+    let headroom = Headroom { step_bytes: 1200 * 200, ..headroom(&shard, Low) };
+    assert_eq!(
+        delivered(propose(&mut shard, headroom, &command("xreadgroup group g ann streams s >")))
+            .len(),
+        1200
+    );
+}
+
+#[test]
+fn a_restarted_worker_drains_a_queue_of_any_policy_while_the_node_stays_full() {
+    for policy in ["ackwait 60000", "orderby k", "fairby k", "fairby k perkey 1"] {
+        let mut shard = shard(policy);
+        run(&mut shard, Full, "xgroup delconsumer s g hoarder");
+        run(&mut shard, Full, "xgroup createconsumer s g ann");
+        let give_back = Command::GroupDue { key: "s".into(), group: "g".into(), ids: Vec::new() };
+        while shard.apply(NOW, &give_back) != Reply::Count(0) {}
+        let mut done_count = 0;
+        for _ in 0..300 {
+            for entry in
+                delivered(run(&mut shard, Full, "xreadgroup group g ann count 50 streams s >"))
+            {
+                assert_eq!(
+                    run(&mut shard, Full, &format!("xack s g {}", entry.id)),
+                    Reply::Count(1)
+                );
+                done_count += 1;
+            }
+        }
+        assert_eq!(done_count, 3001, "{policy}");
+    }
+}
+
+#[test]
+fn only_the_script_of_a_worker_goes_on_after_it_has_changed_a_long_pending_list() {
+    let mut shard = shard("ackwait 60000");
+    run(&mut shard, Low, "xreadgroup group g hoarder streams s >");
+    let headroom = headroom(&shard, Full);
+    let hash = shard.state.hash();
+    assert_eq!(propose(&mut shard, headroom, &calling(["xdel s 1", "xadd t * f v"])), REFUSED);
+    assert_eq!(shard.state.hash(), hash);
+    assert!(matches!(
+        propose(&mut shard, headroom, &calling(["xack s g 1", "xadd t * f v"])),
+        Reply::Script(_)
+    ));
+}
