@@ -1,10 +1,12 @@
 //! Gathers the pieces of a backup into requests, and sends them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use backup_format::Piece;
 use base::{Entropy, OsEntropy};
 use bytes::Bytes;
+use weir_client::Error;
 use weir_client::backup::{self as message, RestoreRequest};
 
 use super::difference::KeySummary;
@@ -19,6 +21,9 @@ use crate::out;
 
 /// A request is sent before it exceeds this size: about one log entry.
 const REQUEST_BYTES: usize = 1 << 20;
+
+/// The pause before pieces that were refused for memory are sent again.
+const MEMORY_RETRY: Duration = Duration::from_secs(1);
 
 pub(super) fn parts(parts: Vec<(Bytes, Bytes)>) -> Vec<message::Part> {
     parts.into_iter().map(|(name, value)| message::Part { name, value }).collect()
@@ -146,16 +151,41 @@ impl<'a> Sender<'a> {
         Ok(())
     }
 
+    /// Restores pieces, and returns the keys that existed. Waits for as long as a node is short of memory.
+    async fn send(&self, mut pieces: Vec<message::Piece>) -> Result<Vec<Bytes>, CommandError> {
+        let mut existing = Vec::new();
+        let mut has_waited = false;
+        loop {
+            let request = RestoreRequest {
+                attempt: self.attempt,
+                pieces: pieces.clone(),
+                ..Default::default()
+            };
+            let detail = match self.target.client.restore(request).await {
+                Ok(keys) => return Ok([existing, keys].concat()),
+                Err(Error::Unknown(detail)) if detail.metadata.contains_key("unrestored") => detail,
+                Err(error) => return Err(self.target.failed(&error)),
+            };
+            let listed = |name| {
+                let indexes = detail.metadata.get(name).into_iter().flat_map(|it| it.split(','));
+                Vec::from_iter(
+                    indexes.filter_map(|it| pieces.get(it.parse::<usize>().ok()?).cloned()),
+                )
+            };
+            existing.extend(listed("existing").into_iter().map(|piece| piece.key));
+            pieces = listed("unrestored");
+            if !std::mem::replace(&mut has_waited, true) {
+                out::note(format!("the restore waits: {}", detail.message));
+            }
+            tokio::time::sleep(MEMORY_RETRY).await;
+        }
+    }
+
     async fn flush(&mut self) -> Result<(), CommandError> {
         let finished: BTreeSet<Bytes> =
             self.pieces.iter().filter(|it| it.last).map(|it| it.key.clone()).collect();
-        let request = RestoreRequest {
-            attempt: self.attempt,
-            pieces: std::mem::take(&mut self.pieces),
-            ..Default::default()
-        };
-        let existing = self.target.client.restore(request).await;
-        let existing = existing.map_err(|error| self.target.failed(&error))?;
+        let pieces = std::mem::take(&mut self.pieces);
+        let existing = self.send(pieces).await?;
         if let Some(key) = existing.first().filter(|_| !self.args.resume) {
             return Err(exists(key));
         }
