@@ -99,17 +99,21 @@ impl Client {
         let mut lines = lines.into_iter().peekable();
         while lines.peek().is_some() {
             let together: Vec<String> = lines.by_ref().take(TOGETHER).collect();
-            let mut requests = BytesMut::new();
-            for line in &together {
-                write_request(&mut requests, &line.split(' ').collect::<Vec<_>>());
-            }
-            self.send(&requests)?;
-            for line in &together {
-                let reply = self.reply()?;
+            for (line, reply) in together.iter().zip(self.pipeline(&together)?) {
                 ensure!(reply.as_error().is_none(), "{}: {reply}", shortened(line));
             }
         }
         Ok(())
+    }
+
+    /// Sends requests at once, and returns their replies.
+    pub fn pipeline(&mut self, lines: &[String]) -> io::Result<Vec<Value>> {
+        let mut requests = BytesMut::new();
+        for line in lines {
+            write_request(&mut requests, &line.split(' ').collect::<Vec<_>>());
+        }
+        self.send(&requests)?;
+        lines.iter().map(|_| self.reply()).collect()
     }
 
     /// Reads a whole stream. `take` gets the replies, each with up to `count` entries.

@@ -29,6 +29,7 @@ mod keys;
 mod locked_out;
 mod lost_blocks;
 mod members;
+mod memory;
 mod outside;
 mod overload;
 mod power_cut;
