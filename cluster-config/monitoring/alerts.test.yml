@@ -266,3 +266,24 @@ tests:
             exp_annotations:
               summary: 'A promoted cluster and its former one both run.'
               runbook: docs/recovery.md#two-clusters-run
+  - input_series:
+      - {series: 'weir_state_memory_bytes{job="weir",instance="a"}', values: '10x4 70x9 80x9'}
+      - {series: 'weir_state_memory_limit_bytes{job="weir",instance="a"}', values: '100x24'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirMemoryFilling, eval_time: 3m}
+      - {alertname: WeirMemoryFull, eval_time: 10m}
+      - alertname: WeirMemoryFilling
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", instance: "a"}
+            exp_annotations:
+              summary: 'The shards of a hold over 60 % of their memory. `weir status` names the largest keys.'
+              runbook: docs/recovery.md#free-memory
+      - alertname: WeirMemoryFull
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "weir", instance: "a"}
+            exp_annotations:
+              summary: 'a is so short of memory that writes are refused. `weir status` names the largest keys.'
+              runbook: docs/recovery.md#free-memory

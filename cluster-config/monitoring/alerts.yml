@@ -72,6 +72,19 @@ groups:
         annotations:
           summary: "A disk is full: {{ $labels.kind }}."
           runbook: docs/recovery.md#free-disk-space
+      - alert: WeirMemoryFilling
+        expr: weir_state_memory_bytes / weir_state_memory_limit_bytes > 0.6
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The shards of {{ $labels.instance }} hold over 60 % of their memory. `weir status` names the largest keys."
+          runbook: docs/recovery.md#free-memory
+      - alert: WeirMemoryFull
+        expr: max_over_time(weir_state_memory_bytes[2m]) / weir_state_memory_limit_bytes > 0.79
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is so short of memory that writes are refused. `weir status` names the largest keys."
+          runbook: docs/recovery.md#free-memory
       - alert: WeirArchiveDamaged
         expr: increase(weir_archive_damaged_files_total[1h]) + weir_archive_lost_blocks > 0
         labels: {severity: critical}
@@ -79,7 +92,7 @@ groups:
           summary: "The archive of {{ $labels.instance }} has a damaged file."
           runbook: docs/recovery.md#a-file-of-the-archive-is-damaged
       - alert: WeirProblem
-        expr: weir_problems_count{kind!~"unreachable|no_leader|disk_full|appends_refused|archive_damage|shard_clock|standby_behind|fenced|other_cluster"} > 0
+        expr: weir_problems_count{kind!~"unreachable|no_leader|disk_full|appends_refused|memory_low|memory_full|archive_damage|shard_clock|standby_behind|fenced|other_cluster"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
