@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use crate::api::error::{Refusal, Stop, StringRefusal};
 use crate::api::event::Event;
@@ -110,9 +110,13 @@ impl ApplyContext<'_> {
         self.check_strings([(key, length)])?;
         self.state.change_string(key, |value| {
             // Copies the value only if a reply shares it.
-            let mut value = BytesMut::from(value);
+            let mut value = Vec::from(value);
+            if value.capacity() < length {
+                // The account of memory counts only the length, so the capacity must not double.
+                value.reserve_exact(suffix.len() + value.len() / 4);
+            }
             value.extend_from_slice(suffix);
-            value.freeze()
+            value.into()
         });
         self.events.push(Event::StringAppended { key: key.clone() });
         Ok(Reply::Count(length as u64))
