@@ -8,23 +8,30 @@ use base::{Feature, NodeId, ShardId};
 use parking_lot::Mutex;
 use replica::machine::data::StateMemory;
 use streams::Headroom;
-use streams::memory::{MemoryLevel, NodeMemory};
+use streams::memory::MemoryLevel::{Full, HalfReserve, Overdrawn, Short};
+use streams::memory::{MemoryKind, NodeMemory};
 
 use crate::peers::router::Router;
 
 /// Divisor of the room below the first threshold. The shards share a quarter of it for their next log
 /// entries, since each can have three in flight.
-const STEP_PART_OF_ROOM: u64 = 4;
+const ENTRIES_PART_OF_ROOM: u64 = 4;
 
-/// Divisor of the limit, for the steps of a node that has little or no such room.
-const STEP_PART_OF_LIMIT: u64 = 64;
+/// Divisor of the limit, for the log entries of a node that has little or no such room.
+const ENTRIES_PART_OF_LIMIT: u64 = 64;
 
 pub struct MemoryGauge {
     me: NodeId,
     router: Arc<Router>,
     pub state: Arc<StateMemory>,
-    /// This node's memory when its shards were last surveyed.
-    surveyed: Mutex<NodeMemory>,
+    surveyed: Mutex<Surveyed>,
+}
+
+/// The fields of this node's [`NodeMemory`] that only a survey of its shards can tell.
+#[derive(Clone, Copy, Default)]
+struct Surveyed {
+    main_kind: MemoryKind,
+    large_key_bytes: u64,
 }
 
 impl MemoryGauge {
@@ -33,15 +40,17 @@ impl MemoryGauge {
     }
 
     /// Notes what fills this node, and which of its keys count as large.
-    pub fn set_surveyed(&self, memory: NodeMemory) {
-        *self.surveyed.lock() = memory;
+    pub fn set_surveyed(&self, NodeMemory { main_kind, large_key_bytes, .. }: NodeMemory) {
+        *self.surveyed.lock() = Surveyed { main_kind, large_key_bytes };
     }
 
     pub fn own(&self) -> NodeMemory {
+        let Surveyed { main_kind, large_key_bytes } = *self.surveyed.lock();
         NodeMemory {
             held_bytes: self.state.held_bytes(),
             limit_bytes: self.state.limit_bytes,
-            ..*self.surveyed.lock()
+            main_kind,
+            large_key_bytes,
         }
     }
 
@@ -60,7 +69,13 @@ impl MemoryGauge {
         if !self.router.format.has(Feature::MemoryLimits) {
             return None;
         }
-        let room = |it: &NodeMemory| (Reverse(it.level()), it.room_below(MemoryLevel::Short));
+        // The room below the next level decides, since that below each earlier one is 0.
+        let room = |it: &NodeMemory| {
+            (
+                Reverse(it.level()),
+                [Short, HalfReserve, Full, Overdrawn].map(|level| it.room_below(level)),
+            )
+        };
         let own = self.own();
         let has_fuller_peer = self
             .router
@@ -72,9 +87,13 @@ impl MemoryGauge {
         let voters = if has_fuller_peer { voters() } else { Vec::new() };
         let connected = voters.into_iter().filter_map(|node| Some((node, self.of(node)?)));
         let (node, memory) = connected.min_by_key(|(_, it)| room(it)).unwrap_or((self.me, own));
-        let step_bytes = (memory.room_below(MemoryLevel::Short) / STEP_PART_OF_ROOM)
-            .max(memory.limit_bytes / STEP_PART_OF_LIMIT);
-        Some(Headroom { node, memory, step_bytes: step_bytes / self.state.machines_count() as u64 })
+        let log_entry_bytes = (memory.room_below(Short) / ENTRIES_PART_OF_ROOM)
+            .max(memory.limit_bytes / ENTRIES_PART_OF_LIMIT);
+        Some(Headroom {
+            node,
+            memory,
+            log_entry_bytes: log_entry_bytes / self.state.machines_count() as u64,
+        })
     }
 
     /// Whether a shard may move to this node. It must stay below the first threshold, or else become
@@ -89,7 +108,6 @@ impl MemoryGauge {
         };
         let bytes = holders().filter_map(|it| it.shards.get(&shard)).max();
         let after = self.own().plus(bytes.copied().unwrap_or(0));
-        after.level() < MemoryLevel::Short
-            || holders().any(|it| after.percent() <= it.total.percent())
+        after.level() < Short || holders().any(|it| after.percent() <= it.total.percent())
     }
 }

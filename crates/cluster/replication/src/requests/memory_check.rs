@@ -1,5 +1,5 @@
-//! Keeps a log entry within the memory of its shard's voters. Once committed, it would end every replica
-//! that lacks the memory, and again at each start.
+//! Keeps a log entry within the memory of its shard's voters. A replica must apply a committed entry. If it
+//! lacks the memory for that, the kernel kills its node, and does so again when the node replays its log.
 
 use streams::{CommandRun, Headroom};
 
@@ -21,7 +21,7 @@ impl<'a> MemoryCheck<'a> {
 
     /// Whether the log entry may add so much that further commands should wait for the next one.
     pub(crate) fn is_spent(&self) -> bool {
-        self.headroom.is_some_and(|it| self.bytes > it.step_bytes)
+        self.headroom.is_some_and(|it| self.bytes > it.log_entry_bytes)
     }
 
     /// Gives a run's commands their restrictions, and cuts off those that should wait. A gateway sends the

@@ -165,7 +165,7 @@ fn likely_bytes(command: &Command) -> usize {
 }
 
 fn put_run(buffer: &mut Vec<u8>, run: &CommandRun, version: u8) {
-    buffer.put_number(run.origin.node.0);
+    run.origin.node.put(buffer);
     buffer.put_number(run.origin.incarnation.count);
     buffer.put_u64_le(run.origin.incarnation.random);
     buffer.put_number(run.first);
@@ -186,7 +186,7 @@ fn put_run(buffer: &mut Vec<u8>, run: &CommandRun, version: u8) {
 }
 
 fn read_run(reader: &mut Decoder, version: u8) -> Result<CommandRun, Fault> {
-    let node = NodeId(reader.number()?);
+    let node = NodeId::read(reader)?;
     let incarnation = Incarnation { count: reader.number()?, random: reader.u64_le()? };
     let first = reader.number()?;
     let lowest_unanswered = reader.number()?;

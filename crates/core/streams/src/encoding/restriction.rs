@@ -36,20 +36,26 @@ impl Encoded for BTreeSet<Bytes> {
     }
 
     fn read(from: &mut Decoder) -> Result<Self, Fault> {
-        let keys = Vec::<Bytes>::read(from)?;
-        let is_ascending = keys.is_sorted_by(|one, next| one < next);
-        if is_ascending { Ok(Self::from_iter(keys)) } else { Err(from.damaged("order of keys")) }
+        read_ascending(from, |key: &Bytes| key).map(Self::from_iter)
     }
 }
 
 impl Encoded for BTreeMap<Bytes, Intake> {
     fn put(&self, to: &mut impl Put) {
-        Vec::from_iter(self.clone()).put(to);
+        to.put_size(self.len());
+        for (key, intake) in self {
+            key.put(to);
+            intake.put(to);
+        }
     }
 
     fn read(from: &mut Decoder) -> Result<Self, Fault> {
-        let pairs = Vec::<(Bytes, Intake)>::read(from)?;
-        let is_ascending = pairs.is_sorted_by(|(one, _), (next, _)| one < next);
-        if is_ascending { Ok(Self::from_iter(pairs)) } else { Err(from.damaged("order of keys")) }
+        read_ascending(from, |(key, _): &(Bytes, Intake)| key).map(Self::from_iter)
     }
+}
+
+fn read_ascending<T: Encoded>(from: &mut Decoder, key: fn(&T) -> &Bytes) -> Result<Vec<T>, Fault> {
+    let items = Vec::<T>::read(from)?;
+    let is_ascending = items.is_sorted_by(|one, next| key(one) < key(next));
+    if is_ascending { Ok(items) } else { Err(from.damaged("order of keys")) }
 }

@@ -36,7 +36,8 @@ const PENDING_PER_CONSUMER: usize = 8;
 /// The groups of a stream that are examined for a script, which doesn't say which one it reads.
 const SCRIPT_GROUPS_MAX: usize = 100;
 
-/// A read with ORDERBY blocks only entries whose keys are taken. It is charged for one in so many.
+/// A read with ORDERBY blocks only entries whose keys are taken. The estimate is that it blocks one entry
+/// for this number of entries that it scans.
 const SCANS_PER_BLOCKED: u64 = 32;
 
 /// The memory of the voter that has the least room.
@@ -45,7 +46,7 @@ pub struct Headroom {
     pub node: NodeId,
     pub memory: NodeMemory,
     /// What one log entry should add at most. The account shows it only once the entry is applied.
-    pub step_bytes: u64,
+    pub log_entry_bytes: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -61,21 +62,24 @@ impl State {
         let unrestricted = Restriction::none(headroom.node);
         let mut judge =
             Judge { state: self, headroom, bytes: 0, restriction: unrestricted.clone() };
-        if self.evicted.len() > 0 && !matches!(command, Command::DeleteKeys { .. }) {
-            let stubs = command
-                .keys()
-                .filter(|key| !self.names.contains_key(*key))
-                .filter_map(|key| self.evicted.get(key));
-            let distinct = BTreeMap::from_iter(
-                stubs.map(|it| (it.number(), it.outline().memory_bytes as u64)),
-            );
-            judge.bytes = distinct.values().sum();
-        }
         judge.command(command);
         Verdict {
-            bytes: judge.bytes,
+            bytes: judge.bytes + self.loaded_bytes(command),
             restriction: Some(judge.restriction).filter(|it| *it != unrestricted),
         }
+    }
+
+    /// The memory of the evicted streams that a command loads. It is no reason for a refusal, since a
+    /// refused command loads them, too.
+    fn loaded_bytes(&self, command: &Command) -> u64 {
+        if self.evicted.len() == 0 || matches!(command, Command::DeleteKeys { .. }) {
+            return 0;
+        }
+        let unloaded = command.keys().filter(|key| !self.names.contains_key(*key));
+        let stubs = unloaded.filter_map(|key| self.evicted.get(key));
+        let distinct =
+            BTreeMap::from_iter(stubs.map(|it| (it.number(), it.outline().memory_bytes as u64)));
+        distinct.values().sum()
     }
 }
 
@@ -91,9 +95,12 @@ impl<'a> Judge<'a> {
     fn command(&mut self, command: &Command) {
         let state = self.state;
         // A transaction may append an entry for each one that it acknowledges.
-        let acknowledged_count = LazyCell::new(|| {
-            state.acknowledged_by(command).values().map(BTreeSet::len).sum::<usize>()
-        });
+        let acknowledged_count = match command {
+            Command::Transaction(_) => {
+                state.acknowledged_by(command).values().map(BTreeSet::len).sum()
+            }
+            _ => 0,
+        };
         let mut replaced_count = 0;
         for step in command.with_steps() {
             match step {
@@ -104,7 +111,7 @@ impl<'a> Judge<'a> {
                     self.spread(appends.keys(), bytes as u64);
                 }
                 Command::Add(add)
-                    if replaced_count < *acknowledged_count && state.listed(&add.key).is_some() =>
+                    if replaced_count < acknowledged_count && state.listed(&add.key).is_some() =>
                 {
                     replaced_count += 1;
                     if add.producer.is_some() {
@@ -135,8 +142,8 @@ impl<'a> Judge<'a> {
         });
     }
 
-    /// Counts bytes, unless the node has reached the level `ceiling`, or would go well beyond its start. A
-    /// small command may cross it, so that the status shows the level at which the next ones are refused.
+    /// Counts bytes, unless the node has reached the level `ceiling`. A command may cross into that level by
+    /// one percent of the limit, so that the status shows the level at which the next ones are refused.
     fn grant(&mut self, bytes: u64, ceiling: MemoryLevel) -> bool {
         let memory = &self.headroom.memory;
         let room = memory.room_below(ceiling);
@@ -159,7 +166,7 @@ impl<'a> Judge<'a> {
         self.headroom.memory.is_large(&footprint).then(|| footprint.main_kind())
     }
 
-    /// The level from which a command is refused, unless its key decides that.
+    /// The level from which a command is refused; `None` if that depends on whether its key is new or large.
     fn ceiling_of_command(&self, command: &Command, key: &[u8]) -> Option<MemoryLevel> {
         match command {
             // The backup may be that of a cluster which had reached the first threshold.
@@ -190,9 +197,7 @@ impl<'a> Judge<'a> {
     fn data(&mut self, key: &Bytes, bytes: u64, ceiling: Option<MemoryLevel>) {
         let (bytes, ceiling_of_key) = match self.state.listed(key) {
             None => (bytes + KEY_BYTES + key.len() as u64, Short),
-            Some(Listed::Loaded(it)) if self.headroom.memory.is_large(&it.footprint()) => {
-                (bytes, Short)
-            }
+            Some(_) if self.large_kind(key).is_some() => (bytes, Short),
             Some(_) => (bytes, Full),
         };
         if bytes > 0 && !self.grant(bytes, ceiling.unwrap_or(ceiling_of_key)) {
@@ -212,7 +217,11 @@ impl<'a> Judge<'a> {
         }
         self.spread(&script.keys, ITEM_BYTES + script.input_bytes());
         self.restriction.admits_groups &= self.is_below(Short);
-        self.restriction.admits_consumers &= self.is_below(Overdrawn);
+        let is_full_of_consumers =
+            |key: &Bytes| self.large_kind(key) == Some(MemoryKind::Consumers);
+        let ceiling =
+            if script.keys.iter().any(is_full_of_consumers) { HalfReserve } else { Overdrawn };
+        self.restriction.admits_consumers &= self.is_below(ceiling);
         for key in &script.keys {
             if self.must_not_grow(key) {
                 let groups = self.state.loaded(key).into_iter().flat_map(|it| it.groups.values());
@@ -258,8 +267,8 @@ impl<'a> Judge<'a> {
                 0
             },
         };
-        let step_count = (self.headroom.step_bytes / ITEM_BYTES).max(WINDOW_ENTRIES);
-        let left_count = step_count.saturating_sub(self.bytes / ITEM_BYTES).max(TRICKLE_ENTRIES);
+        let entries_max = (self.headroom.log_entry_bytes / ITEM_BYTES).max(WINDOW_ENTRIES);
+        let left_count = entries_max.saturating_sub(self.bytes / ITEM_BYTES).max(TRICKLE_ENTRIES);
         if self.must_not_grow(to.key) {
             self.limit(to.key, self.intake_for_draining(group, Some(to.consumer)));
         } else if wanted.pending.max(wanted.blocked) > left_count {

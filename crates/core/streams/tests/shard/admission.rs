@@ -45,7 +45,7 @@ fn headroom(shard: &Stored, level: MemoryLevel) -> Headroom {
         main_kind: footprint.main_kind(),
         large_key_bytes: shard.state.key_sizes().size_holding(footprint.lasting() / 2) as u64,
     };
-    Headroom { node: NodeId(2), memory, step_bytes: 1 << 20 }
+    Headroom { node: NodeId(2), memory, log_entry_bytes: 1 << 20 }
 }
 
 /// Judges and applies a command, as a leader does.
@@ -149,9 +149,9 @@ fn joined_appends_are_refused_one_by_one() {
 }
 
 #[test]
-fn one_read_takes_in_no_more_than_a_step() {
+fn one_read_takes_in_no_more_than_a_log_entry_should_add() {
     let mut shard = shard("ackwait 60000");
-    let headroom = Headroom { step_bytes: 1200 * 200, ..headroom(&shard, Low) };
+    let headroom = Headroom { log_entry_bytes: 1200 * 200, ..headroom(&shard, Low) };
     assert_eq!(
         delivered(propose(&mut shard, headroom, &command("xreadgroup group g ann streams s >")))
             .len(),
@@ -195,4 +195,31 @@ fn only_the_script_of_a_worker_goes_on_after_it_has_changed_a_long_pending_list(
         propose(&mut shard, headroom, &calling(["xack s g 1", "xadd t * f v"])),
         Reply::Script(_)
     ));
+}
+
+#[test]
+fn the_evicted_streams_that_appends_load_are_no_reason_to_refuse_them() {
+    let keys = Vec::from_iter((0..100).map(|number| format!("s{number}").into()));
+    let appends = joined(&keys, "v", Vec::new());
+    let mut shard = Stored::default();
+    shard.apply(NOW, &appends);
+    shard.evict_streams();
+    let memory = NodeMemory { limit_bytes: 30_000, ..NodeMemory::default() };
+    let verdict = shard.state.judge(&appends, &Headroom { memory, ..headroom(&shard, Low) });
+    assert!(verdict.bytes > memory.limit_bytes);
+    assert_eq!(verdict.restriction, None);
+}
+
+#[test]
+fn a_script_adds_no_consumers_to_a_node_that_consumers_fill() {
+    let mut shard = Stored::default();
+    shard.apply(NOW, &command("ensure s g 0"));
+    for number in 0..3000 {
+        shard.apply(NOW, &command(&format!("xgroup createconsumer s g c{number}")));
+    }
+    let headroom = headroom(&shard, HalfReserve);
+    assert_eq!(
+        propose(&mut shard, headroom, &calling(["xlen s", "xgroup createconsumer s g new"])),
+        REFUSED
+    );
 }
