@@ -25,6 +25,7 @@ mod policies;
 mod producers;
 mod quotas;
 mod random;
+mod released_rules;
 mod replicas;
 mod request_ids;
 mod restore;

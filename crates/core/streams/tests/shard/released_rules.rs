@@ -1,0 +1,168 @@
+//! Replicas that run different releases must agree, so the rules of a released format never change. This
+//! test applies random commands to groups under each of them, and compares a digest of all replies, events,
+//! hashes and stored bytes with a recorded one.
+
+use base::{Entropy, SeededEntropy};
+use streams::clock::Outage;
+use streams::command::{Command, Stamp};
+use streams::query::Query;
+use streams::reply::Reply;
+use streams::{Rules, UpkeepPosition};
+use xxhash_rust::xxh3::Xxh3Default;
+
+use crate::script::{self, Request, Words};
+use crate::stored::Stored;
+
+/// The digests of the short and of the long form. They are never updated.
+const DIGESTS: [(Rules, u64, u64); 5] = [
+    (Rules::V1, 0xbfbf_a47c_9562_9b51, 0x9a33_935f_3d02_5e7f),
+    (Rules::V11, 0x4e7f_2409_6273_d173, 0x4fec_0f58_7b1c_5471),
+    (Rules::V12, 0x3382_577e_9dcc_9f90, 0x2e54_57f2_e829_2940),
+    (Rules::V13, 0xd1a9_d6be_4060_1aa1, 0x252d_743c_9c2a_0618),
+    (Rules::V14, 0xe973_78e3_a212_e334, 0xb3fd_af94_8e50_e55b),
+];
+
+/// Requests with their weights. `G` stands for a group, `ID` and `TOKEN` for a recent delivery of it, and
+/// `a|b` for one of these. An underscore joins the words of one choice.
+const REQUESTS: &[(usize, &str)] = &[
+    (20, "xadd s * k a|a|b|c"),
+    (4, "xadd s maxlen |~ 5|20 ||acked|delref * k d"),
+    (12, "xreadgroup group G ann|bob count 1|3|10 |||claim_10|noack|deferslast streams s >|>|>|0"),
+    (12, "fetch s G ann 1|3|10 |call_1|call_2|call_3"),
+    (16, "settle s G ID TOKEN ack|ack|retry|retry|release|release_after_20|extend|dead_x"),
+    (3, "xack s G ID"),
+    (4, "xnack s G fail|fail|silent|fatal ID ||retrycount_0 ||force ||delay_15"),
+    (1, "xextend s G ann|bob ID"),
+    (1, "xdelex s |acked|delref ID"),
+    (1, "xackdel s G |acked|delref ID"),
+    (1, "xtrim s maxlen_10|maxlen_0|minid_ID |acked|delref"),
+    (1, "redrive {s}d - +"),
+    (2, "xclaim s G eve 0 ID |idle_50 |force |justid"),
+    (2, "xautoclaim s G eve 0|10 - count 3 |justid"),
+    (1, "xgroup delconsumer_s_G_ann|setid_s_G_ID|pause_s_G_for_20|setpolicy_s_G"),
+    (1, "xsetid_s_ID|xretain_s_keepms_200|copy_s_{s}c_replace|xgroup_create_s_G_0"),
+    (3, POLICY),
+    (3, "xpending s G |idle_20_-_+_3|idle_60_ID_+_2_ann"),
+    (3, "xinfo_full_s|xholds_s_G"),
+    (8, "would group G ann ||claim_10|noack |deferslast|call_1|call_2 streams s >"),
+];
+
+const POLICY: &str = "xgroup setpolicy s G |ackwait_20|ackwait_100 |backoff_0,30 \
+    |deadletter_{s}d|maxdeliver_2_deadletter_{s}d|maxdeliver_5_deadletter_{s}d ||protect \
+    ||orderby_k|orderby_k_maxpending_4|maxpending_1|maxpending_4_jitter_50|fairby_k|maxpending_3_fairby_k|\
+    fairby_k_perkey_2 ||||rate_3_20|maxbacklog_60";
+
+struct Run<'a> {
+    shard: Stored,
+    random: SeededEntropy,
+    stamp: Stamp,
+    /// For each group, the ids of its deliveries with the numbers of their tokens.
+    delivered: Vec<Vec<(String, u64)>>,
+    digest: &'a mut Xxh3Default,
+}
+
+impl Run<'_> {
+    fn pick<T>(&self, choices: impl IntoIterator<Item = T>) -> T {
+        let mut choices = Vec::from_iter(choices);
+        choices.swap_remove(self.random.below(choices.len() as u64) as usize)
+    }
+
+    fn request(&mut self, group: usize, pattern: &str) {
+        let (id, token) = self.pick(self.delivered[group].iter().rev().take(8));
+        let line = Vec::from_iter(pattern.split(' ').map(|word| self.pick(word.split('|'))))
+            .join(" ")
+            .replace('_', " ")
+            .replace('G', &format!("g{group}"))
+            .replace("ID", id)
+            .replace("TOKEN", &token.to_string());
+        let mut words = Words::new(&line);
+        match words.request() {
+            Request::Command(command) => self.apply(group, &command),
+            Request::Query(query) => {
+                self.digest.update(script::shown(&self.shard.answer(self.stamp, &query)).as_bytes())
+            }
+        }
+        assert!(words.is_empty(), "left over in: {line}");
+    }
+
+    fn apply(&mut self, group: usize, command: &Command) {
+        let (reply, events) = self.shard.apply_with_events(self.stamp, command);
+        self.digest.update(format!("{} {}", script::shown(&reply), events.len()).as_bytes());
+        self.digest.update(&self.shard.state.hash().to_le_bytes());
+        let delivered = &mut self.delivered[group];
+        match reply {
+            Reply::Fetched { entries, .. } => {
+                delivered.extend(entries.iter().map(|it| (it.entry.id.to_string(), it.number)))
+            }
+            Reply::Streams(streams) => {
+                delivered.extend(streams[0].1.iter().map(|it| (it.id.to_string(), 0)))
+            }
+            _ => {}
+        }
+    }
+
+    fn step(&mut self) {
+        self.stamp.now_ms += self.random.below(4);
+        match self.random.below(100) {
+            0 => {
+                let from_ms = self.stamp.now_ms;
+                self.stamp.now_ms += Outage::MS_MIN;
+                self.shard.state.note_outage(Outage { from_ms, until_ms: self.stamp.now_ms });
+            }
+            1..4 => {
+                let due = self.shard.state.search_upkeep(
+                    &self.shard,
+                    self.stamp,
+                    &mut UpkeepPosition::default(),
+                );
+                due.unwrap().iter().for_each(|command| self.apply(0, command));
+            }
+            4 => self.shard.evict(),
+            5 => self.save(),
+            _ => {
+                let patterns =
+                    REQUESTS.iter().flat_map(|(weight, it)| std::iter::repeat_n(*it, *weight));
+                self.request(
+                    self.pick([0, self.pick(0..self.delivered.len())]),
+                    self.pick(patterns),
+                );
+            }
+        }
+    }
+
+    fn save(&mut self) {
+        let query = Query::GroupPage { key: "s".into(), from: "".into(), count: 100 };
+        let Reply::GroupPage(page) = self.shard.answer(self.stamp, &query) else { panic!() };
+        page.items.iter().for_each(|group| self.digest.update(&group.lost_count.to_le_bytes()));
+        self.shard.reload();
+        self.shard.parts.values().for_each(|part| self.digest.update(part));
+    }
+}
+
+fn digest_under(rules: Rules) -> u64 {
+    let mut digest = Xxh3Default::new();
+    for seed in 0..test_size::of(8, 400) {
+        let groups_count = if seed % 4 == 0 { 40 } else { 1 };
+        let mut run = Run {
+            shard: Stored::under(rules),
+            random: SeededEntropy::new(seed),
+            stamp: Stamp { now_ms: 1 },
+            delivered: vec![vec![("1-0".into(), 0)]; groups_count],
+            digest: &mut digest,
+        };
+        run.request(0, "set 1 entries 4");
+        for group in 0..groups_count {
+            run.request(group, "xgroup create s G 0 mkstream");
+            run.request(group, POLICY);
+        }
+        (0..600).for_each(|_| run.step());
+        run.save();
+    }
+    digest.digest()
+}
+
+#[test]
+fn groups_behave_under_released_rules_as_they_always_have() {
+    let expected = DIGESTS.map(|(rules, short, long)| (rules, test_size::of(short, long)));
+    assert_eq!(DIGESTS.map(|(rules, ..)| (rules, digest_under(rules))), expected);
+}
