@@ -18,6 +18,7 @@ mod legacy;
 pub(crate) mod load;
 mod order_values;
 pub(crate) mod outline;
+mod pending_values;
 mod quota_values;
 mod request_ids;
 mod restore_values;

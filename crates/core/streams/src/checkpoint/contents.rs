@@ -12,6 +12,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 use super::export::part_named;
+use super::pending_values;
 use super::request_ids;
 use super::{group_values, index_values, values};
 use crate::api::error::Fault;
@@ -176,8 +177,8 @@ impl Contents {
             }
             PartKey::PendingChunk(_, number, _) => {
                 let Some((_, group)) = self.groups.get_mut(&number) else { return Ok(()) };
-                for (id, pending) in group_values::read_pending_chunk(value)? {
-                    let numbers = [id.ms, id.seq, pending.deliveries].map(u64::to_le_bytes);
+                for (id, pending) in pending_values::read_pending_chunk(value)? {
+                    let numbers = [id.ms, id.seq, pending.deliveries()].map(u64::to_le_bytes);
                     let hash = xxh3_64(numbers.as_flattened());
                     group.pending_hash = group.pending_hash.wrapping_add(hash);
                 }

@@ -9,6 +9,7 @@ use base::Feature;
 use bytes::Bytes;
 
 use super::group_values;
+use super::pending_values;
 use super::values;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
@@ -112,7 +113,7 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
         PartKey::Timetable(..) => record::feature_of(value),
         PartKey::Touched(_) => Feature::Defaults,
         PartKey::KeyChunk(..) => Feature::Controls,
-        PartKey::PendingChunk(..) if group_values::has_marks(value) => Feature::RulesV14,
+        PartKey::PendingChunk(..) => pending_values::feature_of(value.first().copied()),
         PartKey::Group(_, number) => match group_values::read_group(number, value) {
             Ok((_, group)) => group.feature(Feature::Restore),
             Err(_) => Feature::Restore,
@@ -130,7 +131,6 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
         | PartKey::SummaryChunk(..)
         | PartKey::Progress(_)
         | PartKey::Tail(_)
-        | PartKey::PendingChunk(..)
         | PartKey::ConsumerChunk(..)
         | PartKey::Expiry(_)
         | PartKey::Watch(_)

@@ -1,4 +1,4 @@
-//! A group, its consumers and its pending entries in a checkpoint. Numbers are LEB128.
+//! A group and its consumers in a checkpoint. Numbers are LEB128.
 //!
 //! ```text
 //! group           1 to 8 | name | last id | entries read? | next consumer number | in 1: its consumers
@@ -11,15 +11,8 @@
 //!   policy        as in `encoding/policy_values.rs`
 //! consumer chunk  1 | count | consumer ...
 //!   consumer      number | name | seen ms | active ms?
-//! pending chunk   1 to 4 | count | pending ...
-//!   pending       ms − previous | seq (− previous where ms is the same) | from 2 on: flags u8
-//!                 | consumer, or turn if released | delivered ms | deliveries
-//!                 | from 3 on: the number in its token, or 0
-//!                 | in 4: its call, or 0 | marks u8 | turn u8 | promised ms
-//!   flags         1: the entry was deleted; 2: XNACK released it. Version 1 has neither
 //! ```
 
-use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use base::EntryId;
@@ -28,14 +21,12 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::read::CallId;
 use crate::data::groups::calls::STALLED_MAX;
-use crate::data::groups::claim_order::{PromisedAckWait, RetryTurn};
 use crate::data::groups::grace::{Grace, OUTAGES_MAX};
 use crate::data::groups::group::{Consumer, Group, GroupNumber};
-use crate::data::groups::pending::{ConsumerNumber, Marks, Owner, Pending};
+use crate::data::groups::pending::ConsumerNumber;
 use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
 
-use super::order_values::{put_id_after, read_id_after};
 use super::values::{VERSION, version_of};
 
 /// The version of a group whose consumers are in chunks. In version 1 the group contains them.
@@ -52,13 +43,6 @@ const VERSION_DEAD_LETTER: u8 = 6;
 const VERSION_BACKLOG: u8 = 7;
 /// The version of a group with calls or a grace period.
 const VERSION_CALLS: u8 = 8;
-
-/// The version of a pending chunk in which an entry has a flag.
-const VERSION_FLAGS: u8 = 2;
-/// The version of a pending chunk in which an entry has a token. It has flags, too.
-const VERSION_TOKENS: u8 = 3;
-/// The version of a pending chunk in which an entry has anything of rules V14.
-const VERSION_MARKS: u8 = 4;
 
 pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
     let version = if group.has_calls_or_grace() {
@@ -214,95 +198,4 @@ fn read_consumer(from: &mut Decoder) -> Result<(ConsumerNumber, Consumer), Fault
         ..Consumer::default()
     };
     Ok((number, consumer))
-}
-
-/// The flags of a pending entry, in chunks that have any.
-const DELETED: u8 = 1;
-const RELEASED: u8 = 2;
-
-fn flags_of(pending: &Pending) -> u8 {
-    let is_released = matches!(pending.owner, Owner::Released { .. });
-    u8::from(pending.entry_deleted) * DELETED + u8::from(is_released) * RELEASED
-}
-
-pub(crate) fn put_pending_chunk(chunk: &[(EntryId, Pending)]) -> Bytes {
-    let needed = |(_, pending): &(EntryId, Pending)| match (pending.token, flags_of(pending)) {
-        _ if pending.needs_rules_14() => VERSION_MARKS,
-        (Some(_), _) => VERSION_TOKENS,
-        (None, 0) => VERSION,
-        (None, _) => VERSION_FLAGS,
-    };
-    let version = chunk.iter().map(needed).max().unwrap_or(VERSION);
-    let mut to = vec![version];
-    let mut previous = EntryId::MIN;
-    to.put_list(chunk, |to, (id, pending)| {
-        put_id_after(to, previous, *id);
-        if version >= VERSION_FLAGS {
-            to.put_u8(flags_of(pending));
-        }
-        to.put_number(match pending.owner {
-            Owner::Consumer(number) => number.0,
-            Owner::Released { turn } => turn,
-        });
-        to.put_number(pending.delivered_ms);
-        to.put_number(pending.deliveries);
-        if version >= VERSION_TOKENS {
-            to.put_number(pending.token.map_or(0, NonZeroU64::get));
-        }
-        if version >= VERSION_MARKS {
-            put_marks(to, pending);
-        }
-        previous = *id;
-    });
-    Bytes::from(to)
-}
-
-pub(crate) fn read_pending_chunk(value: &Bytes) -> Result<Vec<(EntryId, Pending)>, Fault> {
-    let version = version_of(value, VERSION_MARKS);
-    Decoder::decode(value, "pending chunk", version, |from| {
-        let mut previous = EntryId::MIN;
-        let items = from.list(|from| {
-            previous = read_id_after(from, previous)?;
-            let flags = if version >= VERSION_FLAGS { from.u8()? } else { 0 };
-            if flags > DELETED + RELEASED {
-                return Err(from.damaged("flags of a pending entry"));
-            }
-            let number = from.number()?;
-            let owner = match flags & RELEASED {
-                0 => Owner::Consumer(ConsumerNumber(number)),
-                _ => Owner::Released { turn: number },
-            };
-            let mut pending = Pending::new(owner, from.number()?, from.number()?);
-            pending.entry_deleted = flags & DELETED != 0;
-            if version >= VERSION_TOKENS {
-                pending.token = NonZeroU64::new(from.number()?);
-            }
-            if version >= VERSION_MARKS {
-                read_marks(from, &mut pending)?;
-            }
-            Ok((previous, pending))
-        })?;
-        Ok(items)
-    })
-}
-
-/// Whether an encoded chunk of pending entries has the version that stores the state of rules V14, such
-/// as marks.
-pub(super) fn has_marks(pending_chunk: &Bytes) -> bool {
-    pending_chunk.first() == Some(&VERSION_MARKS)
-}
-
-pub(super) fn put_marks(to: &mut Vec<u8>, pending: &Pending) {
-    to.put_number(CallId::number(pending.call));
-    to.put_u8(pending.marks.bits());
-    to.put_choice(&RetryTurn::ALL, &pending.turn);
-    to.put_number(pending.promise.0.into());
-}
-
-fn read_marks(from: &mut Decoder, pending: &mut Pending) -> Result<(), Fault> {
-    pending.call = CallId::of(from.number()?);
-    pending.marks = Marks::from_bits(from.u8()?).ok_or_else(|| from.damaged("marks"))?;
-    pending.turn = from.choice(&RetryTurn::ALL)?;
-    pending.promise = PromisedAckWait(from.u32()?);
-    Ok(())
 }

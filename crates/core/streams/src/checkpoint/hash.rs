@@ -2,7 +2,6 @@
 
 mod legacy;
 
-use base::EntryId;
 use bytes::Bytes;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
@@ -11,7 +10,6 @@ use crate::api::settings::ShardSettings;
 use crate::data::blocks::deletions::put_deletions;
 use crate::data::blocks::tail::Tail;
 use crate::data::groups::group::Group;
-use crate::data::groups::pending::{Owner, Pending};
 use crate::data::idempotence::Idempotence;
 use crate::data::stream::Stream;
 use crate::data::values::key_value::KeyValue;
@@ -24,9 +22,10 @@ use crate::shard::state::State;
 use crate::shard::stub::Stub;
 
 use super::defaults_values::put_defaults;
-use super::group_values::{put_calls_and_grace, put_marks};
+use super::group_values::put_calls_and_grace;
 use super::header::{Header, put_header, put_lowering};
 use super::order_values::put_key;
+use super::pending_values;
 use super::restore_values::put_progress;
 use super::timetable;
 
@@ -114,9 +113,6 @@ fn hash_input(stream: &Stream, sums_blocks: bool) -> Vec<u8> {
     hasher.stream(stream);
     hasher.buffer
 }
-
-/// Takes the place of a consumer's number, which is never as great.
-const NO_CONSUMER: u64 = u64::MAX;
 
 const DRAIN_BYTES: usize = 16 << 10;
 
@@ -333,7 +329,8 @@ impl Hasher {
         }
         self.buffer.put_size(group.pending.len());
         for (id, pending) in group.pending.iter() {
-            self.pending(*id, pending);
+            pending_values::put_hashed(&mut self.buffer, *id, pending);
+            self.drain();
         }
         for (id, key) in group.order.iter().flat_map(|order| order.keys.iter()) {
             self.buffer.put_raw(b"key");
@@ -341,32 +338,6 @@ impl Hasher {
             put_key(&mut self.buffer, *key);
             self.drain();
         }
-    }
-
-    fn pending(&mut self, id: EntryId, pending: &Pending) {
-        let to = &mut self.buffer;
-        to.put_id(id);
-        match pending.owner {
-            Owner::Consumer(number) => to.put_number(number.0),
-            Owner::Released { turn } => {
-                to.put_number(NO_CONSUMER);
-                to.put_number(turn);
-            }
-        }
-        if pending.entry_deleted {
-            to.put_number(NO_CONSUMER - 1);
-        }
-        if let Some(token) = pending.token {
-            to.put_number(NO_CONSUMER - 2);
-            to.put_number(token.get());
-        }
-        if pending.needs_rules_14() {
-            to.put_number(NO_CONSUMER - 3);
-            put_marks(to, pending);
-        }
-        to.put_number(pending.delivered_ms);
-        to.put_number(pending.deliveries);
-        self.drain();
     }
 
     fn quotas_and_reasons(&mut self, group: &Group, ahead_count: u64) {

@@ -176,7 +176,10 @@ impl Restoring {
 fn is_consistent(stream: &Stream) -> bool {
     let is_group_consistent = |group: &Group| {
         are_below(group.consumers.iter().map(|(it, _)| it.0), group.consumer_next)
-            && group.pending.iter().all(|(_, it)| it.token.is_none_or(|it| it.get() < COUNTER_MAX))
+            && group
+                .pending
+                .iter()
+                .all(|(_, it)| it.token().is_none_or(|it| it.get() < COUNTER_MAX))
     };
     are_below(stream.groups.values().map(|it| it.number.0), stream.group_next)
         && stream.idempotence.number_next < COUNTER_MAX

@@ -5,6 +5,7 @@ use base::Feature;
 use bytes::Bytes;
 
 use super::export::part_named;
+use super::pending_values;
 use crate::api::restore::Piece;
 use crate::api::rules::Rules;
 use crate::data::groups::group::Group;
@@ -40,6 +41,9 @@ impl Stream {
             _ if group.lost_count > 0 => Rules::V10,
             _ => Rules::V1,
         };
-        self.groups.values().any(|group| of_group(group) > rules)
+        let entries = self.groups.values().flat_map(|group| group.pending.iter());
+        let version = entries.map(|(_, pending)| pending_values::version_for(pending)).max();
+        Rules::of(pending_values::feature_of(version).since()) > rules
+            || self.groups.values().any(|group| of_group(group) > rules)
     }
 }

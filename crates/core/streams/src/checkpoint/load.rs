@@ -26,6 +26,7 @@ use super::group_values;
 use super::header::{Counters, Header, read_header};
 use super::index_values;
 use super::order_values;
+use super::pending_values;
 use super::quota_values::{read_number_chunk, read_reason_chunk};
 use super::request_ids;
 use super::restore_values;
@@ -344,7 +345,7 @@ fn load_fingerprints(
 }
 
 fn load_pending(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
-    let is_in_order = group.pending.load(chunk, group_values::read_pending_chunk(value)?);
+    let is_in_order = group.pending.load(chunk, pending_values::read_pending_chunk(value)?);
     if is_in_order { Ok(()) } else { Err(damaged("pending chunk out of order")) }
 }
 

@@ -23,6 +23,7 @@ use super::group_values;
 use super::header::{Header, put_header};
 use super::index_values;
 use super::order_values;
+use super::pending_values;
 use super::quota_values::{put_number_chunk, put_reason_chunk};
 use super::request_ids;
 use super::restore_values;
@@ -325,7 +326,7 @@ impl Stream {
             return;
         }
         let key = |chunk| PartKey::PendingChunk(stream, number, chunk);
-        parts.add_chunks(&mut group.pending, key, group_values::put_pending_chunk);
+        parts.add_chunks(&mut group.pending, key, pending_values::put_pending_chunk);
     }
 }
 

@@ -11,7 +11,6 @@ use crate::api::command::{Command, Stamp};
 use crate::api::error::Refusal;
 use crate::api::schedule::{Naming, Schedule};
 use crate::api::scripting::Effect;
-use crate::data::groups::pending::Mark;
 use crate::data::stream::Stream;
 use crate::shard::state::State;
 
@@ -67,7 +66,7 @@ impl State {
                 && let Some(group) = self.loaded(key).and_then(|stream| stream.groups.get(name))
             {
                 let counts =
-                    |id: &&EntryId| group.pending.get(id).is_some_and(|it| !it.has(Mark::Removed));
+                    |id: &&EntryId| group.pending.get(id).is_some_and(|it| !it.history.is_removed);
                 all.entry((key, name)).or_default().extend(ids.iter().filter(counts));
             }
         }

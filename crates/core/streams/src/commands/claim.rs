@@ -18,7 +18,7 @@ use crate::api::rules::{Behaviour, Rules};
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::Group;
 use crate::data::groups::losses::Losses;
-use crate::data::groups::pending::{ConsumerNumber, Pending};
+use crate::data::groups::pending::{ConsumerNumber, Ownership, Pending};
 use crate::data::reading::budget::BlockBudget;
 use crate::data::stream::Stream;
 use crate::shard::dirty;
@@ -193,7 +193,7 @@ impl Claimer<'_> {
             if before.is_some_and(|before| !before.is_idle_for(claim.min_idle_ms, self.now_ms)) {
                 continue;
             }
-            let counted = before.map_or(1, |before| before.deliveries);
+            let counted = before.map_or(1, |before| before.deliveries());
             let next = if claim.just_id { counted } else { counted.saturating_add(1) };
             let deliveries = claim.deliveries.unwrap_or(next);
             if !is_planted(Bug::ClaimDropped) {
@@ -240,7 +240,7 @@ impl Claimer<'_> {
                 continue;
             };
             if fate == Fate::GiveUp {
-                found.exhausted.push(self.group.exhaust(id, pending.deliveries, self.now_ms));
+                found.exhausted.push(self.group.exhaust(id, pending.deliveries(), self.now_ms));
                 continue;
             }
             // JUSTID delivers nothing, and doesn't count.
@@ -275,9 +275,9 @@ impl Claimer<'_> {
 
     fn take(&mut self, id: EntryId, delivered_ms: u64, deliveries: u64) {
         let consumer = self.consumer;
-        let before = self.group.pending.get(&id).map_or(0, |pending| pending.deliveries);
+        let before = self.group.pending.get(&id).map_or(0, |pending| pending.deliveries());
         self.redelivered += usize::from(deliveries > before);
-        self.group.hand_over(self.rules, id, Pending::of(consumer, delivered_ms, deliveries));
+        self.group.hand_over(self.rules, id, Ownership::new(consumer, delivered_ms, deliveries));
         self.group.set_active(consumer, self.now_ms);
         self.touched += 1;
     }

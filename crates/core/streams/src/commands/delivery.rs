@@ -14,7 +14,7 @@ use crate::api::read::{CallId, ReadFrom, Receiver};
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::Behaviour;
 use crate::data::groups::group::Group;
-use crate::data::groups::pending::{Owner, Pending};
+use crate::data::groups::pending::Pending;
 use crate::data::reading::budget::ReadBudget;
 use crate::shard::dirty;
 
@@ -72,13 +72,13 @@ impl ApplyContext<'_> {
                 continue;
             };
             may_deliver_more |= group.note_settlement(rules, token.id, now_ms);
-            if let (Action::Extend, Owner::Consumer(owner)) = (action, pending.owner)
+            if let (Action::Extend, Some(owner)) = (action, pending.owner())
                 && rules.has(Behaviour::ExtensionSeesConsumer)
             {
                 group.see(owner, now_ms);
             }
             let mut result = group.settle(token.id, pending, action, now_ms);
-            let deliveries = pending.deliveries;
+            let deliveries = pending.deliveries();
             let reason = action.reason().cloned().unwrap_or_default();
             // Before rules V13, the reason of a rejection was only for its dead letter.
             if action.is_extended() || rules.has(Behaviour::KeptReasons) {
@@ -119,7 +119,7 @@ impl Group {
     /// The pending entry of a token that is still valid.
     fn delivery(&self, token: Token) -> Option<Pending> {
         let pending = self.pending.get(&token.id)?;
-        (pending.token?.get() == token.number || is_planted(Bug::FormerOwnerSettles))
+        (pending.token()?.get() == token.number || is_planted(Bug::FormerOwnerSettles))
             .then_some(*pending)
     }
 
@@ -134,9 +134,9 @@ impl Group {
                 self.set_pending(id, pending.extended(now_ms));
                 return Settled::Done;
             }
-            Action::Retry { delay_ms, .. } => (pending.deliveries, *delay_ms),
+            Action::Retry { delay_ms, .. } => (pending.deliveries(), *delay_ms),
             Action::Release { delay_ms, .. } => {
-                (pending.deliveries.saturating_sub(1), Some(*delay_ms))
+                (pending.deliveries().saturating_sub(1), Some(*delay_ms))
             }
             Action::DeadLetter { .. } => (DELIVERIES_MAX, Some(0)),
         };

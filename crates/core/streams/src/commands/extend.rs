@@ -4,7 +4,6 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::reply::Reply;
-use crate::data::groups::pending::Owner;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
@@ -29,7 +28,7 @@ impl ApplyContext<'_> {
         let mut extended = Vec::new();
         for id in ids {
             if let Some(pending) = group.pending.get(id).copied()
-                && pending.owner == Owner::Consumer(consumer)
+                && pending.owner() == Some(consumer)
             {
                 group.note_settlement(rules, *id, now_ms);
                 group.set_pending(*id, pending.extended(now_ms));

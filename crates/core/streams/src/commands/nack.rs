@@ -31,7 +31,7 @@ impl ApplyContext<'_> {
         let mut released = 0;
         let mut given_up = Vec::new();
         for id in &nack.ids {
-            let before = group.pending.get(id).map(|pending| pending.deliveries);
+            let before = group.pending.get(id).map(|pending| pending.deliveries());
             let forced = || -> Result<Option<u64>, Fault> {
                 Ok((nack.force && stream.contains(blocks, *id)?).then_some(0))
             };

@@ -114,7 +114,7 @@ impl ApplyContext<'_> {
             if !stream.still_contains(blocks, *id)? {
                 done += usize::from(group.lose_pending(*id, Losses::under(rules)));
             } else if fate == Some(Fate::GiveUp) && !is_paused {
-                given_up.push(GivenUp::by_count(*id, pending.deliveries));
+                given_up.push(GivenUp::by_count(*id, pending.deliveries()));
             }
         }
         let keys_max = UPKEEP_ENTRIES_MAX as u64;

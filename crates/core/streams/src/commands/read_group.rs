@@ -20,7 +20,8 @@ use crate::api::rules::Rules;
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::Group;
 use crate::data::groups::offer::Offer;
-use crate::data::groups::pending::{ConsumerNumber, Pending};
+use crate::data::groups::pending::{ConsumerNumber, Ownership, Pending};
+use crate::data::groups::prospect::Prospect;
 use crate::data::reading::budget::ReadBudget;
 use crate::data::reading::range::{RangeRead, entries_max};
 use crate::data::reading::resp_size;
@@ -184,6 +185,10 @@ struct ReadingConsumer<'a> {
 }
 
 impl ReadingConsumer<'_> {
+    fn prospect(&self) -> Prospect<'_> {
+        Prospect::new(self.stream, self.group, self.rules, self.now_ms)
+    }
+
     fn deliver_new(&mut self, read: &ReadGroup) -> Result<Vec<Delivered>, Fault> {
         let wanted = entries_max(read.count, self.streams).min(self.offer.entries_max);
         let entries_max = self.limit_to(wanted);
@@ -231,7 +236,8 @@ impl ReadingConsumer<'_> {
     /// Records the first delivery of an entry.
     fn make_pending(&mut self, id: EntryId) {
         self.intake.pending -= 1;
-        self.group.set_pending(id, Pending::of(self.consumer, self.now_ms, 1));
+        self.group
+            .set_pending(id, Pending::delivered(Ownership::new(self.consumer, self.now_ms, 1)));
     }
 
     /// Returns how many of the wanted entries RATE allows, and counts the free places for them.

@@ -102,8 +102,11 @@ impl ApplyContext<'_> {
         state.dropped_prefixes.extend(is_stored.then(|| pieces_prefix(stream.number)));
         state.dirty.bytes += restoring.pieces.iter().map(|piece| piece.len()).sum::<usize>();
         // No later delivery may get the token of a restored one.
-        let tokens =
-            stream.groups.values().flat_map(|it| it.pending.iter()).filter_map(|(_, it)| it.token);
+        let tokens = stream
+            .groups
+            .values()
+            .flat_map(|it| it.pending.iter())
+            .filter_map(|(_, it)| it.token());
         state.stream_next = tokens.map(|token| token.get() + 1).fold(state.stream_next, u64::max);
         // Nor may a later scheduled entry get the position of a restored one.
         let sequence_next = stream.timetable.as_ref().map_or(0, |it| it.sequence_max + 1);

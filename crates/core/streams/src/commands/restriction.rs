@@ -8,12 +8,9 @@ use crate::api::command::{Command, ReadFrom, ReadGroup, Stamp};
 use crate::api::error::{Fault, Refusal};
 use crate::api::restriction::Restriction;
 use crate::data::blocks::block::Blocks;
-use crate::data::groups::deadlines::is_retry;
-use crate::data::groups::group::Group;
+use crate::data::groups::prospect::Next;
 use crate::shard::state::State;
 use crate::shard::view::View;
-
-use super::delivery_preview::{has_new, redeliveries};
 
 impl State {
     /// The refusal of a command, or of a transaction with a step, that the restriction doesn't allow.
@@ -39,12 +36,11 @@ impl State {
                         || self.adds_nothing(view, blocks, step, key)?
                 }
                 Demand::Group { key, group } => {
-                    restriction.admits_groups || group_of(view, key, group).is_some()
+                    restriction.admits_groups || view.group(key, group).is_some()
                 }
                 Demand::Consumer(Member { key, group, consumer }) => {
                     restriction.admits_consumers
-                        || group_of(view, key, group)
-                            .is_none_or(|it| it.names.contains_key(consumer))
+                        || view.group(key, group).is_none_or(|it| it.names.contains_key(consumer))
                 }
                 // The read itself keeps within the intake.
                 Demand::Deliveries { .. } => true,
@@ -87,29 +83,16 @@ impl State {
     }
 }
 
-fn group_of<'a>(view: View<'a>, key: &[u8], name: &[u8]) -> Option<&'a Group> {
-    view.stream(key)?.groups.get(name)
-}
-
 /// Whether the restriction withholds new entries from a read that gets nothing else.
 fn is_starved(view: View<'_>, read: &ReadGroup, restriction: &Restriction) -> bool {
-    let rules = view.rules();
-    let now_ms = view.now_ms();
     let mut is_withheld = false;
     for (key, from) in &read.streams {
-        let Some((stream, group)) = view.stream(key).zip(group_of(view, key, &read.group)) else {
-            return false;
-        };
-        let has_retry = !redeliveries(group, rules, read, now_ms, 1).is_empty()
-            || group.is_fair()
-                && group
-                    .deadlines(rules)
-                    .is_some_and(|it| it.due(is_retry, now_ms).next().is_some());
-        if *from != ReadFrom::New || has_retry {
-            return false;
-        }
-        if group.is_held(now_ms) || !has_new(stream, group, rules, now_ms) {
-            continue;
+        let found = view.prospect(key, &read.group).zip(view.group(key, &read.group));
+        let (Some((prospect, group)), ReadFrom::New) = (found, from) else { return false };
+        match prospect.of(read).next() {
+            Some(Next::Pending(..) | Next::RetriesInLine) => return false,
+            Some(Next::Wait { .. }) | None => continue,
+            Some(Next::NewEntries) => {}
         }
         let intake = restriction.intake_of(key);
         let has_ready = group.order.as_ref().is_some_and(|order| order.ready_count() > 0);

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use crate::api::id::StreamNumber;
 use crate::api::limits::{CLOCK_AHEAD_MS_MAX, POLICY_MS_MAX};
 
-use super::groups::claim_order::Kind;
+use super::groups::claim_order::{ClaimPosition, Kind};
 use super::groups::group::Group;
-use super::groups::pending::{ConsumerNumber, Owner, Pending};
+use super::groups::pending::ConsumerNumber;
 use super::stream::Stream;
 
 /// Records the last time that the shard clock was set back.
@@ -78,11 +78,8 @@ impl Clamp {
         }
     }
 
-    fn is_ahead(self, pending: &Pending) -> bool {
-        match pending.owner {
-            Owner::Released { turn } => turn > self.retry_ms,
-            Owner::Consumer(_) => pending.delivered_ms > self.past_ms,
-        }
+    fn is_ahead(self, position: ClaimPosition) -> bool {
+        position.at > self.latest_ms(position.kind)
     }
 }
 
@@ -129,7 +126,7 @@ impl Stream {
             }
             StoredTime::Pending { group, id } => {
                 if let Some(group) = self.group_mut(group) {
-                    group.clamp_pending(*id, now_ms);
+                    group.change_pending(*id, |pending| pending.clamped(now_ms));
                 }
             }
         }
@@ -170,23 +167,12 @@ impl Group {
 
     fn pending_ahead(&self, clamp: Clamp) -> impl Iterator<Item = EntryId> {
         let claimable = self.claim_order.tiers().flat_map(move |tier| {
-            let latest_ms = clamp.latest_ms(tier.first.kind);
-            tier.rev().take_while(move |it| it.at > latest_ms).map(|it| it.id)
+            tier.rev().take_while(move |it| clamp.is_ahead(*it)).map(|it| it.id)
         });
         // These are not in the claim order, but XCLAIM and XPENDING use their times.
         let marked = self.has_marked_deleted().then(|| self.pending.iter()).into_iter().flatten();
-        let marked = marked.filter(move |(_, it)| it.entry_deleted && clamp.is_ahead(it));
+        let marked = marked
+            .filter(move |(id, it)| it.history.is_unclaimable && clamp.is_ahead(it.position(**id)));
         claimable.chain(marked.map(|(id, _)| *id))
-    }
-
-    fn clamp_pending(&mut self, id: EntryId, now_ms: u64) {
-        let Some(&pending) = self.pending.get(&id) else { return };
-        let clamped = match pending.owner {
-            Owner::Released { .. } => {
-                Pending { owner: Owner::Released { turn: now_ms }, ..pending }
-            }
-            Owner::Consumer(_) => Pending { delivered_ms: now_ms, ..pending },
-        };
-        self.set_pending(id, clamped);
     }
 }

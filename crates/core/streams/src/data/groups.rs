@@ -13,6 +13,7 @@ pub(crate) mod losses;
 pub(crate) mod offer;
 pub(crate) mod pending;
 pub(super) mod promises;
+pub(crate) mod prospect;
 pub(crate) mod rate;
 pub(crate) mod reasons;
 pub(super) mod retry_line;

@@ -153,14 +153,14 @@ impl State {
         }
     }
 
-    /// The shard clock from which a group read with CLAIM has a pending entry to claim in any of its
-    /// streams, judged at `now_ms`; `None` if no entry is pending. If the stream no longer has that
+    /// The shard clock from which a group read with CLAIM gets an entry from any of its streams, judged
+    /// at `now_ms`; `None` if only a command can give it one. If the stream no longer has that
     /// entry, the read finds out, and the next call returns the time of another entry. Returns 0 if a
     /// stream is evicted, because only a read can tell then.
     pub fn claimable_ms(&self, read: &ReadGroup, now_ms: u64) -> Option<u64> {
         if self.names_evicted(read) {
             return Some(0);
         }
-        delivery_preview::claimable_ms(self.at(self.clock.now_ms.max(now_ms)), read)
+        delivery_preview::ready_ms(self.at(self.clock.now_ms.max(now_ms)), read)
     }
 }

@@ -9,8 +9,8 @@ use crate::api::query::{After, Query};
 use crate::commands::delivery_preview::would_deliver;
 use crate::data::blocks::section::Section;
 use crate::data::groups::claim_order::ClaimPosition;
-use crate::data::groups::deadlines::is_retry;
 use crate::data::groups::offer::Offer;
+use crate::data::groups::prospect::Prospect;
 use crate::data::groups::rate::Allowance;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
@@ -77,17 +77,13 @@ impl State {
         !self.names.contains_key(key) && self.evicted.get(key).is_some()
     }
 
-    /// The time at which the policy of a group delivers the next pending entry again, or at which
-    /// its pause ends. With FAIRBY, also the time at which a delivery times out, which frees its place.
-    pub fn next_due_ms(&self, key: &[u8], group: &[u8]) -> Option<u64> {
-        // A stream with a policy or a pause is never evicted.
-        let group = self.loaded(key)?.groups.get(group)?;
-        group.paused_until_ms.or_else(|| {
-            let deadlines = group.deadlines(self.rules)?;
-            let freed_ms =
-                deadlines.next_timeout_ms().filter(|_| group.lines_up_retries(self.rules));
-            deadlines.next_ms(is_retry).into_iter().chain(freed_ms).min()
-        })
+    /// Whether a group has an entry at `now_ms` for a reader that takes any.
+    pub fn has_entry_for(&self, key: &[u8], group: &[u8], now_ms: u64) -> bool {
+        // Time changes nothing in an evicted stream: it has no policy and no pause.
+        let next_ms = self.loaded(key).and_then(|stream| {
+            Prospect::new(stream, stream.groups.get(group)?, self.rules, now_ms).next_ms()
+        });
+        next_ms.is_some_and(|next_ms| next_ms <= now_ms)
     }
 
     /// Which kinds of delivery the group would allow the reader of `read` from the stream `key` at
@@ -121,9 +117,9 @@ impl State {
         }
         let places =
             usize::try_from(group.free_places(self.rules, now_ms, max)).unwrap_or(usize::MAX);
+        let prospect = Prospect::new(stream, group, self.rules, now_ms);
         let count_due = |choice: fn(Fate, ClaimPosition) -> bool| {
-            let deadlines = group.deadlines(self.rules);
-            deadlines.map_or(0, |it| it.due(choice, now_ms).take(places).count() as u64)
+            prospect.ready(choice).take(places).count() as u64
         };
         let due = count_due(|fate, _| fate == Fate::DeliverAgain);
         let last = count_due(|fate, it| fate == Fate::DeliverLast && !it.is_suspect);

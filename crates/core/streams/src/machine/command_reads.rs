@@ -16,11 +16,12 @@ use crate::api::id::StreamNumber;
 use crate::api::limits::{
     AUTO_CLAIM_SCAN_FACTOR, COPY_BYTES_MAX, ORDER_SCAN_MAX, REDRIVE_ENTRIES_MAX,
 };
-use crate::commands::delivery_preview::{history, redeliveries, scans_max};
+use crate::commands::delivery_preview::{history, scans_max};
 use crate::commands::story::ReadStory;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::Section;
 use crate::data::groups::group::{Group, GroupNumber};
+use crate::data::groups::prospect::Prospect;
 use crate::data::reading::budget::ReadBudget;
 use crate::data::reading::range::{RangeRead, entries_max};
 use crate::data::stream::Stream;
@@ -329,8 +330,8 @@ impl FetchForecast<'_> {
                 self.add_entries(stream, own.take(examined));
                 continue;
             }
-            let due = redeliveries(group, ahead.state.rules, read, ahead.now_ms(), examined);
-            self.add_entries(stream, due.into_iter().map(|(id, _)| id));
+            let prospect = Prospect::new(stream, group, ahead.state.rules, ahead.now_ms()).of(read);
+            self.add_entries(stream, prospect.pending().take(examined).map(|(id, _)| id));
             let mut scanned = group.room(ahead.state.rules, ahead.now_ms(), count);
             if group.is_ordered() {
                 self.add_blocked(

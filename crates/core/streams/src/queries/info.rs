@@ -207,7 +207,7 @@ fn group_full(
             id: *id,
             consumer,
             delivered_ms: pending.delivered_at_ms(),
-            deliveries: pending.deliveries,
+            deliveries: pending.deliveries(),
         })
     };
     let details = group.pending.iter().filter_map(|(id, _)| detail(id));

@@ -12,7 +12,7 @@ use crate::api::reply::{EntryRef, PendingEntry, PendingStatus, PendingSummary, R
 use crate::commands::context::Outcome;
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::Group;
-use crate::data::groups::pending::{ConsumerNumber, Owner};
+use crate::data::groups::pending::ConsumerNumber;
 use crate::data::reading::budget::ReadBudget;
 use crate::data::reading::range::RangeRead;
 use crate::shard::view::View;
@@ -66,11 +66,8 @@ pub(super) fn range(
         pending.is_idle_for(range.min_idle_ms, now_ms).then(|| PendingEntry {
             id,
             consumer: group.owner_name(pending),
-            idle_ms: match pending.owner {
-                Owner::Consumer(_) => Some(pending.idle_ms(now_ms)),
-                Owner::Released { .. } => None,
-            },
-            deliveries: pending.deliveries,
+            idle_ms: pending.is_owned().then(|| pending.idle_ms(now_ms)),
+            deliveries: pending.deliveries(),
         })
     };
     let all = || group.pending.from(range.start).map(|(id, _)| *id);
@@ -117,12 +114,13 @@ pub(super) fn page(
         let consumer = group.last_consumer_name(pending);
         names_bytes += consumer.len();
         let position = deadlines.zip(pending.claim_position(*id));
-        let due = position.and_then(|(deadlines, position)| deadlines.due_of(position, now_ms));
+        let due = position.and_then(|(deadlines, position)| deadlines.of(position));
+        let due = due.map(|(due_ms, fate)| Due { in_ms: due_ms.saturating_sub(now_ms), fate });
         list.push(PendingStatus {
             id: *id,
             consumer,
-            idle_ms: matches!(pending.owner, Owner::Consumer(_)).then(|| pending.idle_ms(now_ms)),
-            deliveries: pending.deliveries,
+            idle_ms: pending.is_owned().then(|| pending.idle_ms(now_ms)),
+            deliveries: pending.deliveries(),
             due: due.and_then(|due| after_pause(due, group.pause(now_ms))),
         });
     }

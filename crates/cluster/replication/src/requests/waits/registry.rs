@@ -215,8 +215,8 @@ impl Registry {
     pub(crate) fn time_passed(&mut self, state: &State, now_ms: u64) {
         if state.has_upkeep() {
             let is_due = |((key, group), queue): &(&QueueName, &Queue)| {
-                let due_ms = group.as_ref().and_then(|group| state.next_due_ms(key, group));
-                queue.has_passed_over || due_ms.is_some_and(|due_ms| due_ms <= now_ms)
+                queue.has_passed_over
+                    || group.as_ref().is_some_and(|group| state.has_entry_for(key, group, now_ms))
             };
             let due =
                 Vec::from_iter(self.queues.iter().filter(is_due).map(|(name, _)| name.clone()));

@@ -146,13 +146,7 @@ impl ReadingConsumer<'_> {
         pending: &Pending,
     ) -> Result<(), Fault> {
         let Self { rules, now_ms, .. } = *self;
-        let fate = match progress.read.claim_idle_ms {
-            Some(min_idle_ms) => self.group.fate_on_claim(rules, id, pending, min_idle_ms, now_ms),
-            None if progress.read.no_ack => None,
-            None => {
-                self.group.deadlines(rules).and_then(|it| it.fate_at(pending.position(id), now_ms))
-            }
-        };
+        let fate = self.prospect().offered(progress.read, self.offer).fate(pending.position(id));
         let place = self.group.order_mut().turns.first_place();
         self.free_places = self.group.free_places(rules, now_ms, 1);
         match fate.map_or(Ok(Retried::NoRoom), |fate| self.retry(progress.read, id, fate))? {

@@ -5,18 +5,17 @@ use base::EntryId;
 
 use crate::api::command::ReadGroup;
 use crate::api::error::Fault;
+use crate::api::limits::ORDER_SCAN_MAX;
 use crate::api::policy::Fate;
 use crate::api::reply::PreviousDelivery;
 use crate::data::groups::losses::Losses;
-use crate::data::groups::pending::{Mark, Pending};
+use crate::data::groups::pending::{Ownership, Pending};
 use crate::data::reading::budget::BlockBudget;
 use crate::data::reading::range::entries_max;
 use crate::data::reading::resp_size;
 
 use super::super::claim::admits_entry;
-use super::super::delivery_preview::{
-    has_new, history, is_ahead, redeliveries, scans_max, unqueued_retries,
-};
+use super::super::delivery_preview::{history, is_ahead, scans_max};
 use super::{Delivered, ReadingConsumer};
 
 /// The outcome of a read's attempt to deliver a pending entry again.
@@ -36,15 +35,15 @@ impl ReadingConsumer<'_> {
         read: &ReadGroup,
         mut entries_max: u64,
     ) -> Result<Vec<Delivered>, Fault> {
-        let Self { rules, now_ms, .. } = *self;
-        for (id, _) in unqueued_retries(self.group, rules, read, now_ms) {
+        let rules = self.rules;
+        for id in self.prospect().of(read).unqueued((ORDER_SCAN_MAX as usize / self.streams).max(1))
+        {
             self.group.line_up(id);
             self.keys_read += 1;
         }
-        let candidates = redeliveries(self.group, rules, read, now_ms, scans_max(entries_max));
-        let has_rival = !candidates.is_empty()
-            && !self.group.is_fair()
-            && has_new(self.stream, self.group, rules, now_ms);
+        let prospect = self.prospect().of(read);
+        let candidates = Vec::from_iter(prospect.pending().take(scans_max(entries_max)));
+        let has_rival = !candidates.is_empty() && !self.group.is_fair() && prospect.has_new();
         let mut blocks = BlockBudget::of_streams(self.streams);
         let mut delivered = Vec::new();
         for (id, fate) in candidates {
@@ -86,7 +85,7 @@ impl ReadingConsumer<'_> {
             return Ok(Retried::Removed);
         }
         if fate == Fate::GiveUp {
-            self.exhausted.push(self.group.exhaust(id, before.deliveries, self.now_ms));
+            self.exhausted.push(self.group.exhaust(id, before.deliveries(), self.now_ms));
             return Ok(Retried::Removed);
         }
         if is_ahead(self.group, self.rules, id) {
@@ -98,7 +97,7 @@ impl ReadingConsumer<'_> {
             return Ok(Retried::Removed);
         }
         let idle_ms = before.idle_ms(self.now_ms);
-        let deliveries = before.deliveries;
+        let deliveries = before.deliveries();
         if !self.redeliver(id, before, fate, resp_size::previous(idle_ms, deliveries))? {
             return Ok(Retried::NoRoom);
         }
@@ -153,7 +152,7 @@ impl ReadingConsumer<'_> {
             match self.group.fate_on_claim(self.rules, id, &pending, 0, self.now_ms) {
                 None => {}
                 Some(Fate::GiveUp) => {
-                    self.exhausted.push(self.group.exhaust(id, pending.deliveries, self.now_ms));
+                    self.exhausted.push(self.group.exhaust(id, pending.deliveries(), self.now_ms));
                 }
                 Some(fate @ (Fate::DeliverAgain | Fate::DeliverLast)) => {
                     // The caller continues behind the last id that it got, so nothing is passed over.
@@ -188,15 +187,16 @@ impl ReadingConsumer<'_> {
             return Ok(false);
         }
         self.free_places = free_places;
-        let mut pending =
-            Pending::of(self.consumer, self.now_ms, before.counted_deliveries().saturating_add(1));
         if is_alone {
             self.has_last = true;
             self.budget.end();
-        } else if fate == Fate::DeliverLast && pending.deliveries > 1 {
-            pending = pending.with(Mark::SharedLast);
         }
-        self.group.hand_over(self.rules, id, pending);
+        let deliveries = before.counted_deliveries().saturating_add(1);
+        let ownership = Ownership {
+            is_shared_last: fate == Fate::DeliverLast && !is_alone && deliveries > 1,
+            ..Ownership::new(self.consumer, self.now_ms, deliveries)
+        };
+        self.group.hand_over(self.rules, id, ownership);
         self.redelivered += 1;
         Ok(true)
     }

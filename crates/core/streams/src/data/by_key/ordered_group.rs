@@ -18,7 +18,7 @@ use super::order::{Discipline, Key, Order, Stage};
 use crate::data::blocks::block::{Blocks, RawEntry};
 use crate::data::groups::claim_order::RetryTurn;
 use crate::data::groups::group::Group;
-use crate::data::groups::pending::{Mark, Pending};
+use crate::data::groups::pending::Pending;
 use crate::data::reading::budget::BlockBudget;
 use crate::data::stream::Stream;
 
@@ -152,13 +152,13 @@ impl Group {
         before: Option<&Pending>,
         after: &Pending,
     ) {
-        if after.turn != before.map_or(RetryTurn::None, |before| before.turn) {
-            self.order_mut().set_retry(id, after.turn);
+        if after.queueing.turn != before.map_or(RetryTurn::None, |before| before.queueing.turn) {
+            self.order_mut().set_retry(id, after.queueing.turn);
         }
         // Strict order needs the key for as long as a worker may be busy with the entry.
         let is_in_work =
             || after.is_owned() && self.policy.as_ref().is_some_and(|it| it.keeps_order());
-        if after.has(Mark::Removed) && after.turn == RetryTurn::None && !is_in_work() {
+        if after.history.is_removed && after.queueing.turn == RetryTurn::None && !is_in_work() {
             self.free_key(id);
         }
     }
@@ -228,7 +228,7 @@ impl Group {
 
     /// The pending entries whose [`RetryTurn`] is not `None`.
     fn retries_with_turns(&self) -> Vec<(EntryId, RetryTurn)> {
-        let turns = self.pending.iter().map(|(id, pending)| (*id, pending.turn));
+        let turns = self.pending.iter().map(|(id, pending)| (*id, pending.queueing.turn));
         turns.filter(|(_, turn)| *turn != RetryTurn::None).collect()
     }
 

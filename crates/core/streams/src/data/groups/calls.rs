@@ -18,7 +18,7 @@ pub(crate) const STALLED_MAX: usize = 256;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Calls {
     /// The deliveries that the calls hold, derived from the pending entries. A delivery that has timed
-    /// out stays here until its entry is taken from the call, or is marked `Excused`.
+    /// out stays here until its entry is taken from the call, or is excused.
     pub(super) deliveries: BTreeSet<CallDelivery>,
     /// The calls that lost a delivery to a timeout and have settled none since, the oldest first.
     pub(crate) stalled: Vec<CallId>,

@@ -1,7 +1,7 @@
 //! The order in which a group's pending entries can be claimed.
 //!
 //! ```text
-//! released   delivered once    by turn, then id
+//! released   delivered once    by due time, then id
 //!            delivered twice   ...
 //! delivered  once              by delivery time, then id
 //!            twice             ...
@@ -60,8 +60,9 @@ pub(crate) enum Kind {
 
 /// Whether a retry in a group with FAIRBY waits for its key's turn, or has got it: see
 /// [`super::retry_line`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RetryTurn {
+    #[default]
     None,
     /// The entry is due, and waits for the turn of its key.
     Awaited,
@@ -103,7 +104,7 @@ pub(crate) struct ClaimPosition {
     pub(crate) is_suspect: bool,
     pub(crate) turn: RetryTurn,
     pub(crate) promise: PromisedAckWait,
-    /// For a released entry, the `turn` of `Owner::Released`; for an owned entry, its delivery time.
+    /// For a released entry, the time at which it falls due; for an owned entry, its delivery time.
     pub(crate) at: u64,
     pub(crate) id: EntryId,
 }
@@ -117,7 +118,7 @@ impl ClaimPosition {
         }
     }
 
-    /// Redis's order: released entries first, by turn, then delivered ones, by delivery time.
+    /// Redis's order: released entries first, by due time, then delivered ones, by delivery time.
     pub(super) fn rank(self) -> (Kind, u64, EntryId) {
         (self.kind, self.at, self.id)
     }
@@ -126,7 +127,7 @@ impl ClaimPosition {
 /// A group's pending entries, sorted in the order in which they can be claimed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClaimOrder {
-    /// The only lane without JITTER. It has all released entries, whose turns include their jitter.
+    /// The only lane without JITTER. It has all released entries, whose due times include their jitter.
     first_lane: Lane,
     further_lanes: Vec<Lane>,
 }
@@ -191,13 +192,8 @@ impl ClaimOrder {
         })
     }
 
-    /// All positions in Redis's order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = ClaimPosition> {
-        merge(self.tiers(), ClaimPosition::rank)
-    }
-
-    /// The greatest turn of a released entry.
-    pub(crate) fn last_turn(&self) -> Option<u64> {
+    /// The latest due time of a released entry.
+    pub(crate) fn last_due_ms(&self) -> Option<u64> {
         let released = self.tiers().take_while(|tier| tier.first.kind == Kind::Released);
         released.filter_map(|mut tier| tier.next_back()).map(|position| position.at).max()
     }
@@ -209,29 +205,29 @@ pub(crate) struct Tier<'a> {
     positions: Range<'a, ClaimPosition>,
 }
 
-impl<'a> Iterator for Tier<'a> {
-    type Item = &'a ClaimPosition;
+impl Iterator for Tier<'_> {
+    type Item = ClaimPosition;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.positions.next()
+        self.positions.next().copied()
     }
 }
 
 impl DoubleEndedIterator for Tier<'_> {
     fn next_back(&mut self) -> Option<Self::Item> {
-        self.positions.next_back()
+        self.positions.next_back().copied()
     }
 }
 
 /// Merges tiers by a key that ascends in each of them. Computes each key once: with JITTER there can
 /// be more than a thousand tiers, and a key costs a hash.
-pub(crate) fn merge<'a, R: Iterator<Item = &'a ClaimPosition>, K: Ord>(
+pub(crate) fn merge<R: Iterator<Item = ClaimPosition>, K: Ord>(
     tiers: impl Iterator<Item = R>,
     key: impl Fn(ClaimPosition) -> K,
 ) -> impl Iterator<Item = ClaimPosition> {
     let mut tiers: Vec<R> = tiers.collect();
     let next_head = move |at: usize, tier: &mut R| {
-        let position = *tier.next()?;
+        let position = tier.next()?;
         Some(Reverse((key(position), at, position)))
     };
     let firsts = tiers.iter_mut().enumerate().filter_map(|(at, tier)| next_head(at, tier));
@@ -282,10 +278,14 @@ mod tests {
             order.insert(position);
             plain.insert((position.rank(), deliveries.min(POLICY_DELIVERIES_MAX + 1)));
         }
-        assert!(order.iter().map(ClaimPosition::rank).eq(plain.iter().map(|(rank, _)| *rank)));
+        assert!(
+            merge(order.tiers(), ClaimPosition::rank)
+                .map(ClaimPosition::rank)
+                .eq(plain.iter().map(|(rank, _)| *rank))
+        );
         assert_eq!(order.tiers().map(Iterator::count).sum::<usize>(), order.len());
         assert_eq!(order.tiers().count(), 12);
-        assert_eq!(order.last_turn(), Some(49));
+        assert_eq!(order.last_due_ms(), Some(49));
     }
 
     #[test]

@@ -44,12 +44,10 @@ impl Group {
         self.policy.as_ref().is_some_and(|policy| policy.uses(Feature::Quotas))
     }
 
-    /// The feature that a cluster must support to hold this group, given that every group needs
-    /// `at_least`.
+    /// The feature that a cluster must support to hold this group's own record, given that every group
+    /// needs `at_least`.
     pub(crate) fn feature(&self, at_least: Feature) -> Feature {
-        let needs_rules_14 =
-            self.has_calls_or_grace() || self.pending.iter().any(|(_, it)| it.needs_rules_14());
-        let of_state = if needs_rules_14 {
+        let of_state = if self.has_calls_or_grace() {
             Feature::RulesV14
         } else if self.last_dead_letter.is_some() || self.ahead_count > 0 {
             Feature::RulesV13

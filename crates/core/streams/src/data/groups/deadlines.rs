@@ -4,7 +4,7 @@
 use base::EntryId;
 use base::planted::{Bug, is_planted};
 
-use crate::api::policy::{Due, Fate, Policy};
+use crate::api::policy::{Fate, Policy};
 use crate::api::rules::{Behaviour, Rules};
 
 use super::claim_order::{
@@ -21,14 +21,6 @@ impl<T: Fn(Fate, ClaimPosition) -> bool + Copy> Choice for T {}
 /// The [`Choice`] of all entries that are delivered again.
 pub(crate) fn is_retry(fate: Fate, _: ClaimPosition) -> bool {
     fate != Fate::GiveUp
-}
-
-/// What a read with CLAIM asks for.
-#[derive(Clone, Copy)]
-pub(crate) struct Claiming {
-    pub(crate) min_idle_ms: u64,
-    /// Whether MAXPENDING has a free place. Without one, only entries that workers hold are claimed.
-    pub(crate) has_place: bool,
 }
 
 /// The deadlines of a group's pending entries.
@@ -59,8 +51,8 @@ impl<'a> Deadlines<'a> {
 
     /// What happens to an entry in this position at `now_ms`; `None` if it isn't due.
     pub(crate) fn fate_at(self, position: ClaimPosition, now_ms: u64) -> Option<Fate> {
-        let is_due = self.falls_due(position) && self.due_ms(position) <= now_ms;
-        self.fate(position.count).filter(|_| is_due)
+        let (due_ms, fate) = self.of(position)?;
+        (due_ms <= now_ms).then_some(fate)
     }
 
     /// Whether a worker holds the entry at `now_ms`: it has an owner, whose time is not up.
@@ -73,22 +65,15 @@ impl<'a> Deadlines<'a> {
     /// The entries that still have an owner at `now_ms`, although its time is up.
     pub(super) fn timed_out(self, now_ms: u64) -> impl Iterator<Item = EntryId> + use<'a> {
         let owned = self.order.tiers().filter(|tier| tier.first.kind == Kind::Delivered);
-        let timed_out =
-            move |tier: Tier<'a>| tier.take_while(move |it| !self.is_held(**it, now_ms));
+        let timed_out = move |tier: Tier<'a>| tier.take_while(move |it| !self.is_held(*it, now_ms));
         owned.flat_map(timed_out).map(|position| position.id)
-    }
-
-    /// When the first delivery times out, or has timed out.
-    pub(crate) fn next_timeout_ms(self) -> Option<u64> {
-        let owned = self.order.tiers().filter(|tier| tier.first.kind == Kind::Delivered);
-        owned.filter_map(|tier| self.timeout_ms(tier.first)).min()
     }
 
     /// The *parked* entries at `now_ms`: XNACK FATAL rejected them, the group has no dead-letter stream
     /// for them, and no worker may still hold them. Empty before rules V12.
     pub(crate) fn parked(self, now_ms: u64) -> impl Iterator<Item = EntryId> + use<'a> {
         let tiers = self.order.tiers().filter(move |tier| self.fate(tier.first.count).is_none());
-        let parked = move |tier: Tier<'a>| tier.take_while(move |it| self.is_parked(**it, now_ms));
+        let parked = move |tier: Tier<'a>| tier.take_while(move |it| self.is_parked(*it, now_ms));
         tiers.flat_map(parked).map(|position| position.id)
     }
 
@@ -100,80 +85,24 @@ impl<'a> Deadlines<'a> {
             && (position.kind == Kind::Released || self.due_ms(position) <= now_ms)
     }
 
-    /// When an entry in this position falls due; `None` if nothing happens to it by itself.
-    pub(crate) fn due_of(self, position: ClaimPosition, now_ms: u64) -> Option<Due> {
+    /// When an entry in this position falls due, and what happens then; `None` if nothing happens to it by
+    /// itself.
+    pub(crate) fn of(self, position: ClaimPosition) -> Option<(u64, Fate)> {
         let fate = self.fate(position.count).filter(|_| self.falls_due(position))?;
-        Some(Due { in_ms: self.due_ms(position).saturating_sub(now_ms), fate })
+        Some((self.due_ms(position), fate))
     }
 
-    /// The entries that `choice` selects and that a read with CLAIM takes or gives up at `now_ms`, in
-    /// Redis's order.
-    pub(crate) fn claimable<C: Choice>(
-        self,
-        claiming: Claiming,
-        choice: C,
-        now_ms: u64,
-    ) -> impl Iterator<Item = (EntryId, Fate)> + use<'a, C> {
-        let fate = move |position| self.fate_on_claim(position, claiming.min_idle_ms, now_ms);
-        let tiers = self.claimed_tiers(claiming, choice, now_ms);
-        let tiers =
-            tiers.map(move |tier| tier.take_while(move |position| fate(**position).is_some()));
-        merge(tiers, ClaimPosition::rank)
-            .filter_map(move |position| Some((position.id, fate(position)?)))
-    }
-
-    /// The time from which [`Deadlines::claimable`] returns an entry, judged by the state at `now_ms`.
-    pub(crate) fn next_claim_ms(
-        self,
-        claiming: Claiming,
-        choice: impl Choice,
-        now_ms: u64,
-    ) -> Option<u64> {
-        let firsts = self.claimed_tiers(claiming, choice, now_ms).filter_map(|mut it| it.next());
-        firsts.filter_map(|position| self.claim_ms(*position, claiming.min_idle_ms)).min()
-    }
-
-    /// What a claim with this minimum idle time does with an entry at `now_ms`; `None` is nothing.
-    pub(super) fn fate_on_claim(
-        self,
-        position: ClaimPosition,
-        min_idle_ms: u64,
-        now_ms: u64,
-    ) -> Option<Fate> {
-        let is_reached = self.claim_ms(position, min_idle_ms)? <= now_ms;
-        is_reached.then(|| self.claimed_fate(position))
-    }
-
-    /// An entry that was rejected, and that no dead-letter stream takes, waits for a claim.
-    fn claimed_fate(self, position: ClaimPosition) -> Fate {
-        self.fate(position.count).unwrap_or(Fate::DeliverAgain)
-    }
-
-    /// The time from which a claim reaches an entry. Its minimum idle time takes the place of
-    /// ACKWAIT. `None` for an entry that only waits for the leader to give it up.
-    fn claim_ms(self, position: ClaimPosition, min_idle_ms: u64) -> Option<u64> {
-        match position.kind {
-            Kind::Released if self.fate(position.count) == Some(Fate::GiveUp) => None,
-            Kind::Released => Some(position.at),
-            Kind::Delivered => {
-                Some(position.at.saturating_add(min_idle_ms.max(self.delay_ms(position))))
-            }
-        }
-    }
-
-    fn claimed_tiers<C: Choice>(
-        self,
-        Claiming { has_place, .. }: Claiming,
-        choice: C,
-        now_ms: u64,
-    ) -> impl Iterator<Item = impl Iterator<Item = &'a ClaimPosition> + use<'a, C>> + use<'a, C>
-    {
-        let is_chosen = move |tier: &Tier<'a>| {
-            choice(self.claimed_fate(tier.first), tier.first)
-                && (has_place || tier.first.kind == Kind::Delivered)
+    /// From when a claim reaches an entry, and what it does with it. Its minimum idle time takes the place
+    /// of ACKWAIT. `None` for an entry that only waits for the leader to give it up.
+    pub(super) fn of_claim(self, position: ClaimPosition, min_idle_ms: u64) -> Option<(u64, Fate)> {
+        // An entry that was rejected, and that no dead-letter stream takes, waits for a claim.
+        let fate = self.fate(position.count).unwrap_or(Fate::DeliverAgain);
+        let wait_ms = match position.kind {
+            Kind::Released if fate == Fate::GiveUp => return None,
+            Kind::Released => 0,
+            Kind::Delivered => min_idle_ms.max(self.delay_ms(position)),
         };
-        let lacks_place = move |it: &&ClaimPosition| !has_place && !self.is_held(**it, now_ms);
-        self.order.tiers().filter(is_chosen).map(move |tier| tier.skip_while(lacks_place))
+        Some((position.at.saturating_add(wait_ms), fate))
     }
 
     fn tiers<C: Choice>(self, choice: C) -> impl Iterator<Item = Tier<'a>> + use<'a, C> {
@@ -230,7 +159,6 @@ impl<'a> Deadlines<'a> {
     fn due_ms(self, position: ClaimPosition) -> u64 {
         match position.kind {
             Kind::Released if self.skips_delay(position.count) => 0,
-            // The turn of a released entry is its deadline.
             Kind::Released => position.at,
             // It was due when it joined the line, and no later policy takes that back.
             Kind::Delivered if position.turn != RetryTurn::None => position.at,

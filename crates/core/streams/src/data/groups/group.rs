@@ -20,7 +20,7 @@ use super::claim_order::{ClaimOrder, DeliveryCount};
 use super::deadlines::Deadlines;
 use super::dormant::Dormant;
 use super::grace::Grace;
-use super::pending::{ConsumerNumber, Mark, Owner, Pending};
+use super::pending::{ConsumerNumber, Ownership, Pending};
 use super::reasons::Reasons;
 use crate::data::by_key::order::Order;
 use crate::data::containers::chunks::ChunkMap;
@@ -81,7 +81,7 @@ pub(crate) struct Group {
     /// The number of pending entries that have a consumer and are still in the stream. Derived from
     /// `pending`.
     pub(crate) owned_count: u64,
-    /// The number of pending entries with [`Mark::Removed`]. Derived from `pending`.
+    /// The number of pending entries that are marked as removed. Derived from `pending`.
     pub(crate) removed_count: u64,
     /// The state of the `Consume` calls that read from the group. `None` is the same as no calls.
     pub(crate) calls: Option<Box<Calls>>,
@@ -170,15 +170,15 @@ impl Group {
         let before = self.pending.insert(id, pending);
         if let Some(before) = &before {
             self.unindex(id, before);
-            if before.owner != pending.owner {
-                self.forget_owned(before.owner, id);
+            if before.owner() != pending.owner() {
+                self.forget_owned(before.owner(), id);
             }
         } else {
             self.order_pending(id);
         }
         self.index(id, &pending);
         self.follow_in_order(id, before.as_ref(), &pending);
-        if let Owner::Consumer(number) = pending.owner
+        if let Some(number) = pending.owner()
             && let Some(consumer) = self.consumers.get_unstored_mut(&number)
         {
             consumer.pending.insert(id);
@@ -189,7 +189,7 @@ impl Group {
     pub(crate) fn drop_pending(&mut self, id: EntryId) -> bool {
         let Some(pending) = self.pending.remove(&id) else { return false };
         self.unindex(id, &pending);
-        self.forget_owned(pending.owner, id);
+        self.forget_owned(pending.owner(), id);
         self.free_key(id);
         self.drop_reason(id);
         true
@@ -208,7 +208,7 @@ impl Group {
             self.claim_order.insert(position);
         }
         self.owned_count += u64::from(pending.takes_place());
-        self.removed_count += u64::from(pending.has(Mark::Removed));
+        self.removed_count += u64::from(pending.history.is_removed);
         if let Some(delivery) = pending.in_call(id) {
             self.calls.get_or_insert_default().deliveries.insert(delivery);
         }
@@ -219,7 +219,7 @@ impl Group {
             self.claim_order.remove(position);
         }
         self.owned_count -= u64::from(pending.takes_place());
-        self.removed_count -= u64::from(pending.has(Mark::Removed));
+        self.removed_count -= u64::from(pending.history.is_removed);
         if let Some((delivery, calls)) = pending.in_call(id).zip(self.calls.as_mut()) {
             calls.deliveries.remove(&delivery);
             free_if_empty(&mut calls.deliveries);
@@ -235,26 +235,25 @@ impl Group {
         call: Option<CallId>,
     ) -> Option<u64> {
         let pending = self.pending.get_mut(&id)?;
-        pending.token = token;
-        pending.call = call;
+        *pending = pending.with_token(token, call);
         if let Some(delivery) = pending.in_call(id) {
             self.calls.get_or_insert_default().deliveries.insert(delivery);
         }
-        Some(pending.deliveries)
+        Some(pending.deliveries())
     }
 
     /// Gives an entry to a consumer that didn't hold it, or starts a new delivery to the one that did.
-    pub(crate) fn hand_over(&mut self, rules: Rules, id: EntryId, mut pending: Pending) {
-        let is_suspect = self.pending.get(&id).is_some_and(Pending::is_suspect);
-        if is_suspect && self.keeps_marks(rules) {
-            pending = pending.with(Mark::TimedOut);
-        }
+    pub(crate) fn hand_over(&mut self, rules: Rules, id: EntryId, ownership: Ownership) {
+        let pending = match self.pending.get(&id).filter(|_| self.keeps_marks(rules)) {
+            Some(before) => before.redelivered(ownership),
+            None => Pending::delivered(ownership),
+        };
         self.note_time_out(id);
         self.set_pending(id, pending);
     }
 
-    fn forget_owned(&mut self, owner: Owner, id: EntryId) {
-        if let Owner::Consumer(number) = owner
+    fn forget_owned(&mut self, owner: Option<ConsumerNumber>, id: EntryId) {
+        if let Some(number) = owner
             && let Some(consumer) = self.consumers.get_unstored_mut(&number)
         {
             consumer.pending.remove(&id);
@@ -265,19 +264,17 @@ impl Group {
     /// Leaves a pending entry without an owner. It is claimed after the entries that were released
     /// earlier.
     pub(crate) fn release(&mut self, id: EntryId, deliveries: u64) {
-        let turn = self.claim_order.last_turn().map_or(0, |last| last.saturating_add(1));
-        let owner = Owner::Released { turn };
-        let delivered_ms = 0;
-        self.set_pending(id, Pending::new(owner, delivered_ms, deliveries));
+        let due_ms = self.claim_order.last_due_ms().map_or(0, |last| last.saturating_add(1));
+        self.set_pending(id, Pending::released(due_ms, deliveries));
     }
 
     /// Releases an entry in a group with a policy, which delivers it again from `due_ms` on.
     pub(crate) fn release_until(&mut self, due_ms: u64, id: EntryId, deliveries: u64) {
-        let before = self.pending.get(&id);
-        let owner = Owner::Released { turn: due_ms };
-        let delivered_ms = before.and_then(Pending::last_consumer).map_or(0, |number| number.0 + 1);
-        let marks = before.map(|before| before.marks.lasting()).unwrap_or_default();
-        self.set_pending(id, Pending { marks, ..Pending::new(owner, delivered_ms, deliveries) });
+        let pending = match self.pending.get(&id) {
+            Some(before) => before.given_back(due_ms, deliveries),
+            None => Pending::released(due_ms, deliveries),
+        };
+        self.set_pending(id, pending);
         if is_planted(Bug::KeyNotBlocked) {
             self.free_key(id);
         }
@@ -300,7 +297,7 @@ impl Group {
         Some(Deadlines { policy, order: &self.claim_order, grace: self.grace.as_deref(), rules })
     }
 
-    /// Whether the group notes what happens to its pending entries in their [`Mark`]s.
+    /// Whether the group notes what happens to its pending entries in their histories.
     pub(crate) fn keeps_marks(&self, rules: Rules) -> bool {
         rules.has(Behaviour::MarkedDeliveries) && self.policy.is_some()
     }
@@ -333,7 +330,10 @@ impl Group {
         now_ms: u64,
     ) -> Option<Fate> {
         match self.claim_deadlines(rules) {
-            Some(deadlines) => deadlines.fate_on_claim(pending.position(id), min_idle_ms, now_ms),
+            Some(deadlines) => {
+                let (from_ms, fate) = deadlines.of_claim(pending.position(id), min_idle_ms)?;
+                (from_ms <= now_ms).then_some(fate)
+            }
             None => pending.is_idle_for(min_idle_ms, now_ms).then_some(Fate::DeliverAgain),
         }
     }
@@ -347,10 +347,7 @@ impl Group {
 
     /// The name of the consumer that owns a pending entry; empty if the entry was released.
     pub(crate) fn owner_name(&self, pending: &Pending) -> Bytes {
-        let consumer = match pending.owner {
-            Owner::Consumer(number) => self.consumers.get(&number),
-            Owner::Released { .. } => None,
-        };
+        let consumer = pending.owner().and_then(|number| self.consumers.get(&number));
         consumer.map_or_else(Bytes::new, |consumer| consumer.name.clone())
     }
 
@@ -362,7 +359,7 @@ impl Group {
 
     /// Removes a pending entry from the claim order, because the stream no longer has the entry.
     pub(crate) fn mark_deleted(&mut self, id: EntryId) {
-        self.change_pending(id, |pending| Pending { entry_deleted: true, ..pending });
+        self.change_pending(id, Pending::unclaimable);
     }
 
     /// Whether any pending entry is marked as deleted.
@@ -373,10 +370,10 @@ impl Group {
     /// Returns the pending entries that are marked as deleted to the claim order, because their ids may
     /// be used again.
     pub(crate) fn unmark_deleted(&mut self) {
-        let marked = self.pending.iter().filter(|(_, pending)| pending.entry_deleted);
+        let marked = self.pending.iter().filter(|(_, pending)| pending.history.is_unclaimable);
         let marked: Vec<(EntryId, Pending)> = marked.map(|(id, pending)| (*id, *pending)).collect();
         for (id, pending) in marked {
-            self.set_pending(id, Pending { entry_deleted: false, ..pending });
+            self.set_pending(id, pending.claimable());
         }
     }
 
@@ -408,7 +405,7 @@ impl Group {
         let all = std::mem::take(&mut self.pending);
         let is_linked = all.iter().all(|(id, pending)| {
             self.index(*id, pending);
-            let Owner::Consumer(number) = pending.owner else { return true };
+            let Some(number) = pending.owner() else { return true };
             let consumer = self.consumers.get_unstored_mut(&number);
             consumer.is_some_and(|consumer| consumer.pending.insert(*id))
         });
@@ -428,6 +425,7 @@ impl Group {
     /// Releases up to `entries_max` entries of deleted consumers, due at `now_ms`, and removes the
     /// consumers that have none left. Returns the number of entries.
     pub(crate) fn give_back(&mut self, rules: Rules, now_ms: u64, entries_max: usize) -> usize {
+        let suspects = self.keeps_marks(rules);
         let mut released = 0;
         while let Some(number) = self.leaving.first().copied() {
             let consumer = self.consumers.get(&number);
@@ -437,11 +435,7 @@ impl Group {
                 if released == entries_max {
                     return released;
                 }
-                let deliveries = self.pending.get(&id).map_or(0, Pending::counted_deliveries);
-                self.release_until(now_ms, id, deliveries);
-                if self.keeps_marks(rules) {
-                    self.change_pending(id, |pending| pending.with(Mark::TimedOut));
-                }
+                self.change_pending(id, |pending| pending.abandoned(now_ms, suspects));
                 released += 1;
             }
             self.remove_consumer(number);

@@ -14,9 +14,8 @@ use crate::api::error::Fault;
 use crate::api::lost::LostEntries;
 use crate::api::rules::{Behaviour, Rules};
 
-use super::claim_order::RetryTurn;
 use super::group::Group;
-use super::pending::{Mark, Pending};
+use super::pending::Pending;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::index_page::{Folded, PageSummary};
 use crate::data::blocks::section::Span;
@@ -26,7 +25,7 @@ use crate::data::stream::Stream;
 /// Whether the groups with a policy count what a command removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Losses {
-    /// Removed entries are counted as lost, and pending ones also get [`Mark::Removed`].
+    /// Removed entries are counted as lost, and pending ones are also marked as removed.
     Marked,
     Counted,
     Ignored,
@@ -158,10 +157,7 @@ impl Stream {
         for (name, ids) in Vec::from_iter(removed.map(|(name, ids)| (name.clone(), ids))) {
             let Some(group) = self.group_mut(&name) else { continue };
             for id in ids {
-                group.change_pending(id, |it| Pending {
-                    turn: RetryTurn::None,
-                    ..it.with(Mark::Removed)
-                });
+                group.change_pending(id, Pending::removed);
             }
         }
     }

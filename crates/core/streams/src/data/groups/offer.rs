@@ -22,7 +22,7 @@ use super::calls::{Calls, STALLED_MAX};
 use super::claim_order::ClaimPosition;
 use super::deadlines::Deadlines;
 use super::group::Group;
-use super::pending::{CallDelivery, Mark};
+use super::pending::{CallDelivery, Pending};
 
 /// Takes the place of ACKWAIT in a group without one.
 const PATIENCE_MS: u64 = 30_000;
@@ -42,7 +42,7 @@ pub struct Offer {
 }
 
 impl Offer {
-    const ALL: Self =
+    pub(super) const ALL: Self =
         Self { entries_max: u64::MAX, takes_last: true, shares_last: false, takes_suspect: true };
     const NO_LAST: Self = Self { takes_last: false, takes_suspect: false, ..Self::ALL };
     const NOTHING: Self = Self { entries_max: 0, ..Self::NO_LAST };
@@ -121,7 +121,7 @@ impl Moment<'_> {
             return Holding::Nothing;
         };
         let is_last_of_suspect = self.group.pending.get(&newest).is_some_and(|pending| {
-            pending.has(Mark::TimedOut)
+            pending.history.has_timed_out
                 && self.deadlines.fate(pending.position(newest).count) == Some(Fate::GiveUp)
         });
         if is_last_of_suspect { Holding::Suspect } else { Holding::Others }
@@ -200,13 +200,13 @@ impl Group {
         if moment.calls.deliveries.is_empty() && moment.calls.stalled.is_empty() {
             return false;
         }
-        let call = pending.call;
+        let call = pending.call();
         let timed_out = Vec::from_iter(call.into_iter().flat_map(|call| moment.timed_out(call)));
         let is_freed = call.is_some_and(|call| {
             moment.is_stalled(call) || moment.calls.entries_of(call).all(|other| other == id)
         });
         for id in timed_out {
-            self.change_pending(id, |pending| pending.with(Mark::Excused));
+            self.change_pending(id, Pending::excused);
         }
         let calls = self.calls.get_or_insert_default();
         calls.stalled.retain(|stalled| Some(*stalled) != call);

@@ -5,10 +5,8 @@ use base::planted::{Bug, is_planted};
 
 use crate::api::clock::Outage;
 
-use super::claim_order::PromisedAckWait;
 use super::grace::OUTAGES_MAX;
 use super::group::Group;
-use super::pending::Pending;
 
 impl Group {
     /// Whether an outage can make a delivery time out.
@@ -16,8 +14,8 @@ impl Group {
         self.ack_wait_ms().is_some() && self.pending.len() > 0 && !is_planted(Bug::NoGrace)
     }
 
-    /// Postpones the timeouts of deliveries past the end of an outage, by as long as the outage lasted
-    /// and by at most one ACKWAIT.
+    /// Lets no delivery time out until the outage has been over for as long as it lasted, or for one
+    /// ACKWAIT if that is shorter.
     pub(crate) fn grant_grace(&mut self, outage: Outage) {
         let length_ms = outage.length_ms().min(self.ack_wait_ms().unwrap_or(0));
         let grace = self.grace.get_or_insert_default();
@@ -39,18 +37,9 @@ impl Group {
         if new_wait_ms == wait_ms || is_extended || is_planted(Bug::PromiseBroken) {
             return 0;
         }
-        let promise_of = |pending: &Pending| match wait_ms {
-            Some(wait_ms) => pending.promise.max(PromisedAckWait::of(wait_ms)),
-            // Only the reply to a fetch says how long the owner may be silent.
-            None if pending.token.is_some() && pending.promise == PromisedAckWait::NONE => {
-                PromisedAckWait::UNLIMITED
-            }
-            None => pending.promise,
-        };
-        let owned = self.pending.iter().filter(|(_, it)| it.is_owned());
-        let changed = owned.filter(|(_, it)| promise_of(it) != it.promise);
+        let changed = self.pending.iter().filter(|(_, it)| it.promised(wait_ms) != **it);
         for id in Vec::from_iter(changed.map(|(id, _)| *id)) {
-            self.change_pending(id, |it| Pending { promise: promise_of(&it), ..it });
+            self.change_pending(id, |it| it.promised(wait_ms));
         }
         self.pending.len()
     }

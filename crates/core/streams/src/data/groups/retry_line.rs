@@ -11,7 +11,7 @@ use crate::api::rules::{Behaviour, Rules};
 
 use super::claim_order::{ClaimPosition, RetryTurn};
 use super::group::Group;
-use super::pending::{Mark, Pending};
+use super::pending::Pending;
 use crate::data::by_key::order::Key;
 
 /// After this many deliveries, each retry of an entry yields to a new one.
@@ -38,7 +38,10 @@ impl Group {
     pub(crate) fn needs_turn(&self, rules: Rules, id: EntryId) -> bool {
         self.lines_up_retries(rules)
             && self.key_in_order(id).is_some()
-            && self.pending.get(&id).is_some_and(|pending| pending.turn != RetryTurn::Granted)
+            && self
+                .pending
+                .get(&id)
+                .is_some_and(|pending| pending.queueing.turn != RetryTurn::Granted)
     }
 
     /// Puts a due entry into the queue of its key to wait for a turn. Does nothing if the key is not
@@ -66,8 +69,8 @@ impl Group {
     }
 
     pub(crate) fn set_turn(&mut self, id: EntryId, turn: RetryTurn) {
-        if self.pending.get(&id).is_some_and(|pending| pending.turn != turn) {
-            self.change_pending(id, |pending| Pending { turn, ..pending });
+        if self.pending.get(&id).is_some_and(|pending| pending.queueing.turn != turn) {
+            self.change_pending(id, |pending| pending.with_turn(turn));
         }
     }
 
@@ -76,12 +79,12 @@ impl Group {
     pub(crate) fn yield_once(&mut self, rules: Rules, id: EntryId) -> bool {
         let deadlines = self.marked_deadlines(rules);
         let yields = self.pending.get(&id).zip(deadlines).is_some_and(|(pending, deadlines)| {
-            pending.deliveries >= YIELDS_AFTER
-                && !pending.has(Mark::Yielded)
+            pending.deliveries() >= YIELDS_AFTER
+                && !pending.queueing.has_yielded
                 && deadlines.fate(pending.position(id).count) == Some(Fate::DeliverAgain)
         });
         if yields {
-            self.change_pending(id, |pending| pending.with(Mark::Yielded));
+            self.change_pending(id, Pending::yielded);
         }
         yields
     }
