@@ -66,6 +66,7 @@ pub use data::part_key::{
     block_of_part, block_part_key, is_block_part, last_block_key, last_fetched_key, lost_with_part,
     page_of_part, page_part_key, stream_prefix, timetable_part_key,
 };
+pub use data::steps::of as steps_of;
 pub use encoding::batch::{Batch, CommandRun};
 pub use machine::admission::{Headroom, Verdict};
 pub use machine::blocked_reads::{Deliverable, Undelivered};

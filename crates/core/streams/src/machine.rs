@@ -26,3 +26,4 @@ pub(crate) mod upkeep;
 
 #[cfg(test)]
 mod tests;
+mod work;

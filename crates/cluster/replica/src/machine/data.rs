@@ -13,7 +13,7 @@ use streams::PromotedSlots;
 use streams::command::{Command, ReadGroup, Stamp};
 use streams::error::Refusal;
 use streams::event::Event;
-use streams::limits::{LOG_ENTRY_COST_BYTES_MAX, RUN_REPLY_BYTES_MAX};
+use streams::limits::{LOG_ENTRY_COST_BYTES_MAX, RUN_COST_BYTES_MIN, RUN_REPLY_BYTES_MAX};
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::{
@@ -286,7 +286,7 @@ impl Data {
     }
 
     /// Applies the commands of a run in order. Stops early when their replies reach
-    /// [`RUN_REPLY_BYTES_MAX`], or at a transaction or script once the log entry has cost
+    /// [`RUN_REPLY_BYTES_MAX`], or once the log entry has cost
     /// [`LOG_ENTRY_COST_BYTES_MAX`]. `events` is `None` if nobody wants them.
     fn apply_run(
         &mut self,
@@ -297,14 +297,14 @@ impl Data {
         answer: bool,
     ) -> Result<Vec<Reply<Entry>>, Broken> {
         let mut replies = Vec::with_capacity(if answer { run.commands.len() } else { 0 });
+        let cost_bytes_before = *entry_cost_bytes;
         let mut cost_bytes = 0;
         if run.skips {
             self.state.skip(&run.origin, run.first, run.lowest_unanswered);
         }
         for (sequence, command) in (run.first..).zip(&run.commands) {
             let must_wait = *entry_cost_bytes >= LOG_ENTRY_COST_BYTES_MAX
-                && self.state.rules().has(Behaviour::LargeScriptBudgets)
-                && matches!(command, Command::Transaction(_) | Command::Script(_));
+                && self.waits_when_spent(run, command, *entry_cost_bytes - cost_bytes_before);
             if must_wait || cost_bytes >= RUN_REPLY_BYTES_MAX {
                 break;
             }
@@ -313,7 +313,7 @@ impl Data {
                     let reply = self.apply_new(run, sequence, stamp, command, events)?;
                     let command_bytes = self.state.take_cost_bytes();
                     cost_bytes += command_bytes;
-                    *entry_cost_bytes += command_bytes;
+                    *entry_cost_bytes += command_bytes + self.state.take_work_bytes();
                     reply
                 }
                 // No caller waits for the reply any more. A seat asks for its reply in this way.
@@ -336,6 +336,22 @@ impl Data {
             }
         }
         Ok(replies)
+    }
+
+    /// Whether a command waits for the next log entry if this one has used up its budget. A log entry may
+    /// have the reads of thousands of seats, so only a node's own run keeps a share.
+    fn waits_when_spent(&self, run: &CommandRun, command: &Command, run_cost_bytes: u64) -> bool {
+        let rules = self.state.rules();
+        match command {
+            Command::Transaction(_) | Command::Script(_) => {
+                rules.has(Behaviour::LargeScriptBudgets)
+            }
+            Command::Void => false,
+            _ => {
+                rules.has(Behaviour::AllCommandsCount)
+                    && (run.origin.seat.is_some() || run_cost_bytes >= RUN_COST_BYTES_MIN)
+            }
+        }
     }
 
     fn apply_new(

@@ -104,10 +104,10 @@ async fn search(
         replica.with(Data::end_defaults_search);
         return Some(Due { commands: Vec::new(), pause: TICK });
     }
-    let start = *position;
+    let start = position.clone();
     let mut search = |data: &mut Data| {
         // A search that has lacked a block or a page is repeated from the same place.
-        *position = start;
+        position.clone_from(&start);
         let searches = u32::try_from(data.state().upkeep_searches()).unwrap_or(u32::MAX);
         let commands = data.upkeep(|| clock.stamp(), rules, position);
         Ok(Due { commands, pause: TICK.min(ROUND / searches.max(1)) })

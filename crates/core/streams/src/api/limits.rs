@@ -92,6 +92,13 @@ pub const BLOCK_AGAIN_PART: u64 = 16;
 /// and scripts are not applied. Their gateways send them again, and heartbeats get a turn in between.
 pub const LOG_ENTRY_COST_BYTES_MAX: u64 = 8 << 20;
 
+/// What the commands of one node may cost in a log entry that others have used up, so that no node is crowded
+/// out.
+pub const RUN_COST_BYTES_MIN: u64 = LOG_ENTRY_COST_BYTES_MAX / 16;
+
+/// The cost of an entry that a command delivers, settles, changes or removes.
+pub const HANDLED_ITEM_BYTES: u64 = 256;
+
 /// A script gets a savepoint, so that it can be undone, if it has handled this many bytes since its
 /// last change: about 1,000 short values. With fewer values, the script would have to spend thousands
 /// of steps on each to exceed its budget.
@@ -333,3 +340,7 @@ pub const SPLIT_END_KEYS_MAX: usize = 1000;
 /// The most bytes of entries that a split copies from departing streams into the replies kept for one
 /// gateway. These replies are stored as one part, and a part has at most 192 MiB.
 pub const SPLIT_KEPT_BYTES_MAX: u64 = 128 << 20;
+
+/// A stream with more sealed blocks, groups, consumers and pending entries together is never evicted. It is in
+/// memory on every replica, and the hash and the budget of a log entry rely on that.
+pub const EVICTED_ITEMS_MAX: usize = 256;

@@ -91,6 +91,14 @@ pub enum Behaviour {
     /// Streams keep request ids as fingerprints, keep young ones beyond their number, and lose expired
     /// ones in upkeep.
     IdFingerprints,
+    /// In the hash, a long list of a group stands for its checksum.
+    SummedGroups,
+    /// A group examines a bounded number of its calls and of their deliveries for each decision.
+    BoundedCallSearch,
+    /// A trim with ACKED passes over the blocks whose entries are all unfinished in one group.
+    TrimSkipsUnfinished,
+    /// The work of every command counts against the budget of its log entry.
+    AllCommandsCount,
 }
 
 impl Behaviour {
@@ -128,7 +136,12 @@ impl Behaviour {
             | Self::ExtensionSeesConsumer
             | Self::BoundsDelayIdleness
             | Self::FullBacklogMovesClock => Rules::V14,
-            Self::SmallCollections | Self::IdFingerprints => Rules::V15,
+            Self::SmallCollections
+            | Self::IdFingerprints
+            | Self::SummedGroups
+            | Self::BoundedCallSearch
+            | Self::TrimSkipsUnfinished
+            | Self::AllCommandsCount => Rules::V15,
         }
     }
 }

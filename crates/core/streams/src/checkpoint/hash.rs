@@ -5,10 +5,13 @@ mod legacy;
 use bytes::Bytes;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
+use crate::api::limits::EVICTED_ITEMS_MAX;
 use crate::api::rules::{Behaviour, Rules};
 use crate::api::settings::ShardSettings;
 use crate::data::blocks::deletions::put_deletions;
 use crate::data::blocks::tail::Tail;
+use crate::data::containers::checksum::{HashSum, Summand};
+use crate::data::containers::chunks::ChunkMap;
 use crate::data::groups::group::Group;
 use crate::data::idempotence::Idempotence;
 use crate::data::stream::Stream;
@@ -32,11 +35,13 @@ use super::timetable;
 impl State {
     /// A hash that is equal on all replicas which applied the same commands, whatever was saved,
     /// loaded, evicted or folded. It includes the boundaries of blocks, and leaves out what
-    /// [`State::note_seen`] notes. The cost is proportional to the metadata, under rules V11
-    /// without the indexes. It reads nothing from the store.
+    /// [`State::note_seen`] notes. Under the newest rules the cost is proportional to the number of keys
+    /// and groups. It reads nothing from the store.
     pub fn hash(&self) -> u64 {
         let sums_blocks = self.rules.has(Behaviour::PagedIndex);
-        let mut hasher = Hasher { hash: Some(Box::default()), sums_blocks, buffer: Vec::new() };
+        let sums_groups = self.rules.has(Behaviour::SummedGroups);
+        let mut hasher =
+            Hasher { hash: Some(Box::default()), sums_blocks, sums_groups, buffer: Vec::new() };
         hasher.buffer.put_number(self.clock.now_ms);
         hasher.buffer.put_number(self.stream_next);
         if self.settings != ShardSettings::default() {
@@ -109,7 +114,8 @@ impl Stub<'_> {
 
 /// The bytes that a stream adds to the hash, after its number and key.
 fn hash_input(stream: &Stream, sums_blocks: bool) -> Vec<u8> {
-    let mut hasher = Hasher { hash: None, sums_blocks, buffer: Vec::with_capacity(128) };
+    let mut hasher =
+        Hasher { hash: None, sums_blocks, sums_groups: false, buffer: Vec::with_capacity(128) };
     hasher.stream(stream);
     hasher.buffer
 }
@@ -122,6 +128,8 @@ struct Hasher {
     hash: Option<Box<Xxh3Default>>,
     /// Whether the sum of their hashes stands for the sealed blocks of a stream.
     sums_blocks: bool,
+    /// Whether their checksums stand for the long lists of a group.
+    sums_groups: bool,
     buffer: Vec<u8>,
 }
 
@@ -204,8 +212,8 @@ impl Hasher {
         }
         self.producers(&stream.idempotence);
         self.buffer.put_size(stream.groups.len());
-        for (name, group) in &stream.groups {
-            self.group(name, group);
+        for (name, group) in stream.groups.iter() {
+            self.group(name, group, stream.counted_losses(name, group));
             self.quotas_and_reasons(group, stream.ahead_count(group));
         }
     }
@@ -286,7 +294,7 @@ impl Hasher {
         self.drain();
     }
 
-    fn group(&mut self, name: &Bytes, group: &Group) {
+    fn group(&mut self, name: &Bytes, group: &Group, lost_count: u64) {
         let to = &mut self.buffer;
         to.put_bytes(name);
         to.put_number(group.number.0);
@@ -297,9 +305,9 @@ impl Hasher {
             to.put_raw(b"policy");
             policy.put(to);
         }
-        if group.lost_count > 0 {
+        if lost_count > 0 {
             to.put_raw(b"lost");
-            to.put_number(group.lost_count);
+            to.put_number(lost_count);
         }
         if let Some(until_ms) = group.paused_until_ms {
             to.put_raw(b"paused");
@@ -319,7 +327,7 @@ impl Hasher {
             put_calls_and_grace(to, group);
         }
         to.put_size(group.consumers.len());
-        for (number, consumer) in group.consumers.iter() {
+        for (number, consumer) in self.listed(&group.consumers) {
             let to = &mut self.buffer;
             to.put_number(number.0);
             to.put_bytes(&consumer.name);
@@ -328,16 +336,31 @@ impl Hasher {
             self.drain();
         }
         self.buffer.put_size(group.pending.len());
-        for (id, pending) in group.pending.iter() {
+        for (id, pending) in self.listed(&group.pending) {
             pending_values::put_hashed(&mut self.buffer, *id, pending);
             self.drain();
         }
-        for (id, key) in group.order.iter().flat_map(|order| order.keys.iter()) {
+        for (id, key) in
+            group.order.as_ref().map(|order| self.listed(&order.keys)).into_iter().flatten()
+        {
             self.buffer.put_raw(b"key");
             self.buffer.put_id(*id);
             put_key(&mut self.buffer, *key);
             self.drain();
         }
+    }
+
+    /// The items of a list that the caller has to hash: none, if its checksum stands for them. The lists of
+    /// a stream that can be evicted are too short for that, so its stub stays valid when the rules change.
+    fn listed<'a, K: Ord + Copy, V: Summand<K>, const MAX: usize>(
+        &mut self,
+        list: &'a ChunkMap<K, V, MAX, HashSum>,
+    ) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V, MAX> {
+        let is_summed = self.sums_groups && list.len() > EVICTED_ITEMS_MAX;
+        if is_summed {
+            self.buffer.put_u64_le(list.checksum().0);
+        }
+        list.iter().take(if is_summed { 0 } else { list.len() })
     }
 
     fn quotas_and_reasons(&mut self, group: &Group, ahead_count: u64) {
@@ -347,7 +370,7 @@ impl Hasher {
         }
         let line = group.order.as_ref().map(|order| &order.turns.line);
         for (name, queue) in [(b"turn", line), (b"rate", group.delivery_times.as_deref())] {
-            for (_, number) in queue.iter().flat_map(|queue| queue.iter()) {
+            for (_, number) in queue.map(|queue| self.listed(queue)).into_iter().flatten() {
                 self.buffer.put_raw(name);
                 self.buffer.put_number(*number);
                 self.drain();
@@ -373,8 +396,12 @@ mod tests {
         let reply = Reply::<Entry>::Transaction(texts.into());
         let mut encoded = Vec::new();
         reply.put(&mut encoded);
-        let mut hasher =
-            Hasher { hash: Some(Box::default()), sums_blocks: false, buffer: Vec::new() };
+        let mut hasher = Hasher {
+            hash: Some(Box::default()),
+            sums_blocks: false,
+            sums_groups: false,
+            buffer: Vec::new(),
+        };
         reply.put(&mut hasher);
         assert!(hasher.buffer.capacity() <= DRAIN_BYTES, "{}", hasher.buffer.capacity());
         assert_eq!(hasher.finish(), xxh3_64(&encoded));

@@ -11,6 +11,7 @@ use crate::api::id::{BlockKey, PageKey};
 use crate::api::schedule::TimetableKey;
 use crate::data::blocks::block::Block;
 use crate::data::blocks::index_page::IndexPage;
+use crate::data::containers::checksum::Checksum;
 use crate::data::containers::chunks::ChunkMap;
 use crate::data::idempotence::Idempotence;
 use crate::data::idempotence::window::Tier;
@@ -177,6 +178,7 @@ impl Stream {
         self.checkpoint_tail(parts);
         self.checkpoint_producers(parts);
         self.catch_up_dormant();
+        self.catch_up_overrun();
         for name in std::mem::take(&mut self.unsaved.groups) {
             self.checkpoint_group(&name, parts);
         }
@@ -334,7 +336,7 @@ impl CheckpointParts {
     /// Adds the chunks of a map that have changed or gone since the last checkpoint.
     fn add_chunks<K: Ord + Copy, V, const MAX: usize>(
         &mut self,
-        map: &mut ChunkMap<K, V, MAX>,
+        map: &mut ChunkMap<K, V, MAX, impl Checksum<K, V>>,
         key: impl Fn(u64) -> PartKey,
         encode: fn(&[(K, V)]) -> Bytes,
     ) {

@@ -81,7 +81,7 @@ impl ApplyContext<'_> {
         }
         self.events.push(Event::Added { key: add.key.clone(), id });
         if trimmed > 0 {
-            self.events.push(Event::Trimmed { key: add.key.clone() });
+            self.note_trimmed(&add.key, trimmed);
         }
         let estimate = &mut self.state.dirty;
         estimate.bytes += dirty::ADDED_ENTRY_BYTES + add.fields.encoded_bytes();

@@ -123,6 +123,7 @@ impl ApplyContext<'_> {
         }
         self.count(key, name, Activity::of_deliveries(redelivered, redelivered));
         self.state.dirty.bytes += dirty::RECORD_BYTES + dirty::PENDING_ENTRY_BYTES * touched;
+        self.state.handled_items += touched as u64;
         if created {
             self.state.dirty.bytes += who.len();
             let key = key.clone();

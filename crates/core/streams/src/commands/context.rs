@@ -1,6 +1,8 @@
 //! The context in which a command is applied: the state, the stored blocks, the time and the
 //! events.
 
+use bytes::Bytes;
+
 use crate::api::activity::Activity;
 use crate::api::command::Stamp;
 use crate::api::error::Stop;
@@ -38,6 +40,12 @@ impl ApplyContext<'_> {
             group.activity += activity;
         }
         self.state.activity += activity;
+    }
+
+    /// Notes that a trim or retention has removed entries from a stream.
+    pub(super) fn note_trimmed(&mut self, key: &Bytes, count: u64) {
+        self.events.push(Event::Trimmed { key: key.clone() });
+        self.state.handled_items += count;
     }
 
     /// Whether removals from a stream are counted. A stream without upkeep has no group with a

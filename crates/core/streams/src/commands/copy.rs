@@ -52,7 +52,7 @@ impl ApplyContext<'_> {
 /// The approximate size of everything in a stream except its blocks.
 fn other_bytes(stream: &Stream, rules: Rules) -> u64 {
     let mut bytes = stream.idempotence.bytes() + stream.charges(rules).total() as u64;
-    for (name, group) in &stream.groups {
+    for (name, group) in stream.groups.iter() {
         let names: usize = group.consumers.iter().map(|(_, consumer)| consumer.name.len()).sum();
         let count = 1 + group.pending.len() + group.consumers.len();
         bytes += group.blocked_count() * BLOCKED_BYTES;
@@ -77,6 +77,7 @@ impl Stream {
             timetable: None,
             unsaved: Unsaved::default(),
             bounds: self.bounds.clone(),
+            group_index: self.group_index.clone(),
             ..**body
         };
         let kept = Self {

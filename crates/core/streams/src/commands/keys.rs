@@ -34,8 +34,8 @@ impl ApplyContext<'_> {
             return Err(Refusal::Misplaced.into());
         }
         let names_dead_letter = |group: &Group| group.dead_letter_key().is_some();
-        let mut groups = self.state.stream(key).into_iter().flat_map(|it| it.groups.values());
-        if base::slot_of(key) != base::slot_of(to) && groups.any(names_dead_letter) {
+        let groups = || self.state.stream(key).into_iter().flat_map(|it| it.groups.values());
+        if base::slot_of(key) != base::slot_of(to) && groups().any(names_dead_letter) {
             return Err(Refusal::DeadLetterElsewhere.into());
         }
         if let Some(source) = self.state.stream(key) {

@@ -135,6 +135,7 @@ impl ApplyContext<'_> {
             self.wake_readers(key, &read.group);
         }
         self.state.dirty.bytes += dirty::ORDERED_ENTRY_BYTES * keys_read;
+        self.state.handled_items += (entries.len() + keys_read) as u64;
         self.count(key, &read.group, Activity::of_deliveries(entries.len(), redelivered));
         if created {
             self.state.dirty.bytes += dirty::RECORD_BYTES + read.consumer.len();

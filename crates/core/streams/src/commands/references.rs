@@ -1,6 +1,8 @@
 //! XDELEX and XACKDEL, and what deleting an entry means to the groups that refer to it. A group
 //! refers to an entry that it has yet to read, or that is blocked or pending in it.
 
+use std::collections::BTreeSet;
+
 use base::EntryId;
 use bytes::Bytes;
 
@@ -11,6 +13,7 @@ use crate::api::event::Event;
 use crate::api::reply::{Deleted, Reply};
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::Group;
+use crate::data::groups::group_index::Criterion;
 use crate::data::groups::losses::Losses;
 use crate::data::stream::Stream;
 use crate::shard::dirty;
@@ -117,31 +120,49 @@ impl Stream {
 
     /// The groups that may deliver more once a deletion has removed its references. They need an
     /// event of their own: a deletion of entries that are gone already has none.
-    fn groups_waiting_for(&self, ids: &[EntryId], references: References) -> Vec<Bytes> {
+    fn groups_waiting_for(&self, ids: &[EntryId], references: References) -> BTreeSet<Bytes> {
         if references != References::Delete {
-            return Vec::new();
+            return BTreeSet::new();
         }
         let waits = |group: &Group| {
             group.waits_for_pending() && ids.iter().any(|id| group.pending.get(id).is_some())
         };
-        let waiting = self.groups.iter().filter(|(_, group)| waits(group));
-        waiting.map(|(name, _)| name.clone()).collect()
+        self.names_of_referring(ids, waits)
+    }
+
+    /// The names of the groups that may have one of `ids` pending, and for which `refers` holds.
+    fn names_of_referring(
+        &self,
+        ids: &[EntryId],
+        refers: impl Fn(&Group) -> bool,
+    ) -> BTreeSet<Bytes> {
+        let groups = ids
+            .iter()
+            .max()
+            .into_iter()
+            .flat_map(|last| self.groups_up_to(Criterion::Unfinished, *last));
+        groups.filter(|(_, group)| refers(group)).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The groups that have a pending or blocked entry with an id up to `last`.
+    pub(crate) fn unfinished_up_to(&self, last: EntryId) -> impl Iterator<Item = &Group> {
+        self.groups_up_to(Criterion::Unfinished, last).map(|(_, group)| group)
     }
 
     fn is_pending(&self, id: EntryId) -> bool {
-        self.groups.values().any(|group| group.pending.get(&id).is_some())
+        self.unfinished_up_to(id).any(|group| group.pending.get(&id).is_some())
     }
 
     /// Whether a group refers to an entry.
     pub(super) fn is_referenced(&self, id: EntryId) -> bool {
-        let refers = |group: &Group| group.last_id < id || group.is_unfinished(id);
-        self.groups.values().any(refers)
+        self.least(Criterion::Position).is_some_and(|read| read < id)
+            || self.unfinished_up_to(id).any(|group| group.is_unfinished(id))
     }
 
     /// The first id that a group may refer to, and the last id that every group has read.
     pub(crate) fn referenced_from(&self) -> (EntryId, EntryId) {
-        let read = self.groups.values().map(|group| group.last_id).min().unwrap_or(EntryId::MAX);
-        let unfinished = self.groups.values().filter_map(Group::first_unfinished).min();
+        let read = self.least(Criterion::Position).unwrap_or(EntryId::MAX);
+        let unfinished = self.least(Criterion::Unfinished);
         (unfinished.unwrap_or(EntryId::MAX).min(read.next().unwrap_or(EntryId::MAX)), read)
     }
 
@@ -151,7 +172,7 @@ impl Stream {
             let ids = group.pending.from(first).map(|(id, _)| *id);
             ids.take_while(|id| *id <= last).collect::<Vec<_>>()
         };
-        let mut ids: Vec<EntryId> = self.groups.values().flat_map(between).collect();
+        let mut ids: Vec<EntryId> = self.unfinished_up_to(last).flat_map(between).collect();
         ids.sort_unstable();
         ids.dedup();
         ids
@@ -160,9 +181,7 @@ impl Stream {
     /// Removes entries from the pending entries of all groups.
     pub(super) fn drop_references(&mut self, ids: &[EntryId], losses: Losses) {
         let refers = |group: &Group| ids.iter().any(|id| group.pending.get(id).is_some());
-        let referring = self.groups.iter().filter(|(_, group)| refers(group));
-        let names: Vec<Bytes> = referring.map(|(name, _)| name.clone()).collect();
-        for name in names {
+        for name in self.names_of_referring(ids, refers) {
             let Some(group) = self.group_mut(&name) else { continue };
             for id in ids {
                 group.lose_pending(*id, losses);

@@ -6,7 +6,6 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::{Fault, Refusal};
-use crate::api::event::Event;
 use crate::api::policy::Retention;
 use crate::api::reply::Reply;
 use crate::api::rules::Behaviour;
@@ -71,7 +70,7 @@ impl ApplyContext<'_> {
         let removed = before - stream.length;
         if removed > 0 {
             self.state.dirty.bytes += dirty::RECORD_BYTES;
-            self.events.push(Event::Trimmed { key: key.clone() });
+            self.note_trimmed(key, removed);
         }
         Ok(Reply::Count(removed))
     }

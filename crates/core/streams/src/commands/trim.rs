@@ -7,13 +7,13 @@ use bytes::Bytes;
 
 use crate::api::command::{Keep, References, Trim};
 use crate::api::error::Fault;
-use crate::api::event::Event;
 use crate::api::limits::TRIM_BLOCKS_MAX_DEFAULT;
 use crate::api::reply::Reply;
 use crate::api::rules::{Behaviour, Rules};
 use crate::api::settings::ShardSettings;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::{Section, Span};
+use crate::data::groups::group_index::Criterion;
 use crate::data::groups::losses::Losses;
 use crate::data::stream::Stream;
 use crate::shard::dirty;
@@ -29,7 +29,7 @@ impl ApplyContext<'_> {
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
         let trimmed = stream.trim(self.blocks, &trim, losses, rules)?;
         if trimmed > 0 {
-            self.events.push(Event::Trimmed { key: key.clone() });
+            self.note_trimmed(key, trimmed);
             self.state.dirty.bytes += dirty::RECORD_BYTES;
         }
         Ok(Reply::Count(trimmed))
@@ -103,7 +103,8 @@ impl Stream {
     pub(crate) fn keeping_blocked(&self, keep: Keep) -> Keep {
         let Keep::From(from) = keep else { return keep };
         let Some(last_removed) = from.previous() else { return keep };
-        let has_passed = self.groups.values().filter(|group| group.last_id >= last_removed);
+        let blocking = self.groups_up_to(Criterion::Blocking, last_removed).map(|(_, group)| group);
+        let has_passed = blocking.filter(|group| group.last_id >= last_removed);
         let blocked = has_passed.filter_map(|group| group.first_blocked_below(from));
         Keep::From(blocked.min().unwrap_or(from))
     }

@@ -105,10 +105,11 @@ impl Stream {
                 self.idempotence.set_added_ms(*number, now_ms);
             }
             StoredTime::Consumer { group, number } => {
-                let group = self.group_mut(group);
-                if let Some(consumer) = group.and_then(|it| it.consumers.get_mut(number)) {
-                    consumer.seen_ms = consumer.seen_ms.min(now_ms);
-                    consumer.active_ms = consumer.active_ms.map(|ms| ms.min(now_ms));
+                if let Some(group) = self.group_mut(group) {
+                    group.consumers.change(number, |consumer| {
+                        consumer.seen_ms = consumer.seen_ms.min(now_ms);
+                        consumer.active_ms = consumer.active_ms.map(|ms| ms.min(now_ms));
+                    });
                 }
             }
             StoredTime::Delivery { group, place } => {
@@ -167,7 +168,7 @@ impl Group {
 
     fn pending_ahead(&self, clamp: Clamp) -> impl Iterator<Item = EntryId> {
         let claimable = self.claim_order.tiers().flat_map(move |tier| {
-            tier.rev().take_while(move |it| clamp.is_ahead(*it)).map(|it| it.id)
+            tier.iter().rev().take_while(move |it| clamp.is_ahead(*it)).map(|it| it.id)
         });
         // These are not in the claim order, but XCLAIM and XPENDING use their times.
         let marked = self.has_marked_deleted().then(|| self.pending.iter()).into_iter().flatten();

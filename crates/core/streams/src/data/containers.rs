@@ -1,5 +1,6 @@
 //! Ordered maps, lists and queues that are kept in chunks, so that a small change costs little.
 
+pub(crate) mod checksum;
 pub(crate) mod chunks;
 pub(crate) mod number_queue;
 pub(super) mod ranked;

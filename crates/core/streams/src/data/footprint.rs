@@ -49,6 +49,7 @@ impl Stream {
         };
         self.counted_bytes = size_of::<Self>() + SHARING_BYTES + self.key.len() + value_bytes;
         self.changed.uncounted = false;
+        self.index_groups();
         if let Some(body) = &mut self.body {
             body.recount();
         }
@@ -62,7 +63,7 @@ impl Body {
                 self.counted.groups = self.counted.groups + group.count(&name).into();
             }
         }
-        free_if_empty(&mut self.groups);
+        free_if_empty(&mut *self.groups);
         free_if_empty(&mut self.index.deletions);
         self.counted.whole = self.counted.groups + self.own_footprint();
     }
@@ -74,7 +75,10 @@ impl Body {
             .with(MemoryKind::Keys, size_of::<Self>())
             .with(MemoryKind::Blocks, open_bytes + self.index.heap_bytes())
             .with(MemoryKind::RequestIds, self.idempotence.heap_bytes())
-            .with(MemoryKind::Groups, self.groups.heap_bytes() + self.bounds.heap_bytes())
+            .with(
+                MemoryKind::Groups,
+                self.groups.heap_bytes() + self.bounds.heap_bytes() + self.group_index.heap_bytes(),
+            )
             .with(MemoryKind::Schedules, self.timetable.heap_bytes())
             .with(MemoryKind::Buffers, self.unsaved_bytes())
     }
@@ -97,7 +101,7 @@ pub(crate) fn part_keys_bytes(count: usize) -> usize {
 
 impl Group {
     fn count(&mut self, name: &[u8]) -> GroupBytes {
-        self.claim_order.free_empty_trees();
+        free_if_empty(&mut self.owners);
         self.order.iter_mut().for_each(|order| order.free_empty_trees());
         let policy = self.policy.as_deref().map_or(0, |it| size_of_val(it) + policy_bytes(it));
         let own = SHARING_BYTES + name.len() + policy + self.delivery_times.heap_bytes();
@@ -107,7 +111,9 @@ impl Group {
             + self.names_bytes;
         let pending = self.pending.heap_bytes()
             + self.claim_order.heap_bytes()
-            + forest_bytes::<EntryId>(self.consumers.len(), self.owned_count as usize)
+            + self.removed_order.heap_bytes()
+            + self.owners.heap_bytes()
+            + forest_bytes::<EntryId>(self.owners.len(), self.counts.owned as usize)
             + self.calls.heap_bytes()
             + self.reasons.heap_bytes();
         *self.counted.insert(GroupBytes {

@@ -125,8 +125,8 @@ impl Idempotence {
     }
 
     pub(crate) fn set_added_ms(&mut self, number: u64, added_ms: u64) {
-        if let Some(addition) = self.texts.as_mut().and_then(|ids| ids.additions.get_mut(&number)) {
-            addition.added_ms = added_ms;
+        if let Some(ids) = self.texts.as_mut().filter(|ids| ids.additions.get(&number).is_some()) {
+            ids.additions.change(&number, |addition| addition.added_ms = added_ms);
         } else if let Some(ids) = &mut self.fingerprints {
             ids.set_added_ms(number, added_ms);
         }

@@ -13,7 +13,7 @@ use crate::api::rules::{Behaviour, Rules};
 
 use super::blocks::block::Blocks;
 use super::blocks::section::Section;
-use super::groups::group::Group;
+use super::groups::group_index::Criterion;
 use super::stream::Stream;
 
 /// The most blocks that one step removes: less than a millisecond of work.
@@ -149,22 +149,11 @@ impl Stream {
         if is_planted(Bug::ProtectIgnored) {
             return EntryId::MAX;
         }
-        let needed_from = |group: &Group| {
-            let unfinished = group.first_unfinished().unwrap_or(EntryId::MAX);
-            unfinished.min(group.last_id.next().unwrap_or(EntryId::MAX))
-        };
-        let protects = |group: &&Group| group.policy.as_ref().is_some_and(|it| it.protect);
-        self.groups.values().filter(protects).map(needed_from).min().unwrap_or(EntryId::MAX)
+        self.least(Criterion::Protected).unwrap_or(EntryId::MAX)
     }
 
     /// Whether the leader has to look after the stream as time passes.
     pub(crate) fn needs_upkeep(&self) -> bool {
-        let needs = |group: &Group| {
-            group.policy.is_some()
-                || !group.leaving.is_empty()
-                || group.paused_until_ms.is_some()
-                || group.blocked_count() > 0
-        };
-        self.retention.is_set() || self.groups.values().any(needs)
+        self.retention.is_set() || self.least(Criterion::Upkeep).is_some()
     }
 }

@@ -11,7 +11,6 @@
 //! trimming. When all entries of the open block are deleted, the block before it stays sealed here,
 //! however small it is; and a block that an exact MINID empties is removed at once.
 
-use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, LazyLock};
 
@@ -35,8 +34,10 @@ use super::blocks::section::Span;
 use super::blocks::tail::Tail;
 use super::groups::dormant::Bounds;
 use super::groups::group::{Group, GroupNumber};
+use super::groups::group_index::GroupIndex;
 use super::idempotence::Idempotence;
 use super::part_key;
+use super::steps::CountedMap;
 use super::timetable::Timetable;
 use super::values::key_value::KeyValue;
 
@@ -137,8 +138,10 @@ pub(crate) struct Body {
     pub(crate) resident: Residents,
     pub(crate) tail: Option<Tail>,
     pub(crate) block_next: u64,
-    pub(crate) groups: BTreeMap<Bytes, Group>,
+    pub(crate) groups: CountedMap<Bytes, Group>,
     pub(crate) group_next: u64,
+    /// `None` while the stream has few groups.
+    pub(crate) group_index: Option<Box<GroupIndex>>,
     /// Tracks the groups that have MAXBACKLOG. `None` only if no group has it.
     pub(crate) bounds: Option<Box<Bounds>>,
     pub(crate) idempotence: Idempotence,
@@ -431,12 +434,15 @@ impl Stream {
 
     /// The group with this name, for changing it. The group is added to the list of changed groups.
     pub(crate) fn group_mut(&mut self, name: &[u8]) -> Option<&mut Group> {
-        let Body { groups, unsaved, counted, bounds, .. } = &mut **self;
+        let Body { groups, unsaved, counted, bounds, group_index, .. } = &mut **self;
         let (name, group) = groups.range_mut::<[u8], _>((bound(name), bound(name))).next()?;
         unsaved.list_group(name, group);
         counted.note_change(name, group);
         if let Some(bounds) = bounds {
             bounds.wake(name, group);
+        }
+        if let Some(index) = group_index {
+            index.unlist(name, group);
         }
         Some(group)
     }
@@ -457,27 +463,18 @@ impl Stream {
         let name = Bytes::copy_from_slice(name);
         let number = GroupNumber(self.group_next);
         self.group_next += 1;
-        let group = Group {
-            number,
-            last_id,
-            entries_read,
-            changed: true,
-            listed: true,
-            ..Group::default()
-        };
-        self.unsaved.groups.push(name.clone());
+        let group = Group { number, last_id, entries_read, changed: true, ..Group::default() };
         self.counted.changed_groups.push(name.clone());
         self.changed.meta = true;
-        self.groups.insert(name, group);
+        self.groups.insert(name.clone(), group);
+        self.group_mut(&name);
     }
 
     /// Removes a group. Returns whether it existed.
     pub(crate) fn drop_group(&mut self, name: &[u8]) -> bool {
-        let Some((name, mut group)) = self.groups.remove_entry(name) else { return false };
-        self.counted.note_change(&name, &mut group);
-        if let Some(bounds) = &mut self.bounds {
-            bounds.wake(&name, &mut group);
-        }
+        // This takes the group out of everything that the stream derives from it.
+        self.group_mut(name);
+        let Some(group) = self.groups.remove(name) else { return false };
         if group.stored {
             let prefix = part_key::group_prefix(self.number, group.number);
             self.unsaved.dropped_prefixes.push(prefix);
@@ -490,6 +487,8 @@ impl Stream {
     /// again or be unknown. Pending entries that were marked as deleted return to the claim order.
     pub(crate) fn rewind(&mut self) {
         self.rewound = true;
+        // The index relies on ids below the first entry never being used again.
+        self.drop_group_index();
         let marked = self.groups.iter().filter(|(_, group)| group.has_marked_deleted());
         let names: Vec<Bytes> = marked.map(|(name, _)| name.clone()).collect();
         for name in names {

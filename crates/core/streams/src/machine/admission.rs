@@ -285,7 +285,7 @@ impl<'a> Judge<'a> {
     /// What a read may take in although its key must not grow: enough for workers to get through it.
     fn intake_for_draining(&self, group: Option<&Group>, consumer: Option<&Bytes>) -> Intake {
         let (count, pending_count) = if self.is_below(HalfReserve) {
-            let consumer = group.and_then(|it| it.consumers.get(it.names.get(consumer?)?));
+            let consumer = group.and_then(|it| it.consumer(consumer?));
             (WINDOW_ENTRIES, consumer.map_or(0, |it| it.pending.len()))
         } else {
             (TRICKLE_ENTRIES, group.map_or(0, |it| it.pending.len()))

@@ -3,7 +3,7 @@
 use crate::api::command::{Command, ReadGroup, Stamp};
 use crate::api::dialect::Dialect;
 use crate::api::error::{Fault, Refusal};
-use crate::api::limits::SAVED_ITEM_BYTES;
+use crate::api::limits::{HANDLED_ITEM_BYTES, SAVED_ITEM_BYTES};
 use crate::api::query::Query;
 use crate::api::reply::{Entry, EntryRef, Reply};
 use crate::api::restriction::Restriction;
@@ -16,6 +16,7 @@ use crate::shard::state::State;
 use super::compound::Compound;
 use super::resolve::resolve;
 use super::step::{Applied, answer};
+use super::work::base_items;
 
 impl State {
     /// Applies a command; the steps of a transaction one after the other.
@@ -44,10 +45,20 @@ impl State {
         stamp: Stamp,
         command: &Command,
     ) -> Result<Applied, Fault> {
+        self.handled_items = base_items(command);
         let applied = self.apply_uncounted(dialect, blocks, stamp, command);
         self.restriction = None;
         self.recount();
         applied
+    }
+
+    /// For tests: panics if the groups of a stream contradict themselves. Passes over a stream whose groups
+    /// take more than `bytes_max` of memory.
+    pub fn assert_invariants(&self, key: &[u8], bytes_max: usize) {
+        if let Some(stream) = self.loaded(key).filter(|it| it.counted.groups.lasting() <= bytes_max)
+        {
+            stream.assert_invariants();
+        }
     }
 
     /// Restricts the next command that is applied.
@@ -108,6 +119,16 @@ impl State {
             self.copied_bytes = 0;
         }
         cost_bytes
+    }
+
+    /// Takes the other work of the last command, in the unit of [`State::take_cost_bytes`].
+    pub fn take_work_bytes(&mut self) -> u64 {
+        let items = std::mem::take(&mut self.handled_items);
+        if self.rules.has(Behaviour::AllCommandsCount) {
+            items.saturating_mul(HANDLED_ITEM_BYTES)
+        } else {
+            0
+        }
     }
 
     /// Answers a query, as of the greater of the shard clock and `stamp`. If streams may be

@@ -20,7 +20,7 @@ use crate::shard::state::State;
 /// An element that is put, which moves its neighbours in three indexes.
 const PUT_STEPS: usize = 100;
 /// An element that is removed, or an entry that is delivered, claimed, acknowledged or deleted.
-const CHANGE_STEPS: usize = 60;
+pub(super) const CHANGE_STEPS: usize = 60;
 /// An element that is found by its name in a collection too large for the processor's caches. Undoing its
 /// change takes as long again.
 const UNCACHED_STEPS: usize = 250;
@@ -81,7 +81,7 @@ impl State {
         }
     }
 
-    fn steps_of_change(&self, key: &[u8], change: &Change) -> usize {
+    pub(super) fn steps_of_change(&self, key: &[u8], change: &Change) -> usize {
         let collection = self.loaded(key).and_then(Stream::collection);
         let is_cached = collection.is_none_or(|it| it.len() <= CACHED_ELEMENTS_MAX);
         let find_steps = if is_cached { 0 } else { UNCACHED_STEPS };

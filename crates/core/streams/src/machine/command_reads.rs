@@ -21,6 +21,7 @@ use crate::commands::story::ReadStory;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::Section;
 use crate::data::groups::group::{Group, GroupNumber};
+use crate::data::groups::group_index::Criterion;
 use crate::data::groups::prospect::Prospect;
 use crate::data::reading::budget::ReadBudget;
 use crate::data::reading::range::{RangeRead, entries_max};
@@ -229,11 +230,12 @@ impl FetchForecast<'_> {
 
     /// Adds the blocks that a removal below an id reads to count what groups with a policy lose.
     fn add_counted(&mut self, stream: &Stream, end: EntryId) {
-        for group in stream.groups.values().filter(|group| group.policy.is_some()) {
+        let affected = stream.groups_up_to(Criterion::Affected, end.previous().unwrap_or(end));
+        for (_, group) in affected.filter(|(_, group)| group.policy.is_some()) {
             let Some(next) = group.last_id.next().filter(|next| *next < end) else { continue };
             self.add_cut(stream, next);
             // After a seek back or FORCE, only the blocks tell unread entries from pending ones.
-            if let Some((last_pending, _)) = group.pending.from(next).last() {
+            if let Some((last_pending, _)) = group.pending.last().filter(|(id, _)| **id >= next) {
                 let last = end.previous().unwrap_or(end).min(*last_pending);
                 self.add_range(stream, RangeRead::range(next, last, false, 0));
             }
@@ -264,7 +266,8 @@ impl FetchForecast<'_> {
                 );
             }
             References::Delete => {
-                let unfinished = stream.groups.values().filter_map(Group::first_unfinished);
+                let unfinished =
+                    stream.unfinished_up_to(last_removed).filter_map(Group::first_unfinished);
                 self.add_entries(stream, unfinished.filter(|id| *id < end));
             }
             // It reads the blocks that groups refer to. MAXLEN goes on for each entry that stays.

@@ -101,9 +101,12 @@ impl<'a> FetchForecast<'a> {
             Query::StreamFull { count, .. } => {
                 self.add_first_pages(stream, NODES_BLOCKS_PAGED_MAX);
                 self.add_range(stream, whole(false, *count));
-                self.add_unknown_lags(stream);
+                self.add_unknown_lags(stream, stream.groups.values());
             }
-            Query::Groups { .. } | Query::GroupPage { .. } => self.add_unknown_lags(stream),
+            Query::Groups { .. } => self.add_unknown_lags(stream, stream.groups.values()),
+            Query::GroupPage { from, count, .. } => {
+                self.add_unknown_lags(stream, stream.groups_from(from, *count))
+            }
             Query::Scheduled { after, count, .. } => self.add_scheduled(stream, *after, *count),
             Query::Holds { group, keys_max, .. } => {
                 let group = stream.groups.get(group).into_iter();
@@ -193,8 +196,8 @@ impl<'a> FetchForecast<'a> {
     }
 
     /// Adds the blocks in which groups stand whose lag has to be counted.
-    fn add_unknown_lags(&mut self, stream: &Stream) {
-        for group in stream.groups.values().filter(|group| stream.lag(group).is_none()) {
+    fn add_unknown_lags<'g>(&mut self, stream: &Stream, groups: impl Iterator<Item = &'g Group>) {
+        for group in groups.filter(|group| stream.lag(group).is_none()) {
             if self.bytes >= READ_BYTES_MAX {
                 break;
             }
@@ -379,7 +382,7 @@ impl State {
             let (key, block) = &blocks[0];
             let Some(stream) = self.streams.get(&key.stream) else { continue };
             let (base, _) = block.ids();
-            for (name, group) in &stream.groups {
+            for (name, group) in stream.groups.iter() {
                 if stream.stored_section_of(group).is_some_and(|section| section.last() >= base) {
                     found.push((stream.number, name.clone()));
                 }

@@ -18,7 +18,7 @@ impl State {
     }
 
     /// Grants the owners of pending entries a grace period. A repeated call changes nothing. The cost is
-    /// proportional to the groups of the streams that have a policy or a retention.
+    /// proportional to the streams that have a policy or a retention, and their groups with pending entries.
     pub fn note_outage(&mut self, outage: Outage) {
         let Some(outage) =
             self.unknown_part(outage).filter(|_| self.rules.has(Behaviour::GraceAfterOutage))
@@ -27,7 +27,11 @@ impl State {
         };
         self.clock.now_ms = outage.until_ms;
         for number in Vec::from_iter(self.upkeep.iter().copied()) {
-            let groups = self.streams.get(&number).into_iter().flat_map(|stream| &stream.groups);
+            let groups = self
+                .streams
+                .get(&number)
+                .into_iter()
+                .flat_map(|stream| stream.busy_groups_behind(None));
             let needing = groups.filter(|(_, group)| group.needs_grace());
             let names: Vec<Bytes> = needing.map(|(name, _)| name.clone()).collect();
             self.dirty.bytes += dirty::RECORD_BYTES * names.len();
@@ -37,5 +41,6 @@ impl State {
                 }
             }
         }
+        self.recount();
     }
 }

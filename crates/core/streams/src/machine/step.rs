@@ -1,5 +1,6 @@
 //! One step of the state machine: applying one command, or answering one query.
 
+use super::work::items_after;
 use crate::api::command::{Command, Stamp};
 use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::event::Event;
@@ -31,6 +32,7 @@ impl State {
         command: &Command,
     ) -> Result<Applied, Fault> {
         self.clock = self.clock.max(stamp);
+        self.handled_items += self.items_before(command);
         let now_ms = self.clock.now_ms;
         let mut context = ApplyContext { state: self, blocks, now_ms, stamp, events: Vec::new() };
         context.expire_named(command);
@@ -40,6 +42,7 @@ impl State {
             Err(Stop::Fault(fault)) => return Err(fault),
         };
         let applied = Applied { reply, events: context.events };
+        self.handled_items += items_after(command, &applied);
         self.touch_changed(&applied.events);
         self.restore_watched(&applied);
         self.count_freed(&applied.events);

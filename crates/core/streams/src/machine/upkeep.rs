@@ -2,6 +2,7 @@
 //! lost, and what retention removes. The shard's leader searches for it and proposes it, so that
 //! every replica does it at the same place in the log.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use base::EntryId;
@@ -37,14 +38,52 @@ pub(super) const WORK_MAX: usize = 2000;
 /// The entries that one search gives up take this share of the blocks that a command may read.
 const BLOCKS_SHARE: usize = 8;
 
-/// The streams at which the last upkeep search ended. The next search continues after them and wraps
-/// around, so that every stream has its turn.
-#[derive(Clone, Copy, Debug, Default)]
+/// The most groups that one search examines in a stream, and in all streams together.
+const STREAM_GROUPS_MAX: usize = 1000;
+const GROUPS_MAX: usize = 5000;
+
+/// Where the last upkeep search ended.
+#[derive(Clone, Debug, Default)]
 pub struct UpkeepPosition {
-    due: Option<StreamNumber>,
+    due: Round,
     /// The search for lost entries goes at its own pace, because entries that wait for a reader
     /// slow it down.
-    lost: Option<StreamNumber>,
+    lost: Round,
+}
+
+/// A search continues behind the last stream and wraps around, so that every stream has its turn. It does
+/// the same with the groups of each stream.
+#[derive(Clone, Debug, Default)]
+struct Round {
+    last_stream: Option<StreamNumber>,
+    /// The last group of each stream whose groups did not fit into one search.
+    last_groups: BTreeMap<StreamNumber, Bytes>,
+    /// The groups that the present search has examined.
+    groups_count: usize,
+}
+
+impl Round {
+    fn begin<'a>(&mut self, state: &'a State) -> impl Iterator<Item = &'a Stream> + use<'a> {
+        self.last_groups.retain(|number, _| state.upkeep.contains(number));
+        self.groups_count = 0;
+        state.upkeep_behind(self.last_stream)
+    }
+
+    /// Examines the next groups of a stream. Returns whether the search may go on, as `examine` does.
+    fn visit(&mut self, stream: &Stream, mut examine: impl FnMut(&Bytes, &Group) -> bool) -> bool {
+        self.last_stream = Some(stream.number);
+        let last = self.last_groups.remove(&stream.number);
+        let mut groups = stream.busy_groups_behind(last.as_ref()).zip(1..).peekable();
+        while let Some(((name, group), count)) = groups.next() {
+            self.groups_count += 1;
+            let may_go_on = examine(name, group) && self.groups_count < GROUPS_MAX;
+            if !may_go_on || count == STREAM_GROUPS_MAX {
+                self.last_groups.extend(groups.peek().map(|_| (stream.number, name.clone())));
+                return may_go_on;
+            }
+        }
+        true
+    }
 }
 
 /// The error of an upkeep search that skipped streams which it could not read.
@@ -87,20 +126,24 @@ impl State {
             copied: BlockBudget::of_streams(BLOCKS_SHARE),
             examined: 0,
         };
-        for stream in self.upkeep_behind(position.due) {
-            if search.is_full() {
-                break;
-            }
-            position.due = Some(stream.number);
+        for stream in position.due.begin(self) {
             fault = fault.or(search.find_retained(stream).err());
-            fault = fault.or(search.find_given_up(stream).err());
-        }
-        for stream in self.upkeep_behind(position.lost) {
-            if search.examined >= UPKEEP_ENTRIES_MAX {
+            let may_go_on = position.due.visit(stream, |name, group| {
+                fault = fault.take().or(search.find_given_up(stream, name, group).err());
+                !search.is_full()
+            });
+            if !may_go_on || search.is_full() {
                 break;
             }
-            position.lost = Some(stream.number);
-            fault = fault.or(search.find_lost(stream).err());
+        }
+        for stream in position.lost.begin(self) {
+            let may_go_on = position.lost.visit(stream, |name, group| {
+                fault = fault.take().or(search.find_lost(stream, name, group).err());
+                search.examined < UPKEEP_ENTRIES_MAX
+            });
+            if !may_go_on {
+                break;
+            }
         }
         match fault {
             None => Ok(search.commands),
@@ -184,23 +227,18 @@ impl Search<'_> {
         Ok(aged.end().next().filter(|_| is_overdue))
     }
 
-    /// Finds the entries that groups give up, and groups with entries of deleted consumers, with
-    /// unknown keys, or with a pause that is over.
-    fn find_given_up(&mut self, stream: &Stream) -> Result<(), Fault> {
-        for (name, group) in &stream.groups {
-            if self.is_full() {
-                break;
-            }
-            let ids = self.given_up_in(stream, group)?;
-            if group.has_unknown_keys() {
-                self.work += UPKEEP_ENTRIES_MAX;
-            } else if !group.leaving.is_empty() {
-                self.work += GIVEN_UP_MAX;
-            } else if ids.is_empty() && !group.is_pause_over(self.view.now_ms()) {
-                continue;
-            }
-            self.propose(stream, name, ids);
+    /// Finds the entries that a group gives up, and whether it has entries of deleted consumers, unknown
+    /// keys, or a pause that is over.
+    fn find_given_up(&mut self, stream: &Stream, name: &Bytes, group: &Group) -> Result<(), Fault> {
+        let ids = self.given_up_in(stream, group)?;
+        if group.has_unknown_keys() {
+            self.work += UPKEEP_ENTRIES_MAX;
+        } else if !group.leaving.is_empty() {
+            self.work += GIVEN_UP_MAX;
+        } else if ids.is_empty() && !group.is_pause_over(self.view.now_ms()) {
+            return Ok(());
         }
+        self.propose(stream, name, ids);
         Ok(())
     }
 
@@ -224,22 +262,20 @@ impl Search<'_> {
 
     /// Finds entries that are due and no longer exist. Of the entries that wait for a reader it
     /// examines the longest overdue. Parked ones count if they hold back others.
-    fn find_lost(&mut self, stream: &Stream) -> Result<(), Fault> {
-        for (name, group) in &stream.groups {
-            let Some(deadlines) = group.deadlines(self.view.rules()) else { continue };
-            let due = deadlines.due(is_retry, self.view.now_ms());
-            let parked = deadlines.parked(self.view.now_ms());
-            let parked = parked.take_while(|_| group.waits_for_pending());
-            let mut ids = Vec::new();
-            for id in due.map(|(id, _)| id).chain(parked).take(UPKEEP_ENTRIES_MAX - self.examined) {
-                self.examined += 1;
-                if !stream.still_contains(self.blocks, id)? {
-                    ids.push(id);
-                }
+    fn find_lost(&mut self, stream: &Stream, name: &Bytes, group: &Group) -> Result<(), Fault> {
+        let Some(deadlines) = group.deadlines(self.view.rules()) else { return Ok(()) };
+        let due = deadlines.due(is_retry, self.view.now_ms());
+        let parked = deadlines.parked(self.view.now_ms());
+        let parked = parked.take_while(|_| group.waits_for_pending());
+        let mut ids = Vec::new();
+        for id in due.map(|(id, _)| id).chain(parked).take(UPKEEP_ENTRIES_MAX - self.examined) {
+            self.examined += 1;
+            if !stream.still_contains(self.blocks, id)? {
+                ids.push(id);
             }
-            if !ids.is_empty() {
-                self.propose(stream, name, ids);
-            }
+        }
+        if !ids.is_empty() {
+            self.propose(stream, name, ids);
         }
         Ok(())
     }

@@ -51,7 +51,7 @@ pub(super) fn stream_full(
     let count = (count > 0).then_some(count);
     let entries = Range { view, blocks, stream, read, count }.all()?;
     let mut budget = LineBudget::new(view);
-    let unread = UnreadCounts::new(stream, blocks)?;
+    let unread = UnreadCounts::new(stream, stream.groups.values(), blocks)?;
     let groups = stream.groups.iter().map(|(name, group)| {
         let info = group_info(stream, &unread, name, group);
         group_full(view, info, group, count.unwrap_or(u64::MAX), &mut budget)
@@ -135,7 +135,7 @@ fn edge_nodes(upper: Option<usize>, lower: usize) -> u64 {
 }
 
 pub(super) fn groups(stream: &Stream, blocks: &dyn Blocks) -> Result<Reply<EntryRef>, Fault> {
-    let unread = UnreadCounts::new(stream, blocks)?;
+    let unread = UnreadCounts::new(stream, stream.groups.values(), blocks)?;
     let groups = stream.groups.iter();
     let groups = groups.map(|(name, group)| group_info(stream, &unread, name, group));
     Ok(Reply::Groups(groups.collect()))

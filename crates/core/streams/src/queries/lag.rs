@@ -20,8 +20,8 @@ struct GroupPositions {
 }
 
 impl GroupPositions {
-    fn of(stream: &Stream) -> Self {
-        let unknown = stream.groups.values().filter(|group| stream.lag(group).is_none());
+    fn of<'a>(stream: &Stream, groups: impl Iterator<Item = &'a Group>) -> Self {
+        let unknown = groups.filter(|group| stream.lag(group).is_none());
         let mut ascending: Vec<EntryId> = unknown.map(|group| group.last_id).collect();
         ascending.sort_unstable();
         ascending.dedup();
@@ -39,11 +39,15 @@ impl GroupPositions {
 pub(super) struct UnreadCounts(BTreeMap<EntryId, u64>);
 
 impl UnreadCounts {
-    /// Counts for all groups of a stream that need it. If that takes more blocks than one read may
+    /// Counts for those of the groups that need it. If that takes more blocks than one read may
     /// read, a group whose position lies inside one of the other blocks counts as having read
     /// nothing of it.
-    pub(super) fn new(stream: &Stream, blocks: &dyn Blocks) -> Result<Self, Fault> {
-        let mut positions = GroupPositions::of(stream);
+    pub(super) fn new<'a>(
+        stream: &Stream,
+        groups: impl Iterator<Item = &'a Group>,
+        blocks: &dyn Blocks,
+    ) -> Result<Self, Fault> {
+        let mut positions = GroupPositions::of(stream, groups);
         let Some(from) = positions.ascending.first() else { return Ok(Self(BTreeMap::new())) };
         let mut walk = stream.walk_from(*from);
         let mut entries_up_to = BTreeMap::new();

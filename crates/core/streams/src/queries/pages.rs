@@ -37,7 +37,7 @@ pub(super) fn groups(
         return Ok(Reply::GroupPage(Page { items: Vec::new(), next: None }));
     }
     let stream = view.stream(key).ok_or(Refusal::NoKey)?;
-    let unread = UnreadCounts::new(stream, blocks)?;
+    let unread = UnreadCounts::new(stream, stream.groups_from(from, count), blocks)?;
     let groups = stream.groups.range(from.clone()..).map(|(name, group)| {
         let dead_letters = group.dead_letter_key().and_then(|key| view.listed(key));
         let status = GroupStatus {
@@ -45,7 +45,7 @@ pub(super) fn groups(
             policy: group.policy.as_deref().cloned(),
             dead_letters_count: dead_letters.map_or(0, |listed| listed.outline().length),
             is_dead_letter_blocked: view.is_dead_letter_blocked(group),
-            lost_count: stream.lost_count(group, view.rules()),
+            lost_count: stream.lost_count(name, group, view.rules()),
         };
         (name.clone(), group.dead_letter_key().map_or(0, Bytes::len), status)
     });

@@ -1,6 +1,8 @@
 //! XPENDING, pages of pending entries, and the oldest unacknowledged entry. Only the query for the
 //! oldest unacknowledged entry reads a block.
 
+use std::collections::BTreeSet;
+
 use base::EntryId;
 use bytes::Bytes;
 
@@ -11,13 +13,17 @@ use crate::api::policy::Due;
 use crate::api::reply::{EntryRef, PendingEntry, PendingStatus, PendingSummary, Reply};
 use crate::commands::context::Outcome;
 use crate::data::blocks::block::Blocks;
+use crate::data::groups::claim_order::ClaimPosition;
 use crate::data::groups::group::Group;
-use crate::data::groups::pending::ConsumerNumber;
+use crate::data::groups::pending::{ConsumerNumber, Pending};
 use crate::data::reading::budget::ReadBudget;
 use crate::data::reading::range::RangeRead;
 use crate::shard::view::View;
 
 use super::lines::LineBudget;
+
+/// Up to so many idle entries, XPENDING with IDLE sorts them by id instead of searching among all.
+const SORTED_IDLE_MAX: usize = 10_000;
 
 /// The arguments of XPENDING with a range.
 pub(super) struct Range<'a> {
@@ -35,18 +41,14 @@ pub(super) fn summary(
 ) -> Result<Reply<EntryRef>, Refusal> {
     let group = find(view, key, name)?;
     let range = group.pending.first().zip(group.pending.last());
-    let pending = |number: &ConsumerNumber| {
-        group.consumers.get(number).map_or(0, |consumer| consumer.pending.len() as u64)
-    };
+    let owners =
+        group.owners.difference(&group.leaving).filter_map(|number| group.consumers.get(number));
+    let mut consumers = Vec::from_iter(owners.map(|it| (it.name.clone(), it.pending.len() as u64)));
+    consumers.sort_unstable();
     Ok(Reply::PendingSummary(PendingSummary {
         total: group.pending.len() as u64,
         range: range.map(|((first, _), (last, _))| (*first, *last)),
-        consumers: group
-            .names
-            .iter()
-            .map(|(name, number)| (name.clone(), pending(number)))
-            .filter(|(_, count)| *count > 0)
-            .collect(),
+        consumers,
     }))
 }
 
@@ -61,24 +63,48 @@ pub(super) fn range(
     if range.start > range.end {
         return Ok(Reply::Pending(Vec::new()));
     }
-    let describe = |id: EntryId| {
-        let pending = group.pending.get(&id)?;
-        pending.is_idle_for(range.min_idle_ms, now_ms).then(|| PendingEntry {
-            id,
-            consumer: group.owner_name(pending),
-            idle_ms: pending.is_owned().then(|| pending.idle_ms(now_ms)),
-            deliveries: pending.deliveries(),
-        })
-    };
-    let all = || group.pending.from(range.start).map(|(id, _)| *id);
-    let ids: Box<dyn Iterator<Item = EntryId>> = match range.consumer.map(|who| group.consumer(who))
-    {
-        Some(Some(consumer)) => Box::new(consumer.pending.range(range.start..).copied()),
+    let owner = match range.consumer.map(|name| group.consumer_number(name)) {
         Some(None) => return Ok(Reply::Pending(Vec::new())),
-        None => Box::new(all()),
+        owner => owner.flatten(),
     };
-    let lines = ids.take_while(|id| *id <= range.end).filter_map(describe);
+    let within = candidates(group, range, owner, now_ms).take_while(|(id, _)| *id <= range.end);
+    let matching = within.filter(|(_, it)| {
+        it.is_idle_for(range.min_idle_ms, now_ms) && (owner.is_none() || it.owner() == owner)
+    });
+    let lines = matching.map(|(id, pending)| PendingEntry {
+        id,
+        consumer: group.owner_name(pending),
+        idle_ms: pending.is_owned().then(|| pending.idle_ms(now_ms)),
+        deliveries: pending.deliveries(),
+    });
     Ok(Reply::Pending(LineBudget::new(view).take(lines, range.count, |line| &line.consumer)?))
+}
+
+/// The pending entries from the start of a range on, by id, less those that an index rules out.
+fn candidates<'a>(
+    group: &'a Group,
+    range: &Range<'_>,
+    owner: Option<ConsumerNumber>,
+    now_ms: u64,
+) -> Box<dyn Iterator<Item = (EntryId, &'a Pending)> + 'a> {
+    let with_state = |id| Some((id, group.pending.get(&id)?));
+    let is_idle = |it: ClaimPosition| it.claimable_ms(range.min_idle_ms) <= now_ms;
+    let tiers = || group.claim_order.tiers();
+    // A recovery loop asks again and again for idle entries, and mostly there are few.
+    if range.min_idle_ms > 0
+        && !group.has_marked_deleted()
+        && tiers().map(|it| it.count(is_idle)).sum::<usize>() <= SORTED_IDLE_MAX
+    {
+        let idle = tiers().flat_map(|tier| tier.iter().take_while(|it| is_idle(*it)));
+        let ids = BTreeSet::from_iter(idle.map(|it| it.id).filter(|id| *id >= range.start));
+        return Box::new(ids.into_iter().filter_map(with_state));
+    }
+    match owner.and_then(|number| group.consumers.get(&number)) {
+        Some(consumer) => {
+            Box::new(consumer.pending.range(range.start..).copied().filter_map(with_state))
+        }
+        None => Box::new(group.pending.from(range.start).map(|(id, pending)| (*id, pending))),
+    }
 }
 
 pub(super) fn oldest(view: View<'_>, blocks: &dyn Blocks, key: &Bytes, name: &Bytes) -> Outcome {

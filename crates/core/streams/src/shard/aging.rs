@@ -10,6 +10,7 @@ use base::EntryId;
 
 use crate::api::policy::Retention;
 use crate::data::blocks::section::Section;
+use crate::data::groups::group_index::Criterion;
 use crate::data::retention::{overdue_ms, times_around};
 use crate::data::stream::Stream;
 use crate::encoding::primitives::Put;
@@ -107,6 +108,6 @@ impl Stream {
     /// Whether the stream has scheduled entries, or entries that wait for a consumer's
     /// acknowledgement.
     pub(crate) fn has_work(&self) -> bool {
-        self.has_scheduled() || self.groups.values().any(|group| group.first_unfinished().is_some())
+        self.has_scheduled() || self.least(Criterion::Unfinished).is_some()
     }
 }

@@ -6,14 +6,10 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::api::id::StreamNumber;
-use crate::api::limits::IDEMPOTENCE_IDS_MAX;
+use crate::api::limits::{EVICTED_ITEMS_MAX, IDEMPOTENCE_IDS_MAX};
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::heap::HeapBytes;
 use crate::data::stream::Stream;
-
-/// A stream with more sealed blocks, groups, consumers and pending entries together
-/// stays in memory: loading it would delay every other command of its shard.
-const ITEMS_MAX: usize = 256;
 
 /// Under rules V11, this many loose entries or summaries of the index count as one item: they
 /// load fast, and the stub keeps nothing of them.
@@ -111,7 +107,7 @@ impl Evictable {
 /// examines them all the time.
 pub(crate) fn is_evictable(stream: &Stream, rules: Rules) -> bool {
     let groups = stream.groups.len();
-    if groups > ITEMS_MAX || stream.value.is_some() || stream.needs_upkeep() {
+    if groups > EVICTED_ITEMS_MAX || stream.value.is_some() || stream.needs_upkeep() {
         return false;
     }
     // A stub would have to keep the texts of these ids, for the state's hash.
@@ -122,7 +118,8 @@ pub(crate) fn is_evictable(stream: &Stream, rules: Rules) -> bool {
     let indexed = stream.index.loose.len() + stream.index.folded.len() + timetable_pages;
     let weight =
         if rules.has(Behaviour::PagedIndex) { indexed / INDEX_ITEMS_PER_ITEM } else { indexed };
-    groups + items + weight <= ITEMS_MAX && stream.idempotence.len() as u64 <= IDEMPOTENCE_IDS_MAX
+    groups + items + weight <= EVICTED_ITEMS_MAX
+        && stream.idempotence.len() as u64 <= IDEMPOTENCE_IDS_MAX
 }
 
 impl HeapBytes for Evictable {

@@ -34,7 +34,7 @@ impl State {
     pub(super) fn save_before_change(&mut self, number: StreamNumber) {
         let Some(savepoint) = self.savepoint.as_mut().filter(|it| it.lacks(number)) else { return };
         let Some(stream) = self.streams.get_mut(&number) else { return };
-        let saved_items = self.saved_items + stream.items_count();
+        let saved_items = self.saved_items + stream.items_count(savepoint.items_max);
         if saved_items > savepoint.items_max {
             self.savepoint = None;
             return;

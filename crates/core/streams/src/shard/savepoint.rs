@@ -51,9 +51,9 @@ impl Savepoint {
 
 impl Stream {
     /// The approximate number of items that a savepoint copies when it clones this stream. It is the
-    /// same on all replicas, whatever they have folded or saved.
-    pub(super) fn items_count(&self) -> u64 {
-        let groups = self.groups.values().map(|group| {
+    /// same on all replicas, whatever they have folded or saved. The count ends once it is beyond `max`.
+    pub(super) fn items_count(&self, max: u64) -> u64 {
+        let groups = self.groups.values().take((max / RECORD_ITEMS) as usize).map(|group| {
             RECORD_ITEMS
                 + group.blocked_count()
                 + group.reasons_count()

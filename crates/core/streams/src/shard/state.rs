@@ -120,6 +120,8 @@ pub struct State {
     pub(crate) restriction: Option<Restriction>,
     /// The number of items that the savepoint of the current command has copied.
     pub(crate) saved_items: u64,
+    /// The work of the current command: see `machine/work.rs`.
+    pub(crate) handled_items: u64,
     /// The blocks in the last checkpoint, which stay in memory until the store has them.
     pub(crate) awaiting_release: Vec<BlockKey>,
     /// The streams in the last checkpoint, which become evictable once the store has them.

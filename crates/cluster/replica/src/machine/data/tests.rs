@@ -393,3 +393,22 @@ fn a_costly_log_entry_leaves_its_further_transactions_for_the_next_one() {
         assert_eq!(data.apply(&proposal).runs[1].len(), 2);
     }
 }
+
+#[test]
+fn ordinary_commands_use_up_a_log_entry_but_leave_each_node_a_share() {
+    let ack =
+        |count| Command::Ack { key: "s".into(), group: "g".into(), ids: vec![EntryId::MIN; count] };
+    let run = |node, commands| CommandRun {
+        origin: origin(node),
+        first: 1,
+        commands,
+        ..CommandRun::default()
+    };
+    let runs = vec![run(1, vec![ack(20_000); 3]), run(2, vec![ack(1), ack(3000), ack(1)])];
+    for (rules, answered) in [(Rules::V14, 3), (Rules::NEWEST, 2)] {
+        let mut data = StoredData::new();
+        let proposal = Batch { rules, runs: runs.clone(), ..Batch::default() }.encode();
+        assert!(data.apply(&proposal).runs.iter().all(|replies| replies.len() == answered));
+        assert!(data.apply(&proposal).runs.iter().all(|replies| replies.len() == 3));
+    }
+}

@@ -84,8 +84,38 @@ impl<'a> ReferenceRule<'a> {
         start: EntryId,
         removed: u64,
     ) -> Result<Option<Section>, Fault> {
-        let section = stream.section_reaching(blocks, start)?;
-        Ok(section.filter(|it| !self.trim.keeps(it.first(), self.length - removed)))
+        let mut from = Some(start);
+        while let Some(start) = from {
+            let section = stream.section_reaching(blocks, start)?;
+            let Some(section) =
+                section.filter(|it| !self.trim.keeps(it.first(), self.length - removed))
+            else {
+                break;
+            };
+            if !self.keeps_whole(stream, &section) {
+                return Ok(Some(section));
+            }
+            from = section.last_ever().next();
+        }
+        Ok(None)
+    }
+
+    /// Whether a count shows that ACKED keeps all entries of a section, because one group has
+    /// finished none of them. If that holds for a page, it holds for each of its blocks, so it doesn't matter
+    /// which pages a replica has folded.
+    fn keeps_whole(&self, stream: &Stream, section: &Section) -> bool {
+        let ids = section.first()..=section.last();
+        let live = section.live();
+        let has_all = |group: &Group| {
+            group.pending.count_within(&ids) as u64 == live
+                || group.order.as_ref().is_some_and(|it| it.keys.count_within(&ids) as u64 == live)
+        };
+        // Otherwise a pending id may be that of an entry which is gone.
+        let is_only_trimmed = !stream.rewound && *ids.start() > stream.max_deleted_id;
+        self.trim.references == References::Acked
+            && self.rules.has(Behaviour::TrimSkipsUnfinished)
+            && is_only_trimmed
+            && stream.unfinished_up_to(*ids.start()).any(has_all)
     }
 
     fn decide(&self, section: &Section, removed: u64) -> Head {
@@ -100,7 +130,7 @@ impl<'a> ReferenceRule<'a> {
         let refers = |group: &Group| group.has_unfinished_between(section.first(), section.last());
         self.rules.has(Behaviour::WholeTrims)
             && section.last() <= self.read
-            && !stream.groups.values().any(refers)
+            && !stream.unfinished_up_to(section.last()).any(refers)
     }
 
     /// Whether it is known without reading a block that the entry of each pending id in it exists. A trim
@@ -187,7 +217,8 @@ impl<'a> ReferenceRule<'a> {
             return u64::from(span.live);
         }
         let ids = span.first()..=span.last();
-        let blocked = stream.groups.values().map(|group| group.blocked_within(&ids).len());
+        let blocked =
+            stream.unfinished_up_to(span.last()).map(|group| group.blocked_within(&ids).len());
         let kept = stream.pending_between(span.first(), span.last()).len() + blocked.sum::<usize>();
         u64::from(span.live).saturating_sub(kept as u64)
     }

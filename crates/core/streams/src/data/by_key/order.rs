@@ -21,6 +21,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::key_queue::{KeyQueue, Standing};
 use super::turns::Turns;
+use crate::data::containers::checksum::{HashSum, Summand, hash_of};
 use crate::data::containers::chunks::ChunkMap;
 use crate::data::groups::claim_order::RetryTurn;
 use crate::data::heap::{HeapBytes, forest_bytes, free_if_empty};
@@ -45,6 +46,16 @@ pub(crate) enum Key {
 impl Key {
     pub(crate) fn of(value: Option<&[u8]>) -> Self {
         value.map_or(Self::Missing, |value| Self::Hash(xxh3_64(value)))
+    }
+}
+
+impl Summand<EntryId> for Key {
+    fn hash_with(&self, id: &EntryId) -> u64 {
+        match self {
+            Self::Unknown => hash_of([id.ms, id.seq, 0]),
+            Self::Missing => hash_of([id.ms, id.seq, 1]),
+            Self::Hash(hash) => hash_of([id.ms, id.seq, 2, *hash]),
+        }
     }
 }
 
@@ -98,7 +109,7 @@ pub(crate) struct KeySize {
 pub(crate) struct Order {
     /// The key of each pending or blocked entry. Omits pending entries without a key: they hold nothing
     /// back.
-    pub(crate) keys: ChunkMap<EntryId, Key, KEY_CHUNK_ITEMS>,
+    pub(crate) keys: ChunkMap<EntryId, Key, KEY_CHUNK_ITEMS, HashSum>,
     queues: BTreeMap<u64, KeyQueue>,
     ready: BTreeSet<EntryId>,
     blocking: BTreeSet<(Reverse<usize>, EntryId)>,
@@ -352,22 +363,39 @@ impl Order {
         true
     }
 
-    /// Forgets the pending entries, and gives all blocked ones the same key.
+    /// Forgets the `pending` entries, whose ids ascend, and gives all blocked ones the same key: an unknown
+    /// one if the group has a field, and otherwise none.
     pub(super) fn reset(
         &mut self,
         discipline: Discipline,
-        key: Key,
-        stage_of: impl Fn(EntryId) -> Stage,
+        has_field: bool,
+        pending: impl Iterator<Item = EntryId>,
     ) {
-        let keys = std::mem::take(&mut self.keys);
-        let ids: Vec<EntryId> = keys.iter().map(|(id, _)| *id).collect();
+        let mut keys = std::mem::take(&mut self.keys);
+        let mut pending = pending.peekable();
+        keys.retain(|id, _| {
+            while pending.next_if(|it| it < id).is_some() {}
+            pending.peek() != Some(id)
+        });
+        keys.change_within(&(EntryId::MIN..=EntryId::MAX), |_, _| {
+            if has_field { Key::Unknown } else { Key::Missing }
+        });
         self.turns.clear();
         *self = Self { keys, turns: std::mem::take(&mut self.turns), ..Self::new(discipline) };
-        for id in ids {
-            match stage_of(id) {
-                Stage::Pending => drop(self.keys.remove(&id)),
-                Stage::Blocked => self.insert(id, key, Stage::Blocked),
-            }
+        self.blocked_count = self.keys.len() as u64;
+        let blocked = self.keys.iter().map(|(id, _)| *id).collect();
+        if has_field { self.unknown = blocked } else { self.ready = blocked }
+    }
+
+    /// Adds pending entries that the order doesn't have, and whose keys have yet to be read.
+    pub(super) fn insert_unknown(&mut self, mut ids: BTreeSet<EntryId>) {
+        for id in &ids {
+            self.keys.insert(*id, Key::Unknown);
+        }
+        if ids.len() > self.unknown.len() {
+            self.unknown.append(&mut ids);
+        } else {
+            self.unknown.extend(ids);
         }
     }
 

@@ -6,6 +6,7 @@
 //! * Without them, it has only blocked entries that an earlier policy left. All are ready.
 //! * The order has the key of every pending entry whose [`RetryTurn`] is not `None`.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use base::EntryId;
@@ -93,16 +94,19 @@ impl Group {
 
     /// Whether an entry from `first` to `last` is pending or blocked.
     pub(crate) fn has_unfinished_between(&self, first: EntryId, last: EntryId) -> bool {
-        let pending = self.pending.from(first).next().map(|(id, _)| *id);
-        let ordered = self.order.as_ref().and_then(|order| order.keys.from(first).next());
-        pending.into_iter().chain(ordered.map(|(id, _)| *id)).any(|id| id <= last)
+        self.first_unfinished_from(first).is_some_and(|id| id <= last)
+    }
+
+    /// The first entry from an id on that is pending or blocked.
+    pub(crate) fn first_unfinished_from(&self, from: EntryId) -> Option<EntryId> {
+        let pending = self.pending.from(from).next().map(|(id, _)| *id);
+        let ordered = self.order.as_ref().and_then(|order| order.keys.from(from).next());
+        pending.into_iter().chain(ordered.map(|(id, _)| *id)).min()
     }
 
     /// The first entry that is pending or blocked.
     pub(crate) fn first_unfinished(&self) -> Option<EntryId> {
-        let pending = self.pending.first().map(|(id, _)| *id);
-        let ordered = self.order.as_ref().and_then(|order| order.keys.first());
-        pending.into_iter().chain(ordered.map(|(id, _)| *id)).min()
+        self.first_unfinished_from(EntryId::MIN)
     }
 
     /// The first blocked entry, if it lies below an id.
@@ -114,7 +118,9 @@ impl Group {
 
     /// The blocked entries in a range of ids.
     pub(crate) fn blocked_within(&self, ids: &RangeInclusive<EntryId>) -> Vec<EntryId> {
-        let Some(order) = &self.order else { return Vec::new() };
+        let Some(order) = self.order.as_ref().filter(|it| it.blocked_count() > 0) else {
+            return Vec::new();
+        };
         let from_start = order.keys.from(*ids.start()).map(|(id, _)| *id);
         let within = from_start.take_while(|id| id <= ids.end());
         within.filter(|id| self.stage_of(*id) == Stage::Blocked).collect()
@@ -172,12 +178,13 @@ impl Group {
 
     /// Forgets all keys, after ORDERBY or FAIRBY was set, changed or removed. Blocked entries stay.
     pub(in crate::data) fn reorder(&mut self) {
-        for (id, _) in self.retries_with_turns() {
-            self.set_turn(id, RetryTurn::None);
-        }
-        let key = if self.order_field().is_some() { Key::Unknown } else { Key::Missing };
+        self.reposition_pending(|pending| pending.with_turn(RetryTurn::None));
         if let Some(mut order) = self.order.take() {
-            order.reset(self.discipline(), key, |id| self.stage_of(id));
+            order.reset(
+                self.discipline(),
+                self.order_field().is_some(),
+                self.pending.iter().map(|(id, _)| *id),
+            );
             self.order = Some(order);
         }
         self.order_pending_from(EntryId::MIN);
@@ -240,8 +247,9 @@ impl Group {
         }
         let passed =
             self.pending.from(first).map(|(id, _)| *id).take_while(|id| *id <= self.last_id);
-        for id in Vec::from_iter(passed) {
-            self.order_mut().insert(id, Key::Unknown, Stage::Pending);
+        let passed = BTreeSet::from_iter(passed);
+        if !passed.is_empty() {
+            self.order_mut().insert_unknown(passed);
         }
     }
 

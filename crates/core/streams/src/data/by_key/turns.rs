@@ -40,7 +40,7 @@ impl Turns {
     }
 
     pub(super) fn clear(&mut self) {
-        self.line.keep_last(0);
+        self.line.retain(|_, _| false);
         self.places.clear();
     }
 

@@ -7,15 +7,17 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, Range, RangeInclusive};
 
+use super::checksum::Checksum;
 use super::spare;
 use crate::data::heap::{HeapBytes, free_if_empty};
 use crate::data::steps;
 
-/// A map from `K` to `V` in chunks of at most `MAX` items.
+/// A map from `K` to `V` in chunks of at most `MAX` items, with the [`Checksum`] `C`.
 #[derive(Debug)]
-pub(crate) struct ChunkMap<K, V, const MAX: usize> {
+pub(crate) struct ChunkMap<K, V, const MAX: usize, C = ()> {
+    checksum: C,
     chunks: BTreeMap<K, Chunk<K, V>>,
     len: usize,
     /// The items for which all chunks together have room.
@@ -36,7 +38,18 @@ struct Chunk<K, V> {
     items: Vec<(K, V)>,
 }
 
-impl<K, V> Chunk<K, V> {
+impl<K: Ord, V> Chunk<K, V> {
+    fn note_change(&mut self, bound: K, changed: &mut Vec<K>) {
+        if !std::mem::replace(&mut self.changed, true) {
+            changed.push(bound);
+        }
+    }
+
+    fn positions_of(&self, keys: &RangeInclusive<K>) -> Range<usize> {
+        self.items.partition_point(|(key, _)| key < keys.start())
+            ..self.items.partition_point(|(key, _)| key <= keys.end())
+    }
+
     /// Changes the items, and keeps the `capacity` of their map up to date.
     fn change<T>(&mut self, capacity: &mut usize, change: impl FnOnce(&mut Vec<(K, V)>) -> T) -> T {
         let len_before = self.items.len();
@@ -50,7 +63,7 @@ impl<K, V> Chunk<K, V> {
     }
 }
 
-impl<K: Clone, V: Clone, const MAX: usize> Clone for ChunkMap<K, V, MAX> {
+impl<K: Clone, V: Clone, const MAX: usize, C: Copy> Clone for ChunkMap<K, V, MAX, C> {
     fn clone(&self) -> Self {
         let chunks = self.chunks.clone();
         // A cloned chunk lacks the spare room of its original.
@@ -73,9 +86,10 @@ pub(crate) struct Changes<'a, K, V> {
     pub(crate) removed: Vec<u64>,
 }
 
-impl<K: Ord + Copy, V, const MAX: usize> Default for ChunkMap<K, V, MAX> {
+impl<K: Ord + Copy, V, const MAX: usize, C: Default> Default for ChunkMap<K, V, MAX, C> {
     fn default() -> Self {
         Self {
+            checksum: C::default(),
             chunks: BTreeMap::new(),
             len: 0,
             capacity: 0,
@@ -86,7 +100,7 @@ impl<K: Ord + Copy, V, const MAX: usize> Default for ChunkMap<K, V, MAX> {
     }
 }
 
-impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
+impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, C> {
     /// A copy that no checkpoint contains yet.
     pub(crate) fn copy(&self) -> Self
     where
@@ -110,18 +124,81 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
         Some(&chunk.items[at].1)
     }
 
-    /// The value of a key. Its chunk counts as changed.
-    pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+    /// Changes the value of a key, if it has one.
+    pub(crate) fn change<T>(&mut self, key: &K, change: impl FnOnce(&mut V) -> T) -> Option<T> {
         let (bound, chunk, at) = find(&mut self.chunks, key)?;
-        if !chunk.changed {
-            chunk.changed = true;
-            self.changed.push(bound);
-        }
-        Some(&mut chunk.items[at].1)
+        chunk.note_change(bound, &mut self.changed);
+        let value = &mut chunk.items[at].1;
+        self.checksum.subtract(key, value);
+        let result = change(value);
+        self.checksum.add(key, value);
+        Some(result)
     }
 
-    /// The value of a key, to change only what checkpoints leave out: its chunk doesn't count as
-    /// changed.
+    /// Replaces the value of each key in a range, without a search for each.
+    pub(crate) fn change_within(
+        &mut self,
+        keys: &RangeInclusive<K>,
+        mut change: impl FnMut(K, V) -> V,
+    ) where
+        V: Copy + PartialEq,
+    {
+        for (bound, chunk) in self.chunks.range_mut(self.bound_of(*keys.start())..=*keys.end()) {
+            for at in chunk.positions_of(keys) {
+                steps::count();
+                let (key, before) = chunk.items[at];
+                let after = change(key, before);
+                if after != before {
+                    self.checksum.subtract(&key, &before);
+                    self.checksum.add(&key, &after);
+                    chunk.items[at].1 = after;
+                    chunk.note_change(*bound, &mut self.changed);
+                }
+            }
+        }
+    }
+
+    /// Removes the items that `keeps` refuses, in one pass over the whole map.
+    pub(crate) fn retain(&mut self, mut keeps: impl FnMut(&K, &V) -> bool) {
+        let mut emptied = Vec::new();
+        for (bound, chunk) in &mut self.chunks {
+            let len_before = self.len;
+            chunk.change(&mut self.capacity, |items| {
+                for (key, value) in items.extract_if(.., |(key, value)| !keeps(key, value)) {
+                    self.checksum.subtract(&key, &value);
+                    self.len -= 1;
+                }
+            });
+            steps::count();
+            if chunk.items.is_empty() {
+                emptied.push(*bound);
+            } else if self.len < len_before {
+                chunk.note_change(*bound, &mut self.changed);
+            }
+        }
+        emptied.iter().for_each(|bound| drop(self.drop_chunk(bound)));
+    }
+
+    /// The number of keys in a range. It takes one step for each chunk.
+    pub(crate) fn count_within(&self, keys: &RangeInclusive<K>) -> usize {
+        let mut chunks =
+            self.chunks.range(self.bound_of(*keys.start())..=*keys.end()).map(|(_, it)| it);
+        let ends = [chunks.next(), chunks.next_back()].into_iter().flatten();
+        let between = chunks.inspect(|_| steps::count()).map(|chunk| chunk.items.len());
+        ends.map(|chunk| chunk.positions_of(keys).len()).chain(between).sum()
+    }
+
+    /// The bound of the chunk to which a key belongs, or the key itself if it lies below all chunks.
+    fn bound_of(&self, key: K) -> K {
+        self.chunks.range(..=key).next_back().map_or(key, |(bound, _)| *bound)
+    }
+
+    pub(crate) fn checksum(&self) -> C {
+        self.checksum
+    }
+
+    /// The value of a key, to change only what checkpoints and the checksum leave out: its chunk
+    /// doesn't count as changed.
     pub(crate) fn get_unstored_mut(&mut self, key: &K) -> Option<&mut V> {
         let (_, chunk, at) = find(&mut self.chunks, key)?;
         Some(&mut chunk.items[at].1)
@@ -149,9 +226,8 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
 
     /// The items from `from` on, in ascending order.
     pub(crate) fn from(&self, from: K) -> impl Iterator<Item = (&K, &V)> {
-        let bound = self.chunks.range(..=from).next_back().map_or(from, |(bound, _)| *bound);
         self.chunks
-            .range(bound..)
+            .range(self.bound_of(from)..)
             .flat_map(move |(_, chunk)| {
                 &chunk.items[chunk.items.partition_point(|(key, _)| *key < from)..]
             })
@@ -175,18 +251,18 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
     /// Sets the value of a key, and returns the one it replaces.
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         steps::count();
-        let bound = match self.chunks.range(..=key).next_back() {
-            Some((bound, _)) => *bound,
-            None => self.first_bound_at(key),
-        };
-        let Self { chunks, changed, .. } = self;
-        let chunk = chunks.get_mut(&bound).expect("the bound was just found");
-        if !chunk.changed {
-            chunk.changed = true;
-            changed.push(bound);
+        self.checksum.add(&key, &value);
+        if self.chunks.first_key_value().is_none_or(|(bound, _)| key < *bound) {
+            self.first_bound_at(key);
         }
+        let (&bound, chunk) =
+            self.chunks.range_mut(..=key).next_back().expect("the first bound is low enough");
+        chunk.note_change(bound, &mut self.changed);
         match chunk.items.binary_search_by(|(mine, _)| mine.cmp(&key)) {
-            Ok(at) => return Some(std::mem::replace(&mut chunk.items[at].1, value)),
+            Ok(at) => {
+                self.checksum.subtract(&key, &chunk.items[at].1);
+                return Some(std::mem::replace(&mut chunk.items[at].1, value));
+            }
             Err(at) if chunk.items.len() < MAX => {
                 chunk.change(&mut self.capacity, |items| items.insert(at, (key, value)));
             }
@@ -198,7 +274,7 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
 
     /// Lowers the bound of the first chunk to `key`, which is below every bound; creates a chunk if
     /// there is none.
-    fn first_bound_at(&mut self, key: K) -> K {
+    fn first_bound_at(&mut self, key: K) {
         match self.chunks.pop_first() {
             Some((_, mut chunk)) => {
                 chunk.changed = true;
@@ -207,7 +283,6 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
             }
             None => self.add_chunk(key, Vec::new()),
         }
-        key
     }
 
     fn add_chunk(&mut self, bound: K, items: Vec<(K, V)>) {
@@ -241,10 +316,8 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
         let at = chunk.items.binary_search_by(|(mine, _)| mine.cmp(key)).ok()?;
         let (_, value) = chunk.change(&mut self.capacity, |items| items.remove(at));
         self.len -= 1;
-        if !chunk.changed {
-            chunk.changed = true;
-            self.changed.push(bound);
-        }
+        self.checksum.subtract(key, &value);
+        chunk.note_change(bound, &mut self.changed);
         let left = chunk.items.len();
         if left == 0 {
             self.drop_chunk(&bound);
@@ -293,6 +366,7 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
             return false;
         }
         self.len += items.len();
+        items.iter().for_each(|(key, value)| self.checksum.add(key, value));
         self.capacity += items.capacity();
         self.number_next = self.number_next.max(number.saturating_add(1));
         self.chunks.insert(first, Chunk { number, changed: false, stored: true, items });
@@ -331,7 +405,7 @@ fn find<'a, K: Ord + Copy, V>(
     Some((*bound, chunk, at))
 }
 
-impl<K, V, const MAX: usize> HeapBytes for ChunkMap<K, V, MAX> {
+impl<K, V, const MAX: usize, C> HeapBytes for ChunkMap<K, V, MAX, C> {
     fn heap_bytes(&self) -> usize {
         self.capacity * size_of::<(K, V)>()
             + self.chunks.heap_bytes()
@@ -345,14 +419,19 @@ mod tests {
     use base::{Entropy, SeededEntropy};
 
     use super::*;
+    use crate::data::containers::checksum::HashSum;
 
-    type Small = ChunkMap<u64, u64, 8>;
+    type Small = ChunkMap<u64, u64, 8, HashSum>;
 
     fn agree(map: &Small, model: &BTreeMap<u64, u64>) {
         assert!(map.iter().eq(model.iter()));
         assert_eq!(map.len(), model.len());
         for probe in [0, 50, 100, 199] {
             assert!(map.from(probe).eq(model.range(probe..)));
+            assert_eq!(
+                map.count_within(&(probe..=probe + 30)),
+                model.range(probe..=probe + 30).count()
+            );
             assert!(map.back_from(probe).eq(model.range(..=probe).rev()));
         }
         assert_eq!((map.first(), map.last()), (model.first_key_value(), model.last_key_value()));
@@ -369,7 +448,7 @@ mod tests {
                 match random.below(5) {
                     0..=2 => assert_eq!(map.insert(key, step), model.insert(key, step)),
                     3 => assert_eq!(map.remove(&key), model.remove(&key)),
-                    _ => assert_eq!(map.get_mut(&key), model.get_mut(&key)),
+                    _ => assert_eq!(map.change(&key, |it| *it), model.get(&key).copied()),
                 }
                 assert_eq!(map.get(&key), model.get(&key));
                 assert!(map.chunks.values().all(|chunk| (1..=8).contains(&chunk.items.len())));
@@ -393,6 +472,11 @@ mod tests {
                         map.remove(&key);
                     }
                 }
+                let first = random.below(200);
+                map.change_within(&(first..=first + 20), |_, value| value | 1);
+                if random.below(5) == 0 {
+                    map.retain(|key, _| !(first..first + 50).contains(key));
+                }
                 let changes = map.take_changes();
                 for (number, items) in changes.put {
                     stored.insert(number, items.to_vec());
@@ -403,6 +487,7 @@ mod tests {
                 let mut loaded = Small::default();
                 assert!(stored.iter().all(|(number, items)| loaded.load(*number, items.clone())));
                 assert!(loaded.iter().eq(map.iter()));
+                assert_eq!(loaded.checksum(), map.checksum());
                 if random.below(4) == 0 {
                     map = loaded;
                 }
@@ -417,7 +502,7 @@ mod tests {
             assert_eq!(map.insert(key, 0), None);
         }
         assert_eq!(map.take_changes().put.len(), 1250);
-        assert_eq!(map.get_mut(&5_000), Some(&mut 0));
+        assert_eq!(map.change(&5_000, |it| *it), Some(0));
         let changes = map.take_changes();
         assert_eq!((changes.put.len(), changes.removed.len()), (1, 0));
         assert_eq!(map.get_unstored_mut(&5_000), Some(&mut 0));

@@ -1,12 +1,13 @@
 //! A queue of numbers that a checkpoint saves in chunks, so that a change at either end costs one chunk.
 
+use super::checksum::HashSum;
 use super::chunks::ChunkMap;
 
 /// Numbers in a chunk, which a checkpoint writes as a whole.
 const CHUNK_ITEMS: usize = 128;
 
 /// Numbers by their places, which ascend in the order of arrival.
-pub(crate) type NumberQueue = ChunkMap<u64, u64, CHUNK_ITEMS>;
+pub(crate) type NumberQueue = ChunkMap<u64, u64, CHUNK_ITEMS, HashSum>;
 
 impl NumberQueue {
     /// Appends a number to the queue, and returns its place: the key under which it is stored.

@@ -7,7 +7,7 @@ use super::spare;
 use crate::data::heap::HeapBytes;
 use crate::data::steps;
 
-/// A change moves up to a chunk of items, and a rank adds up the lengths of all chunks.
+/// A change moves up to a chunk of items.
 const CHUNK_ITEMS_MAX: usize = 512;
 
 /// A smaller chunk is merged with a neighbour, so that there are few of them.
@@ -17,7 +17,21 @@ const CHUNK_ITEMS_MIN: usize = CHUNK_ITEMS_MAX / 4;
 #[derive(Clone, Debug)]
 pub(crate) struct Ranked<T> {
     /// None is empty.
-    chunks: Vec<Vec<T>>,
+    chunks: Vec<Chunk<T>>,
+}
+
+#[derive(Clone, Debug)]
+struct Chunk<T> {
+    items: Vec<T>,
+    /// A node of a Fenwick tree: for the chunk at `i`, the number of items in the chunks from `i & (i + 1)`
+    /// up to `i`.
+    partial_sum: usize,
+}
+
+impl<T> Chunk<T> {
+    fn of(items: Vec<T>) -> Self {
+        Self { partial_sum: items.len(), items }
+    }
 }
 
 impl<T> Ranked<T> {
@@ -25,11 +39,21 @@ impl<T> Ranked<T> {
         Self { chunks: Vec::new() }
     }
 
+    pub(crate) fn of_sorted(items: &[T]) -> Self
+    where
+        T: Clone,
+    {
+        let chunks = items.chunks(CHUNK_ITEMS_MAX / 2).map(|items| Chunk::of(items.to_vec()));
+        let mut list = Self { chunks: chunks.collect() };
+        list.sum_from(0);
+        list
+    }
+
     /// The bytes on the heap, if the list has `len` items.
     pub(crate) fn heap_bytes(&self, len: usize) -> usize {
         let items_bytes = match &self.chunks[..] {
             [] => 0,
-            [only] => only.heap_bytes(),
+            [only] => only.items.heap_bytes(),
             // Chunks are between half full and full.
             _ => len * size_of::<T>() * 4 / 3,
         };
@@ -37,24 +61,35 @@ impl<T> Ranked<T> {
     }
 
     pub(crate) fn last(&self) -> Option<&T> {
-        self.chunks.last()?.last()
+        self.chunks.last()?.items.last()
     }
 
     /// The number of leading items for which `is_before` holds. It must hold for no item after those.
     pub(crate) fn rank(&self, is_before: impl Fn(&T) -> bool) -> usize {
         let (chunk, offset) = self.place(is_before);
-        self.chunks[..chunk].iter().map(Vec::len).sum::<usize>() + offset
+        self.count_before(chunk) + offset
     }
 
     /// The first item for which `is_before` doesn't hold.
     pub(crate) fn first_from(&self, is_before: impl Fn(&T) -> bool) -> Option<&T> {
         let (chunk, offset) = self.place(is_before);
-        self.chunks.get(chunk)?.get(offset)
+        self.chunks.get(chunk)?.items.get(offset)
     }
 
-    /// All items. Unlike [`Self::range`], this reaches either end without visiting the other chunks.
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &T> + use<'_, T> {
-        self.chunks.iter().flatten().inspect(|_| steps::count())
+        self.chunks.iter().flat_map(|chunk| &chunk.items).inspect(|_| steps::count())
+    }
+
+    /// The items from the first one for which `is_before` doesn't hold.
+    pub(crate) fn from<F: Fn(&T) -> bool>(
+        &self,
+        is_before: F,
+    ) -> impl Iterator<Item = &T> + use<'_, T, F> {
+        let (chunk, mut offset) = self.place(is_before);
+        let items = self.chunks[chunk..]
+            .iter()
+            .flat_map(move |it| &it.items[std::mem::take(&mut offset)..]);
+        items.inspect(|_| steps::count())
     }
 
     /// The items with these ranks, as far as they exist.
@@ -63,8 +98,9 @@ impl<T> Ranked<T> {
         ranks: Range<usize>,
     ) -> impl DoubleEndedIterator<Item = &T> + use<'_, T> {
         let mut slices = Vec::new();
-        let mut first = 0;
-        for chunk in &self.chunks {
+        let (start_chunk, start_offset) = self.place_of_rank(ranks.start);
+        let mut first = ranks.start - start_offset;
+        for Chunk { items: chunk, .. } in &self.chunks[start_chunk..] {
             if first >= ranks.end {
                 break;
             }
@@ -78,41 +114,37 @@ impl<T> Ranked<T> {
         slices.into_iter().flatten().inspect(|_| steps::count())
     }
 
-    /// The items with these ranks, which must exist. The lengths of the chunks are added up only once.
+    /// The items with these ranks, which must exist.
     pub(crate) fn at<R: Iterator<Item = usize>>(
         &self,
         ranks: R,
     ) -> impl Iterator<Item = &T> + use<'_, T, R> {
-        let mut ends = Vec::with_capacity(self.chunks.len());
-        for chunk in &self.chunks {
-            ends.push(ends.last().unwrap_or(&0) + chunk.len());
-        }
-        ranks.map(move |rank| {
-            steps::count();
-            let at = ends.partition_point(|end| *end <= rank);
-            let chunk = &self.chunks[at];
-            &chunk[rank + chunk.len() - ends[at]]
+        ranks.map(|rank| {
+            let (chunk, offset) = self.place_of_rank(rank);
+            &self.chunks[chunk].items[offset]
         })
     }
 
     /// Adds an item that the list lacks. `is_less` gives the order of the list.
     pub(crate) fn insert(&mut self, item: T, is_less: impl Fn(&T, &T) -> bool) {
         let (at, offset) = self.place(|other| is_less(other, &item));
-        let Some(chunk) = self.chunks.get_mut(at) else {
-            self.chunks = vec![vec![item]];
+        let Some(Chunk { items: chunk, .. }) = self.chunks.get_mut(at) else {
+            self.chunks = vec![Chunk::of(vec![item])];
             return;
         };
         spare::reserve_one(chunk);
         chunk.insert(offset, item);
+        self.add_to_sums(at, 1);
         self.split_if_full(at);
     }
 
     /// Removes the first item for which `is_before` doesn't hold. There must be one.
     pub(crate) fn remove(&mut self, is_before: impl Fn(&T) -> bool) -> T {
         let (at, offset) = self.place(is_before);
-        let removed = self.chunks[at].remove(offset);
-        spare::release(&mut self.chunks[at]);
-        if self.chunks[at].len() < CHUNK_ITEMS_MIN {
+        let removed = self.chunks[at].items.remove(offset);
+        self.add_to_sums(at, -1);
+        spare::release(&mut self.chunks[at].items);
+        if self.chunks[at].items.len() < CHUNK_ITEMS_MIN {
             self.merge(at);
         }
         removed
@@ -121,11 +153,12 @@ impl<T> Ranked<T> {
     fn merge(&mut self, at: usize) {
         if self.chunks.len() > 1 {
             let lower = at.saturating_sub(1);
-            let upper = self.chunks.remove(lower + 1);
-            self.chunks[lower].reserve_exact(upper.len());
-            self.chunks[lower].extend(upper);
+            let upper = self.chunks.remove(lower + 1).items;
+            self.chunks[lower].items.reserve_exact(upper.len());
+            self.chunks[lower].items.extend(upper);
+            self.sum_from(lower);
             self.split_if_full(lower);
-        } else if self.chunks[at].is_empty() {
+        } else if self.chunks[at].items.is_empty() {
             self.chunks.clear();
         }
     }
@@ -134,18 +167,62 @@ impl<T> Ranked<T> {
     /// items, the end of the last chunk.
     fn place(&self, is_before: impl Fn(&T) -> bool) -> (usize, usize) {
         steps::count();
-        let passed = self.chunks.partition_point(|chunk| chunk.last().is_some_and(&is_before));
+        let passed =
+            self.chunks.partition_point(|chunk| chunk.items.last().is_some_and(&is_before));
         let at = passed.min(self.chunks.len().saturating_sub(1));
-        (at, self.chunks.get(at).map_or(0, |chunk| chunk.partition_point(is_before)))
+        (at, self.chunks.get(at).map_or(0, |chunk| chunk.items.partition_point(is_before)))
+    }
+
+    /// The chunk of the item with a rank, and its offset there. Behind all items, the number of chunks.
+    fn place_of_rank(&self, mut rank: usize) -> (usize, usize) {
+        steps::count();
+        let mut passed = 0;
+        for bit in (0..=self.chunks.len().max(1).ilog2()).rev() {
+            let further = passed + (1 << bit);
+            if let Some(rest) =
+                self.chunks.get(further - 1).and_then(|it| rank.checked_sub(it.partial_sum))
+            {
+                passed = further;
+                rank = rest;
+            }
+        }
+        (passed, rank)
+    }
+
+    /// The number of items in the chunks before this one.
+    fn count_before(&self, mut chunk: usize) -> usize {
+        let mut count = 0;
+        while chunk > 0 {
+            count += self.chunks[chunk - 1].partial_sum;
+            chunk &= chunk - 1;
+        }
+        count
+    }
+
+    fn add_to_sums(&mut self, mut at: usize, difference: isize) {
+        while let Some(chunk) = self.chunks.get_mut(at) {
+            chunk.partial_sum = chunk.partial_sum.wrapping_add_signed(difference);
+            at |= at + 1;
+        }
+    }
+
+    /// Works out the partial sums anew, after the chunks from `first` on have moved.
+    fn sum_from(&mut self, first: usize) {
+        for at in first..self.chunks.len() {
+            let children =
+                (0..at.trailing_ones()).map(|bit| self.chunks[at - (1 << bit)].partial_sum);
+            self.chunks[at].partial_sum = self.chunks[at].items.len() + children.sum::<usize>();
+        }
     }
 
     fn split_if_full(&mut self, at: usize) {
-        let chunk = &mut self.chunks[at];
+        let chunk = &mut self.chunks[at].items;
         if chunk.len() >= CHUNK_ITEMS_MAX {
             let upper = chunk.split_off(chunk.len() / 2);
             // Ascending items never fill it again.
             chunk.shrink_to_fit();
-            self.chunks.insert(at + 1, upper);
+            self.chunks.insert(at + 1, Chunk::of(upper));
+            self.sum_from(at);
         }
     }
 }
@@ -175,6 +252,7 @@ mod tests {
                 let rank = model.range(..item).count();
                 assert_eq!(list.rank(|other| *other < item), rank);
                 assert!(list.range(rank..rank + 600).eq(model.range(item..).take(600)));
+                assert!(list.from(|other| *other < item).eq(model.range(item..)));
                 assert_eq!(list.last(), model.last());
                 assert!(list.chunks.len() <= 1 + model.len() / CHUNK_ITEMS_MIN);
             }

@@ -6,7 +6,7 @@ use std::ops::Bound;
 use base::EntryId;
 
 use crate::api::read::CallId;
-use crate::data::heap::HeapBytes;
+use crate::data::heap::{HeapBytes, free_if_empty};
 
 use super::pending::CallDelivery;
 
@@ -30,6 +30,15 @@ impl Calls {
     /// Whether there is state that a checkpoint must store. `deliveries` is derived and is not stored.
     pub(crate) fn is_stored(&self) -> bool {
         self.worked_ms > 0 || !self.stalled.is_empty()
+    }
+
+    /// Moves an entry. `None` stands for an entry that no call holds.
+    pub(super) fn replace(&mut self, before: Option<CallDelivery>, after: Option<CallDelivery>) {
+        if let Some(before) = before {
+            self.deliveries.remove(&before);
+        }
+        self.deliveries.extend(after);
+        free_if_empty(&mut self.deliveries);
     }
 
     /// The entries of a call, the one that was delivered or extended longest ago first.

@@ -13,14 +13,13 @@
 //! With JITTER, each tier of delivered entries is divided by their [lanes](super::jitter).
 
 use std::cmp::Reverse;
-use std::collections::btree_set::Range;
-use std::collections::{BTreeSet, BinaryHeap};
-use std::ops::Bound;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use base::EntryId;
 
 use crate::api::limits::{DELIVERIES_MAX, POLICY_DELIVERIES_MAX, POLICY_MS_MAX};
-use crate::data::heap::{HeapBytes, free_if_empty};
+use crate::data::containers::ranked::Ranked;
+use crate::data::heap::HeapBytes;
 
 use super::jitter;
 
@@ -127,95 +126,125 @@ impl ClaimPosition {
 /// A group's pending entries, sorted in the order in which they can be claimed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClaimOrder {
-    /// The only lane without JITTER. It has all released entries, whose due times include their jitter.
-    first_lane: Lane,
-    further_lanes: Vec<Lane>,
+    /// Sorted by their names. None is empty.
+    tiers: Vec<(TierName, Ranked<Item>)>,
+    len: usize,
+    has_lanes: bool,
 }
 
-type Lane = BTreeSet<ClaimPosition>;
+/// The lane of a tier, and the fields of [`ClaimPosition`] in which its entries agree.
+type TierName = (u8, Kind, DeliveryCount, bool, RetryTurn, PromisedAckWait);
+
+/// The other fields of a position: its time and its id.
+type Item = (u64, EntryId);
 
 impl ClaimOrder {
-    pub(crate) fn free_empty_trees(&mut self) {
-        free_if_empty(&mut self.first_lane);
-        self.further_lanes.iter_mut().for_each(free_if_empty::<Lane>);
+    /// Sorts positions, which is several times faster than inserting each.
+    pub(super) fn of(positions: impl Iterator<Item = ClaimPosition>, has_lanes: bool) -> Self {
+        let mut order = Self { has_lanes, ..Self::default() };
+        let mut tiers = BTreeMap::<TierName, Vec<Item>>::new();
+        for position in positions {
+            tiers.entry(order.tier_name(position)).or_default().push((position.at, position.id));
+        }
+        for (name, mut items) in tiers {
+            items.sort();
+            order.len += items.len();
+            order.tiers.push((name, Ranked::of_sorted(&items)));
+        }
+        order
     }
 
-    pub(crate) fn insert(&mut self, position: ClaimPosition) {
-        self.lane_of(position).insert(position);
+    /// Moves an entry. `None` stands for an entry that is not in the order.
+    pub(super) fn replace(&mut self, before: Option<ClaimPosition>, after: Option<ClaimPosition>) {
+        if before != after {
+            after.into_iter().for_each(|position| self.insert(position));
+            before.into_iter().for_each(|position| self.remove(position));
+        }
     }
 
-    pub(crate) fn remove(&mut self, position: ClaimPosition) {
-        self.lane_of(position).remove(&position);
+    fn insert(&mut self, position: ClaimPosition) {
+        let at = self.find_tier(position).unwrap_or_else(|at| {
+            self.tiers.insert(at, (self.tier_name(position), Ranked::new()));
+            at
+        });
+        self.tiers[at].1.insert((position.at, position.id), Item::lt);
+        self.len += 1;
+    }
+
+    fn remove(&mut self, position: ClaimPosition) {
+        let at = self.find_tier(position).expect("the position was inserted");
+        let items = &mut self.tiers[at].1;
+        items.remove(|item| *item < (position.at, position.id));
+        self.len -= 1;
+        if items.last().is_none() {
+            self.tiers.remove(at);
+            self.tiers.shrink_to(2 * self.tiers.len());
+        }
+    }
+
+    fn find_tier(&self, position: ClaimPosition) -> Result<usize, usize> {
+        self.tiers.binary_search_by_key(&self.tier_name(position), |(name, _)| *name)
+    }
+
+    /// The due times of released entries include their jitter, so the first lane has them all.
+    fn tier_name(&self, position: ClaimPosition) -> TierName {
+        let ClaimPosition { kind, count, is_suspect, turn, promise, id, .. } = position;
+        let lane =
+            if self.has_lanes && kind == Kind::Delivered { jitter::lane(id, count) } else { 0 };
+        (lane as u8, kind, count, is_suspect, turn, promise)
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.lanes().map(Lane::len).sum()
+        self.len
     }
 
-    /// Divides the positions among this many lanes. Does nothing if that is their number already.
-    pub(super) fn set_lanes(&mut self, count: usize) {
-        if self.lanes().count() == count {
-            return;
-        }
-        let divided = Self { first_lane: Lane::new(), further_lanes: vec![Lane::new(); count - 1] };
-        let before = std::mem::replace(self, divided);
-        before.lanes().flatten().for_each(|position| self.insert(*position));
-    }
-
-    fn lanes(&self) -> impl Iterator<Item = &Lane> {
-        std::iter::once(&self.first_lane).chain(&self.further_lanes)
-    }
-
-    fn lane_of(&mut self, position: ClaimPosition) -> &mut Lane {
-        if self.further_lanes.is_empty() || position.kind == Kind::Released {
-            return &mut self.first_lane;
-        }
-        match jitter::lane(position.id, position.count).checked_sub(1) {
-            Some(further) => &mut self.further_lanes[further as usize],
-            None => &mut self.first_lane,
-        }
-    }
-
-    /// The tiers of released and of delivered entries, each in ascending order. No tier is empty, and
-    /// the tiers of released entries come first.
+    /// The tiers, those of released entries first.
     pub(crate) fn tiers(&self) -> impl Iterator<Item = Tier<'_>> {
-        self.lanes().flat_map(Self::tiers_of)
-    }
-
-    fn tiers_of(lane: &Lane) -> impl Iterator<Item = Tier<'_>> {
-        let mut from = Bound::Unbounded;
-        std::iter::from_fn(move || {
-            let first = *lane.range((from, Bound::Unbounded)).next()?;
-            let end = ClaimPosition { at: u64::MAX, id: EntryId::MAX, ..first };
-            from = Bound::Excluded(end);
-            Some(Tier { first, positions: lane.range(first..=end) })
+        self.tiers.iter().filter_map(|&((_, kind, count, is_suspect, turn, promise), ref items)| {
+            let (at, id) = *items.iter().next()?;
+            Some(Tier {
+                first: ClaimPosition { kind, count, is_suspect, turn, promise, at, id },
+                items,
+            })
         })
     }
 
     /// The latest due time of a released entry.
     pub(crate) fn last_due_ms(&self) -> Option<u64> {
         let released = self.tiers().take_while(|tier| tier.first.kind == Kind::Released);
-        released.filter_map(|mut tier| tier.next_back()).map(|position| position.at).max()
+        released.filter_map(|tier| tier.items.last()).map(|(at, _)| *at).max()
     }
 }
 
-/// The positions that differ only in their times and ids.
+/// The positions that differ only in their times and ids, in ascending order.
+#[derive(Clone, Copy)]
 pub(crate) struct Tier<'a> {
     pub(crate) first: ClaimPosition,
-    positions: Range<'a, ClaimPosition>,
+    items: &'a Ranked<Item>,
 }
 
-impl Iterator for Tier<'_> {
-    type Item = ClaimPosition;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        self.positions.next().copied()
+impl<'a> Tier<'a> {
+    pub(crate) fn iter(self) -> impl DoubleEndedIterator<Item = ClaimPosition> + use<'a> {
+        self.items.iter().map(move |item| self.position(item))
     }
-}
 
-impl DoubleEndedIterator for Tier<'_> {
-    fn next_back(&mut self) -> Option<Self::Item> {
-        self.positions.next_back().copied()
+    /// The positions behind the leading ones for which `is_before` holds. Those are not visited.
+    pub(crate) fn behind<F: Fn(ClaimPosition) -> bool>(
+        self,
+        is_before: F,
+    ) -> impl Iterator<Item = ClaimPosition> + use<'a, F> {
+        self.items
+            .from(move |item| is_before(self.position(item)))
+            .map(move |item| self.position(item))
+    }
+
+    /// The number of leading positions for which `is_before` holds. They are not visited.
+    pub(crate) fn count(self, is_before: impl Fn(ClaimPosition) -> bool) -> usize {
+        self.items.rank(|item| is_before(self.position(item)))
+    }
+
+    fn position(self, &(at, id): &Item) -> ClaimPosition {
+        ClaimPosition { at, id, ..self.first }
     }
 }
 
@@ -241,14 +270,15 @@ pub(crate) fn merge<R: Iterator<Item = ClaimPosition>, K: Ord>(
 
 impl HeapBytes for ClaimOrder {
     fn heap_bytes(&self) -> usize {
-        let further: usize = self.further_lanes.iter().map(Lane::heap_bytes).sum();
-        self.first_lane.heap_bytes() + self.further_lanes.heap_bytes() + further
+        // The chunks of a tier are about three quarters full, and the header of the first is as large as an item.
+        self.tiers.heap_bytes() + (self.len + self.tiers.len()) * size_of::<Item>() * 4 / 3
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
+    use std::collections::BTreeSet;
 
     use base::{Entropy, SeededEntropy};
 
@@ -279,33 +309,29 @@ mod tests {
             plain.insert((position.rank(), deliveries.min(POLICY_DELIVERIES_MAX + 1)));
         }
         assert!(
-            merge(order.tiers(), ClaimPosition::rank)
+            merge(order.tiers().map(Tier::iter), ClaimPosition::rank)
                 .map(ClaimPosition::rank)
                 .eq(plain.iter().map(|(rank, _)| *rank))
         );
-        assert_eq!(order.tiers().map(Iterator::count).sum::<usize>(), order.len());
+        assert_eq!(order.tiers().map(|tier| tier.count(|_| true)).sum::<usize>(), order.len());
         assert_eq!(order.tiers().count(), 12);
         assert_eq!(order.last_due_ms(), Some(49));
     }
 
     #[test]
     fn the_work_of_a_merge_does_not_multiply_with_the_lanes() {
-        let mut order = ClaimOrder::default();
-        order.set_lanes(16);
-        for ms in 0..2_000 {
-            order.insert(position(Kind::Delivered, ms % 10, ms, ms));
-        }
+        let order =
+            ClaimOrder::of((0..2_000).map(|ms| position(Kind::Delivered, ms % 10, ms, ms)), true);
         let keys_computed = Cell::new(0);
         let counted_rank = |position: ClaimPosition| {
             keys_computed.set(keys_computed.get() + 1);
             position.rank()
         };
-        assert!(merge(order.tiers(), counted_rank).map(|position| position.at).eq(0..2_000));
+        assert!(
+            merge(order.tiers().map(Tier::iter), counted_rank)
+                .map(|position| position.at)
+                .eq(0..2_000)
+        );
         assert_eq!(keys_computed.get(), order.len());
-    }
-
-    #[test]
-    fn a_position_takes_32_bytes() {
-        assert_eq!(size_of::<ClaimPosition>(), 32);
     }
 }

@@ -11,7 +11,6 @@ use crate::api::policy::Policy;
 use crate::api::rules::Rules;
 
 use super::group::Group;
-use super::pending::Pending;
 
 /// The end of a pause that only XGROUP RESUME ends.
 const NEVER_MS: u64 = u64::MAX;
@@ -23,9 +22,12 @@ impl Group {
     pub(crate) fn set_policy(&mut self, policy: Option<Arc<Policy>>) -> bool {
         let field_before = self.order_field().cloned();
         let was_fair = self.is_fair();
+        let had_jitter = self.has_jitter();
         self.policy = policy;
         self.changed = true;
-        self.claim_order.set_lanes(self.lanes_count());
+        if self.has_jitter() != had_jitter {
+            self.sort_claim_order();
+        }
         self.fit_delivery_times();
         if self.backlog_max().is_none() {
             self.ahead_count = 0;
@@ -38,6 +40,11 @@ impl Group {
             order.set_discipline(discipline);
         }
         reorders
+    }
+
+    /// Whether the policy has PROTECT.
+    pub(crate) fn protects(&self) -> bool {
+        self.policy.as_ref().is_some_and(|policy| policy.protect)
     }
 
     pub(crate) fn has_quotas(&self) -> bool {
@@ -65,9 +72,8 @@ impl Group {
         self.grace.is_some() || self.calls.as_ref().is_some_and(|calls| calls.is_stored())
     }
 
-    /// The lanes that the claim order needs for the policy.
-    pub(super) fn lanes_count(&self) -> usize {
-        self.policy.as_deref().map_or(1, Policy::lanes_count)
+    pub(super) fn has_jitter(&self) -> bool {
+        self.policy.as_ref().is_some_and(|policy| policy.jitter_percent.is_some())
     }
 
     /// Whether pending entries can hold back new ones: the group has ORDERBY, FAIRBY or MAXPENDING.
@@ -92,7 +98,7 @@ impl Group {
     /// The number of pending entries that count against the policy's limits: all but those marked as
     /// removed from the stream.
     pub(super) fn bounded_count(&self) -> u64 {
-        self.pending.len() as u64 - self.removed_count
+        self.pending.len() as u64 - self.counts.removed
     }
 
     /// How many of the wanted first deliveries MAXPENDING allows.
@@ -109,10 +115,13 @@ impl Group {
     pub(crate) fn free_places(&self, rules: Rules, now_ms: u64, wanted: u64) -> u64 {
         let bound = self.pending_max().filter(|_| !is_planted(Bug::RetryPassesBound));
         let Some((max, deadlines)) = bound.zip(self.marked_deadlines(rules)) else { return wanted };
-        let lacking = self.owned_count.saturating_add(wanted.min(max)).saturating_sub(max);
-        let takes_place = |id: &EntryId| self.pending.get(id).is_some_and(Pending::takes_place);
-        let timed_out = deadlines.timed_out(now_ms).filter(takes_place).take(lacking as usize);
-        let held = self.owned_count - timed_out.count() as u64;
+        let owned_count = self.counts.owned_in_stream;
+        if max.saturating_sub(owned_count) >= wanted {
+            return wanted;
+        }
+        let timed_out = deadlines.timed_out_count(&self.claim_order, now_ms)
+            - deadlines.timed_out_count(&self.removed_order, now_ms);
+        let held = owned_count - timed_out as u64;
         max.saturating_sub(held).min(wanted)
     }
 

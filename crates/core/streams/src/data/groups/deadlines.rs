@@ -39,7 +39,9 @@ impl<'a> Deadlines<'a> {
         choice: C,
         now_ms: u64,
     ) -> impl Iterator<Item = (EntryId, Fate)> + use<'a, C> {
-        let all = merge(self.tiers(choice), move |position| (self.due_ms(position), position));
+        let all = merge(self.tiers(choice).map(Tier::iter), move |position| {
+            (self.due_ms(position), position)
+        });
         let due = all.take_while(move |position| self.due_ms(*position) <= now_ms);
         due.filter_map(move |position| Some((position.id, self.fate(position.count)?)))
     }
@@ -62,18 +64,25 @@ impl<'a> Deadlines<'a> {
             && self.timeout_ms(position).is_none_or(|timeout_ms| now_ms < timeout_ms)
     }
 
-    /// The entries that still have an owner at `now_ms`, although its time is up.
-    pub(super) fn timed_out(self, now_ms: u64) -> impl Iterator<Item = EntryId> + use<'a> {
-        let owned = self.order.tiers().filter(|tier| tier.first.kind == Kind::Delivered);
-        let timed_out = move |tier: Tier<'a>| tier.take_while(move |it| !self.is_held(*it, now_ms));
-        owned.flat_map(timed_out).map(|position| position.id)
+    /// The number of entries in `order` that still have an owner at `now_ms`, although its time is up.
+    pub(super) fn timed_out_count(self, order: &ClaimOrder, now_ms: u64) -> usize {
+        let owned = order.tiers().filter(|tier| tier.first.kind == Kind::Delivered);
+        owned.map(|tier| tier.count(|it| !self.is_held(it, now_ms))).sum()
+    }
+
+    /// The entries that workers hold at `now_ms`, the one that was delivered or extended longest ago first.
+    pub(super) fn held(self, now_ms: u64) -> impl Iterator<Item = EntryId> + use<'a> {
+        let tiers =
+            self.order.tiers().map(move |tier| tier.behind(move |it| !self.is_held(it, now_ms)));
+        merge(tiers, ClaimPosition::rank).map(|position| position.id)
     }
 
     /// The *parked* entries at `now_ms`: XNACK FATAL rejected them, the group has no dead-letter stream
     /// for them, and no worker may still hold them. Empty before rules V12.
     pub(crate) fn parked(self, now_ms: u64) -> impl Iterator<Item = EntryId> + use<'a> {
         let tiers = self.order.tiers().filter(move |tier| self.fate(tier.first.count).is_none());
-        let parked = move |tier: Tier<'a>| tier.take_while(move |it| self.is_parked(*it, now_ms));
+        let parked =
+            move |tier: Tier<'a>| tier.iter().take_while(move |it| self.is_parked(*it, now_ms));
         tiers.flat_map(parked).map(|position| position.id)
     }
 

@@ -1,19 +1,22 @@
 //! A consumer group: its position, its consumers, and its pending entries, by id and in the order
 //! in which they can be claimed. The entries themselves are in the stream.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use base::EntryId;
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::api::activity::Activity;
 use crate::api::memory::{Footprint, MemoryKind};
 use crate::api::policy::{Fate, Policy};
 use crate::api::read::CallId;
 use crate::api::rules::{Behaviour, Rules};
+use crate::data::containers::checksum::{HashSum, Summand, hash_of};
+use crate::data::steps::CountedMap;
 
 use super::calls::Calls;
 use super::claim_order::{ClaimOrder, DeliveryCount};
@@ -33,6 +36,8 @@ pub(crate) const PENDING_CHUNK_ITEMS: usize = 128;
 /// The most consumers in one chunk. Lower than for pending entries, since names have any length.
 pub(crate) const CONSUMER_CHUNK_ITEMS: usize = 64;
 
+const HASHED_NAME_BYTES: usize = 128;
+
 /// The number of a group in its stream. Never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct GroupNumber(pub(crate) u64);
@@ -47,6 +52,26 @@ pub(crate) struct Consumer {
     pub(crate) active_ms: Option<u64>,
     /// The ids of its pending entries, derived from the group's `pending`.
     pub(crate) pending: BTreeSet<EntryId>,
+}
+
+impl Summand<ConsumerNumber> for Consumer {
+    fn hash_with(&self, number: &ConsumerNumber) -> u64 {
+        // Each read hashes its consumer, and a name may have a megabyte.
+        let name = xxh3_64_with_seed(
+            &self.name[..self.name.len().min(HASHED_NAME_BYTES)],
+            self.name.len() as u64,
+        );
+        hash_of([number.0, name, self.seen_ms, self.active_ms.unwrap_or(u64::MAX)])
+    }
+}
+
+/// How many pending entries are of each kind. Derived from the group's `pending`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PendingCounts {
+    pub(crate) owned: u64,
+    /// Those with an owner that are not marked as removed.
+    pub(crate) owned_in_stream: u64,
+    pub(crate) removed: u64,
 }
 
 /// The memory of a group: the few kinds of a [`Footprint`] that it can have.
@@ -75,21 +100,21 @@ pub(crate) struct Group {
     pub(crate) last_id: EntryId,
     /// How many of the entries ever added the group has read, if known.
     pub(crate) entries_read: Option<u64>,
-    pub(crate) pending: ChunkMap<EntryId, Pending, PENDING_CHUNK_ITEMS>,
+    pub(crate) pending: ChunkMap<EntryId, Pending, PENDING_CHUNK_ITEMS, HashSum>,
     /// The pending entries in the order in which they are claimed, derived from `pending`.
     pub(crate) claim_order: ClaimOrder,
-    /// The number of pending entries that have a consumer and are still in the stream. Derived from
-    /// `pending`.
-    pub(crate) owned_count: u64,
-    /// The number of pending entries that are marked as removed. Derived from `pending`.
-    pub(crate) removed_count: u64,
+    /// Those of them that have an owner and are marked as removed.
+    pub(crate) removed_order: ClaimOrder,
+    pub(crate) counts: PendingCounts,
+    /// The consumers that have pending entries, derived from `pending`.
+    pub(crate) owners: BTreeSet<ConsumerNumber>,
     /// The state of the `Consume` calls that read from the group. `None` is the same as no calls.
     pub(crate) calls: Option<Box<Calls>>,
     /// The extra time that the owners of pending entries got after the last outage, before they time
     /// out.
     pub(crate) grace: Option<Box<Grace>>,
-    pub(crate) consumers: ChunkMap<ConsumerNumber, Consumer, CONSUMER_CHUNK_ITEMS>,
-    pub(crate) names: BTreeMap<Bytes, ConsumerNumber>,
+    pub(crate) consumers: ChunkMap<ConsumerNumber, Consumer, CONSUMER_CHUNK_ITEMS, HashSum>,
+    pub(crate) names: CountedMap<Bytes, ConsumerNumber>,
     /// The size of the names of all consumers.
     pub(crate) names_bytes: usize,
     pub(crate) consumer_next: u64,
@@ -110,6 +135,7 @@ pub(crate) struct Group {
     /// The time at which the group's pause ends, or has ended.
     pub(crate) paused_until_ms: Option<u64>,
     /// The number of entries that were removed before the group had handled them: see [`super::losses`].
+    /// While the group is [overrun](super::group_index), this lacks the latest ones.
     pub(crate) lost_count: u64,
     /// The stream and the id of the newest dead letter that the group has made under rules V13.
     pub(crate) last_dead_letter: Option<Box<(Bytes, EntryId)>>,
@@ -154,76 +180,11 @@ impl Group {
     }
 
     pub(crate) fn see(&mut self, consumer: ConsumerNumber, now_ms: u64) {
-        if let Some(consumer) = self.consumers.get_mut(&consumer) {
-            consumer.seen_ms = now_ms;
-        }
+        self.consumers.change(&consumer, |consumer| consumer.seen_ms = now_ms);
     }
 
     pub(crate) fn set_active(&mut self, consumer: ConsumerNumber, now_ms: u64) {
-        if let Some(consumer) = self.consumers.get_mut(&consumer) {
-            consumer.active_ms = Some(now_ms);
-        }
-    }
-
-    /// Makes an entry pending, and takes it from its previous owner.
-    pub(crate) fn set_pending(&mut self, id: EntryId, pending: Pending) {
-        let before = self.pending.insert(id, pending);
-        if let Some(before) = &before {
-            self.unindex(id, before);
-            if before.owner() != pending.owner() {
-                self.forget_owned(before.owner(), id);
-            }
-        } else {
-            self.order_pending(id);
-        }
-        self.index(id, &pending);
-        self.follow_in_order(id, before.as_ref(), &pending);
-        if let Some(number) = pending.owner()
-            && let Some(consumer) = self.consumers.get_unstored_mut(&number)
-        {
-            consumer.pending.insert(id);
-        }
-    }
-
-    /// Removes a pending entry. Returns whether there was one.
-    pub(crate) fn drop_pending(&mut self, id: EntryId) -> bool {
-        let Some(pending) = self.pending.remove(&id) else { return false };
-        self.unindex(id, &pending);
-        self.forget_owned(pending.owner(), id);
-        self.free_key(id);
-        self.drop_reason(id);
-        true
-    }
-
-    /// Changes a pending entry, if there is one.
-    pub(crate) fn change_pending(&mut self, id: EntryId, change: impl FnOnce(Pending) -> Pending) {
-        if let Some(pending) = self.pending.get(&id) {
-            self.set_pending(id, change(*pending));
-        }
-    }
-
-    /// Enters a pending entry into the claim order, the counts and its call.
-    fn index(&mut self, id: EntryId, pending: &Pending) {
-        if let Some(position) = pending.claim_position(id) {
-            self.claim_order.insert(position);
-        }
-        self.owned_count += u64::from(pending.takes_place());
-        self.removed_count += u64::from(pending.history.is_removed);
-        if let Some(delivery) = pending.in_call(id) {
-            self.calls.get_or_insert_default().deliveries.insert(delivery);
-        }
-    }
-
-    fn unindex(&mut self, id: EntryId, pending: &Pending) {
-        if let Some(position) = pending.claim_position(id) {
-            self.claim_order.remove(position);
-        }
-        self.owned_count -= u64::from(pending.takes_place());
-        self.removed_count -= u64::from(pending.history.is_removed);
-        if let Some((delivery, calls)) = pending.in_call(id).zip(self.calls.as_mut()) {
-            calls.deliveries.remove(&delivery);
-            free_if_empty(&mut calls.deliveries);
-        }
+        self.consumers.change(&consumer, |consumer| consumer.active_ms = Some(now_ms));
     }
 
     /// Records the token and the `Consume` call of a pending entry's current delivery. Returns the
@@ -234,12 +195,7 @@ impl Group {
         token: Option<NonZeroU64>,
         call: Option<CallId>,
     ) -> Option<u64> {
-        let pending = self.pending.get_mut(&id)?;
-        *pending = pending.with_token(token, call);
-        if let Some(delivery) = pending.in_call(id) {
-            self.calls.get_or_insert_default().deliveries.insert(delivery);
-        }
-        Some(pending.deliveries())
+        self.change_pending(id, |pending| pending.with_token(token, call)).map(|it| it.deliveries())
     }
 
     /// Gives an entry to a consumer that didn't hold it, or starts a new delivery to the one that did.
@@ -250,15 +206,6 @@ impl Group {
         };
         self.note_time_out(id);
         self.set_pending(id, pending);
-    }
-
-    fn forget_owned(&mut self, owner: Option<ConsumerNumber>, id: EntryId) {
-        if let Some(number) = owner
-            && let Some(consumer) = self.consumers.get_unstored_mut(&number)
-        {
-            consumer.pending.remove(&id);
-            free_if_empty(&mut consumer.pending);
-        }
     }
 
     /// Leaves a pending entry without an owner. It is claimed after the entries that were released
@@ -278,13 +225,6 @@ impl Group {
         if is_planted(Bug::KeyNotBlocked) {
             self.free_key(id);
         }
-    }
-
-    /// The number of released entries.
-    pub(crate) fn released_count(&self) -> u64 {
-        let named = self.consumers.iter().filter(|(number, _)| !self.leaving.contains(number));
-        let owned: usize = named.map(|(_, consumer)| consumer.pending.len()).sum();
-        (self.pending.len() - owned) as u64
     }
 
     pub(crate) fn dead_letter_key(&self) -> Option<&Bytes> {
@@ -370,11 +310,7 @@ impl Group {
     /// Returns the pending entries that are marked as deleted to the claim order, because their ids may
     /// be used again.
     pub(crate) fn unmark_deleted(&mut self) {
-        let marked = self.pending.iter().filter(|(_, pending)| pending.history.is_unclaimable);
-        let marked: Vec<(EntryId, Pending)> = marked.map(|(id, pending)| (*id, *pending)).collect();
-        for (id, pending) in marked {
-            self.set_pending(id, pending.claimable());
-        }
+        self.reposition_pending(Pending::claimable);
     }
 
     /// Adds a chunk of consumers from a checkpoint. Returns `false` if it contradicts what is
@@ -395,22 +331,7 @@ impl Group {
     /// Rebuilds the group's derived state after it was loaded from a checkpoint. Returns `false` if the
     /// loaded parts contradict each other.
     pub(crate) fn link(&mut self) -> bool {
-        self.claim_order.set_lanes(self.lanes_count());
         self.link_pending() && self.link_order() && self.link_reasons()
-    }
-
-    /// Derives the indexes and the consumers' ids from the pending entries. Returns `false` if the
-    /// consumer of an entry is missing.
-    fn link_pending(&mut self) -> bool {
-        let all = std::mem::take(&mut self.pending);
-        let is_linked = all.iter().all(|(id, pending)| {
-            self.index(*id, pending);
-            let Some(number) = pending.owner() else { return true };
-            let consumer = self.consumers.get_unstored_mut(&number);
-            consumer.is_some_and(|consumer| consumer.pending.insert(*id))
-        });
-        self.pending = all;
-        is_linked
     }
 
     /// Removes the name of a consumer, whose pending entries [`Group::give_back`] then releases.
@@ -448,7 +369,7 @@ impl Group {
     fn remove_consumer(&mut self, number: ConsumerNumber) -> Option<Consumer> {
         let consumer = self.consumers.remove(&number)?;
         self.names_bytes -= consumer.name.len();
-        free_if_empty(&mut self.names);
+        free_if_empty(&mut *self.names);
         Some(consumer)
     }
 
@@ -457,12 +378,7 @@ impl Group {
     pub(crate) fn drop_consumer(&mut self, name: &[u8]) -> Option<u64> {
         let number = self.names.remove(name)?;
         let consumer = self.remove_consumer(number)?;
-        for id in &consumer.pending {
-            if let Some(pending) = self.pending.remove(id) {
-                self.unindex(*id, &pending);
-                self.drop_reason(*id);
-            }
-        }
+        self.drop_pending_of(number, &consumer.pending);
         Some(consumer.pending.len() as u64)
     }
 }

@@ -31,8 +31,4 @@ impl Policy {
         let jitter_ms = step_ms.saturating_mul(share) / (PERCENT * (LANES - 1));
         step_ms.saturating_add(jitter_ms)
     }
-
-    pub(super) fn lanes_count(&self) -> usize {
-        if self.jitter_percent.is_none() { 1 } else { LANES as usize }
-    }
 }

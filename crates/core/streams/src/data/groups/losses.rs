@@ -15,7 +15,7 @@ use crate::api::lost::LostEntries;
 use crate::api::rules::{Behaviour, Rules};
 
 use super::group::Group;
-use super::pending::Pending;
+use super::group_index::Criterion;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::index_page::{Folded, PageSummary};
 use crate::data::blocks::section::Span;
@@ -77,9 +77,9 @@ impl Group {
         }
     }
 
-    fn add_lost(&mut self, count: u64) {
+    pub(super) fn add_lost(&mut self, count: u64) {
         self.lost_count = self.lost_count.saturating_add(count);
-        self.changed = true;
+        self.changed |= count > 0;
     }
 }
 
@@ -97,12 +97,19 @@ impl Stream {
         }
         let Some(span) = self.locate(blocks, *ids.start())? else { return Ok(()) };
         let mut counts = Vec::new();
-        for (name, group) in &self.groups {
+        for (name, group) in self.groups_up_to(Criterion::Affected, *ids.end()) {
             if group.policy.is_some() && group.last_id < *ids.end() {
                 counts.push((name.clone(), self.unread_in(blocks, &span, &ids, group)?));
             }
         }
-        self.add_lost(counts);
+        // All overrun groups lose the same entries.
+        let overrun =
+            self.group_index.as_ref().and_then(|it| self.groups.get(it.overrun.keys().next()?));
+        let overrun_count = match overrun {
+            Some(group) => self.unread_in(blocks, &span, &ids, group)?.count,
+            None => 0,
+        };
+        self.add_lost(counts, overrun_count);
         self.lose_passed(&ids, losses);
         Ok(())
     }
@@ -115,7 +122,7 @@ impl Stream {
         }
         let PageSummary { first, last, live, .. } = page.summary;
         let mut counts = Vec::new();
-        for (name, group) in &self.groups {
+        for (name, group) in self.groups_up_to(Criterion::Affected, last) {
             if group.policy.is_none() || group.last_id >= last {
                 continue;
             }
@@ -125,7 +132,7 @@ impl Stream {
             }
             counts.push((name.clone(), Removed::unread(live)));
         }
-        self.add_lost(counts);
+        self.add_lost(counts, live.into());
         self.lose_passed(&(first..=last), losses);
         true
     }
@@ -134,52 +141,39 @@ impl Stream {
     /// that stands among them counts all: only their blocks could tell how many it has read.
     pub(crate) fn lose_unreadable(&mut self, entries: &LostEntries, losses: Losses) {
         let is_behind = |group: &Group| group.policy.is_some() && group.last_id < entries.last;
-        let behind = self.groups.iter().filter(|(_, group)| is_behind(group));
+        let behind = self
+            .groups_up_to(Criterion::Affected, entries.last)
+            .filter(|(_, group)| is_behind(group));
         let counts =
             behind.map(|(name, _)| (name.clone(), Removed::unread(entries.count))).collect();
-        self.add_lost(counts);
+        self.add_lost(counts, entries.count);
         self.lose_passed(&(entries.first..=entries.last), losses);
     }
 
     /// Deals with the entries in a range of ids that groups have read past and not finished.
     fn lose_passed(&mut self, ids: &RangeInclusive<EntryId>, losses: Losses) {
-        self.lose_blocked(ids);
-        if losses != Losses::Marked {
-            return;
-        }
-        let pending_in = |group: &Group| {
-            let from_start = group.pending.from(*ids.start()).map(|(id, _)| *id);
-            Vec::from_iter(from_start.take_while(|id| id <= ids.end()))
-        };
-        let with_policy = self.groups.iter().filter(|(_, group)| group.policy.is_some());
-        let removed = with_policy.map(|(name, group)| (name, pending_in(group)));
-        let removed = removed.filter(|(_, ids)| !ids.is_empty());
-        for (name, ids) in Vec::from_iter(removed.map(|(name, ids)| (name.clone(), ids))) {
+        let affected = self.groups_up_to(Criterion::Affected, *ids.end());
+        let affected =
+            affected.filter(|(_, group)| group.has_unfinished_between(*ids.start(), *ids.end()));
+        for name in Vec::from_iter(affected.map(|(name, _)| name.clone())) {
             let Some(group) = self.group_mut(&name) else { continue };
-            for id in ids {
-                group.change_pending(id, Pending::removed);
+            group.lose_blocked(&group.blocked_within(ids));
+            if losses == Losses::Marked && group.policy.is_some() {
+                group.mark_removed(ids);
             }
         }
     }
 
-    /// Removes the blocked entries in a range of ids from all groups.
-    fn lose_blocked(&mut self, ids: &RangeInclusive<EntryId>) {
-        let blocking = self.groups.iter().filter(|(_, group)| group.blocked_count() > 0);
-        let lost = blocking.map(|(name, group)| (name.clone(), group.blocked_within(ids)));
-        let lost: Vec<_> = lost.filter(|(_, ids)| !ids.is_empty()).collect();
-        for (name, ids) in lost {
-            if let Some(group) = self.group_mut(&name) {
-                group.lose_blocked(&ids);
-            }
+    /// Adds to the lost entries of the groups with these names, and to those of the overrun ones.
+    fn add_lost(&mut self, counts: Vec<(Bytes, Removed)>, overrun_count: u64) {
+        if let Some(index) = &mut self.group_index {
+            index.removed_count += overrun_count;
         }
-    }
-
-    /// Adds to the lost entries of the groups with these names.
-    fn add_lost(&mut self, counts: Vec<(Bytes, Removed)>) {
         for (name, removed) in counts {
             if let Some(group) = self.group_mut(&name) {
                 group.add_lost(removed.count - removed.pending_count);
                 group.lower_ahead_count(removed.count);
+                group.changed = true;
             }
         }
     }
@@ -211,12 +205,19 @@ impl Stream {
 
     /// The number of entries that a group has lost. With a policy and from rules V10 on, this includes
     /// trimmed entries that are still pending.
-    pub(crate) fn lost_count(&self, group: &Group, rules: Rules) -> u64 {
-        if group.strict_deadlines(rules).is_none() {
-            return group.lost_count;
-        }
-        let first = self.first_id();
-        let trimmed = group.pending.iter().take_while(|(id, _)| self.length == 0 || **id < first);
-        group.lost_count.saturating_add(trimmed.count() as u64)
+    pub(crate) fn lost_count(&self, name: &[u8], group: &Group, rules: Rules) -> u64 {
+        let trimmed = match self.first_id().previous() {
+            _ if group.strict_deadlines(rules).is_none() => 0,
+            Some(last_trimmed) => group.pending.count_within(&(EntryId::MIN..=last_trimmed)),
+            None => group.pending.len(),
+        };
+        self.counted_losses(name, group).saturating_add(trimmed as u64)
+    }
+
+    /// A group's own count of lost entries, with those that the stream has counted for it.
+    pub(crate) fn counted_losses(&self, name: &[u8], group: &Group) -> u64 {
+        group
+            .lost_count
+            .saturating_add(self.group_index.as_ref().map_or(0, |it| it.uncounted_losses(name)))
     }
 }

@@ -11,12 +11,14 @@
 //! | holds others | anything else; nothing while it is chosen to drain for a suspect |
 //! | *stalled*: has let a delivery time out, and settled none since | one at a time, and a last one only if nobody else works |
 
+use std::collections::BTreeSet;
+
 use base::EntryId;
 use base::planted::{Bug, is_planted};
 
 use crate::api::policy::Fate;
 use crate::api::read::{CallId, Receiver};
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 
 use super::calls::{Calls, STALLED_MAX};
 use super::claim_order::ClaimPosition;
@@ -26,6 +28,12 @@ use super::pending::{CallDelivery, Pending};
 
 /// Takes the place of ACKWAIT in a group without one.
 const PATIENCE_MS: u64 = 30_000;
+
+/// The most calls, or deliveries of one call, that are examined for an offer.
+const EXAMINED_MAX: usize = 64;
+
+/// The most timeouts of a call that one settlement excuses. The call stays stalled until all are.
+const EXCUSED_MAX: usize = 1000;
 
 /// Which deliveries a reader may get at one moment. The group's bounds apply in addition. A *last
 /// delivery* is the last that MAXDELIVER allows; a *suspect* is an entry that has timed out before.
@@ -100,13 +108,21 @@ impl Moment<'_> {
         }
     }
 
+    /// A bound on a search, if the rules have such bounds.
+    fn bound(self, count: usize) -> usize {
+        if self.deadlines.rules.has(Behaviour::BoundedCallSearch) { count } else { usize::MAX }
+    }
+
     fn is_open(self, id: EntryId) -> bool {
         let pending = self.group.pending.get(&id);
         pending.is_some_and(|pending| self.deadlines.is_held(pending.position(id), self.now_ms))
     }
 
     fn timed_out(self, call: CallId) -> impl Iterator<Item = EntryId> {
-        self.calls.entries_of(call).take_while(move |id| !self.is_open(*id))
+        self.calls
+            .entries_of(call)
+            .take_while(move |id| !self.is_open(*id))
+            .take(self.bound(EXCUSED_MAX))
     }
 
     fn is_stalled(self, call: CallId) -> bool {
@@ -117,7 +133,8 @@ impl Moment<'_> {
 
     fn holding(self, call: CallId) -> Holding {
         // The last delivery of a suspect is alone, so it is the newest.
-        let Some(newest) = self.calls.entries_of(call).rfind(|id| self.is_open(*id)) else {
+        let mut newest_first = self.calls.entries_of(call).rev().take(self.bound(EXAMINED_MAX));
+        let Some(newest) = newest_first.find(|id| self.is_open(*id)) else {
             return Holding::Nothing;
         };
         let is_last_of_suspect = self.group.pending.get(&newest).is_some_and(|pending| {
@@ -152,7 +169,12 @@ impl Moment<'_> {
             return None;
         }
         let can_drain = |it: &CallId| !self.is_stalled(*it) && self.holding(*it) == Holding::Others;
-        let calls = Vec::from_iter(self.calls.busy().filter(can_drain).take(round / 2 + 1));
+        // The oldest calls may all have ended. Those of open deliveries have probably not.
+        let open = self.deadlines.held(self.now_ms).take(EXAMINED_MAX);
+        let of_open = open.filter_map(|id| self.group.pending.get(&id)?.call());
+        let examined =
+            BTreeSet::from_iter(self.calls.busy().take(self.bound(EXAMINED_MAX)).chain(of_open));
+        let calls = Vec::from_iter(examined.into_iter().filter(can_drain).take(round / 2 + 1));
         calls.get((round / 2).checked_rem(calls.len())?).copied()
     }
 }

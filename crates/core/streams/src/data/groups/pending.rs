@@ -9,6 +9,7 @@ use base::EntryId;
 
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::read::CallId;
+use crate::data::containers::checksum::{Summand, hash_of};
 
 use super::claim_order::{ClaimPosition, DeliveryCount, Kind, PromisedAckWait, RetryTurn};
 
@@ -148,11 +149,6 @@ impl Pending {
         self.is_owned() || self.history.has_timed_out
     }
 
-    /// Whether the entry counts against MAXPENDING until it times out.
-    pub(super) fn takes_place(&self) -> bool {
-        self.is_owned() && !self.history.is_removed
-    }
-
     /// The entry's delivery to a `Consume` call; `None` if no call holds it, or if it is excused.
     pub(super) fn in_call(&self, id: EntryId) -> Option<CallDelivery> {
         let ownership = self.ownership().filter(|it| !it.is_excused)?;
@@ -205,5 +201,31 @@ impl Pending {
             at,
             id,
         }
+    }
+}
+
+impl Summand<EntryId> for Pending {
+    fn hash_with(&self, id: &EntryId) -> u64 {
+        let Queueing { turn, has_yielded } = self.queueing;
+        let History { has_timed_out, is_removed, is_unclaimable } = self.history;
+        let (time_ms, of_state) = match self.state {
+            PendingState::Delivered(it) => (it.since_ms, [true, it.is_shared_last, it.is_excused]),
+            PendingState::Released { release, .. } | PendingState::Rejected(release) => {
+                (release.due_ms, [false; 3])
+            }
+        };
+        let flags =
+            of_state.into_iter().chain([has_yielded, has_timed_out, is_removed, is_unclaimable]);
+        hash_of([
+            id.ms,
+            id.seq,
+            time_ms,
+            self.deliveries(),
+            self.last_consumer().map_or(u64::MAX, |it| it.0),
+            self.token().map_or(0, NonZeroU64::get),
+            CallId::number(self.call()),
+            self.promise().0.into(),
+            flags.fold(turn as u64, |bits, flag| bits << 1 | u64::from(flag)),
+        ])
     }
 }

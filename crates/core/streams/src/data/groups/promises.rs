@@ -37,10 +37,7 @@ impl Group {
         if new_wait_ms == wait_ms || is_extended || is_planted(Bug::PromiseBroken) {
             return 0;
         }
-        let changed = self.pending.iter().filter(|(_, it)| it.promised(wait_ms) != **it);
-        for id in Vec::from_iter(changed.map(|(id, _)| *id)) {
-            self.change_pending(id, |it| it.promised(wait_ms));
-        }
+        self.reposition_pending(|pending| pending.promised(wait_ms));
         self.pending.len()
     }
 

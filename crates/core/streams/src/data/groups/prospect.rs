@@ -11,7 +11,7 @@ use crate::api::read::ReadGroup;
 use crate::api::rules::Rules;
 use crate::data::stream::Stream;
 
-use super::claim_order::{ClaimPosition, RetryTurn, merge};
+use super::claim_order::{ClaimPosition, RetryTurn, Tier, merge};
 use super::deadlines::{Choice, is_retry};
 use super::group::Group;
 use super::offer::Offer;
@@ -49,12 +49,15 @@ pub(crate) struct Prospect<'a> {
     now_ms: u64,
     wanted: Wanted,
     offer: Offer,
+    /// Whether MAXPENDING has a free place.
+    has_place: bool,
 }
 
 impl<'a> Prospect<'a> {
     /// The prospect of a reader that takes whatever the policy delivers.
     pub(crate) fn new(stream: &'a Stream, group: &'a Group, rules: Rules, now_ms: u64) -> Self {
-        Self { stream, group, rules, now_ms, wanted: Wanted::Due, offer: Offer::ALL }
+        let has_place = group.free_places(rules, now_ms, 1) > 0;
+        Self { stream, group, rules, now_ms, wanted: Wanted::Due, has_place, offer: Offer::ALL }
     }
 
     /// The prospect of a certain read.
@@ -160,8 +163,11 @@ impl<'a> Prospect<'a> {
         self,
         choice: C,
     ) -> impl Iterator<Item = (EntryId, Fate)> + use<'a, C> {
-        let tiers =
-            self.tiers(choice).map(move |tier| tier.take_while(move |it| self.fate(*it).is_some()));
+        let reached = self.tiers(choice).filter(move |tier| self.fate(tier.first).is_some());
+        let tiers = reached.map(move |tier| {
+            tier.behind(move |it| self.lacks_place(it))
+                .take_while(move |it| self.fate(*it).is_some())
+        });
         let order = move |position: ClaimPosition| {
             let by_deadline = self.reach(position).filter(|_| self.wanted == Wanted::Due);
             (by_deadline.map(|(due_ms, _)| (due_ms, position)), position.rank())
@@ -189,30 +195,25 @@ impl<'a> Prospect<'a> {
 
     /// When the read reaches the next one of the chosen entries that it doesn't reach now.
     fn next_ready_ms(self, choice: impl Choice) -> Option<u64> {
-        let firsts =
-            self.tiers(choice).filter_map(|mut tier| tier.find(|it| self.fate(*it).is_none()));
+        let firsts = self.tiers(choice).filter_map(|tier| {
+            tier.behind(|it| self.lacks_place(it) || self.fate(it).is_some()).next()
+        });
         firsts.filter_map(|position| self.reach(position)).map(|(from_ms, _)| from_ms).min()
     }
 
-    /// The chosen tiers of the claim order that the read will ever reach. Without a free place under
-    /// MAXPENDING, only a claim gets anything: the entries that have a place, because workers hold them.
-    fn tiers<C: Choice>(
-        self,
-        choice: C,
-    ) -> impl Iterator<Item = impl Iterator<Item = ClaimPosition> + use<'a, C>> + use<'a, C> {
-        let Self { group, rules, now_ms, .. } = self;
-        let when_full = group.deadlines(rules).filter(|_| group.free_places(rules, now_ms, 1) == 0);
-        // What the policy gives up by itself is left to the leader's upkeep.
-        let may_get =
-            move |fate| self.wanted != Wanted::Due || fate != Fate::GiveUp && when_full.is_none();
-        let chosen = group.claim_order.tiers().filter(move |tier| {
+    /// The chosen tiers of the claim order that the read will ever reach. Only a claim makes dead letters
+    /// here: those that fall due are left to the leader's upkeep.
+    fn tiers<C: Choice>(self, choice: C) -> impl Iterator<Item = Tier<'a>> + use<'a, C> {
+        let may_get = move |fate| self.wanted != Wanted::Due || fate != Fate::GiveUp;
+        self.group.claim_order.tiers().filter(move |tier| {
             self.reach(tier.first)
                 .is_some_and(|(_, fate)| may_get(fate) && choice(fate, tier.first))
-        });
-        chosen.map(move |tier| {
-            tier.skip_while(move |it| {
-                when_full.is_some_and(|deadlines| !deadlines.is_held(*it, now_ms))
-            })
         })
+    }
+
+    /// Whether MAXPENDING withholds an entry. One that a worker holds has its place, and can be claimed.
+    fn lacks_place(self, position: ClaimPosition) -> bool {
+        !self.has_place
+            && self.group.deadlines(self.rules).is_some_and(|it| !it.is_held(position, self.now_ms))
     }
 }

@@ -89,7 +89,7 @@ impl Group {
         yields
     }
 
-    fn key_in_order(&self, id: EntryId) -> Option<Key> {
+    pub(super) fn key_in_order(&self, id: EntryId) -> Option<Key> {
         self.order.as_ref()?.keys.get(&id).copied()
     }
 }

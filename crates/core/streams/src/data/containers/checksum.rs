@@ -1,0 +1,44 @@
+//! A checksum that a map keeps up to date with each change, so that replicas can compare large maps without
+//! visiting their items.
+
+use xxhash_rust::xxh3::xxh3_64;
+
+/// What a map keeps beside its items. `()` is nothing.
+pub(crate) trait Checksum<K, V>: Copy + Default {
+    fn add(&mut self, key: &K, value: &V);
+    fn subtract(&mut self, key: &K, value: &V);
+}
+
+impl<K, V> Checksum<K, V> for () {
+    fn add(&mut self, _: &K, _: &V) {}
+    fn subtract(&mut self, _: &K, _: &V) {}
+}
+
+/// A value that has a hash together with its key. The hash is part of the cluster's format.
+pub(crate) trait Summand<K> {
+    fn hash_with(&self, key: &K) -> u64;
+}
+
+/// The sum of the hashes of all items.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HashSum(pub(crate) u64);
+
+impl<K, V: Summand<K>> Checksum<K, V> for HashSum {
+    fn add(&mut self, key: &K, value: &V) {
+        self.0 = self.0.wrapping_add(value.hash_with(key));
+    }
+
+    fn subtract(&mut self, key: &K, value: &V) {
+        self.0 = self.0.wrapping_sub(value.hash_with(key));
+    }
+}
+
+impl Summand<u64> for u64 {
+    fn hash_with(&self, key: &u64) -> u64 {
+        hash_of([*key, *self])
+    }
+}
+
+pub(crate) fn hash_of<const N: usize>(numbers: [u64; N]) -> u64 {
+    xxh3_64(numbers.map(u64::to_le_bytes).as_flattened())
+}

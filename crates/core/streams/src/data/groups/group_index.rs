@@ -1,0 +1,137 @@
+//! The index of a stream with many groups, so that a command finds the few that concern it. It is derived,
+//! and in no checkpoint and no hash. [`super::group_search`] uses it.
+//!
+//! A group leaves the index before it changes, and is listed again after the command.
+//!
+//! A group is *overrun* if trims have passed it, so that it loses every further entry that is removed. The
+//! index counts those entries once for all such groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base::EntryId;
+use bytes::Bytes;
+
+use super::group::Group;
+use crate::data::heap::HeapBytes;
+
+/// What groups are sorted by. Each criterion gives a group an id, or leaves the group out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Criterion {
+    /// The last id that the group has read.
+    Position,
+    /// Its first pending or blocked entry.
+    Unfinished,
+    /// The same, for a group that has blocked entries.
+    Blocking,
+    /// With PROTECT, the first id that it still needs.
+    Protected,
+    /// The first id whose removal from the stream changes the group.
+    Affected,
+    /// The lowest id, if the leader has to look after the group as time passes.
+    Upkeep,
+    /// The same, if something in the group can fall due now or later.
+    Busy,
+}
+
+impl Criterion {
+    const ALL: [Self; 7] = [
+        Self::Position,
+        Self::Unfinished,
+        Self::Blocking,
+        Self::Protected,
+        Self::Affected,
+        Self::Upkeep,
+        Self::Busy,
+    ];
+
+    /// The id of a group. Its stream has no entry below `floor`, and will never get one.
+    pub(super) fn of(self, group: &Group, floor: EntryId) -> Option<EntryId> {
+        let has_policy = group.policy.is_some();
+        let has_blocked = group.blocked_count() > 0;
+        let is_waiting = !group.leaving.is_empty() || group.paused_until_ms.is_some();
+        match self {
+            Self::Position => Some(group.last_id),
+            Self::Unfinished => group.first_unfinished(),
+            Self::Blocking => has_blocked.then(|| group.first_unfinished())?,
+            Self::Protected => group.protects().then(|| first_needed(group, EntryId::MIN))?,
+            Self::Affected => (has_blocked || has_policy && !is_overrun(group, floor))
+                .then(|| first_needed(group, floor))?,
+            Self::Upkeep => (has_policy || has_blocked || is_waiting).then_some(EntryId::MIN),
+            Self::Busy => {
+                (has_policy && group.pending.len() > 0 || group.has_unknown_keys() || is_waiting)
+                    .then_some(EntryId::MIN)
+            }
+        }
+    }
+}
+
+/// The first id that a group has yet to read, or from `floor` on has not finished.
+fn first_needed(group: &Group, floor: EntryId) -> Option<EntryId> {
+    group.first_unfinished_from(floor).into_iter().chain(group.last_id.next()).min()
+}
+
+/// A removal also changes the backlog of a group with MAXBACKLOG, so such a group counts for itself.
+fn is_overrun(group: &Group, floor: EntryId) -> bool {
+    group.policy.is_some()
+        && group.backlog_max().is_none()
+        && group.last_id < floor
+        && group.blocked_count() == 0
+        && group.first_unfinished_from(floor).is_none()
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct GroupIndex {
+    pub(super) sorted: BTreeSet<(Criterion, EntryId, Bytes)>,
+    /// The groups that are not in `sorted`. May name one that no longer exists.
+    pub(super) unlisted: BTreeSet<Bytes>,
+    /// For each other group, the floor of the stream when it was listed.
+    floors: BTreeMap<Bytes, EntryId>,
+    /// The entries that were removed while any group was overrun.
+    pub(super) removed_count: u64,
+    /// For each overrun group, the value of `removed_count` up to which its own count of losses goes.
+    pub(super) overrun: BTreeMap<Bytes, u64>,
+    /// The value of `removed_count` at the last checkpoint.
+    pub(super) saved_count: u64,
+}
+
+impl GroupIndex {
+    pub(super) fn list(&mut self, name: &Bytes, group: &Group, floor: EntryId) {
+        self.sorted.extend(items_of(name, group, floor));
+        self.floors.insert(name.clone(), floor);
+        if is_overrun(group, floor) {
+            self.overrun.insert(name.clone(), self.removed_count);
+        }
+    }
+
+    /// Takes out a group that is about to change, and brings its count of losses up to date.
+    pub(in crate::data) fn unlist(&mut self, name: &Bytes, group: &mut Group) {
+        self.unlisted.insert(name.clone());
+        let Some(floor) = self.floors.remove(name) else { return };
+        for item in items_of(name, group, floor) {
+            let was_listed = self.sorted.remove(&item);
+            debug_assert!(was_listed, "a group has changed while it was listed");
+        }
+        if let Some(counted) = self.overrun.remove(name) {
+            group.add_lost(self.removed_count - counted);
+        }
+    }
+
+    /// The losses of a group that its own count lacks.
+    pub(super) fn uncounted_losses(&self, name: &[u8]) -> u64 {
+        self.overrun.get(name).map_or(0, |counted| self.removed_count - counted)
+    }
+}
+
+fn items_of(
+    name: &Bytes,
+    group: &Group,
+    floor: EntryId,
+) -> impl Iterator<Item = (Criterion, EntryId, Bytes)> {
+    Criterion::ALL.into_iter().filter_map(move |it| Some((it, it.of(group, floor)?, name.clone())))
+}
+
+impl HeapBytes for GroupIndex {
+    fn heap_bytes(&self) -> usize {
+        self.sorted.heap_bytes() + self.floors.heap_bytes() + self.overrun.heap_bytes()
+    }
+}

@@ -1,0 +1,128 @@
+//! Finds the groups of a stream by a [`Criterion`]: through the index if there are many, and otherwise by
+//! looking at each.
+
+use std::ops::Bound;
+
+use base::EntryId;
+use bytes::Bytes;
+
+use super::group::Group;
+use super::group_index::{Criterion, GroupIndex};
+use crate::data::steps;
+use crate::data::stream::{Body, Stream};
+
+/// Looking at up to so many groups costs less than keeping an index.
+const UNINDEXED_GROUPS_MAX: usize = 32;
+
+impl Stream {
+    /// The least id that a criterion gives any group.
+    pub(crate) fn least(&self, criterion: Criterion) -> Option<EntryId> {
+        let listed = self.listed_groups(criterion, None).next().map(|(id, _)| id);
+        self.unlisted_groups()
+            .filter_map(|(_, group)| criterion.of(group, EntryId::MIN))
+            .chain(listed)
+            .min()
+    }
+
+    /// The groups to which a criterion gives an id up to `last`, in no certain order. For
+    /// [`Criterion::Affected`] these may include groups that turn out not to be.
+    pub(crate) fn groups_up_to(
+        &self,
+        criterion: Criterion,
+        last: EntryId,
+    ) -> impl Iterator<Item = (&Bytes, &Group)> {
+        let listed = self.listed_groups(criterion, None).take_while(move |(id, _)| *id <= last);
+        let unlisted = self
+            .unlisted_groups()
+            .filter(move |(_, it)| criterion.of(it, EntryId::MIN).is_some_and(|id| id <= last));
+        listed.filter_map(|(_, name)| self.groups.get_key_value(name)).chain(unlisted)
+    }
+
+    /// The groups in which something can fall due, by name: first those behind `last`, then the others.
+    pub(crate) fn busy_groups_behind<'a>(
+        &'a self,
+        last: Option<&'a Bytes>,
+    ) -> impl Iterator<Item = (&'a Bytes, &'a Group)> {
+        let behind = move |last: Option<&'a Bytes>| {
+            let listed = self
+                .listed_groups(Criterion::Busy, last)
+                .filter_map(|(_, name)| self.groups.get_key_value(name));
+            listed.chain(self.unlisted_groups().filter(move |(name, group)| {
+                Some(*name) > last && Criterion::Busy.of(group, EntryId::MIN).is_some()
+            }))
+        };
+        behind(last).chain(behind(None).take_while(move |(name, _)| Some(*name) <= last))
+    }
+
+    /// Up to `count` groups from a name on.
+    pub(crate) fn groups_from(&self, first: &Bytes, count: u64) -> impl Iterator<Item = &Group> {
+        self.groups
+            .range(first.clone()..)
+            .map(|(_, group)| group)
+            .take(usize::try_from(count).unwrap_or(usize::MAX))
+    }
+
+    /// Lists the groups that have changed, and creates or drops the index as their number requires.
+    pub(in crate::data) fn index_groups(&mut self) {
+        if self.groups.len() <= UNINDEXED_GROUPS_MAX {
+            return self.drop_group_index();
+        }
+        let floor = if self.length > 0 {
+            self.first_id()
+        } else {
+            self.last_id.next().unwrap_or(EntryId::MAX)
+        };
+        let Body { groups, group_index, .. } = &mut **self;
+        let unlisted = match group_index {
+            Some(index) => std::mem::take(&mut index.unlisted),
+            None => groups.keys().cloned().collect(),
+        };
+        let index = group_index.get_or_insert_default();
+        for (name, group) in unlisted.iter().filter_map(|name| groups.get_key_value(name)) {
+            index.list(name, group, floor);
+        }
+    }
+
+    pub(in crate::data) fn drop_group_index(&mut self) {
+        if self.group_index.is_some() {
+            self.catch_up_overrun();
+            self.group_index = None;
+        }
+    }
+
+    /// Brings the losses of the overrun groups up to date, as a checkpoint needs them.
+    pub(crate) fn catch_up_overrun(&mut self) {
+        let Body { group_index: Some(index), groups, unsaved, .. } = &mut **self else { return };
+        let GroupIndex { overrun, removed_count, saved_count, .. } = &mut **index;
+        if std::mem::replace(saved_count, *removed_count) == *removed_count {
+            return;
+        }
+        for (name, counted) in overrun {
+            if let Some(group) = groups.get_mut(name) {
+                group.add_lost(*removed_count - std::mem::replace(counted, *removed_count));
+                unsaved.list_group(name, group);
+            }
+        }
+    }
+
+    /// The listed groups with their ids, ascending. Of those with the lowest id, only the ones behind `last`.
+    fn listed_groups(
+        &self,
+        criterion: Criterion,
+        last: Option<&Bytes>,
+    ) -> impl Iterator<Item = (EntryId, &Bytes)> {
+        let items = self.group_index.iter().flat_map(move |index| {
+            let item = (criterion, EntryId::MIN, last.cloned().unwrap_or_default());
+            let start = if last.is_some() { Bound::Excluded(item) } else { Bound::Included(item) };
+            index.sorted.range((start, Bound::Unbounded)).inspect(|_| steps::count())
+        });
+        items.map_while(move |(it, id, name)| (*it == criterion).then_some((*id, name)))
+    }
+
+    fn unlisted_groups(&self) -> impl Iterator<Item = (&Bytes, &Group)> {
+        let names =
+            self.group_index.iter().flat_map(|index| &index.unlisted).inspect(|_| steps::count());
+        let all = self.groups.iter().take_while(|_| self.group_index.is_none());
+        names.filter_map(|name| self.groups.get_key_value(name)).chain(all)
+    }
+}

@@ -1,0 +1,87 @@
+//! What holds for the groups of a stream between any two commands. Tests check it after each one.
+
+use std::collections::BTreeSet;
+
+use base::EntryId;
+
+use super::claim_order::{ClaimOrder, RetryTurn, Tier};
+use super::group::Group;
+use super::group_index::Criterion;
+use crate::data::by_key::order::Key;
+use crate::data::stream::Stream;
+
+impl Stream {
+    /// Panics if an invariant is broken. Visits every pending and blocked entry.
+    pub(crate) fn assert_invariants(&self) {
+        for group in self.groups.values() {
+            group.assert_indexed();
+            group.assert_owned();
+            group.assert_ordered();
+        }
+        for criterion in
+            [Criterion::Position, Criterion::Unfinished, Criterion::Protected, Criterion::Busy]
+        {
+            let least = self.groups.values().filter_map(|it| criterion.of(it, EntryId::MIN)).min();
+            assert_eq!(self.least(criterion), least, "the index of groups, by {criterion:?}");
+        }
+    }
+}
+
+impl Group {
+    /// What was kept up to date with each change is what the pending entries give.
+    fn assert_indexed(&self) {
+        let mut anew =
+            Self { pending: self.pending.copy(), policy: self.policy.clone(), ..Self::default() };
+        anew.index_pending();
+        let listed = |order: &ClaimOrder| Vec::from_iter(order.tiers().flat_map(Tier::iter));
+        let of_calls = |group: &Self| {
+            Vec::from_iter(group.calls.iter().flat_map(|it| &it.deliveries).copied())
+        };
+        assert_eq!(listed(&self.claim_order), listed(&anew.claim_order));
+        assert_eq!(listed(&self.removed_order), listed(&anew.removed_order));
+        assert_eq!(of_calls(self), of_calls(&anew));
+        assert_eq!(self.counts, anew.counts);
+        assert_eq!(self.pending.checksum(), anew.pending.checksum());
+        assert_eq!(self.consumers.checksum(), self.consumers.copy().checksum());
+    }
+
+    /// Each delivered entry is listed by its owner and by nobody else, and no two share a token.
+    fn assert_owned(&self) {
+        let owned = BTreeSet::from_iter(
+            self.pending.iter().filter_map(|(id, it)| Some((it.owner()?, *id))),
+        );
+        let listed = self
+            .consumers
+            .iter()
+            .flat_map(|(number, it)| it.pending.iter().map(|id| (*number, *id)));
+        assert_eq!(BTreeSet::from_iter(listed), owned);
+        assert_eq!(self.owners, owned.iter().map(|(owner, _)| *owner).collect());
+        assert_eq!(self.names.len() + self.leaving.len(), self.consumers.len());
+
+        let mut tokens = BTreeSet::new();
+        assert!(
+            self.pending.iter().filter_map(|(_, it)| it.token()).all(|token| tokens.insert(token))
+        );
+        let mut reasons = self.reasons.iter().flat_map(|it| it.texts.iter());
+        assert!(
+            reasons.all(|(id, _)| self.pending.get(id).is_some()),
+            "a reason outlives its entry"
+        );
+    }
+
+    /// The order has only entries that the group has passed, and the key of each retry that is in line.
+    fn assert_ordered(&self) {
+        let ids = || self.order.iter().flat_map(|it| it.keys.iter()).map(|(id, _)| id);
+        assert!(ids().all(|id| *id <= self.last_id));
+        assert_eq!(
+            ids().filter(|id| self.pending.get(id).is_none()).count() as u64,
+            self.blocked_count()
+        );
+        for (id, _) in self.pending.iter().filter(|(_, it)| it.queueing.turn != RetryTurn::None) {
+            assert!(
+                self.is_fair() && matches!(self.key_in_order(*id), Some(Key::Hash(_))),
+                "{id} is in no line"
+            );
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! The work of a command, which counts against the budget of its log entry. The unit is one *item*: an entry
+//! or an element that is delivered, settled, changed or removed. Every replica counts the same, whatever it
+//! has evicted.
+
+use super::call_steps::CHANGE_STEPS;
+use super::step::Applied;
+use crate::api::command::Command;
+use crate::api::limits::EVICTED_ITEMS_MAX;
+use crate::api::reply::Reply;
+use crate::data::groups::group::Group;
+use crate::shard::state::State;
+
+/// So many joined appends take as long as one item.
+const APPENDS_PER_ITEM: usize = 8;
+
+/// The items that a command costs even if it is refused.
+pub(super) fn base_items(command: &Command) -> u64 {
+    match command {
+        Command::AddEach(appends) => appends.count().div_ceil(APPENDS_PER_ITEM) as u64,
+        _ => command.with_steps().count() as u64,
+    }
+}
+
+impl State {
+    /// The items that are known before a command runs.
+    pub(super) fn items_before(&self, command: &Command) -> u64 {
+        let groups_of =
+            |key| self.loaded(key).into_iter().flat_map(|stream| stream.groups.values());
+        let count = match command {
+            Command::Ack { ids, .. }
+            | Command::AckDelete { ids, .. }
+            | Command::DeleteEntries { ids, .. }
+            | Command::DeleteEntriesWith { ids, .. }
+            | Command::Extend { ids, .. }
+            | Command::Redrive { ids, .. } => ids.len(),
+            Command::Nack(nack) | Command::NackFor { nack, .. } => nack.ids.len(),
+            Command::Claim(claim) => claim.ids.len(),
+            Command::Settle { settlements, .. } => settlements.len(),
+            Command::Collection { key, change } => self.steps_of_change(key, change) / CHANGE_STEPS,
+            Command::SetPolicy { key, group, .. }
+            | Command::UpdatePolicy { key, group, .. }
+            | Command::GroupSetId { key, group, .. }
+            | Command::GroupDestroy { key, group } => {
+                self.loaded(key).and_then(|it| it.groups.get(group)).map_or(0, items_of)
+            }
+            Command::DeleteKeys { keys } => {
+                keys.len() + keys.iter().flat_map(|key| groups_of(key)).map(items_of).sum::<usize>()
+            }
+            _ => 0,
+        };
+        count as u64
+    }
+}
+
+/// The items that the result of a command shows. Reads, claims and trims add theirs while they run.
+pub(super) fn items_after(command: &Command, applied: &Applied) -> u64 {
+    match (command, &applied.reply) {
+        (
+            Command::ConsumerDelete { .. } | Command::GroupDue { .. } | Command::ExpireIds { .. },
+            Reply::Count(count),
+        ) => *count,
+        // Whether one of several joined appends comes here depends on what the replica has evicted.
+        (Command::Add(_), _) => 0,
+        _ => applied.events.len() as u64,
+    }
+}
+
+/// The entries of a group, beyond those that an evicted one can have.
+fn items_of(group: &Group) -> usize {
+    (group.pending.len() + group.blocked_count() as usize).saturating_sub(EVICTED_ITEMS_MAX)
+}
