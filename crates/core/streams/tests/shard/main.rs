@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "in a test it is an assertion")]
 
 mod admission;
+mod backlogs;
 mod clock;
 mod collections;
 mod contents;

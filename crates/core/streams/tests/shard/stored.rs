@@ -14,6 +14,9 @@ use streams::restore::Piece;
 use streams::schedule::TimetableKey;
 use streams::{Block, Blocks, CheckpointParts, Exporter, IndexPage, Rules, State};
 
+/// The invariants of groups up to this size are checked after each command. Those of random tests are smaller.
+const CHECKED_BYTES_MAX: usize = 128 << 10;
+
 /// A state and the store of its checkpoints.
 #[derive(Clone)]
 pub(crate) struct Stored {
@@ -134,6 +137,7 @@ impl Stored {
     ) -> (Reply<Entry>, Vec<Event>) {
         let mut state = std::mem::take(&mut self.state);
         let applied = state.apply(self, stamp, command).unwrap();
+        command.keys().for_each(|key| state.assert_invariants(key, CHECKED_BYTES_MAX));
         self.state = state;
         (self.resolve(applied.reply), applied.events)
     }
