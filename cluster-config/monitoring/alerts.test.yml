@@ -287,3 +287,16 @@ tests:
             exp_annotations:
               summary: 'a is so short of memory that writes are refused. `weir status` names the largest keys.'
               runbook: docs/recovery.md#free-memory
+  - input_series:
+      - {series: 'weir_retention_held{job="weir",instance="a",stream="s",group="g",entry="7-0"}', values: '1x10'}
+      - {series: 'weir_retention_held{job="weir",instance="b",stream="s",group="g",entry="7-0"}', values: '1x10'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirRetentionHeld, eval_time: 3m}
+      - alertname: WeirRetentionHeld
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", stream: "s", group: "g", entry: "7-0"}
+            exp_annotations:
+              summary: 'Entry 7-0 of group g keeps the finished entries of s on disk. Set MAXDELIVER.'
+              runbook: docs/recovery.md#a-group-is-stuck

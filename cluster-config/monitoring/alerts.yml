@@ -92,7 +92,7 @@ groups:
           summary: "The archive of {{ $labels.instance }} has a damaged file."
           runbook: docs/recovery.md#a-file-of-the-archive-is-damaged
       - alert: WeirProblem
-        expr: weir_problems_count{kind!~"unreachable|no_leader|disk_full|appends_refused|memory_low|memory_full|archive_damage|shard_clock|standby_behind|fenced|other_cluster"} > 0
+        expr: weir_problems_count{kind!~"unreachable|no_leader|disk_full|appends_refused|memory_low|memory_full|archive_damage|shard_clock|standby_behind|fenced|other_cluster|retention_held"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -146,6 +146,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} of {{ $labels.stream }} has an entry that waits for more than 15 minutes."
+          runbook: docs/recovery.md#a-group-is-stuck
+      - alert: WeirRetentionHeld
+        expr: max by (job, stream, group, entry) (weir_retention_held) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Entry {{ $labels.entry }} of group {{ $labels.group }} keeps the finished entries of {{ $labels.stream }} on disk. Set MAXDELIVER."
           runbook: docs/recovery.md#a-group-is-stuck
       - alert: WeirDeadLetters
         expr: max by (job, stream, group) (weir_group_dead_letter_entries + weir_group_dead_letter_blocked) > 0

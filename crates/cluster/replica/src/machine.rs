@@ -5,6 +5,7 @@
 pub mod data;
 
 use std::io;
+use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use bytes::Bytes;
@@ -22,6 +23,11 @@ pub trait Machine: Send + 'static {
     /// may be left out. A refused command is an outcome; an error means that this node can't be
     /// trusted.
     fn apply(&mut self, proposal: &Bytes, answer: bool) -> Result<Outcomes, Broken>;
+
+    /// A generous estimate of how long the rare commands in these log entries take to apply.
+    fn rare_time(&self, _proposals: &mut dyn Iterator<Item = Bytes>) -> Duration {
+        Duration::ZERO
+    }
 
     /// What changed since the last [`Machine::checkpoint`].
     fn dirty(&self) -> Dirty;

@@ -10,6 +10,7 @@
 use std::io;
 use std::ops::Deref;
 use std::sync::{Arc, Once};
+use std::time::Duration;
 
 use base::{Feature, NodeId, ShardId};
 use bytes::Bytes;
@@ -34,6 +35,7 @@ use crate::runtime::offload::Offload;
 use crate::runtime::types::{Applied, Entry, LogId, SnapshotMeta, StoredMembership, is_quorum};
 use crate::term_history::TermHistory;
 
+mod apply_times;
 mod write_offs;
 
 pub use write_offs::{blocks_of, ranges_of};
@@ -74,6 +76,8 @@ pub struct Replica<M: ?Sized = dyn ReplicaMachine> {
     format: InUse,
     fatal: OnBroken,
     broken: Once,
+    /// See [`Replica::take_longest_apply`].
+    longest_apply: Mutex<Duration>,
     report_dirty: Box<dyn Fn(usize) + Send + Sync>,
     positions: watch::Sender<Positions>,
     state: Mutex<ReplicaState<M>>,
@@ -177,6 +181,7 @@ impl<M: ReplicaMachine> Replica<M> {
             format: setup.format,
             fatal: setup.fatal,
             broken: Once::new(),
+            longest_apply: Mutex::default(),
             report_dirty: setup.dirty,
             positions: watch::Sender::new(Positions::default()),
         };

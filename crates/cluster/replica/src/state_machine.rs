@@ -46,7 +46,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let (entry, responder) = next?;
             let began = Instant::now();
             let applied = self.0.apply(entry, responder.is_some());
-            busy += began.elapsed();
+            let took = began.elapsed();
+            self.0.note_apply(took);
+            busy += took;
             let applied = applied.map_err(|broken| self.0.break_in_apply(&broken))?;
             if let Some(responder) = responder {
                 responder.send(applied);

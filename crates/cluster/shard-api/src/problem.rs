@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use parking_lot::Mutex;
-use streams::controls::Obstacle;
-use streams::limits::{ELEMENT_BYTES_MAX, STRING_BYTES_MAX};
+use streams::controls::{Obstacle, ObstacleKind};
+use streams::limits::{ELEMENT_BYTES_MAX, ORDER_BLOCKED_MAX, STRING_BYTES_MAX};
 use topology::Zone;
 
 use crate::status::ShardStatus;
@@ -37,6 +37,8 @@ pub struct Diagnosis {
     pub node: NodeId,
     /// Ordered by kind and node.
     pub problems: Vec<Problem>,
+    /// The entries that hold others back, by kind. `problems` names only the first of each kind.
+    pub obstacles: Vec<Obstacle>,
     pub copies: Vec<CopyStatus>,
     pub archive: crate::status::ArchiveStatus,
     /// The zones of the nodes that have one.
@@ -119,12 +121,16 @@ pub enum ProblemKind {
     Zone,
     /// A rejected entry holds back others of its group.
     RejectedEntry,
+    /// An unfinished entry keeps retention from removing the finished ones behind it.
+    RetentionHeld,
+    /// A group can block no more entries, so the keys further ahead in its stream get nothing.
+    BlockedLimit,
     /// A stream forgets request ids so soon that a retry may be stored twice.
     RequestIdsDropped,
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 33] = [
         Self::Fenced,
         Self::OtherCluster,
         Self::Unreachable,
@@ -155,6 +161,8 @@ impl ProblemKind {
         Self::FewReplicas,
         Self::Zone,
         Self::RejectedEntry,
+        Self::RetentionHeld,
+        Self::BlockedLimit,
         Self::RequestIdsDropped,
     ];
 
@@ -191,6 +199,8 @@ impl ProblemKind {
             Self::FewReplicas => "few_replicas",
             Self::Zone => "zone",
             Self::RejectedEntry => "rejected_entry",
+            Self::RetentionHeld => "retention_held",
+            Self::BlockedLimit => "blocked_limit",
             Self::RequestIdsDropped => "request_ids_dropped",
         }
     }
@@ -247,22 +257,42 @@ pub fn name_shown(name: &[u8]) -> String {
     name[..name.len().min(NAME_BYTES_SHOWN)].escape_ascii().to_string()
 }
 
-/// The problem of rejected entries that hold back others. Names the first of them.
-pub fn of_obstacles(first: &Obstacle, groups_count: usize) -> Problem {
+/// The problem of entries of one kind that hold back others. Names the first of them.
+pub fn of_obstacles(Obstacle { key, group, id, kind }: &Obstacle, groups_count: usize) -> Problem {
+    let group = format!("the group '{}' of '{}'", name_shown(group), name_shown(key));
+    let (kind, cause, next_step) = match kind {
+        ObstacleKind::Rejected => (
+            ProblemKind::RejectedEntry,
+            format!(
+                "the rejected entry {id} holds back others in {group}, which has no dead-letter stream"
+            ),
+            "acknowledge it, retry it with `weir group requeue`, or set a stream with `weir group policy \
+             --dead-letter`",
+        ),
+        ObstacleKind::HoldsRetention => (
+            ProblemKind::RetentionHeld,
+            format!(
+                "the entry {id} is still pending in {group}, and has held back retention for longer than \
+                 its period: all entries behind it stay on disk"
+            ),
+            "`weir group pending` shows why. Acknowledge it, or set MAXDELIVER with `weir group policy \
+             --max-deliver N --dead-letter KEY`, so that a job which always fails becomes a dead letter",
+        ),
+        ObstacleKind::FillsGroup => (
+            ProblemKind::BlockedLimit,
+            format!(
+                "{group} has reached its limit of {ORDER_BLOCKED_MAX} blocked entries, so newer entries \
+                 of other keys wait. The key of the entry {id} has the most"
+            ),
+            "`weir group holds` names the key. Add workers, settle its pending entries, or give that key a \
+             stream of its own",
+        ),
+    };
     let others = match groups_count {
         0 | 1 => String::new(),
         count => format!(". {count} groups have such an entry"),
     };
-    let cause = format!(
-        "the rejected entry {} holds back others in the group '{}' of '{}', which has no dead-letter \
-         stream{others}",
-        first.id,
-        name_shown(&first.group),
-        name_shown(&first.key),
-    );
-    let next_step = "acknowledge it, retry it with `weir group requeue`, or set a stream with `weir group \
-                     policy --dead-letter`";
-    ProblemKind::RejectedEntry.at(None, cause, next_step)
+    kind.at(None, cause + &others, next_step)
 }
 
 /// Formats a list after its noun, such as `shard 1` or `shards 1, 2`. A long list ends with the number

@@ -73,6 +73,7 @@ bugs! {
     PromiseBroken "promise-broken" "a shorter ACKWAIT applies to deliveries that were made under the longer one"
     UnsentKept "unsent-kept" "a node stops without releasing what it has fetched and not sent"
     RetrySkipsLine "retry-skips-line" "with FAIRBY, a retry doesn't use the turn of its key"
+    SnoozedGoesFirst "snoozed-goes-first" "a job that is snoozed again and again never lets a new one go first"
     RetryPassesBound "retry-passes-bound" "retries are delivered whatever MAXPENDING says"
     RemovedStillCounts "removed-still-counts" "a pending entry that has left its stream counts against bounds"
 }

@@ -60,7 +60,7 @@ fn add_command(key: u64, trim: Option<Trim>) -> Command {
 }
 
 fn add(what: &str, streams: u64, trim: Option<Trim>) {
-    let mut state = State::new();
+    let mut state = new_state();
     let none = NoBlocks;
     let commands: Vec<Command> = (0..streams).map(|key| add_command(key, trim)).collect();
     let mut elapsed = Duration::ZERO;
@@ -79,7 +79,7 @@ fn add(what: &str, streams: u64, trim: Option<Trim>) {
         drop(state.release());
         if matches!(trim, Some(trim) if !trim.approximate) {
             // An exact trim reads the first block, which is in memory only until the checkpoint.
-            state = State::new();
+            state = new_state();
         }
         at = end;
     }
@@ -89,7 +89,7 @@ fn add(what: &str, streams: u64, trim: Option<Trim>) {
 /// The whole way of a Raft entry with 50 commands, from its bytes to the kept replies.
 fn whole_path() {
     const COMMANDS: u64 = 50;
-    let mut state = State::new();
+    let mut state = new_state();
     let none = NoBlocks;
     let origin =
         Origin { node: NodeId(1), seat: None, incarnation: Incarnation { count: 1, random: 7 } };
@@ -133,7 +133,7 @@ fn whole_path() {
 }
 
 fn group() {
-    let mut state = State::new();
+    let mut state = new_state();
     let none = NoBlocks;
     let stamp = Stamp { now_ms: 1 };
     let key = Bytes::from_static(b"stream-0");
@@ -186,7 +186,7 @@ fn group() {
 /// left. Each entry has one of the keys, at random.
 fn work(what: &str, keys_count: u64, policy: Policy) {
     const WORKERS: usize = 10;
-    let mut state = State::new();
+    let mut state = new_state();
     let mut apply = |command: Command| {
         state.apply(&NoBlocks, Stamp { now_ms: 1 }, &command).expect("no fault").reply
     };
@@ -217,4 +217,10 @@ fn work(what: &str, keys_count: u64, policy: Policy) {
         }
     });
     report(what, ENTRIES, elapsed);
+}
+
+fn new_state() -> State {
+    let mut state = State::new();
+    state.adopt_rules(streams::Rules::NEWEST);
+    state
 }

@@ -21,6 +21,7 @@ const NOW: Stamp = Stamp { now_ms: 1_000 };
 
 fn main() {
     let mut shard = State::new();
+    shard.adopt_rules(streams::Rules::NEWEST);
     for _ in 0..ENTRIES {
         run(&mut shard, &add());
     }

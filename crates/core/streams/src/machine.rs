@@ -12,6 +12,8 @@ mod exactly_once;
 pub(crate) mod fetch_forecast;
 mod finder;
 mod growth;
+mod long_commands;
+mod obstacles;
 mod outage;
 pub(crate) mod promotion;
 mod reply_bytes;

@@ -1,5 +1,5 @@
 //! Judges a queue by what its handlers really did. Its two rules are that a job which has not failed is
-//! not charged, and that a failing job holds up nobody else.
+//! not charged, and that a failing or waiting job holds up nobody else.
 //!
 //! All times are milliseconds on one clock, as the workers saw them. A check counts only what is certain
 //! within [`SLACK_MS`].
@@ -44,6 +44,8 @@ pub struct Policy {
     pub deliveries_max: Option<u64>,
     pub pending_max: Option<u64>,
     pub is_fair: bool,
+    /// Whether it has ORDERBY or FAIRBY.
+    pub has_keys: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -112,6 +114,7 @@ pub fn check(history: &History) -> Vec<String> {
         charges::forgotten_jobs,
         shares::places,
         shares::turns,
+        shares::new_jobs,
         shares::backlogs,
     ];
     checks.into_iter().flat_map(|check| check(history)).collect()

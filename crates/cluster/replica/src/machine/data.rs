@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use base::planted::{Bug, is_planted};
 use base::{Clock, ShardId};
@@ -13,18 +14,19 @@ use streams::PromotedSlots;
 use streams::command::{Command, ReadGroup, Stamp};
 use streams::error::Refusal;
 use streams::event::Event;
-use streams::limits::{LOG_ENTRY_COST_BYTES_MAX, RUN_COST_BYTES_MIN, RUN_REPLY_BYTES_MAX};
+use streams::limits::RUN_REPLY_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::{
-    Admit, Applied, Batch, Behaviour, CommandRun, DefaultsDue, Dialect, Loader, NotAdmitted,
-    Origin, PageCheck, Rules, State, UpkeepPosition, last_fetched_key,
+    Admit, Applied, Batch, CommandRun, DefaultsDue, Dialect, Loader, NotAdmitted, Origin,
+    PageCheck, Rules, State, UpkeepPosition, last_fetched_key,
 };
 use tokio::sync::{Notify, mpsc};
 
 use super::{Broken, Contents, Dirty, Machine, Parts};
 use crate::runtime::types::Outcomes;
 
+mod budget;
 mod cursors;
 mod fetching;
 mod held;
@@ -33,6 +35,7 @@ mod memory;
 mod reader;
 mod source;
 
+use budget::LogEntryBudget;
 pub(crate) use cursors::CursorName;
 use cursors::Cursors;
 pub(crate) use fetching::{FORECAST_BYTES, Missing};
@@ -286,25 +289,23 @@ impl Data {
     }
 
     /// Applies the commands of a run in order. Stops early when their replies reach
-    /// [`RUN_REPLY_BYTES_MAX`], or once the log entry has cost
-    /// [`LOG_ENTRY_COST_BYTES_MAX`]. `events` is `None` if nobody wants them.
+    /// [`RUN_REPLY_BYTES_MAX`], or once the log entry has used up its
+    /// budget. `events` is `None` if nobody wants them.
     fn apply_run(
         &mut self,
         run: &CommandRun,
         stamp: Stamp,
         events: &mut Option<Vec<Event>>,
-        entry_cost_bytes: &mut u64,
+        budget: &mut LogEntryBudget,
         answer: bool,
     ) -> Result<Vec<Reply<Entry>>, Broken> {
         let mut replies = Vec::with_capacity(if answer { run.commands.len() } else { 0 });
-        let cost_bytes_before = *entry_cost_bytes;
         let mut cost_bytes = 0;
         if run.skips {
             self.state.skip(&run.origin, run.first, run.lowest_unanswered);
         }
         for (sequence, command) in (run.first..).zip(&run.commands) {
-            let must_wait = *entry_cost_bytes >= LOG_ENTRY_COST_BYTES_MAX
-                && self.waits_when_spent(run, command, *entry_cost_bytes - cost_bytes_before);
+            let must_wait = budget.defers(self.state.rules(), &run.origin, command);
             if must_wait || cost_bytes >= RUN_REPLY_BYTES_MAX {
                 break;
             }
@@ -313,7 +314,7 @@ impl Data {
                     let reply = self.apply_new(run, sequence, stamp, command, events)?;
                     let command_bytes = self.state.take_cost_bytes();
                     cost_bytes += command_bytes;
-                    *entry_cost_bytes += command_bytes + self.state.take_work_bytes();
+                    budget.charge(&run.origin, command_bytes + self.state.take_work_bytes());
                     reply
                 }
                 // No caller waits for the reply any more. A seat asks for its reply in this way.
@@ -336,22 +337,6 @@ impl Data {
             }
         }
         Ok(replies)
-    }
-
-    /// Whether a command waits for the next log entry if this one has used up its budget. A log entry may
-    /// have the reads of thousands of seats, so only a node's own run keeps a share.
-    fn waits_when_spent(&self, run: &CommandRun, command: &Command, run_cost_bytes: u64) -> bool {
-        let rules = self.state.rules();
-        match command {
-            Command::Transaction(_) | Command::Script(_) => {
-                rules.has(Behaviour::LargeScriptBudgets)
-            }
-            Command::Void => false,
-            _ => {
-                rules.has(Behaviour::AllCommandsCount)
-                    && (run.origin.seat.is_some() || run_cost_bytes >= RUN_COST_BYTES_MIN)
-            }
-        }
     }
 
     fn apply_new(
@@ -439,6 +424,10 @@ impl ReplicaMachine for Data {
 }
 
 impl Machine for Data {
+    fn rare_time(&self, proposals: &mut dyn Iterator<Item = Bytes>) -> Duration {
+        budget::rare_time(&self.state, proposals)
+    }
+
     fn apply(&mut self, proposal: &Bytes, answer: bool) -> Result<Outcomes, Broken> {
         let mut batch = Batch::decode(proposal)?;
         if let Some(clock) = &self.own_clock {
@@ -451,9 +440,9 @@ impl Machine for Data {
         let mut outcomes = Outcomes::default();
         let wants_events = self.wanting_events().next().is_some();
         let mut events = wants_events.then(Vec::new);
-        let mut cost_bytes = 0;
+        let mut budget = LogEntryBudget::default();
         for run in &batch.runs {
-            let replies = self.apply_run(run, batch.stamp, &mut events, &mut cost_bytes, answer)?;
+            let replies = self.apply_run(run, batch.stamp, &mut events, &mut budget, answer)?;
             outcomes.runs.push(replies);
         }
         if let Some(events) = events.filter(|events| !events.is_empty()) {

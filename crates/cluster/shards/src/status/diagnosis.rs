@@ -12,6 +12,8 @@ use replication::peers::clock::LeaderClock;
 use replication::peers::memory::MemoryGauge;
 use shard_api::problem::{Diagnosis, Problem, ProblemBoard, ProblemKind, is_loopback, named};
 use shard_api::{NodeStatus, PeerStatus, ShardPlacement, problem};
+use streams::command::Stamp;
+use streams::controls::Obstacle;
 use streams::memory::MemoryLevel;
 use topology::{Meta, NodeState};
 use transport::Link;
@@ -121,17 +123,31 @@ impl Diagnoser {
             problems.extend(status.peers.iter().filter_map(|peer| self.stuck_join(peer)));
             problems.extend(self.stuck_moves(status));
             problems.extend(self.stuck_split(shards, &meta));
-            problems.extend(obstacles(shards));
         }
+        let obstacles = self.obstacles();
+        let by_kind = obstacles.chunk_by(|one, next| one.kind == next.kind);
+        problems.extend(by_kind.map(|all| problem::of_obstacles(&all[0], all.len())));
         problems.sort();
         let copies = self.keeper.copies();
         Diagnosis {
             node: self.me,
             problems,
+            obstacles,
             copies,
             archive: status.archive,
             zones: zones::of_nodes(&meta),
         }
+    }
+
+    /// The entries that hold back others in the replicas of this node, by kind.
+    fn obstacles(&self) -> Vec<Obstacle> {
+        let now = Stamp { now_ms: self.clock.median_ms() };
+        let mut all = Vec::new();
+        for group in self.groups.all_data() {
+            all.extend(group.replica.with(|data| data.state().obstacles(now)));
+        }
+        all.sort_by_key(|it| it.kind);
+        all
     }
 
     /// A member without a connection. Only the node that dials knows why.
@@ -279,15 +295,6 @@ impl Diagnoser {
         let cause = format!("its copy for the split of shard {} {why}", split.shard);
         Some(ProblemKind::SplitStuck.at(self.me, cause, format!("{remedy}{cancel}")))
     }
-}
-
-/// The rejected entries that hold back others, in the replicas of this node.
-fn obstacles(shards: &LocalShards) -> Option<Problem> {
-    let mut all = Vec::new();
-    for group in shards.data_groups() {
-        group.replica.with(|data| all.extend(data.state().obstacles()));
-    }
-    all.first().map(|first| problem::of_obstacles(first, all.len()))
 }
 
 /// A member with an address that leads other machines to themselves, beside one without.

@@ -46,13 +46,24 @@ pub struct KeyBacklog {
     pub pending_count: u64,
 }
 
-/// An entry that blocks other entries of its group: a worker has rejected it, and no dead-letter stream
-/// takes it.
+/// An entry that holds others back, and may do so until somebody deals with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Obstacle {
     pub key: Bytes,
     pub group: Bytes,
     pub id: EntryId,
+    pub kind: ObstacleKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ObstacleKind {
+    /// A worker has rejected it, and no dead-letter stream takes it. It keeps its key or its place.
+    Rejected,
+    /// With PROTECT, it has kept the entries behind it in the stream for one more period of KEEP-MS.
+    HoldsRetention,
+    /// It is the first blocked entry of the largest key, in a group that can block no more. The group
+    /// doesn't see the entries of other keys that lie further ahead.
+    FillsGroup,
 }
 
 /// A value of the ORDERBY or FAIRBY field that has a pending entry, behind which other entries with

@@ -94,7 +94,7 @@ pub const LOG_ENTRY_COST_BYTES_MAX: u64 = 8 << 20;
 
 /// What the commands of one node may cost in a log entry that others have used up, so that no node is crowded
 /// out.
-pub const RUN_COST_BYTES_MIN: u64 = LOG_ENTRY_COST_BYTES_MAX / 16;
+pub const SENDER_COST_BYTES_MIN: u64 = LOG_ENTRY_COST_BYTES_MAX / 16;
 
 /// The cost of an entry that a command delivers, settles, changes or removes.
 pub const HANDLED_ITEM_BYTES: u64 = 256;
@@ -196,6 +196,10 @@ pub const ORDER_FIELD_BYTES_MAX: usize = 1024;
 /// The most blocked entries of a group; at this limit the group reads no further in its stream. Each
 /// blocked entry takes some 70 bytes of memory.
 pub const ORDER_BLOCKED_MAX: u64 = 1 << 20;
+
+/// The most snoozed entries of a group that take no place under MAXPENDING. Without a bound, workers that
+/// snooze every job would make the whole stream pending.
+pub const SNOOZED_WITHOUT_PLACE_MAX: u64 = 10_000;
 
 /// The most entries that one read looks at in a group with ORDERBY, beside those that it delivers: a
 /// few milliseconds of work. The streams of one read share them.

@@ -99,6 +99,11 @@ pub enum Behaviour {
     TrimSkipsUnfinished,
     /// The work of every command counts against the budget of its log entry.
     AllCommandsCount,
+    /// An entry whose deliveries are given back uncounted yields to new ones as a failing one does. While it
+    /// is snoozed, it takes no place under MAXPENDING.
+    WaitingJobsYield,
+    /// Between two deliveries that must be alone, a reader gets new entries.
+    RoundBetweenIsolated,
 }
 
 impl Behaviour {
@@ -141,7 +146,9 @@ impl Behaviour {
             | Self::SummedGroups
             | Self::BoundedCallSearch
             | Self::TrimSkipsUnfinished
-            | Self::AllCommandsCount => Rules::V15,
+            | Self::AllCommandsCount
+            | Self::WaitingJobsYield
+            | Self::RoundBetweenIsolated => Rules::V15,
         }
     }
 }

@@ -1,12 +1,12 @@
 //! A group and its consumers in a checkpoint. Numbers are LEB128.
 //!
 //! ```text
-//! group           1 to 8 | name | last id | entries read? | next consumer number | in 1: its consumers
+//! group           1 to 9 | name | last id | entries read? | next consumer number | in 1: its consumers
 //!                 | from 3 on: policy? | count | number of a deleted consumer ...
 //!                 | from 4 on: lost entries | in 5: the end of its pause, ms
 //!                 | in 6: the end of its pause? | key and id of its last dead letter
 //!                 | from 7 on: the end of its pause? | its last dead letter? | entries ahead
-//!                 | in 8: count | stalled call ... | last settlement ms | grace?
+//!                 | from 8 on: count | stalled call ... | last settlement ms | grace?
 //!   grace         count | start of an outage, ms ... | end ms
 //!   policy        as in `encoding/policy_values.rs`
 //! consumer chunk  1 | count | consumer ...
@@ -43,9 +43,13 @@ const VERSION_DEAD_LETTER: u8 = 6;
 const VERSION_BACKLOG: u8 = 7;
 /// The version of a group with calls or a grace period.
 const VERSION_CALLS: u8 = 8;
+/// The version of a group that owes new entries a round. It has the fields of version 8.
+const VERSION_ROUND: u8 = 9;
 
 pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
-    let version = if group.has_calls_or_grace() {
+    let version = if group.owes_round {
+        VERSION_ROUND
+    } else if group.has_calls_or_grace() {
         VERSION_CALLS
     } else if group.ahead_count > 0 {
         VERSION_BACKLOG
@@ -90,7 +94,7 @@ pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
 }
 
 pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, Group), Fault> {
-    let version = version_of(value, VERSION_CALLS);
+    let version = version_of(value, VERSION_ROUND);
     Decoder::decode(value, "group", version, |from| {
         let name = from.copied_bytes()?;
         let mut group = Group {
@@ -98,6 +102,7 @@ pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, G
             last_id: from.id()?,
             entries_read: from.option(Decoder::number)?,
             consumer_next: from.number()?,
+            owes_round: version == VERSION_ROUND,
             stored: true,
             ..Group::default()
         };

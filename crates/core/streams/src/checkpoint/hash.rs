@@ -322,6 +322,9 @@ impl Hasher {
             to.put_raw(b"leaving");
             to.put_number(number.0);
         }
+        if group.owes_round {
+            to.put_raw(b"round");
+        }
         if group.has_calls_or_grace() {
             to.put_raw(b"calls");
             put_calls_and_grace(to, group);
@@ -350,8 +353,9 @@ impl Hasher {
         }
     }
 
-    /// The items of a list that the caller has to hash: none, if its checksum stands for them. The lists of
-    /// a stream that can be evicted are too short for that, so its stub stays valid when the rules change.
+    /// The items of a list that the caller has to hash. If its checksum stands for them, that is only the
+    /// first, which shows whose turn it is in a line. The lists of a stream that can be evicted are too short
+    /// for that, so its stub stays valid when the rules change.
     fn listed<'a, K: Ord + Copy, V: Summand<K>, const MAX: usize>(
         &mut self,
         list: &'a ChunkMap<K, V, MAX, HashSum>,
@@ -360,7 +364,7 @@ impl Hasher {
         if is_summed {
             self.buffer.put_u64_le(list.checksum().0);
         }
-        list.iter().take(if is_summed { 0 } else { list.len() })
+        list.iter().take(if is_summed { 1 } else { list.len() })
     }
 
     fn quotas_and_reasons(&mut self, group: &Group, ahead_count: u64) {

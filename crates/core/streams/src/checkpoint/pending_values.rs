@@ -1,13 +1,14 @@
 //! The pending entries of a group in a checkpoint and in the hash. Numbers are LEB128.
 //!
 //! ```text
-//! pending chunk   1 to 4 | count | pending ...
+//! pending chunk   1 to 5 | count | pending ...
 //!   pending       ms − previous | seq (− previous where ms is the same) | from 2 on: flags u8
 //!                 | with an owner: consumer | delivered ms
 //!                 | without: due ms | last consumer + 1, or 0
 //!                 | deliveries, the greatest if it is rejected
 //!                 | from 3 on: the number in its token, or 0
 //!                 | from 4 on: its call, or 0 | marks u8 | turn u8 | promised ms
+//!                 | from 5 on: snoozed u8 | uncounted deliveries u8
 //!   flags         1: unclaimable; 2: without an owner
 //!   marks         1: has timed out; 2: removed; 4: shared last; 8: excused; 16: has yielded
 //! ```
@@ -32,6 +33,7 @@ use super::values::{VERSION, version_of};
 const VERSION_FLAGS: u8 = 2;
 const VERSION_TOKENS: u8 = 3;
 const VERSION_MARKS: u8 = 4;
+const VERSION_SNOOZES: u8 = 5;
 
 /// In the hash, this and the numbers just below it announce optional parts. No consumer has such a number.
 const NO_CONSUMER: u64 = u64::MAX;
@@ -52,13 +54,16 @@ pub(crate) fn put_pending_chunk(chunk: &[(EntryId, Pending)]) -> Bytes {
         if version >= VERSION_MARKS {
             put_marks(to, pending);
         }
+        if version >= VERSION_SNOOZES {
+            put_snoozes(to, pending);
+        }
         previous = *id;
     });
     Bytes::from(to)
 }
 
 pub(crate) fn read_pending_chunk(value: &Bytes) -> Result<Vec<(EntryId, Pending)>, Fault> {
-    let version = version_of(value, VERSION_MARKS);
+    let version = version_of(value, VERSION_SNOOZES);
     Decoder::decode(value, "pending chunk", version, |from| {
         let mut previous = EntryId::MIN;
         from.list(|from| {
@@ -87,12 +92,17 @@ pub(super) fn put_hashed(to: &mut Vec<u8>, id: EntryId, pending: &Pending) {
         to.put_number(NO_CONSUMER - 3);
         put_marks(to, pending);
     }
+    if version_for(pending) >= VERSION_SNOOZES {
+        to.put_number(NO_CONSUMER - 4);
+        put_snoozes(to, pending);
+    }
     rest.into_iter().for_each(|number| to.put_number(number));
 }
 
 /// The feature that a cluster needs to restore a chunk of this version.
 pub(super) fn feature_of(version: Option<u8>) -> Feature {
     match version {
+        Some(VERSION_SNOOZES) => Feature::RulesV15,
         Some(VERSION_MARKS) => Feature::RulesV14,
         _ => Feature::Restore,
     }
@@ -100,7 +110,9 @@ pub(super) fn feature_of(version: Option<u8>) -> Feature {
 
 /// The lowest version of a chunk that can hold an entry.
 pub(super) fn version_for(pending: &Pending) -> u8 {
-    if pending.call().is_some()
+    if pending.is_snoozed() || pending.history.uncounted_deliveries > 0 {
+        VERSION_SNOOZES
+    } else if pending.call().is_some()
         || marks_of(pending) != 0
         || pending.queueing.turn != RetryTurn::None
         || pending.promise() != PromisedAckWait::NONE
@@ -119,7 +131,9 @@ pub(super) fn version_for(pending: &Pending) -> u8 {
 fn numbers_of(pending: &Pending) -> [u64; 3] {
     match pending.state {
         PendingState::Delivered(it) => [it.consumer.0, it.since_ms, it.deliveries],
-        PendingState::Released { release, .. } | PendingState::Rejected(release) => {
+        PendingState::Released { release, .. }
+        | PendingState::Snoozed { release, .. }
+        | PendingState::Rejected(release) => {
             [release.due_ms, release.last_consumer.map_or(0, |it| it.0 + 1), pending.deliveries()]
         }
     }
@@ -146,6 +160,11 @@ fn put_marks(to: &mut Vec<u8>, pending: &Pending) {
     to.put_number(pending.promise().0.into());
 }
 
+fn put_snoozes(to: &mut Vec<u8>, pending: &Pending) {
+    to.put_bool(pending.is_snoozed());
+    to.put_u8(pending.history.uncounted_deliveries);
+}
+
 fn read_pending(from: &mut Decoder, version: u8) -> Result<Pending, Fault> {
     let [is_unclaimable, is_released] =
         if version >= VERSION_FLAGS { read_bits(from)? } else { [false; 2] };
@@ -167,6 +186,12 @@ fn read_pending(from: &mut Decoder, version: u8) -> Result<Pending, Fault> {
     }
     if version >= VERSION_MARKS {
         read_marks(from, &mut pending)?;
+    }
+    if version >= VERSION_SNOOZES {
+        if from.bool()? {
+            pending = pending.snoozed();
+        }
+        pending.history.uncounted_deliveries = from.u8()?;
     }
     Ok(pending)
 }

@@ -12,7 +12,7 @@ use crate::api::error::{Refusal, Stop};
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::read::{CallId, ReadFrom, Receiver};
 use crate::api::reply::{EntryRef, Reply};
-use crate::api::rules::Behaviour;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::groups::group::Group;
 use crate::data::groups::pending::Pending;
 use crate::data::reading::budget::ReadBudget;
@@ -77,7 +77,7 @@ impl ApplyContext<'_> {
             {
                 group.see(owner, now_ms);
             }
-            let mut result = group.settle(token.id, pending, action, now_ms);
+            let mut result = group.settle(rules, token.id, pending, action, now_ms);
             let deliveries = pending.deliveries();
             let reason = action.reason().cloned().unwrap_or_default();
             // Before rules V13, the reason of a rejection was only for its dead letter.
@@ -124,7 +124,14 @@ impl Group {
     }
 
     /// Changes the pending entry. The caller moves a dead letter afterwards.
-    fn settle(&mut self, id: EntryId, pending: Pending, action: &Action, now_ms: u64) -> Settled {
+    fn settle(
+        &mut self,
+        rules: Rules,
+        id: EntryId,
+        pending: Pending,
+        action: &Action,
+        now_ms: u64,
+    ) -> Settled {
         let (deliveries, delay_ms) = match action {
             Action::Ack => {
                 self.drop_pending(id);
@@ -145,7 +152,12 @@ impl Group {
             return Settled::Parked;
         };
         let delay_ms = delay_ms.unwrap_or_else(|| policy.delay_ms(id, deliveries));
-        self.release_until(now_ms.saturating_add(delay_ms), id, deliveries);
+        let due_ms = now_ms.saturating_add(delay_ms);
+        if let Action::Release { .. } = action {
+            self.release_uncounted(rules, now_ms, due_ms, id, deliveries);
+        } else {
+            self.release_until(due_ms, id, deliveries);
+        }
         Settled::Done
     }
 }

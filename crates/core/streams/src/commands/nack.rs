@@ -53,7 +53,11 @@ impl ApplyContext<'_> {
                         NackMode::Silent | NackMode::Fatal => 0,
                     };
                     let due_ms = now_ms.saturating_add(delay_ms.unwrap_or(step_ms));
-                    group.release_until(due_ms, *id, deliveries);
+                    if nack.mode == NackMode::Silent || deliveries < before {
+                        group.release_uncounted(rules, now_ms, due_ms, *id, deliveries);
+                    } else {
+                        group.release_until(due_ms, *id, deliveries);
+                    }
                 }
             }
             group.set_reason(*id, &reason);

@@ -16,7 +16,7 @@ use crate::api::error::{Fault, Stop};
 use crate::api::event::Event;
 use crate::api::reply::{Delivery, EntryRef, PreviousDelivery, Reply};
 use crate::api::restriction::Intake;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::Group;
 use crate::data::groups::offer::Offer;
@@ -102,6 +102,7 @@ impl ApplyContext<'_> {
         group.see(consumer, now_ms);
         let mut reader = ReadingConsumer {
             offer: group.offer(rules, read.receiver, now_ms),
+            is_round: false,
             free_places: 0,
             intake,
             stream,
@@ -169,6 +170,8 @@ struct ReadingConsumer<'a> {
     streams: usize,
     consumer: ConsumerNumber,
     offer: Offer,
+    /// Whether the read is the round of other entries between two that must be alone.
+    is_round: bool,
     /// The places of MAXPENDING that are left for entries which no worker holds.
     free_places: u64,
     /// What the memory of the nodes still allows.
@@ -190,7 +193,37 @@ impl ReadingConsumer<'_> {
         Prospect::new(self.stream, self.group, self.rules, self.now_ms)
     }
 
+    /// What the group offers the read now.
+    fn current_offer(&self, read: &ReadGroup) -> Offer {
+        let offer = self.group.offer(self.rules, read.receiver, self.now_ms);
+        if self.is_round { offer.without_isolated() } else { offer }
+    }
+
+    /// Serves a read with `>`. An entry that is alone keeps a whole worker busy, so new entries get a round
+    /// after each.
     fn deliver_new(&mut self, read: &ReadGroup) -> Result<Vec<Delivered>, Fault> {
+        let mut delivered = Vec::new();
+        if self.group.owes_round && self.prospect().has_new() {
+            delivered = self.deliver_offered(read, true)?;
+        }
+        if delivered.is_empty() {
+            delivered = self.deliver_offered(read, false)?;
+        }
+        if !delivered.is_empty() && self.rules.has(Behaviour::RoundBetweenIsolated) {
+            self.group.changed |= self.group.owes_round != self.has_last;
+            self.group.owes_round = self.has_last;
+        }
+        Ok(delivered)
+    }
+
+    fn deliver_offered(
+        &mut self,
+        read: &ReadGroup,
+        is_round: bool,
+    ) -> Result<Vec<Delivered>, Fault> {
+        if std::mem::replace(&mut self.is_round, is_round) != is_round {
+            self.offer = self.current_offer(read);
+        }
         let wanted = entries_max(read.count, self.streams).min(self.offer.entries_max);
         let entries_max = self.limit_to(wanted);
         let mut delivered = self.deliver_again(read, entries_max)?;

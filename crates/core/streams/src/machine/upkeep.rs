@@ -9,7 +9,6 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::command::{Command, Stamp};
-use crate::api::controls::Obstacle;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::limits::UPKEEP_ENTRIES_MAX;
@@ -149,17 +148,6 @@ impl State {
             None => Ok(search.commands),
             Some(fault) => Err(PartlySearched { commands: search.commands, fault }),
         }
-    }
-
-    /// The entries that hold other entries back until somebody deals with them; at most one per group.
-    pub fn obstacles(&self) -> impl Iterator<Item = Obstacle> {
-        let streams = self.upkeep.iter().filter_map(|number| self.streams.get(number));
-        streams.flat_map(|stream| {
-            stream.groups.iter().filter_map(|(name, group)| {
-                let id = group.obstacle(self.rules, self.clock.now_ms)?;
-                Some(Obstacle { key: stream.key.clone(), group: name.clone(), id })
-            })
-        })
     }
 
     fn upkeep_behind(&self, last: Option<StreamNumber>) -> impl Iterator<Item = &Stream> {

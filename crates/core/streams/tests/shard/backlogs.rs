@@ -59,7 +59,7 @@ const ROWS: &[(Cost, &str)] = &[
     (Bounded, "xdelex s delref 7"),
     (Bounded, "xackdel s g acked 7"),
     (Bounded, "xackdel s g delref 7"),
-    (Bounded, "xsetid s 99999999999"),
+    (Rare, "multi ; xsetid s 99999999999 ; xsetid s 9999999999"),
     (Bounded, "xretain s keeplen 5"),
     (Bounded, "xcfgset s maxsize 5"),
     (Bounded, "xreadgroup group g ann count 100 streams s >"),
@@ -139,7 +139,7 @@ impl Shard<'_> {
                     self.state.search_upkeep(self.blocks, stamp, &mut UpkeepPosition::default());
                 due.unwrap().iter().for_each(|command| self.propose(command));
             }
-            "status" => drop(black_box((self.state.hash(), self.state.obstacles().count()))),
+            "status" => drop(black_box((self.state.hash(), self.state.obstacles(stamp)))),
             "pages" => {
                 self.ask(&Query::GroupPage { key: "s".into(), from: "".into(), count: 10 });
                 self.ask(&Query::PendingPage {
@@ -217,6 +217,20 @@ fn the_work_of_a_request_does_not_grow_with_the_backlog() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// Otherwise a leader would be replaced while it applies a rare command, or kept although it is lost.
+#[test]
+fn followers_can_tell_the_rare_commands_from_all_others() {
+    const SIZE: u64 = 2000;
+    let (state, _) = BACKLOGS.iter().find(|it| it.name == "pending").unwrap().build(SIZE);
+    for (cost, line) in ROWS.iter().filter(|(_, line)| line.contains(' ')) {
+        if let Request::Command(command) =
+            Words::new(&line.replace("LENGTH", &SIZE.to_string())).request()
+        {
+            assert_eq!(state.visited_items(&command) >= SIZE, *cost == Rare, "{line}");
+        }
+    }
 }
 
 mod long {

@@ -44,5 +44,6 @@ mod sessions;
 mod split;
 mod stored;
 mod strings;
+mod waiting_jobs;
 mod watch;
 mod whole;

@@ -282,3 +282,26 @@ fn a_trim_of_acknowledged_entries_reads_only_the_blocks_with_pending_ones() {
     shard.apply(now, &trim);
     assert_eq!(shard.answer(now, &Query::Length { key: "s".into() }), Reply::Count(1));
 }
+
+#[test]
+fn a_trim_passes_over_pending_blocks_whether_or_not_their_page_is_folded() {
+    let run = |shard: &mut Stored, line: &str| shard.apply(Stamp { now_ms: 1 }, &command(line));
+    let mut loose = Stored::default();
+    run(&mut loose, "set 1 entries 3");
+    (1..=3000).for_each(|ms| drop(run(&mut loose, &format!("xadd s {ms} f v"))));
+    for line in [
+        "ensure s g 0",
+        "fetch s g ann 3000",
+        "xack s g 1540 1541",
+        "xtrim s maxlen 0 acked",
+        "xack s g 1542",
+    ] {
+        run(&mut loose, line);
+    }
+    let mut folded = loose.clone();
+    folded.evict();
+    assert!(folded.pages_count() > 0);
+    for mut shard in [loose, folded] {
+        assert_eq!(run(&mut shard, "xtrim s maxlen ~ 0 limit 2 acked"), Reply::Count(1));
+    }
+}

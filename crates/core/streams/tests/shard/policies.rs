@@ -45,6 +45,10 @@ struct Test {
     /// Given up, by their ids in the stream.
     dead: BTreeSet<EntryId>,
     deleted: BTreeSet<EntryId>,
+    /// The entries of which a delivery was given back without counting.
+    uncounted: BTreeSet<EntryId>,
+    /// Whether the last reply with entries was a last delivery.
+    was_last: bool,
 }
 
 impl Test {
@@ -57,6 +61,8 @@ impl Test {
             pending: BTreeMap::new(),
             dead: BTreeSet::new(),
             deleted: BTreeSet::new(),
+            uncounted: BTreeSet::new(),
+            was_last: false,
         };
         let policy = Policy {
             ack_wait_ms: Some(ACK_WAIT_MS),
@@ -138,7 +144,9 @@ impl Test {
         let again = found.intersection(&due).count();
         // From its third delivery on, an entry may yield to a new one, or come alone because it is the last.
         let is_plain = !self.shard.state.rules().has(Behaviour::LastDeliveryAlone)
-            || self.pending.values().all(|one| !is_due(one) || one.deliveries < 2);
+            || self.pending.iter().all(|(id, one)| {
+                !is_due(one) || one.deliveries < 2 && !self.uncounted.contains(id)
+            });
         let new_count = if is_plain {
             assert_eq!(again, due.len().min(count as usize), "due: {due:?}, found: {found:?}");
             count as usize - again
@@ -146,9 +154,7 @@ impl Test {
             assert!(!found.is_empty() || due.is_empty(), "due: {due:?}");
             found.len() - again
         };
-        let latest = found.intersection(&due).map(|id| self.pending[id].due_ms).max();
-        let earliest = due.difference(&found).map(|id| self.pending[id].due_ms).min();
-        assert!(latest.zip(earliest).is_none_or(|(latest, earliest)| latest <= earliest));
+        self.check_order(&due, &found);
         let new: Vec<EntryId> = found.difference(&due).copied().collect();
         let expected: Vec<EntryId> = self.new.iter().copied().take(new_count).collect();
         assert_eq!(new, expected, "the oldest new entries, behind those that are due");
@@ -162,6 +168,22 @@ impl Test {
                 + ACK_WAIT_MS
                 + if self.is_given_up_at_once(deliveries) { 0 } else { backoff_ms(deliveries) };
             self.pending.insert(id, Expected { due_ms, deliveries });
+        }
+    }
+
+    /// The longest overdue entries come first, except that last deliveries wait for a round after each.
+    fn check_order(&mut self, due: &BTreeSet<EntryId>, found: &BTreeSet<EntryId>) {
+        let is_last = |id: &EntryId| self.pending[id].deliveries == DELIVERIES_MAX - 1;
+        let is_round = self.was_last
+            && !self.new.is_empty()
+            && self.shard.state.rules().has(Behaviour::RoundBetweenIsolated);
+        let latest = found.intersection(due).map(|id| self.pending[id].due_ms).max();
+        let passed_over = due.difference(found).filter(|id| !(is_round && is_last(id)));
+        let earliest = passed_over.map(|id| self.pending[id].due_ms).min();
+        assert!(latest.zip(earliest).is_none_or(|(latest, earliest)| latest <= earliest));
+        if !found.is_empty() {
+            self.was_last = found.intersection(due).any(is_last);
+            assert!(!(is_round && self.was_last));
         }
     }
 
@@ -191,6 +213,9 @@ impl Test {
             1 => (NackMode::Silent, before.saturating_sub(1), self.now_ms),
             _ => (NackMode::Fail, before, self.now_ms + backoff_ms(before)),
         };
+        if mode == NackMode::Silent && self.shard.state.rules().has(Behaviour::WaitingJobsYield) {
+            self.uncounted.insert(id);
+        }
         let ids = vec![id];
         let nack = Nack {
             key: b("s"),

@@ -1,4 +1,4 @@
-//! Random use of a group under rules V14, on two replicas of which one is reloaded. The simulation judges
+//! Random use of a group with a policy, on two replicas of which one is reloaded. The simulation judges
 //! whether jobs are treated justly. This test shows what that relies on: the replicas agree, a waiting
 //! reader neither misses an entry nor is woken without end, and nothing is stranded.
 
@@ -79,8 +79,16 @@ impl Test {
             0..20 => format!("xadd s * k {}", self.pick(&["a", "a", "b", "c"])),
             20..50 => return self.read(),
             50..72 => {
-                let action =
-                    self.pick(&["ack", "ack", "retry", "retry", "release", "extend", "dead x"]);
+                let action = self.pick(&[
+                    "ack",
+                    "ack",
+                    "retry",
+                    "retry",
+                    "release",
+                    "release after 20",
+                    "extend",
+                    "dead x",
+                ]);
                 format!("settle s g {id} {token} {action}")
             }
             72..76 => format!("xack s g {id}"),

@@ -14,6 +14,7 @@
 //! since V12                 as a block of its own: the script needs these rules or later ones
 //! upgrade                   switches to the newest rules
 //! lost s                    shows how many entries each group has lost
+//! obstacles                 shows the entries that `weir status` would name
 //! upkeep                    applies what the leader proposes as time passes, until nothing is due
 //! ```
 
@@ -68,6 +69,13 @@ impl Runner {
         }
         if words.take("lost") {
             return self.lost(words.bytes());
+        }
+        if words.take("obstacles") {
+            let all = self.shard.state.obstacles(stamp);
+            return format!(
+                "{:?}",
+                Vec::from_iter(all.iter().map(|it| format!("{} {:?}", it.id, it.kind)))
+            );
         }
         if words.take("upkeep") {
             return self.upkeep();

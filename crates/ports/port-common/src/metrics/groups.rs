@@ -2,15 +2,15 @@
 //! Each node asks its own replicas of the shards that it leads, so exactly one node shows a group, and
 //! no question crosses the network.
 //!
-//! Labels must be bounded, so at most [`GROUPS_MAX`] groups are shown: those with most unacknowledged,
-//! lost or dead entries. A refresh looks at the streams of the groups shown, at streams whose groups
+//! Labels must be bounded, so at most [`GROUPS_MAX`] groups are shown: the worst by each measure that an
+//! alert watches. A refresh looks at the streams of the groups shown, at streams whose groups
 //! were read through this node, and at the next [`STREAMS_PER_REFRESH`] streams of each shard. Where a
 //! shard has more, a group that nobody reads is found some refreshes later.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use base::{EntryId, Feature, ShardId};
+use base::{Feature, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use shard_api::Shards;
@@ -73,7 +73,8 @@ pub(super) struct Backlog {
 /// A candidate for being shown.
 struct Found {
     name: Name,
-    /// Without `oldest_ms`, `activity` and the holds, which take further questions.
+    /// Without `activity` and the holds, which take further questions. For a group without pending entries,
+    /// `oldest_ms` is the age of its position: the exact age would take reading a block.
     backlog: Backlog,
 }
 
@@ -101,7 +102,7 @@ impl Groups {
         let led: Vec<ShardId> = status.shards.iter().filter(leads).map(|it| it.shard).collect();
         let mut found = Vec::new();
         for key in self.streams(shards, &led).await {
-            found.extend(groups_of(shards, &key).await);
+            found.extend(groups_of(shards, &key, now_ms).await);
             if found.len() > 2 * GROUPS_MAX {
                 keep_farthest(&mut found);
             }
@@ -111,8 +112,12 @@ impl Groups {
         keep_farthest(&mut found);
         let mut shown = BTreeMap::new();
         for group in found {
-            let oldest = oldest_unacknowledged(shards, &group).await;
-            let oldest_ms = oldest.map_or(0, |oldest| now_ms.saturating_sub(oldest.ms));
+            let oldest_ms = match group.backlog {
+                Backlog { pending: 0, lag: 1.., .. } => {
+                    oldest_ms(shards, &group.name, now_ms).await
+                }
+                _ => group.backlog.oldest_ms,
+            };
             let activity = activity_of(&group.name.0, &group.name.1).unwrap_or_default();
             let Holds { pause, blocked_count, quotas, reasons_count, is_pending_full, .. } =
                 holds(shards, &group.name).await;
@@ -160,11 +165,12 @@ impl Groups {
 
     /// The groups shown, each with its labels.
     pub(super) fn labelled(&self) -> Vec<(String, Backlog)> {
-        let labels = |(key, group): &Name| {
-            format!("{},{}", name_label("stream", key), name_label("group", group))
-        };
         let inner = self.0.lock();
-        inner.shown.iter().map(|(name, backlog)| (labels(name), backlog.clone())).collect()
+        inner
+            .shown
+            .iter()
+            .map(|((key, group), backlog)| (group_labels(key, group), backlog.clone()))
+            .collect()
     }
 
     /// The groups shown, each with its stream and name.
@@ -173,20 +179,33 @@ impl Groups {
     }
 }
 
-/// Keeps the [`GROUPS_MAX`] groups that are farthest behind. Ties go by name, so that the choice is
-/// stable.
+pub(super) fn group_labels(key: &[u8], group: &[u8]) -> String {
+    format!("{},{}", name_label("stream", key), name_label("group", group))
+}
+
+/// Keeps the [`GROUPS_MAX`] groups with the best rank by any one measure, so that the groups with one kind of
+/// trouble can't hide those with another. Ties go by name, so that the choice is stable.
 fn keep_farthest(found: &mut Vec<Found>) {
-    let behind = |group: &Found| {
-        let Backlog { lag, pending, lost, dead_letters, .. } = group.backlog;
-        let unhandled = [lag, pending, lost, dead_letters];
-        Reverse(unhandled.into_iter().fold(0, u64::saturating_add))
-    };
-    found.sort_unstable_by(|a, b| (behind(a), &a.name).cmp(&(behind(b), &b.name)));
-    found.truncate(GROUPS_MAX);
+    const MEASURES: [fn(&Backlog) -> u64; 6] = [
+        |it| it.lag.saturating_add(it.pending),
+        |it| it.oldest_ms,
+        |it| if it.pending > 0 { it.oldest_ms } else { 0 },
+        |it| it.lost,
+        |it| it.dead_letters,
+        |it| it.is_blocked.into(),
+    ];
+    let mut ranked = Vec::from_iter(found.drain(..).map(|group| (usize::MAX, group)));
+    for measure in MEASURES {
+        ranked.sort_by_cached_key(|(_, it)| (Reverse(measure(&it.backlog)), it.name.clone()));
+        let troubled = ranked.iter_mut().take_while(|(_, it)| measure(&it.backlog) > 0);
+        troubled.enumerate().for_each(|(rank, (best, _))| *best = rank.min(*best));
+    }
+    ranked.sort_by_cached_key(|(rank, it)| (*rank, it.name.clone()));
+    found.extend(ranked.into_iter().take(GROUPS_MAX).map(|(_, group)| group));
 }
 
 /// The groups of a stream. None where it was deleted.
-async fn groups_of(shards: &dyn Shards, key: &Bytes) -> Vec<Found> {
+async fn groups_of(shards: &dyn Shards, key: &Bytes, now_ms: u64) -> Vec<Found> {
     let describe = |group: GroupStatus| Found {
         backlog: Backlog {
             lag: group.info.lag.or(group.info.unread).unwrap_or(0),
@@ -203,11 +222,21 @@ async fn groups_of(shards: &dyn Shards, key: &Bytes) -> Vec<Found> {
     let mut found = Vec::new();
     let mut next = Some(Bytes::new());
     while let Some(from) = next {
-        let query = Query::GroupPage { key: key.clone(), from, count: u64::MAX };
+        let query = Query::GroupPage { key: key.clone(), from, count: GROUPS_MAX as u64 };
         let Ok(Reply::GroupPage(page)) = shards.read_here(shards.shard_of(key), query).await else {
             break;
         };
-        found.extend(page.items.into_iter().map(describe));
+        for status in page.items {
+            let position_ms = status.info.last_delivered_id.ms;
+            let mut group = describe(status);
+            if group.backlog.pending > 0 {
+                group.backlog.oldest_ms = oldest_ms(shards, &group.name, now_ms).await;
+            } else if group.backlog.lag > 0 {
+                group.backlog.oldest_ms = now_ms.saturating_sub(position_ms);
+            }
+            found.push(group);
+        }
+        tokio::task::yield_now().await;
         next = page.next;
     }
     found
@@ -232,22 +261,44 @@ async fn holds(shards: &dyn Shards, (key, group): &Name) -> Holds {
     }
 }
 
-/// The first entry of a group that is pending, blocked or undelivered.
-async fn oldest_unacknowledged(shards: &dyn Shards, found: &Found) -> Option<EntryId> {
-    if found.backlog.pending == 0 && found.backlog.lag == 0 {
-        return None;
-    }
-    let (key, group) = found.name.clone();
+/// The age of the first entry of a group that is pending, blocked or undelivered.
+async fn oldest_ms(shards: &dyn Shards, name: &Name, now_ms: u64) -> u64 {
+    let (key, group) = name.clone();
     match shards.read_here(shards.shard_of(&key), Query::OldestUnacknowledged { key, group }).await
     {
-        Ok(Reply::Ids(ids)) => ids.first().copied(),
-        _ => None,
+        Ok(Reply::Ids(ids)) => ids.first().map_or(0, |oldest| now_ms.saturating_sub(oldest.ms)),
+        _ => 0,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_stuck_group_is_shown_among_thousands_with_any_other_trouble() {
+        let others = [
+            Backlog { lost: 500, ..Backlog::default() },
+            Backlog { dead_letters: 500, ..Backlog::default() },
+            Backlog { lag: 500, pending: 50, oldest_ms: 1000, ..Backlog::default() },
+        ];
+        let stuck = [(0, 1), (1, 0)].map(|(lag, pending)| Backlog {
+            lag,
+            pending,
+            oldest_ms: 3_600_000,
+            ..Backlog::default()
+        });
+        let backlogs =
+            others.iter().cycle().take(3 * GROUPS_MAX).chain(&stuck).cloned().enumerate();
+        let mut all = Vec::from_iter(backlogs.map(|(number, backlog)| Found {
+            name: (format!("s{number:05}").into(), "g".into()),
+            backlog,
+        }));
+        keep_farthest(&mut all);
+        assert!(
+            stuck.iter().chain(&others).all(|wanted| all.iter().any(|it| it.backlog == *wanted))
+        );
+    }
 
     /// Its lag is 0, since everything is pending for the dead worker.
     #[test]

@@ -3,9 +3,10 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use shard_api::{NodeStatus, ShardStatus};
+use streams::controls::ObstacleKind;
 
 use super::facts::Facts;
-use super::groups::Backlog;
+use super::groups::{Backlog, group_labels};
 use super::observations::{Histogram, LATENCY_BOUNDS, Port, REQUEST_LATENCY};
 use super::series::{self, Series};
 use super::text::{Page, label};
@@ -34,6 +35,8 @@ pub(super) enum Source {
     Standbys,
     Group(fn(&Backlog) -> u64),
     GroupCounter(fn(&Backlog) -> u64),
+    /// 1 for each entry that is an obstacle of this kind.
+    Obstacles(ObstacleKind),
     Fact(fn(&Facts) -> u64),
     FactCounter(fn(&Facts) -> u64),
     /// A gauge with one label: the label's name, and a function that returns a value for each label
@@ -60,6 +63,7 @@ impl Source {
             | Self::Followers
             | Self::Standbys
             | Self::Group(_)
+            | Self::Obstacles(_)
             | Self::Fact(_)
             | Self::Gauges(..) => "gauge",
         }
@@ -71,6 +75,7 @@ impl Source {
             Self::Followers => &["shard", "node"],
             Self::Group(_) | Self::GroupCounter(_) => &["stream", "group"],
             Self::Gauges(label, _) | Self::Counters(label, _) => std::slice::from_ref(label),
+            Self::Obstacles(_) => &["stream", "group", "entry"],
             Self::Standbys => &["node"],
             Self::RequestLatency => &["port"],
             Self::Counter(_)
@@ -140,9 +145,24 @@ impl Metric {
                     }
                 }
             }
+            Source::Obstacles(kind) => {
+                facts
+                    .into_iter()
+                    .flat_map(|facts| obstacle_labels(facts, *kind))
+                    .for_each(|labels| add(&labels, 1));
+            }
             Source::Group(value) | Source::GroupCounter(value) => {
                 groups.iter().for_each(|(labels, group)| add(labels, value(group)));
             }
         }
     }
+}
+
+fn obstacle_labels(facts: &Facts, kind: ObstacleKind) -> impl Iterator<Item = String> {
+    /// Labels must be bounded.
+    const SHOWN_MAX: usize = 100;
+    let shown = facts.diagnosis.obstacles.iter().filter(move |it| it.kind == kind).take(SHOWN_MAX);
+    shown.map(|it| {
+        format!("{},{}", group_labels(&it.key, &it.group), label("entry", &it.id.to_string()))
+    })
 }

@@ -2,6 +2,8 @@
 //! docs/metrics.md are written from this table, so a metric cannot exist without its line on that
 //! page. Names are `weir_<noun>_<unit>[_total]`.
 
+use streams::controls::ObstacleKind;
+
 use super::facts::resident_bytes;
 use super::metric::{Metric, Source};
 use super::observations::{
@@ -89,6 +91,11 @@ pub(super) static METRICS: &[Metric] = &[
         name: "weir_group_blocked_entries",
         help: "Entries that the group has read past, and that wait for their turn by ORDERBY or FAIRBY.",
         source: Source::Group(|group| group.blocked_count),
+    },
+    Metric {
+        name: "weir_retention_held",
+        help: "1 for a pending entry that has held back retention for longer than its period; up to 100.",
+        source: Source::Obstacles(ObstacleKind::HoldsRetention),
     },
     Metric {
         name: "weir_group_full",

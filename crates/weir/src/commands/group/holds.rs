@@ -61,6 +61,11 @@ pub(super) async fn show(group: ConsumerGroup, args: &cli::Holds) -> Result<(), 
     print_pause(pause, false);
     let limit = pending_max.map(|max| format!(" of at most {max}")).unwrap_or_default();
     out::print(format!("pending: {}{limit}", status.pending_count));
+    if pending_max.is_some_and(|max| status.pending_count > max) {
+        out::note(
+            "snoozed entries take no place under that limit, and retries wait for a free one",
+        );
+    }
     out::print(format!("blocked: {blocked_count}"));
     if quotas.fair_by.is_some() {
         out::print(format!("keys in line: {keys_in_line}"));

@@ -1,12 +1,17 @@
-//! The checks of the rule that a failing job holds up nobody else, and that nothing passes a bound.
+//! The checks of the rule that a failing or waiting job holds up nobody else, and that nothing passes a bound.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use super::{Delivery, History, SLACK_MS};
 
 /// How many deliveries one key may get while another key waits for its first. Beside its one turn, these
 /// are last deliveries that had their turns earlier, and had to wait for a free worker.
 const TURNS_MAX: usize = 12;
+
+/// How often one job may be delivered while a new one waits: for the second time, for the last time, once on
+/// a turn that it had yielded before, and as often again after a redrive.
+const REPEATS_MAX: usize = 6;
 
 /// Workers hold no more jobs than MAXPENDING allows.
 pub(super) fn places(history: &History) -> Vec<String> {
@@ -55,15 +60,51 @@ pub(super) fn turns(history: &History) -> Vec<String> {
         {
             continue;
         }
-        let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
-        for delivery in history.deliveries.iter().filter(|it| waits.contains(&it.at_ms)) {
-            *counts.entry(history.jobs[delivery.job].key).or_default() += 1;
-        }
+        let counts = count_by(history, &waits, |it| history.jobs[it.job].key);
         if counts.values().any(|count| *count > TURNS_MAX) {
             found.push(format!("job {number} waits in {waits:?}, while the keys get {counts:?}"));
         }
     }
     found
+}
+
+/// New jobs get their share: while one waits that no key and no bound holds back, no job comes again and again
+/// without a first delivery in between.
+pub(super) fn new_jobs(history: &History) -> Vec<String> {
+    let firsts = history.jobs.iter().filter_map(|job| history.deliveries_of(job).next());
+    let mut firsts = Vec::from_iter(firsts);
+    firsts.sort_by_key(|it| it.at_ms);
+    let mut found = Vec::new();
+    for (previous, next) in firsts.iter().zip(firsts.iter().skip(1)) {
+        let job = &history.jobs[next.job];
+        let Some(added_ms) = job.added_ms else { continue };
+        let waits = previous.at_ms.max(added_ms + SLACK_MS)..next.at_ms;
+        let may_hold_back =
+            history.policies_in(waits.clone()).any(|it| it.has_keys || it.pending_max.is_some());
+        if may_hold_back || history.has_fault_in(&(job.sent_ms..next.at_ms)) {
+            continue;
+        }
+        let counts = count_by(history, &waits, |it| it.job as u64);
+        if counts.values().any(|count| *count > REPEATS_MAX) {
+            found.push(format!(
+                "no new job is delivered in {waits:?}, while old ones get {counts:?}"
+            ));
+        }
+    }
+    found
+}
+
+/// The numbers of the deliveries at these times, by some property.
+fn count_by(
+    history: &History,
+    times: &Range<u64>,
+    property: impl Fn(&Delivery) -> u64,
+) -> BTreeMap<u64, usize> {
+    let mut counts = BTreeMap::new();
+    for delivery in history.deliveries.iter().filter(|it| times.contains(&it.at_ms)) {
+        *counts.entry(property(delivery)).or_default() += 1;
+    }
+    counts
 }
 
 /// What has left the stream is no part of the backlog.

@@ -11,6 +11,7 @@ fn just_history() -> History {
         deliveries_max: Some(2),
         pending_max: Some(1),
         is_fair: true,
+        has_keys: true,
     };
     let mut history = History {
         holders: vec![Holder { life: 0, is_call: true, open: 0..100_000 }],
@@ -91,6 +92,13 @@ fn other_charges_are_found() {
 fn unjust_shares_are_found() {
     assert_found("under MAXPENDING 1", |history| history.deliveries[0].settled = None);
     assert_found("has a backlog of 3", |history| history.backlogs.push((3, 2)));
+    assert_found("no new job", |history| {
+        history.policies[0].1 =
+            Policy { pending_max: None, is_fair: false, has_keys: false, ..history.policies[0].1 };
+        for step in 0..20 {
+            deliver(history, 0, 1200 + step);
+        }
+    });
     assert_found("job 1 waits", |history| {
         for step in 0..20 {
             deliver(history, 0, 1200 + step);

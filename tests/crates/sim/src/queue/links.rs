@@ -243,11 +243,13 @@ pub(super) async fn settle(world: &World, delivery: &Received, action: Action) {
 
 /// Whether the delivery was still the worker's; `None` without an answer.
 async fn attempt(world: &World, receipt: &Receipt, action: Action) -> Option<bool> {
+    let snooze_ms = || world.one_of(&[0, 1, 1, 50]);
     match receipt {
         Receipt::Token(token) => {
             let settlement = v1::Settlement {
                 token: token.clone(),
                 action: action.into(),
+                delay_ms: (action == Action::Release).then(snooze_ms),
                 ..Default::default()
             };
             let request = v1::SettleRequest {
@@ -266,6 +268,9 @@ async fn attempt(world: &World, receipt: &Receipt, action: Action) -> Option<boo
             let request = match action {
                 Action::Ack => format!("XACK {STREAM} {GROUP} {id}"),
                 Action::Extend => format!("XEXTEND {STREAM} {GROUP} {holder} IDS 1 {id}"),
+                Action::Release => {
+                    format!("XNACK {STREAM} {GROUP} SILENT IDS 1 {id} DELAY {}", snooze_ms())
+                }
                 Action::DeadLetter => format!("XNACK {STREAM} {GROUP} FATAL IDS 1 {id}"),
                 _ => format!("XNACK {STREAM} {GROUP} FAIL IDS 1 {id}"),
             };

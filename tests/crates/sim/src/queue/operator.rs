@@ -61,6 +61,7 @@ impl Operator {
             deliveries_max,
             pending_max: None,
             is_fair: false,
+            has_keys: false,
         };
         self.set_policy(policy, "").await;
         let deadline = Instant::now() + FINISH_TIMEOUT;
@@ -102,6 +103,7 @@ impl Operator {
             deliveries_max: world.one_of(&[None, Some(1), Some(2), Some(2), Some(3), Some(3)]),
             pending_max: world.one_of(&[None, None, Some(2), Some(10)]),
             is_fair: keys.starts_with("FAIRBY"),
+            has_keys: !keys.is_empty(),
         };
         let delays = world.one_of(&["", "", "BACKOFF 0,500", "BACKOFF 2000 JITTER 20"]);
         let rate = world.one_of(&["", "", "RATE 10 500"]);

@@ -14,6 +14,9 @@ use weir_proto::v1::Action;
 use super::links::{self, Link, Received, Transport};
 use super::world::{ACK_WAITS_MS, Behaviour, World};
 
+/// How often a job snoozes at most. More would only make the simulation slower.
+const SNOOZES_MAX: usize = 25;
+
 /// What a handler leaves of its worker.
 #[derive(PartialEq, Eq)]
 enum Worker {
@@ -75,6 +78,7 @@ async fn live(
 async fn handle(world: &World, delivery: Received) -> Worker {
     let behaviour = world.behaviours.lock()[delivery.job];
     let is_first = world.history.lock().jobs[delivery.job].deliveries[0] == delivery.place;
+    let deliveries_count = world.history.lock().jobs[delivery.job].deliveries.len();
     let work_ms = match behaviour {
         Behaviour::Hangs => {
             sleep(Duration::from_millis(delivery.told_ms + 1000)).await;
@@ -86,6 +90,9 @@ async fn handle(world: &World, delivery: Received) -> Worker {
     let action = match behaviour {
         Behaviour::Fails => Action::Retry,
         Behaviour::FailsOnce if is_first => Action::Retry,
+        Behaviour::Snoozes if deliveries_count < SNOOZES_MAX && !world.is_ending() => {
+            Action::Release
+        }
         Behaviour::Rejects => Action::DeadLetter,
         _ => Action::Ack,
     };

@@ -34,6 +34,8 @@ pub(super) enum Behaviour {
     FailsOnce,
     Fails,
     Rejects,
+    /// It polls for something many times, and snoozes in between.
+    Snoozes,
     /// It neither ends nor extends its time, until its worker gives up on it.
     Hangs,
     KillsWorker,
@@ -43,11 +45,13 @@ impl Behaviour {
     /// As often as they occur.
     pub(super) const GOOD: [Self; 5] =
         [Self::Quick, Self::Quick, Self::Quick, Self::Quick, Self::Slow];
-    pub(super) const BAD: [Self; 7] = [
+    pub(super) const BAD: [Self; 9] = [
         Self::FailsOnce,
         Self::Fails,
         Self::Fails,
         Self::Rejects,
+        Self::Snoozes,
+        Self::Snoozes,
         Self::Hangs,
         Self::KillsWorker,
         Self::KillsWorker,

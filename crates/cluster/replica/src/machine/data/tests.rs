@@ -7,6 +7,7 @@ use streams::command::{
     Add, AddId, AutoClaim, Claim, GroupStart, Keep, ReadFrom, References, Trim,
 };
 use streams::id::{PageNumber, StreamNumber};
+use streams::limits::LOG_ENTRY_COST_BYTES_MAX;
 use streams::limits::PAGE_BLOCKS;
 use streams::{ShardSettings, Texts};
 

@@ -131,7 +131,10 @@ impl ReadingConsumer<'_> {
     fn next_ready(&mut self) -> Option<EntryId> {
         let blocked = self.group.order_mut().first_ready();
         match self.group.order_mut().first_retry() {
-            Some(retry) if blocked.is_none() || !self.group.yield_once(self.rules, retry) => {
+            Some(retry)
+                if blocked.is_none()
+                    || !(self.is_round || self.group.yield_once(self.rules, retry)) =>
+            {
                 Some(retry)
             }
             Some(_) | None => blocked,

@@ -8,6 +8,7 @@ use crate::api::error::Fault;
 use crate::api::limits::ORDER_SCAN_MAX;
 use crate::api::policy::Fate;
 use crate::api::reply::PreviousDelivery;
+use crate::api::rules::Behaviour;
 use crate::data::groups::losses::Losses;
 use crate::data::groups::pending::{Ownership, Pending};
 use crate::data::reading::budget::BlockBudget;
@@ -33,30 +34,40 @@ impl ReadingConsumer<'_> {
     pub(super) fn deliver_again(
         &mut self,
         read: &ReadGroup,
-        mut entries_max: u64,
+        entries_max: u64,
     ) -> Result<Vec<Delivered>, Fault> {
         let rules = self.rules;
-        for id in self.prospect().of(read).unqueued((ORDER_SCAN_MAX as usize / self.streams).max(1))
+        for id in self
+            .prospect()
+            .offered(read, self.current_offer(read))
+            .unqueued((ORDER_SCAN_MAX as usize / self.streams).max(1))
         {
             self.group.line_up(id);
             self.keys_read += 1;
         }
-        let prospect = self.prospect().of(read);
+        let prospect = self.prospect().offered(read, self.current_offer(read));
         let candidates = Vec::from_iter(prospect.pending().take(scans_max(entries_max)));
         let has_rival = !candidates.is_empty() && !self.group.is_fair() && prospect.has_new();
         let mut blocks = BlockBudget::of_streams(self.streams);
         let mut delivered = Vec::new();
+        let mut yielded_count = 0;
         for (id, fate) in candidates {
             if fate != Fate::GiveUp && self.group.needs_turn(rules, id) {
                 continue;
             }
+            let is_full = |yielded_count| delivered.len() as u64 + yielded_count >= entries_max;
             if has_rival
-                && (delivered.len() as u64) < entries_max
+                && !is_full(yielded_count)
+                && self.has_room_beside(yielded_count)
                 && self.group.yield_once(rules, id)
             {
-                entries_max -= 1;
+                yielded_count += 1;
             }
-            let enough = delivered.len() as u64 >= entries_max || self.budget.is_spent();
+            // Unlike other retries, a snoozed one has no place yet, and would take that of a new entry.
+            let crowds_out = yielded_count > 0
+                && self.group.pending.get(&id).is_some_and(Pending::is_snoozed)
+                && !self.has_room_beside(yielded_count);
+            let enough = is_full(yielded_count) || crowds_out || self.budget.is_spent();
             if enough || !admits_entry(self.stream, self.blocks, id, &mut blocks)? {
                 break;
             }
@@ -68,6 +79,12 @@ impl ReadingConsumer<'_> {
         }
         self.budget.charge_blocks(blocks.bytes);
         Ok(delivered)
+    }
+
+    /// Whether MAXPENDING has room for a new entry beside the `yielded_count` for which retries have left it.
+    fn has_room_beside(&self, yielded_count: u64) -> bool {
+        !self.rules.has(Behaviour::WaitingJobsYield)
+            || self.group.room(self.rules, self.now_ms, yielded_count + 1) > yielded_count
     }
 
     /// Deals with a pending entry that is due, or that the read's CLAIM reaches.

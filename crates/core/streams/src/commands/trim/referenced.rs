@@ -110,11 +110,13 @@ impl<'a> ReferenceRule<'a> {
             group.pending.count_within(&ids) as u64 == live
                 || group.order.as_ref().is_some_and(|it| it.keys.count_within(&ids) as u64 == live)
         };
-        // Otherwise a pending id may be that of an entry which is gone.
-        let is_only_trimmed = !stream.rewound && *ids.start() > stream.max_deleted_id;
+        let all_exist = match section {
+            Section::Block(span) => self.pending_entries_exist(stream, span),
+            Section::Page(_) => !stream.rewound && *ids.start() > stream.max_deleted_id,
+        };
         self.trim.references == References::Acked
             && self.rules.has(Behaviour::TrimSkipsUnfinished)
-            && is_only_trimmed
+            && all_exist
             && stream.unfinished_up_to(*ids.start()).any(has_all)
     }
 
@@ -157,6 +159,9 @@ impl<'a> ReferenceRule<'a> {
 
     /// The plan for a block if `removed` entries were removed.
     fn plan(&self, stream: &Stream, span: &Span, removed: u64) -> Plan {
+        if self.keeps_whole(stream, &Section::Block(*span)) {
+            return Plan::Skip;
+        }
         let whole = match self.decide(&Section::Block(*span), removed) {
             Head::Keep => return Plan::Stop,
             Head::Remove => true,

@@ -327,21 +327,41 @@ impl Order {
 
     /// Removes an entry, if the order has it.
     pub(crate) fn remove(&mut self, id: EntryId, stage: Stage) {
-        let Some(key) = self.keys.remove(&id) else { return };
-        self.blocked_count -= u64::from(stage == Stage::Blocked);
-        match (key, stage) {
-            (Key::Unknown, _) => drop(self.unknown.remove(&id)),
-            (Key::Missing, _) => drop(self.ready.remove(&id)),
-            (Key::Hash(hash), Stage::Pending) => {
+        if stage == Stage::Blocked {
+            return self.remove_blocked(&[id]);
+        }
+        match self.keys.remove(&id) {
+            None | Some(Key::Missing) => {}
+            Some(Key::Unknown) => drop(self.unknown.remove(&id)),
+            Some(Key::Hash(hash)) => {
                 self.remove_passed_over(hash, id);
                 self.change(hash, |queue| {
                     queue.pending.remove(id);
                     queue.retries.remove(id);
                 });
             }
-            (Key::Hash(hash), Stage::Blocked) => self.change(hash, |it| {
-                it.blocked.remove(id);
-            }),
+        }
+    }
+
+    /// Removes blocked entries. It changes the queue of each key once, and takes the keys in the order in which
+    /// they lie in memory.
+    pub(crate) fn remove_blocked(&mut self, ids: &[EntryId]) {
+        let mut with_keys = Vec::with_capacity(ids.len());
+        // From the back, so that no chunk has to move its other items.
+        for id in ids.iter().rev() {
+            let Some(key) = self.keys.remove(id) else { continue };
+            self.blocked_count -= 1;
+            match key {
+                Key::Unknown => drop(self.unknown.remove(id)),
+                Key::Missing => drop(self.ready.remove(id)),
+                Key::Hash(hash) => with_keys.push((hash, *id)),
+            }
+        }
+        with_keys.sort_unstable();
+        for of_key in with_keys.chunk_by(|one, next| one.0 == next.0) {
+            self.change(of_key[0].0, |queue| {
+                of_key.iter().for_each(|(_, id)| _ = queue.blocked.remove(*id))
+            });
         }
     }
 

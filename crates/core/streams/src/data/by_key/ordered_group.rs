@@ -53,9 +53,8 @@ impl Group {
 
     /// Skips all blocked entries, as if they had been delivered and acknowledged.
     pub(crate) fn skip_blocked(&mut self) {
-        for id in self.blocked_within(&(EntryId::MIN..=EntryId::MAX)) {
-            self.order_mut().remove(id, Stage::Blocked);
-        }
+        let blocked = self.blocked_within(&(EntryId::MIN..=EntryId::MAX));
+        self.order_mut().remove_blocked(&blocked);
     }
 
     /// Whether reads must use the group's `Order`: the group has ORDERBY or FAIRBY, or still has blocked

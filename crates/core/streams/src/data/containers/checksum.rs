@@ -33,12 +33,6 @@ impl<K, V: Summand<K>> Checksum<K, V> for HashSum {
     }
 }
 
-impl Summand<u64> for u64 {
-    fn hash_with(&self, key: &u64) -> u64 {
-        hash_of([*key, *self])
-    }
-}
-
 pub(crate) fn hash_of<const N: usize>(numbers: [u64; N]) -> u64 {
     xxh3_64(numbers.map(u64::to_le_bytes).as_flattened())
 }

@@ -1,6 +1,6 @@
 //! A queue of numbers that a checkpoint saves in chunks, so that a change at either end costs one chunk.
 
-use super::checksum::HashSum;
+use super::checksum::{HashSum, Summand, hash_of};
 use super::chunks::ChunkMap;
 
 /// Numbers in a chunk, which a checkpoint writes as a whole.
@@ -31,5 +31,13 @@ impl NumberQueue {
         while self.len() as u64 > count {
             self.pop_front();
         }
+    }
+}
+
+/// Replicas may have the same numbers in different places: a key can join a line and leave it again during
+/// a trim that goes block by block, but not during one that removes a folded page.
+impl Summand<u64> for u64 {
+    fn hash_with(&self, _place: &u64) -> u64 {
+        hash_of([*self])
     }
 }

@@ -7,6 +7,7 @@ use base::planted::{Bug, is_planted};
 use base::{EntryId, Feature};
 
 use crate::api::controls::Pause;
+use crate::api::limits::SNOOZED_WITHOUT_PLACE_MAX;
 use crate::api::policy::Policy;
 use crate::api::rules::Rules;
 
@@ -54,7 +55,9 @@ impl Group {
     /// The feature that a cluster must support to hold this group's own record, given that every group
     /// needs `at_least`.
     pub(crate) fn feature(&self, at_least: Feature) -> Feature {
-        let of_state = if self.has_calls_or_grace() {
+        let of_state = if self.owes_round {
+            Feature::RulesV15
+        } else if self.has_calls_or_grace() {
             Feature::RulesV14
         } else if self.last_dead_letter.is_some() || self.ahead_count > 0 {
             Feature::RulesV13
@@ -83,7 +86,7 @@ impl Group {
 
     /// A parked entry (rejected, with no dead-letter stream to take it) that can hold back other
     /// entries, because it occupies an ORDERBY or PERKEY key or a place of MAXPENDING.
-    pub(crate) fn obstacle(&self, rules: Rules, now_ms: u64) -> Option<EntryId> {
+    pub(crate) fn parked_obstacle(&self, rules: Rules, now_ms: u64) -> Option<EntryId> {
         let policy = self.policy.as_ref()?;
         let keeps_place = policy.pending_max.is_some() && !self.lines_up_retries(rules);
         let keeps_key = policy.order_by.is_some() || policy.per_key.is_some();
@@ -107,8 +110,8 @@ impl Group {
             // Otherwise the waiting retries of one key could take all places.
             return self.free_places(rules, now_ms, wanted);
         }
-        self.pending_max()
-            .map_or(wanted, |max| max.saturating_sub(self.bounded_count()).min(wanted))
+        let taken = self.bounded_count() - self.counts.snoozed.min(SNOOZED_WITHOUT_PLACE_MAX);
+        self.pending_max().map_or(wanted, |max| max.saturating_sub(taken).min(wanted))
     }
 
     /// How many further entries workers may hold under MAXPENDING, up to `wanted`.

@@ -72,6 +72,8 @@ pub(crate) struct PendingCounts {
     /// Those with an owner that are not marked as removed.
     pub(crate) owned_in_stream: u64,
     pub(crate) removed: u64,
+    /// Those that are snoozed, and not marked as removed.
+    pub(crate) snoozed: u64,
 }
 
 /// The memory of a group: the few kinds of a [`Footprint`] that it can have.
@@ -110,6 +112,9 @@ pub(crate) struct Group {
     pub(crate) owners: BTreeSet<ConsumerNumber>,
     /// The state of the `Consume` calls that read from the group. `None` is the same as no calls.
     pub(crate) calls: Option<Box<Calls>>,
+    /// Whether the last read with `>` delivered an entry that had to be alone. New entries then go before the
+    /// next such entry.
+    pub(crate) owes_round: bool,
     /// The extra time that the owners of pending entries got after the last outage, before they time
     /// out.
     pub(crate) grace: Option<Box<Grace>>,
@@ -224,6 +229,25 @@ impl Group {
         self.set_pending(id, pending);
         if is_planted(Bug::KeyNotBlocked) {
             self.free_key(id);
+        }
+    }
+
+    /// As [`Group::release_until`], for a delivery that doesn't count.
+    pub(crate) fn release_uncounted(
+        &mut self,
+        rules: Rules,
+        now_ms: u64,
+        due_ms: u64,
+        id: EntryId,
+        deliveries: u64,
+    ) {
+        match self.pending.get(&id) {
+            Some(before)
+                if rules.has(Behaviour::WaitingJobsYield) && !is_planted(Bug::SnoozedGoesFirst) =>
+            {
+                self.set_pending(id, before.given_back_uncounted(now_ms, due_ms, deliveries));
+            }
+            Some(_) | None => self.release_until(due_ms, id, deliveries),
         }
     }
 

@@ -19,7 +19,6 @@ use super::group_index::Criterion;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::index_page::{Folded, PageSummary};
 use crate::data::blocks::section::Span;
-use crate::data::by_key::order::Stage;
 use crate::data::stream::Stream;
 
 /// Whether the groups with a policy count what a command removes.
@@ -71,7 +70,7 @@ impl Group {
 
     /// Removes blocked entries that the stream no longer has.
     pub(crate) fn lose_blocked(&mut self, ids: &[EntryId]) {
-        ids.iter().for_each(|id| self.order_mut().remove(*id, Stage::Blocked));
+        self.order.iter_mut().for_each(|order| order.remove_blocked(ids));
         if self.policy.is_some() {
             self.add_lost(ids.len() as u64);
         }

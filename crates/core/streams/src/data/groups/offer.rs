@@ -60,6 +60,11 @@ impl Offer {
         if receiver == Receiver::SharedReply { Self::NO_LAST } else { Self::ALL }
     }
 
+    /// This offer without the deliveries that must be alone.
+    pub(crate) fn without_isolated(self) -> Self {
+        Self { takes_suspect: false, takes_last: self.takes_last && self.shares_last, ..self }
+    }
+
     /// Whether the reader may handle a due entry with this fate, by receiving it or by giving it up.
     pub(crate) fn takes(self, fate: Fate, is_suspect: bool) -> bool {
         match fate {

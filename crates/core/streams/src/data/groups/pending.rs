@@ -33,6 +33,8 @@ pub(crate) enum PendingState {
     Delivered(Ownership),
     /// The entry was given back, and waits for its next delivery.
     Released { release: Release, deliveries: u64 },
+    /// The entry was given back for a time, or repeatedly, without having failed. It takes no place under MAXPENDING.
+    Snoozed { release: Release, deliveries: u64 },
     /// A worker has said that further deliveries are pointless. The entry waits for a dead-letter stream,
     /// or for a claim.
     Rejected(Release),
@@ -88,6 +90,8 @@ pub(crate) struct History {
     /// A read with CLAIM in a group without a policy found that the stream no longer has the entry. As in
     /// Redis it stays pending, but it leaves the claim order.
     pub(crate) is_unclaimable: bool,
+    /// How many deliveries were given back without counting.
+    pub(crate) uncounted_deliveries: u8,
 }
 
 /// A delivery to a call. The deliveries of a call are sorted by their times.
@@ -104,7 +108,9 @@ impl Pending {
     pub(crate) fn ownership(&self) -> Option<&Ownership> {
         match &self.state {
             PendingState::Delivered(ownership) => Some(ownership),
-            PendingState::Released { .. } | PendingState::Rejected(_) => None,
+            PendingState::Released { .. }
+            | PendingState::Snoozed { .. }
+            | PendingState::Rejected(_) => None,
         }
     }
 
@@ -114,6 +120,10 @@ impl Pending {
 
     pub(crate) fn is_owned(&self) -> bool {
         self.ownership().is_some()
+    }
+
+    pub(crate) fn is_snoozed(&self) -> bool {
+        matches!(self.state, PendingState::Snoozed { .. })
     }
 
     pub(crate) fn token(&self) -> Option<NonZeroU64> {
@@ -132,7 +142,8 @@ impl Pending {
     pub(crate) fn deliveries(&self) -> u64 {
         match self.state {
             PendingState::Delivered(Ownership { deliveries, .. })
-            | PendingState::Released { deliveries, .. } => deliveries,
+            | PendingState::Released { deliveries, .. }
+            | PendingState::Snoozed { deliveries, .. } => deliveries,
             PendingState::Rejected(_) => DELIVERIES_MAX,
         }
     }
@@ -174,9 +185,9 @@ impl Pending {
     pub(crate) fn last_consumer(&self) -> Option<ConsumerNumber> {
         match self.state {
             PendingState::Delivered(ownership) => Some(ownership.consumer),
-            PendingState::Released { release, .. } | PendingState::Rejected(release) => {
-                release.last_consumer
-            }
+            PendingState::Released { release, .. }
+            | PendingState::Snoozed { release, .. }
+            | PendingState::Rejected(release) => release.last_consumer,
         }
     }
 
@@ -188,9 +199,9 @@ impl Pending {
     pub(crate) fn position(&self, id: EntryId) -> ClaimPosition {
         let (kind, at) = match self.state {
             PendingState::Delivered(ownership) => (Kind::Delivered, ownership.since_ms),
-            PendingState::Released { release, .. } | PendingState::Rejected(release) => {
-                (Kind::Released, release.due_ms)
-            }
+            PendingState::Released { release, .. }
+            | PendingState::Snoozed { release, .. }
+            | PendingState::Rejected(release) => (Kind::Released, release.due_ms),
         };
         ClaimPosition {
             kind,
@@ -207,11 +218,14 @@ impl Pending {
 impl Summand<EntryId> for Pending {
     fn hash_with(&self, id: &EntryId) -> u64 {
         let Queueing { turn, has_yielded } = self.queueing;
-        let History { has_timed_out, is_removed, is_unclaimable } = self.history;
+        let History { has_timed_out, is_removed, is_unclaimable, uncounted_deliveries } =
+            self.history;
         let (time_ms, of_state) = match self.state {
             PendingState::Delivered(it) => (it.since_ms, [true, it.is_shared_last, it.is_excused]),
-            PendingState::Released { release, .. } | PendingState::Rejected(release) => {
-                (release.due_ms, [false; 3])
+            PendingState::Released { release, .. }
+            | PendingState::Snoozed { release, .. }
+            | PendingState::Rejected(release) => {
+                (release.due_ms, [false, self.is_snoozed(), false])
             }
         };
         let flags =
@@ -225,6 +239,7 @@ impl Summand<EntryId> for Pending {
             self.token().map_or(0, NonZeroU64::get),
             CallId::number(self.call()),
             self.promise().0.into(),
+            uncounted_deliveries.into(),
             flags.fold(turn as u64, |bits, flag| bits << 1 | u64::from(flag)),
         ])
     }

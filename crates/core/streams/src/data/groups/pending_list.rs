@@ -188,6 +188,7 @@ impl PendingCounts {
             (&mut self.owned, pending.is_owned()),
             (&mut self.owned_in_stream, pending.is_owned() && !is_removed),
             (&mut self.removed, is_removed),
+            (&mut self.snoozed, pending.is_snoozed() && !is_removed),
         ] {
             *count = count.wrapping_add_signed(difference * i64::from(applies));
         }

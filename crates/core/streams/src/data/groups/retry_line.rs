@@ -1,7 +1,7 @@
 //! Keeps retries from crowding out other entries.
 //!
 //! With FAIRBY, a retry that is due joins the queue of its key, and uses one of that key's turns. In any
-//! group, an entry that keeps failing lets a new one go first before each further retry.
+//! group, an entry that keeps coming back lets a new one go first before each further retry.
 
 use base::EntryId;
 use base::planted::{Bug, is_planted};
@@ -14,7 +14,7 @@ use super::group::Group;
 use super::pending::Pending;
 use crate::data::by_key::order::Key;
 
-/// After this many deliveries, each retry of an entry yields to a new one.
+/// After this many deliveries, counted or not, each retry of an entry yields to a new one.
 const YIELDS_AFTER: u64 = 2;
 
 impl Group {
@@ -79,9 +79,16 @@ impl Group {
     pub(crate) fn yield_once(&mut self, rules: Rules, id: EntryId) -> bool {
         let deadlines = self.marked_deadlines(rules);
         let yields = self.pending.get(&id).zip(deadlines).is_some_and(|(pending, deadlines)| {
-            pending.deliveries() >= YIELDS_AFTER
+            let uncounted = u64::from(pending.history.uncounted_deliveries);
+            let may_repeat = match deadlines.fate(pending.position(id).count) {
+                Some(Fate::DeliverAgain) => true,
+                // A last delivery comes again each time that it is given back uncounted.
+                Some(Fate::DeliverLast) => uncounted > 0,
+                Some(Fate::GiveUp) | None => false,
+            };
+            may_repeat
+                && pending.deliveries().saturating_add(uncounted) >= YIELDS_AFTER
                 && !pending.queueing.has_yielded
-                && deadlines.fate(pending.position(id).count) == Some(Fate::DeliverAgain)
         });
         if yields {
             self.change_pending(id, Pending::yielded);

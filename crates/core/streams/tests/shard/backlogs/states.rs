@@ -80,6 +80,16 @@ pub(super) const BACKLOGS: &[Backlog] = &[
         ],
     ),
     jobs("delayed", "backoff 60000 jitter 50", &[FETCH_ALL, "each 1000 xnack s g fail N"]),
+    jobs(
+        "snoozed and due",
+        "ackwait 1000",
+        &[
+            FETCH_ALL,
+            "each 1000 xnack s g silent N delay 5",
+            "later",
+            "xgroup patch s g max-pending maxpending 5",
+        ],
+    ),
     jobs("blocked by ORDERBY", "ackwait 1000 orderby k", &[READ_AHEAD]),
     jobs("blocked by FAIRBY", "ackwait 1000 fairby k perkey 2", &[READ_AHEAD]),
     Backlog {

@@ -16,8 +16,11 @@ pub(super) struct Pending {
     /// The time at which it was given back.
     pub(super) due_ms: Option<u64>,
     deliveries: u64,
+    /// The deliveries that were given back without counting.
+    uncounted: u64,
     /// Whether it has let a new entry go first since it was given back.
     has_yielded: bool,
+    is_snoozed: bool,
     /// Whether it is due, and waits for the turn of its key.
     is_in_line: bool,
     /// The key that it still blocks after its entry was removed.
@@ -36,7 +39,7 @@ impl Pending {
 
     /// Whether a due retry lets a new entry go first, which it does once.
     fn yields(&mut self) -> bool {
-        self.deliveries >= 2 && !std::mem::replace(&mut self.has_yielded, true)
+        self.deliveries + self.uncounted >= 2 && !std::mem::replace(&mut self.has_yielded, true)
     }
 }
 
@@ -115,7 +118,8 @@ impl Model {
         if self.retries_take_turns() {
             return self.free_places();
         }
-        self.pending_max.map_or(usize::MAX, |max| max.saturating_sub(self.counted_pending()))
+        let with_place = self.pending.iter().filter(|(id, it)| !it.is_snoozed && self.counts(**id));
+        self.pending_max.map_or(usize::MAX, |max| max.saturating_sub(with_place.count()))
     }
 
     fn retries_take_turns(&self) -> bool {
@@ -124,7 +128,12 @@ impl Model {
 
     pub(super) fn give_back(&mut self, id: u64, now_ms: u64, has_failed: bool) {
         let before = self.pending[&id];
+        let is_uncounted =
+            !has_failed && before.due_ms.is_none() && self.rules.has(Behaviour::WaitingJobsYield);
+        let uncounted = before.uncounted + u64::from(is_uncounted);
         let released = Pending {
+            is_snoozed: !has_failed && uncounted > 1,
+            uncounted,
             due_ms: Some(now_ms),
             deliveries: before.deliveries.saturating_sub((!has_failed).into()),
             key_when_removed: before.key_when_removed.filter(|_| self.counts(id)),
@@ -134,13 +143,24 @@ impl Model {
     }
 
     pub(super) fn redeliver(&mut self, id: u64) {
-        self.pending.insert(id, Pending::delivered(self.pending[&id].deliveries + 1));
+        self.pending.insert(
+            id,
+            Pending { deliveries: self.pending[&id].deliveries + 1, ..self.remembered(id) },
+        );
+    }
+
+    /// What an entry keeps through its deliveries and releases.
+    fn remembered(&self, id: u64) -> Pending {
+        Pending {
+            uncounted: self.pending.get(&id).map_or(0, |it| it.uncounted),
+            ..Pending::default()
+        }
     }
 
     pub(super) fn force(&mut self, id: u64) {
         self.blocked.remove(&id);
         let deliveries = self.pending.get(&id).map_or(1, |it| it.deliveries);
-        self.pending.insert(id, Pending::delivered(deliveries));
+        self.pending.insert(id, Pending { deliveries, ..self.remembered(id) });
     }
 
     /// With FAIRBY it follows the `actual` deliveries as far as they are fair.
@@ -170,7 +190,10 @@ impl Model {
         let due = self.pending.iter().filter_map(|(id, it)| Some((it.due_ms?, *id)));
         let has_rival = self.rules.has(Behaviour::MarkedDeliveries) && self.has_new();
         let mut delivered = Vec::new();
+        let mut yielded_count = 0;
         for (_, id) in due.collect::<BTreeSet<_>>() {
+            let has_room =
+                self.room() > yielded_count || !self.rules.has(Behaviour::WaitingJobsYield);
             let needs_turn =
                 self.retries_take_turns() && id <= self.position && self.entries.contains_key(&id);
             let pending = self.pending.get_mut(&id).unwrap();
@@ -178,10 +201,13 @@ impl Model {
                 pending.is_in_line = true;
                 continue;
             }
-            if has_rival && delivered.len() < count && pending.yields() {
+            if has_rival && delivered.len() < count && has_room && pending.yields() {
                 count -= 1;
+                yielded_count += 1;
             }
-            if delivered.len() == count {
+            let crowds_out =
+                pending.is_snoozed && yielded_count > 0 && self.room() <= yielded_count;
+            if delivered.len() == count || crowds_out {
                 break;
             } else if !self.entries.contains_key(&id) {
                 self.lose_pending(id);
@@ -302,7 +328,7 @@ impl Model {
             self.blocked.insert(id);
         } else {
             self.blocked.remove(&id);
-            self.pending.insert(id, Pending { due_ms: Some(now_ms), ..Pending::default() });
+            self.pending.insert(id, Pending { due_ms: Some(now_ms), ..self.remembered(id) });
         }
     }
 

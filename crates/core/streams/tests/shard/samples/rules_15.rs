@@ -49,3 +49,19 @@ pub(crate) fn state() -> State {
     }
     shard.state
 }
+
+/// A group with a snoozed entry that owes new entries a round. It has so many blocked ones that their checksum
+/// stands for them in the hash.
+pub(crate) fn state_with_snoozes() -> State {
+    let mut shard = Stored::under(Rules::V15);
+    let lines = [
+        "ensure s g 0 maxdeliver 2 deadletter {s}d fairby k",
+        "fetch s g ann 2",
+        "settle s g 5-0 1 release after 100 5-1 2 retry",
+        "fetch s g ann 1",
+    ];
+    for line in ["xadd s * k a"; 260].into_iter().chain(lines) {
+        shard.apply(Stamp { now_ms: 5 }, &command(line));
+    }
+    shard.state
+}

@@ -48,7 +48,11 @@ impl Pending {
 
     /// A group with a policy delivers the entry again.
     pub(crate) fn redelivered(self, ownership: Ownership) -> Self {
-        let history = History { has_timed_out: self.is_suspect(), ..History::default() };
+        let history = History {
+            has_timed_out: self.is_suspect(),
+            uncounted_deliveries: self.history.uncounted_deliveries,
+            ..History::default()
+        };
         Self::entering(PendingState::Delivered(ownership), history)
     }
 
@@ -57,6 +61,31 @@ impl Pending {
         let release = Release { due_ms, last_consumer: self.last_consumer() };
         let history = History { is_unclaimable: false, ..self.history };
         Self::entering(PendingState::after(release, deliveries), history)
+    }
+
+    /// The entry is given back, and its delivery doesn't count. It is snoozed if that is with a delay, or
+    /// not for the first time: no MAXDELIVER would ever free its place.
+    pub(crate) fn given_back_uncounted(
+        mut self,
+        now_ms: u64,
+        due_ms: u64,
+        deliveries: u64,
+    ) -> Self {
+        self.history.uncounted_deliveries =
+            self.history.uncounted_deliveries.saturating_add(self.is_owned().into());
+        let released = self.given_back(due_ms, deliveries);
+        if due_ms > now_ms || self.history.uncounted_deliveries > 1 {
+            released.snoozed()
+        } else {
+            released
+        }
+    }
+
+    pub(crate) fn snoozed(mut self) -> Self {
+        if let PendingState::Released { release, deliveries } = self.state {
+            self.state = PendingState::Snoozed { release, deliveries };
+        }
+        self
     }
 
     /// The entry's owner was deleted. `suspects` says whether that counts as a timeout.
@@ -148,9 +177,9 @@ impl Pending {
     pub(crate) fn clamped(mut self, now_ms: u64) -> Self {
         match &mut self.state {
             PendingState::Delivered(ownership) => ownership.since_ms = now_ms,
-            PendingState::Released { release, .. } | PendingState::Rejected(release) => {
-                release.due_ms = now_ms
-            }
+            PendingState::Released { release, .. }
+            | PendingState::Snoozed { release, .. }
+            | PendingState::Rejected(release) => release.due_ms = now_ms,
         }
         self
     }

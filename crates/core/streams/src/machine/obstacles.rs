@@ -1,0 +1,62 @@
+//! Finds the entries that hold others back, for `weir status` and the metrics. Reads no block.
+
+use base::EntryId;
+
+use crate::api::command::Stamp;
+use crate::api::controls::{Obstacle, ObstacleKind};
+use crate::api::limits::{ORDER_BLOCKED_MAX, ORDER_SCAN_MAX};
+use crate::data::groups::group::Group;
+use crate::data::groups::group_index::Criterion;
+use crate::data::retention::times_around;
+use crate::data::stream::Stream;
+use crate::shard::listed::Listed;
+use crate::shard::state::State;
+use crate::shard::view::View;
+
+/// A read fills the group, and then delivers some of its blocked entries. So between reads it is never quite full.
+const NEARLY_FULL: u64 = ORDER_BLOCKED_MAX - ORDER_SCAN_MAX;
+
+impl State {
+    /// The obstacles at the greater of the shard clock and `stamp`: at most one of each kind in a group.
+    pub fn obstacles(&self, stamp: Stamp) -> Vec<Obstacle> {
+        let view = self.as_of(stamp);
+        let mut all = Vec::new();
+        for stream in self.upkeep.iter().filter_map(|number| self.streams.get(number)) {
+            for (name, group) in stream.groups_up_to(Criterion::Unfinished, EntryId::MAX) {
+                for (kind, id) in [
+                    (ObstacleKind::Rejected, group.parked_obstacle(self.rules, view.now_ms())),
+                    (ObstacleKind::HoldsRetention, holding_retention(view, stream, group)),
+                    (ObstacleKind::FillsGroup, filling_group(stream, group)),
+                ] {
+                    all.extend(id.map(|id| Obstacle {
+                        key: stream.key.clone(),
+                        group: name.clone(),
+                        id,
+                        kind,
+                    }));
+                }
+            }
+        }
+        all
+    }
+}
+
+fn holding_retention(view: View<'_>, stream: &Stream, group: &Group) -> Option<EntryId> {
+    let (id, pending) = group.pending.first().filter(|_| group.protects())?;
+    let period_ms = view.retention(Listed::Loaded(stream)).age_ms?;
+    let now_ms = view.now_ms();
+    let is_overdue =
+        times_around(now_ms).contains(&id.ms) && now_ms.saturating_sub(id.ms) / 2 > period_ms;
+    // In a backlog, every job is old when a worker first gets it.
+    let has_just_begun = pending.deliveries() == 1
+        && pending.history.uncounted_deliveries == 0
+        && !pending.is_idle_for(period_ms, now_ms);
+    (is_overdue && !has_just_begun && stream.length > 0).then_some(*id)
+}
+
+fn filling_group(stream: &Stream, group: &Group) -> Option<EntryId> {
+    let is_full = group.blocked_count() >= NEARLY_FULL && stream.last_live_id() > group.last_id;
+    let order = group.order.as_ref().filter(|_| is_full)?;
+    let of_tenant = order.largest().map(|key| key.first_blocked);
+    of_tenant.chain(order.blocking().map(|key| key.first_blocked)).next()
+}
