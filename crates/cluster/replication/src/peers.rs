@@ -4,5 +4,6 @@
 pub(crate) mod batching;
 pub mod clock;
 pub mod memory;
+mod patience;
 pub mod router;
 pub(crate) mod wire;

@@ -68,6 +68,11 @@ impl Elector {
         self.quick_count.load(Ordering::Relaxed)
     }
 
+    /// Whether a long log entry explains any silence of a leader.
+    pub(crate) fn is_patient(&self) -> bool {
+        self.router.patience.lasts()
+    }
+
     /// Watches the leader, and campaigns when this node is the chosen candidate. Returns when the group
     /// ends.
     pub async fn run(self, group: RaftGroup) {
@@ -168,7 +173,9 @@ impl Elector {
             Some(Loss::Gone)
         } else {
             // A node that sends anything at all is only busy, and keeps openraft's longer time.
-            let is_silent = silence > lease && self.router.unheard_for(leader) > lease / 2;
+            let is_silent = silence > lease
+                && self.router.unheard_for(leader) > lease / 2
+                && !self.is_patient();
             is_silent.then_some(Loss::Silent)
         };
         let may_lead = !self.router.is_leaving() && !self.is_left_to_timer(silence);

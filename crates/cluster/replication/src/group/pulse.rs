@@ -17,11 +17,14 @@ use replica::runtime::types::TypeConfig;
 use crate::group::shard::{RaftGroup, Times};
 use crate::peers::router::Router;
 
+/// A long log entry puts off elections by at most so many leases.
+const PATIENCE_LEASES_MAX: u32 = 8;
+
 /// Runs until the group ends.
 pub async fn run(group: RaftGroup, router: Arc<Router>, times: Times) {
     let mut role = group.raft.server_metrics();
     group.raft.runtime_config().heartbeat(false);
-    while let Ok(period) = step(&group, times).await {
+    while let Ok(period) = step(&group, &router, times).await {
         tokio::select! {
             biased;
             changed = role.changed() => {
@@ -37,7 +40,20 @@ pub async fn run(group: RaftGroup, router: Arc<Router>, times: Times) {
 
 /// Sends a leader's heartbeats, or decides whether openraft's timer runs. Returns the longest time until
 /// the next step.
-async fn step(group: &RaftGroup, times: Times) -> Result<Duration, Fatal<TypeConfig>> {
+async fn step(
+    group: &RaftGroup,
+    router: &Router,
+    times: Times,
+) -> Result<Duration, Fatal<TypeConfig>> {
+    let lease = times.election.1;
+    let patience_for = |apply: Duration| {
+        (apply > times.election.0).then(|| (lease + apply).min(PATIENCE_LEASES_MAX * lease))
+    };
+    // The other replicas may apply the same log entry after this one, and more slowly.
+    if let Some(patience) = patience_for(2 * group.replica.take_longest_apply()) {
+        router.patience.extend(patience);
+    }
+
     let config = group.raft.runtime_config();
     if group.leads() {
         config.tick(false);
@@ -50,6 +66,13 @@ async fn step(group: &RaftGroup, times: Times) -> Result<Duration, Fatal<TypeCon
     let heard = group
         .raft
         .with_raft_state(|state| state.vote_last_modified().filter(|_| state.vote_ref().committed));
-    config.tick(heard.await?.is_none_or(|heard| heard.elapsed() >= half_timeout));
+    let silence = heard.await?.map(|heard| heard.elapsed());
+    if let Some(silence) = silence.filter(|silence| *silence >= half_timeout)
+        && let Some(patience) =
+            patience_for(group.replica.unapplied_time(group.metrics().last_log_index.unwrap_or(0)))
+    {
+        router.patience.extend(patience.saturating_sub(silence));
+    }
+    config.tick(silence.is_none_or(|silence| silence >= half_timeout) && !router.patience.lasts());
     Ok(half_timeout)
 }

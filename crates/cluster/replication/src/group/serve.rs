@@ -20,6 +20,10 @@ pub async fn serve(group: RaftGroup, snapshots: Arc<IncomingSnapshots>, call: In
     if voting && Instant::now() < group.quiet_until && !is_planted(Bug::QuietVote) {
         return;
     }
+    // The candidate may lack the long log entry that this node knows of.
+    if matches!(call.method, Method::PreVote) && group.elector.is_patient() {
+        return;
+    }
     let IncomingCall { from, method, content, responder, .. } = call;
     let head = content.head.clone();
     let result = match method {

@@ -30,6 +30,7 @@ use transport::{
 };
 
 use crate::peers::batching::Batching;
+use crate::peers::patience::Patience;
 use crate::peers::router::call::{
     CallError, Content, IncomingCall, Method, Responder, send_with_retries,
 };
@@ -87,6 +88,7 @@ pub struct Router {
     pub reports: watch::Sender<BTreeMap<NodeId, Report>>,
     /// Notified when the shards that this node leads may have changed, so a new report is due.
     pub report_outdated: Notify,
+    pub(crate) patience: Patience,
     /// Changes when a peer is found to be [gone](Peer::is_gone).
     pub(crate) gone: watch::Sender<()>,
     /// The report that each peer has received on its current connection.
@@ -126,6 +128,7 @@ impl Router {
             peers: Mutex::default(),
             reports: watch::Sender::default(),
             report_outdated: Notify::new(),
+            patience: Patience::default(),
             gone: watch::Sender::default(),
             reported: Mutex::default(),
             replaced: Mutex::default(),
