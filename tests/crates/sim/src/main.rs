@@ -65,7 +65,7 @@ struct Arguments {
     #[arg(long)]
     lease: bool,
     /// Simulate one queue with workers of all kinds, and judge how its jobs are treated.
-    #[arg(long, conflicts_with_all = ["faults", "record"])]
+    #[arg(long, conflicts_with = "faults")]
     queue: bool,
     /// Simulations that run in parallel (default: the number of processors).
     #[arg(long, value_name = "N", requires = "seeds")]

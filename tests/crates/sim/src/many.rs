@@ -26,6 +26,8 @@ const PROGRESS_EVERY: u64 = 100;
 /// Simulations for each line in the ledger: an interruption loses at most this many.
 const RECORD_EVERY: u64 = 200;
 
+const QUEUE_CAMPAIGN: &str = "simulation-queue";
+
 /// Every seed that is a multiple of this, and the first one, is simulated twice: the results must
 /// be equal.
 const REPEAT_EVERY: u64 = 100;
@@ -60,7 +62,13 @@ struct Totals {
 /// Runs all simulations.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     let count = arguments.seeds.unwrap_or(1);
-    let campaign = if arguments.lease { "simulation-lease" } else { "simulation" };
+    let campaign = if arguments.queue {
+        QUEUE_CAMPAIGN
+    } else if arguments.lease {
+        "simulation-lease"
+    } else {
+        "simulation"
+    };
     let ledger = arguments.record.then(|| Ledger::find(&std::env::current_dir()?)).transpose()?;
     let recorded_next = ledger.as_ref().map(|ledger| ledger.next(campaign)).transpose()?;
     let first = arguments.start.or(recorded_next).unwrap_or(1);
@@ -102,13 +110,14 @@ struct Section {
 
 impl Section {
     /// Begins three lines: one for the simulations, one for linearizable replies, one
-    /// for retried appends.
-    fn begin(&self, ledger: &Ledger, campaign: &str) -> [Run; 3] {
-        ["", ": one order", ": asked again"]
-            .map(|what| ledger.begin(&format!("{campaign}{what}"), self.first))
+    /// for retried appends. The queue's simulation has only the first.
+    fn begin(&self, ledger: &Ledger, campaign: &str) -> Vec<Run> {
+        let lines: &[&str] =
+            if campaign == QUEUE_CAMPAIGN { &[""] } else { &["", ": one order", ": asked again"] };
+        lines.iter().map(|what| ledger.begin(&format!("{campaign}{what}"), self.first)).collect()
     }
 
-    fn end(&self, runs: [Run; 3], before: &Totals, totals: &Totals) -> anyhow::Result<()> {
+    fn end(&self, runs: Vec<Run>, before: &Totals, totals: &Totals) -> anyhow::Result<()> {
         let old = &before.report;
         let new = &totals.report;
         let figures = [
