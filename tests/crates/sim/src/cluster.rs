@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use crate::machine::{Machine, Process};
-use crate::options::Options;
+use crate::options::{Options, SMALL_STATE_BYTES};
 use crate::trace::Trace;
 use network::SimNet;
 
@@ -107,6 +107,11 @@ impl Cluster {
             ballast_bytes: self.options.ballast_bytes,
             kept_bytes: self.options.kept_bytes,
             memory_bytes: self.options.memory_bytes,
+            state_bytes: if self.options.small_node == Some(id) {
+                SMALL_STATE_BYTES
+            } else {
+                defaults.state_bytes
+            },
             evictable_bytes: if self.evicts_streams(id) { 0 } else { u64::MAX },
             checkpoint_dirty_bytes: self.options.checkpoint_bytes,
             archive: self.archive_of(id),

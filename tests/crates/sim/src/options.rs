@@ -41,6 +41,8 @@ pub(crate) struct Options {
     /// The store's budget, with tiny files in the archive. With `None` nothing gets that far.
     pub(crate) archive_budget: Option<u64>,
     pub(crate) memory_bytes: u64,
+    /// A node that has only [`SMALL_STATE_BYTES`] of memory for the states of its shards.
+    pub(crate) small_node: Option<NodeId>,
     /// With fewer free bytes on disk, a node accepts no appends.
     pub(crate) disk_free_min: u64,
     pub(crate) ballast_bytes: u64,
@@ -52,6 +54,8 @@ pub(crate) struct Options {
     /// Kinds of faults to inject.
     pub(crate) kinds: Vec<Kind>,
 }
+
+pub(crate) const SMALL_STATE_BYTES: u64 = 1 << 20;
 
 /// Options given on the command line for all simulations.
 #[derive(Clone, Debug, Default)]
@@ -101,6 +105,7 @@ impl Options {
             checkpoint_bytes: one_of(&[4, 16, 64]) << 10,
             archive_budget: [None, Some(0), Some(0), Some(64 << 10)][(seed % 4) as usize],
             memory_bytes: 1 << 30,
+            small_node: None,
             disk_free_min: 32 << 10,
             ballast_bytes: 32 << 10,
             faults_every: ms(one_of(&[400, 800, 2_500])),

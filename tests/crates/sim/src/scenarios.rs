@@ -20,6 +20,7 @@ mod large_replies;
 mod load;
 mod lost_blocks;
 mod members;
+mod memory;
 mod moves;
 mod own_process;
 mod polls;
@@ -71,6 +72,7 @@ fn options(seed: u64) -> Options {
         checkpoint_bytes: 16 << 10,
         archive_budget: None,
         memory_bytes: 1 << 30,
+        small_node: None,
         disk_free_min: 0,
         ballast_bytes: 0,
         reads: Reads::default(),

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use base::{NodeId, ShardId, SlotId};
+use base::{EntryId, NodeId, ShardId, SlotId};
 use shard_api::problem::{Diagnosis, Problem};
-use shard_api::{ClusterView, MemberChange};
+use shard_api::{ClusterView, MemberChange, Shards};
+use streams::command::{Command, GroupStart, ReadFrom, ReadGroup};
+use streams::policy::{Policy, Retention};
 use tokio::time::sleep;
 
 use super::full_disks::{FULL, SHORT, with_minimum};
@@ -152,6 +154,38 @@ fn a_split_that_waits_for_disk_space_or_makes_no_progress_is_listed() {
         cluster.leave_free(NodeId(1), u64::MAX);
         cluster.node(NodeId(2)).hold_checkpoints(false);
         cluster.split_ends(2).await;
+        cluster.lists(&cluster.all(), &[]).await;
+    });
+}
+
+/// Nothing is written meanwhile, so the shard's own clock stands still.
+#[test]
+fn an_entry_that_holds_back_retention_is_listed_until_it_is_acknowledged() {
+    scenario_with(one_shard, async |cluster| {
+        cluster.set_clocks();
+        let node = cluster.node(NodeId(1));
+        let id = append(&node, "s".into(), "v").await;
+        let policy = Policy { protect: true, ..Policy::default() }.into();
+        let changes = Retention { age_ms: Some(1000), ..Retention::default() };
+        let streams = vec![("s".into(), ReadFrom::New)];
+        for command in [
+            Command::GroupEnsure {
+                key: "s".into(),
+                group: "g".into(),
+                start: GroupStart::After(EntryId::MIN),
+                policy,
+            },
+            Command::SetRetention { key: "s".into(), changes, duration_ms: None, ids_max: None },
+            Command::ReadGroup(ReadGroup { group: "g".into(), streams, ..ReadGroup::default() }),
+        ] {
+            node.write(SHARD, command).await.unwrap();
+        }
+        cluster.lists(&cluster.all(), &["retention_held"]).await;
+        let Problem { cause, next_step, .. } = &cluster.diagnosis(NodeId(2)).problems[0];
+        assert!(cause.contains(&id.to_string()) && next_step.contains("MAXDELIVER"), "{cause}");
+        node.write(SHARD, Command::Ack { key: "s".into(), group: "g".into(), ids: vec![id] })
+            .await
+            .unwrap();
         cluster.lists(&cluster.all(), &[]).await;
     });
 }

@@ -17,7 +17,7 @@ const ONE_WAY: Duration = Duration::from_millis(50);
 const FIRST: NodeId = NodeId(1);
 
 impl Cluster {
-    async fn far_standby(&mut self) -> NodeId {
+    pub(super) async fn far_standby(&mut self) -> NodeId {
         let standby = add_standby(self).await;
         self.net.slow_down(standby, ONE_WAY);
         standby
