@@ -2,6 +2,7 @@
 //! within one run.
 
 pub mod appends;
+pub mod backlog;
 pub mod chart;
 pub mod commands;
 pub mod comparison;

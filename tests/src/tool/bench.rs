@@ -13,7 +13,7 @@ use tests::compared::redis::Redis;
 use tests::speed::history::{self, History, Kind};
 use tests::speed::side::Wait;
 use tests::speed::{
-    Plan, Side, Table, chart, commands, comparison, conditions, cycle, groups, libraries,
+    Plan, Side, Table, backlog, chart, commands, comparison, conditions, cycle, groups, libraries,
     long_stream, production, queue, range, scale, tell, volume, wake,
 };
 
@@ -24,7 +24,7 @@ use tests::speed::{
 /// JetStream and etcd, which take part in the comparison of appends, as does Redis with `WAITAOF`. Progress goes to stderr, tables to stdout.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// What to measure, separated by commas [default: all but history, volume, scale and libraries]
+    /// What to measure, separated by commas [default: all but backlog, history, volume, scale and libraries]
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<What>,
     /// Measure only commands with these prefixes, such as XINFO, separated by commas
@@ -51,7 +51,7 @@ pub(crate) struct Arguments {
     /// Streams that appends are spread over
     #[arg(long, default_value_t = 8)]
     streams: usize,
-    /// Entries of the long stream; 100,000,000 take ten minutes and 15 GB of disk
+    /// Jobs of the backlog, or entries of the long stream, where 100,000,000 take ten minutes and 15 GB of disk
     #[arg(long, default_value_t = 1_000_000)]
     entries: usize,
     /// Size of the history or the volume, in units of 1,000,000,000 bytes [default: 4 and 1]
@@ -113,6 +113,8 @@ enum What {
     Volume,
     /// What more shards, nodes and threads gain, and what idle shards cost.
     Scale,
+    /// Jobs back up under each policy, which is then changed: the longest pause of another stream.
+    Backlog,
     /// Many groups on one stream.
     Groups,
     /// Every stream command.
@@ -127,7 +129,10 @@ impl Arguments {
     fn wants(&self, what: What) -> bool {
         match self.only.as_slice() {
             // They take gigabytes of disk, start clusters of their own, or need Python and Node.js.
-            [] => !matches!(what, What::History | What::Volume | What::Scale | What::Libraries),
+            [] => !matches!(
+                what,
+                What::Backlog | What::History | What::Volume | What::Scale | What::Libraries
+            ),
             only => only.contains(&what),
         }
     }
@@ -154,6 +159,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     match arguments.only[..] {
         [What::History] => return Ok(show(&measure_history(arguments)?, arguments.json)?),
         [What::Volume] => return Ok(show(&volume::run(arguments.bytes_or(1.0))?, arguments.json)?),
+        [What::Backlog] => return measure_backlog(arguments),
         [What::Scale] => return measure_scale(arguments),
         _ => {}
     }
@@ -193,6 +199,10 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
                 measure_scale(arguments)?;
                 continue;
             }
+            What::Backlog => {
+                measure_backlog(arguments)?;
+                continue;
+            }
             What::Groups => groups::run(&plan)?,
             What::Commands if arguments.at_leader => {
                 let sides: Vec<Side> = sides.iter().map(Side::at_leader).collect();
@@ -212,6 +222,13 @@ fn measure_history(arguments: &Arguments) -> anyhow::Result<Table> {
     anyhow::ensure!(matches!(nodes, 1 | 3), "--nodes must be 1 or 3");
     let bytes = arguments.bytes_or(4.0);
     history::run(&arguments.plan(&[]), History { nodes, bytes, kind })
+}
+
+fn measure_backlog(arguments: &Arguments) -> anyhow::Result<()> {
+    let (table, elections_count) = backlog::run(arguments.entries, &arguments.load)?;
+    show(&table, arguments.json)?;
+    anyhow::ensure!(elections_count == 0, "the backlogs have caused {elections_count} elections");
+    Ok(())
 }
 
 fn measure_scale(arguments: &Arguments) -> anyhow::Result<()> {
