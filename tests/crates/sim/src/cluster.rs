@@ -107,10 +107,11 @@ impl Cluster {
             ballast_bytes: self.options.ballast_bytes,
             kept_bytes: self.options.kept_bytes,
             memory_bytes: self.options.memory_bytes,
-            state_bytes: if self.options.small_node == Some(id) {
-                SMALL_STATE_BYTES
-            } else {
-                defaults.state_bytes
+            state_bytes: match self.options.small_node {
+                Some(small) if small == id => SMALL_STATE_BYTES,
+                // Nodes report their memory in percents of their own limits.
+                Some(_) => 16 * SMALL_STATE_BYTES,
+                None => defaults.state_bytes,
             },
             evictable_bytes: if self.evicts_streams(id) { 0 } else { u64::MAX },
             checkpoint_dirty_bytes: self.options.checkpoint_bytes,
