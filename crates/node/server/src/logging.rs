@@ -1,16 +1,23 @@
 //! The program's log: lines on stderr, as text or JSON. Only the level debug has lines per request.
 
+mod queue;
+
 use std::fs::File;
+use std::os::fd::AsFd;
 use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use node_config::{Level, Log};
 use port_common::access::audit;
 use tracing::subscriber::set_global_default;
 use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::{Layer, fmt};
 
 use crate::failure::{MachineError, ServerFailure};
+use queue::LineQueue;
 
 /// The library whose lines appear at level debug only.
 const LIBRARY: &str = "openraft";
@@ -30,6 +37,12 @@ const OWN: [&str; 12] = [
     "web_port",
     "weir",
 ];
+
+/// How long a process that ends waits for its last lines to be read.
+const DRAIN_MAX: Duration = Duration::from_secs(2);
+
+/// The lines on their way to standard error. `None` if they are written directly.
+static QUEUE: OnceLock<Option<Arc<LineQueue>>> = OnceLock::new();
 
 /// Starts logging. Later calls have no effect.
 ///
@@ -57,7 +70,7 @@ pub fn start(log: &Log) -> Result<(), ServerFailure> {
         .with_targets(OWN.map(|name| (name, level)))
         .with_target(LIBRARY, library)
         .with_target(audit::TARGET, LevelFilter::INFO);
-    let lines = fmt::layer().with_writer(std::io::stderr);
+    let lines = fmt::layer().with_writer(writer());
     let started = if log.json {
         let lines = lines.json().with_filter(targets);
         set_global_default(registry.with(lines))
@@ -69,6 +82,21 @@ pub fn start(log: &Log) -> Result<(), ServerFailure> {
     drop(started);
     store::install_logger();
     Ok(())
+}
+
+/// Waits until the lines so far are written, before the process ends. Returns `false` if nobody reads them.
+pub fn drain() -> bool {
+    QUEUE.get().into_iter().flatten().all(|queue| queue.drain(DRAIN_MAX))
+}
+
+/// A file needs no reader, so it gets each line at once, and has it even if the process is then killed.
+fn writer() -> BoxMakeWriter {
+    let stderr = std::io::stderr().as_fd().try_clone_to_owned().map(File::from);
+    let with_reader = stderr.ok().filter(|it| it.metadata().is_ok_and(|it| !it.is_file()));
+    match QUEUE.get_or_init(|| LineQueue::start(with_reader?).ok()) {
+        Some(queue) => BoxMakeWriter::new(queue.clone()),
+        None => BoxMakeWriter::new(std::io::stderr),
+    }
 }
 
 fn open(path: &Path) -> Result<File, ServerFailure> {

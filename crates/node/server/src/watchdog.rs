@@ -29,6 +29,7 @@ const ABORTED: i32 = 128 + 6;
 /// Aborts the process. The kernel ignores SIGABRT for process 1 of a container, whose abort would
 /// end in a misleading SIGSEGV. That process exits with the same code instead.
 fn abort() -> ! {
+    crate::logging::drain();
     match std::process::id() {
         1 => std::process::exit(ABORTED),
         _ => std::process::abort(),

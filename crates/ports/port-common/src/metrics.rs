@@ -24,7 +24,7 @@ pub use observations::{
 };
 pub use observations::{
     last_backup_s, observe_connection_closed, observe_connection_opened,
-    observe_connection_refused, observe_good_backup,
+    observe_connection_refused, observe_dropped_log_line, observe_good_backup,
 };
 pub use page::page;
 use table::METRICS;

@@ -24,7 +24,13 @@ pub(crate) fn run(args: &Server) -> Result<(), CommandError> {
         entropy: Arc::new(base::OsEntropy),
         disk: Arc::new(base::RealDisk),
     };
-    Ok(node::run(&config, &world)?)
+    let ended = node::run(&config, &world).map_err(CommandError::from);
+    let is_log_read = server::logging::drain();
+    match ended {
+        // Printing the error would block for ever.
+        Err(error) if !is_log_read => std::process::exit(error.exit_code().into()),
+        ended => ended,
+    }
 }
 
 /// Reads a node's files, with the overrides in this process's environment.

@@ -38,6 +38,7 @@ impl StopDeadline {
                  that hang; all acknowledged writes are on disk",
                 limit.as_secs()
             );
+            crate::logging::drain();
             std::process::exit(exit_code.into());
         })
     }

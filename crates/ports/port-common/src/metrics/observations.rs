@@ -27,6 +27,7 @@ pub(super) static APPEND_LATENCY: Histogram = Histogram::new();
 pub(super) static JOURNAL_SYNCS: Histogram = Histogram::new();
 pub(super) static WRITES_REFUSED: AtomicU64 = AtomicU64::new(0);
 pub(super) static WRITES_UNKNOWN: AtomicU64 = AtomicU64::new(0);
+pub(super) static LOG_LINES_DROPPED: AtomicU64 = AtomicU64::new(0);
 pub(super) static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 pub(super) static CONNECTIONS_ACCEPTED: AtomicU64 = AtomicU64::new(0);
 pub(super) static CONNECTIONS_REFUSED: AtomicU64 = AtomicU64::new(0);
@@ -265,4 +266,9 @@ pub fn observe_connection_closed() {
 /// A client's connection was refused at `connections_max`.
 pub fn observe_connection_refused() {
     CONNECTIONS_REFUSED.fetch_add(1, Ordering::Relaxed);
+}
+
+/// Counts a line that the log had no room for.
+pub fn observe_dropped_log_line() {
+    LOG_LINES_DROPPED.fetch_add(1, Ordering::Relaxed);
 }

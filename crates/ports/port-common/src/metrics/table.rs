@@ -8,8 +8,8 @@ use super::facts::resident_bytes;
 use super::metric::{Metric, Source};
 use super::observations::{
     APPEND_LATENCY, APPENDS, ATOMIC_APPENDS, CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_ACCEPTED,
-    CONNECTIONS_REFUSED, DELIVERIES_EXTENDED, JOURNAL_SYNCS, SCRIPTS, WRITES_REFUSED,
-    WRITES_UNKNOWN, last_backup_s,
+    CONNECTIONS_REFUSED, DELIVERIES_EXTENDED, JOURNAL_SYNCS, LOG_LINES_DROPPED, SCRIPTS,
+    WRITES_REFUSED, WRITES_UNKNOWN, last_backup_s,
 };
 use super::series;
 
@@ -290,6 +290,11 @@ pub(super) static METRICS: &[Metric] = &[
         name: "weir_node_ready",
         help: "1 where this node may be sent traffic, as /readyz says.",
         source: Source::Ready,
+    },
+    Metric {
+        name: "weir_log_lines_dropped_total",
+        help: "Lines of the log that were dropped, because standard error was not read. `audit_file` loses none.",
+        source: Source::Counter(&LOG_LINES_DROPPED),
     },
     Metric {
         name: "weir_problems_count",
