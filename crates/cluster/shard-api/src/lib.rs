@@ -7,6 +7,7 @@ mod backup;
 mod bus;
 pub mod defaults;
 pub mod format;
+pub mod key_problems;
 mod management;
 mod member;
 pub mod memory;

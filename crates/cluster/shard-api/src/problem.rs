@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use parking_lot::Mutex;
-use streams::controls::{Obstacle, ObstacleKind};
-use streams::limits::{ELEMENT_BYTES_MAX, ORDER_BLOCKED_MAX, STRING_BYTES_MAX};
+use streams::controls::Obstacle;
+use streams::limits::{ELEMENT_BYTES_MAX, STRING_BYTES_MAX};
 use topology::Zone;
 
 use crate::status::ShardStatus;
@@ -24,9 +24,6 @@ pub const STANDBY_LAG_MAX: Duration = Duration::from_secs(30);
 
 /// A text names this many shards or nodes, and counts the rest.
 const NAMED_MAX: usize = 8;
-
-/// A text has this much of the name of a stream or group.
-const NAME_BYTES_SHOWN: usize = 100;
 
 /// With fewer replicas, a shard stops when one of its nodes fails.
 const TOLERANT_REPLICAS: usize = 3;
@@ -250,49 +247,6 @@ impl ProblemBoard {
         };
         self.by_key.lock().values().map(blamed).collect()
     }
-}
-
-/// The name of a stream or group, for the text of a problem.
-pub fn name_shown(name: &[u8]) -> String {
-    name[..name.len().min(NAME_BYTES_SHOWN)].escape_ascii().to_string()
-}
-
-/// The problem of entries of one kind that hold back others. Names the first of them.
-pub fn of_obstacles(Obstacle { key, group, id, kind }: &Obstacle, groups_count: usize) -> Problem {
-    let group = format!("the group '{}' of '{}'", name_shown(group), name_shown(key));
-    let (kind, cause, next_step) = match kind {
-        ObstacleKind::Rejected => (
-            ProblemKind::RejectedEntry,
-            format!(
-                "the rejected entry {id} holds back others in {group}, which has no dead-letter stream"
-            ),
-            "acknowledge it, retry it with `weir group requeue`, or set a stream with `weir group policy \
-             --dead-letter`",
-        ),
-        ObstacleKind::HoldsRetention => (
-            ProblemKind::RetentionHeld,
-            format!(
-                "the entry {id} is still pending in {group}, and has held back retention for longer than \
-                 its period: all entries behind it stay on disk"
-            ),
-            "`weir group pending` shows why. Acknowledge it, or set MAXDELIVER with `weir group policy \
-             --max-deliver N --dead-letter KEY`, so that a job which always fails becomes a dead letter",
-        ),
-        ObstacleKind::FillsGroup => (
-            ProblemKind::BlockedLimit,
-            format!(
-                "{group} has reached its limit of {ORDER_BLOCKED_MAX} blocked entries, so newer entries \
-                 of other keys wait. The key of the entry {id} has the most"
-            ),
-            "`weir group holds` names the key. Add workers, settle its pending entries, or give that key a \
-             stream of its own",
-        ),
-    };
-    let others = match groups_count {
-        0 | 1 => String::new(),
-        count => format!(". {count} groups have such an entry"),
-    };
-    kind.at(None, cause + &others, next_step)
 }
 
 /// Formats a list after its noun, such as `shard 1` or `shards 1, 2`. A long list ends with the number

@@ -79,7 +79,7 @@ pub(super) const METHODS: &[(&str, Operation)] = &[
     ("Cluster/DeleteUser", Operation::DeleteUser),
 ];
 
-/// The layer in front of every service but health. It attaches a [`Permit`] to the call.
+/// The layer in front of every service but health. It attaches the [`Caller`] and a [`Permit`] to the call.
 pub(super) async fn admit(
     State(access): State<Arc<Access>>,
     mut request: Request,
@@ -102,7 +102,8 @@ pub(super) async fn admit(
         };
     }
     match admitted {
-        Ok(permit) => {
+        Ok((caller, permit)) => {
+            request.extensions_mut().insert(caller);
             request.extensions_mut().insert(permit);
             next.run(request).await
         }
@@ -115,13 +116,14 @@ fn permit(
     access: &Arc<Access>,
     request: &Request,
     operation: Option<Operation>,
-) -> Result<Permit, CallFailure> {
+) -> Result<(Arc<Caller>, Permit), CallFailure> {
     let header = request.headers().get("authorization").map(|value| value.as_bytes());
     let from = request.extensions().get::<ConnectionInfo>().and_then(|connection| connection.from);
     let from = from.map(|it| it.to_string()).unwrap_or_default();
-    let caller = Caller::authenticate(access, header, from, "grpc")?;
-    operation
-        .map_or(Ok(Permit::unrestricted()), |operation| Permit::new(Arc::new(caller), operation))
+    let caller = Arc::new(Caller::authenticate(access, header, from, "grpc")?);
+    let permit = operation
+        .map_or(Ok(Permit::unrestricted()), |operation| Permit::new(caller.clone(), operation))?;
+    Ok((caller, permit))
 }
 
 #[cfg(test)]

@@ -109,15 +109,22 @@ impl Cluster for ClusterService {
         }))
     }
 
-    async fn diagnose(&self, _: Request<v1::DiagnoseRequest>) -> Answer<v1::Diagnosis> {
-        Ok(Response::new(diagnosis::message(self.backend.shards.diagnosis())))
+    async fn diagnose(&self, request: Request<v1::DiagnoseRequest>) -> Answer<v1::Diagnosis> {
+        let mut message = diagnosis::message(self.backend.shards.diagnosis());
+        diagnosis::hide_keys(&request, &mut message.problems);
+        Ok(Response::new(message))
     }
 
     async fn diagnose_peers(
         &self,
-        _: Request<v1::DiagnosePeersRequest>,
+        request: Request<v1::DiagnosePeersRequest>,
     ) -> Answer<v1::DiagnosePeersResponse> {
-        Ok(Response::new(diagnosis::of_peers(self.node.as_deref()).await))
+        let mut message = diagnosis::of_peers(self.node.as_deref()).await;
+        message
+            .peers
+            .iter_mut()
+            .for_each(|peer| diagnosis::hide_keys(&request, &mut peer.problems));
+        Ok(Response::new(message))
     }
 
     async fn lift_fence(

@@ -1,9 +1,13 @@
 //! The messages of `Diagnose` and `DiagnosePeers`.
 
+use std::sync::Arc;
+
 use base::NodeId;
+use port_common::access::caller::Caller;
 use port_common::metrics::figures::{Figures, ProblemFigures};
 use shard_api::problem::{CopyStatus, Diagnosis, Problem};
 use shard_api::{Management, Zone};
+use tonic::Request;
 use weir_proto::v1;
 
 pub(super) fn message(diagnosis: Diagnosis) -> v1::Diagnosis {
@@ -27,6 +31,14 @@ pub(super) async fn of_peers(node: Option<&dyn Management>) -> v1::DiagnosePeers
     let peers =
         answers.filter_map(|(peer, bytes)| Some(peer_message(peer, Figures::decode(&bytes)?)));
     v1::DiagnosePeersResponse { peers: peers.collect() }
+}
+
+/// Takes the names of keys that the caller may not use out of problems.
+pub(super) fn hide_keys<T>(request: &Request<T>, problems: &mut [v1::Problem]) {
+    let Some(caller) = request.extensions().get::<Arc<Caller>>() else { return };
+    for problem in problems {
+        problem.cause = caller.cause_shown(&problem.kind, &problem.cause);
+    }
 }
 
 fn peer_message(peer: NodeId, figures: Figures) -> v1::PeerDiagnosis {

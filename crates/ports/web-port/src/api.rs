@@ -123,8 +123,8 @@ async fn answer(
         }
         Handler::Status => {
             // The last known users count, because the status says why a node is cut off.
-            log_in(site, from, headers)?;
-            Ok(status::show(site).await)
+            let client = log_in(site, from, headers)?;
+            Ok(status::show(site, &client).await)
         }
         Handler::Description => Ok(response::json(StatusCode::OK, OPENAPI.to_owned())),
     }

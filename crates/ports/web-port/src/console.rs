@@ -24,7 +24,6 @@ use port_common::checks;
 use port_common::failure::{CallFailure, Code};
 use port_common::limits::ITEMS_MAX;
 use port_common::metrics::figures::ProblemFigures;
-use shard_api::problem::Diagnosis;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -104,8 +103,7 @@ impl Console {
             return (headers, text).into_response();
         }
         let answered = self.answer(name, &head, body, from).await;
-        answered
-            .unwrap_or_else(|failure| self.to_stranger(&failed(&failure, &Diagnosis::default())))
+        answered.unwrap_or_else(|failure| self.to_stranger(&failed(&failure, &[])))
     }
 
     async fn answer(
@@ -167,7 +165,8 @@ impl Console {
             }
         };
         let (_, diagnosis) = self.site.survey().await;
-        let page = shown.unwrap_or_else(|failure| failed(&failure, &diagnosis));
+        let problems = visit.client.shown(diagnosis.problems.iter().map(ProblemFigures::of));
+        let page = shown.unwrap_or_else(|failure| failed(&failure, &problems));
         let visitor = visitor(visit, known_by);
         let problems_count = diagnosis.problems.len();
         respond(&page, &Frame { visitor, problems_count, done, ..self.frame() })
@@ -307,12 +306,11 @@ fn no_such_page() -> CallFailure {
 }
 
 /// The page for a failure. If the cluster is at fault, it has the problems.
-fn failed(failure: &CallFailure, diagnosis: &Diagnosis) -> Page {
-    let problems: Vec<_> = diagnosis.problems.iter().map(ProblemFigures::of).collect();
+fn failed(failure: &CallFailure, problems: &[ProblemFigures]) -> Page {
     let status = status_of(failure);
     let body = html! {
         div #failure { (parts::failure(failure)) }
-        @if status.is_server_error() { (parts::problems(&problems)) }
+        @if status.is_server_error() { (parts::problems(problems)) }
         div.actions #back { button type="button" data-back { "Go back" } }
     };
     let mut page = Page::apart(status.canonical_reason().unwrap_or("Failed"), body);

@@ -10,6 +10,7 @@ use base::{NodeId, ShardId};
 use parking_lot::Mutex;
 use replication::peers::clock::LeaderClock;
 use replication::peers::memory::MemoryGauge;
+use shard_api::key_problems::of_obstacles;
 use shard_api::problem::{Diagnosis, Problem, ProblemBoard, ProblemKind, is_loopback, named};
 use shard_api::{NodeStatus, PeerStatus, ShardPlacement, problem};
 use streams::command::Stamp;
@@ -126,7 +127,7 @@ impl Diagnoser {
         }
         let obstacles = self.obstacles();
         let by_kind = obstacles.chunk_by(|one, next| one.kind == next.kind);
-        problems.extend(by_kind.map(|all| problem::of_obstacles(&all[0], all.len())));
+        problems.extend(by_kind.map(|all| of_obstacles(&all[0], all.len())));
         problems.sort();
         let copies = self.keeper.copies();
         Diagnosis {

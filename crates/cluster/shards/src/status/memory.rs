@@ -2,7 +2,8 @@
 
 use base::{Feature, NodeId};
 use bytesize::ByteSize;
-use shard_api::problem::{Problem, ProblemKind, name_shown};
+use shard_api::key_problems::name_shown;
+use shard_api::problem::{Problem, ProblemKind};
 use shard_api::{NodeStatus, PeerStatus};
 use streams::memory::{LargeKey, MemoryKind, MemoryLevel, NodeMemory};
 

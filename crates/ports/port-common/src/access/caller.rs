@@ -3,9 +3,10 @@
 
 use std::sync::Arc;
 
-use acl::{Command, DEFAULT, Object, Request};
+use acl::{Command, DEFAULT, Object, Permission, Request};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use shard_api::key_problems::cause_for;
 
 use super::audit;
 use super::denials::FAILED_LOGIN;
@@ -123,6 +124,11 @@ impl Caller {
     /// Whether the user may use a key or channel at all.
     pub fn sees(&self, object: Object<'_>) -> bool {
         self.login.user.allows(object)
+    }
+
+    /// The cause of a problem of this kind, without the names of keys that the user may not use.
+    pub fn cause_shown(&self, kind: &str, cause: &str) -> String {
+        cause_for(kind, cause, |key| self.sees(Object::Key(key, Permission::ANY)))
     }
 
     pub fn audit(&self, action: &str, result: &str) {

@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use shard_api::{PeerStatus, ShardPlacement};
 
 use super::response;
-use crate::site::Site;
+use crate::site::{Client, Site};
 
-pub(super) async fn show(site: &Site) -> Response {
+pub(super) async fn show(site: &Site, client: &Client) -> Response {
     let (status, diagnosis) = site.survey().await;
     let shards = status.all_shards().into_iter().filter(|it| !it.shard.is_meta());
     let shown = json!({
@@ -21,7 +21,7 @@ pub(super) async fn show(site: &Site) -> Response {
         "ready": status.ready,
         "nodes": Vec::from_iter(status.peers.iter().map(node)),
         "shards": Vec::from_iter(shards.map(shard)),
-        "problems": Vec::from_iter(diagnosis.problems.iter().map(ProblemFigures::of)),
+        "problems": client.shown(diagnosis.problems.iter().map(ProblemFigures::of)),
     });
     response::json(StatusCode::OK, shown.to_string())
 }

@@ -38,7 +38,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Page {
     let (status, diagnosis) = survey;
     let (nodes, rates) = sample;
     let body = html! {
-        (health(&status, &problems(&diagnosis, &nodes)))
+        (health(&status, &visit.client.shown(problems(&diagnosis, &nodes))))
         (lacking_figures(&status, &nodes))
         @if visit.client.may(Operation::Monitor, []) { (charts(&rates)) }
         div.columns #lists {
