@@ -175,8 +175,8 @@ pub(crate) struct Promote {
 /// still runs, both then accept writes.
 #[derive(Args, Debug)]
 pub(crate) struct Unfence {
-    /// The configuration file of a stopped node. Run the command as the user who runs that node.
-    /// Without this option, it asks a running node.
+    /// The configuration file of a stopped node. At the promoted node, this withdraws a fence that has
+    /// not arrived yet. Without this option, it asks a running node.
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     #[command(flatten)]

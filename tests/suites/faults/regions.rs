@@ -58,6 +58,7 @@ fn a_fenced_cluster_refuses_writes_gives_up_its_last_ones_and_can_be_unfenced() 
     deployment.nodes[3].kill();
     deployment.assert_refused(promote, "a majority of its voters, so it is not fenced");
     ask(&deployment, 0, "XADD jobs 0-* lost 1");
+    ask(&deployment, 0, "XADD invoices 0-* lost 1");
     deployment.nodes.iter_mut().for_each(Node::kill);
     deployment.run(promote).unwrap();
     deployment.nodes[3].start().unwrap();
@@ -81,10 +82,15 @@ fn a_fenced_cluster_refuses_writes_gives_up_its_last_ones_and_can_be_unfenced() 
     deployment.run("append --stream other f v").unwrap();
     assert_eq!(ask(&deployment, 3, "XLEN other"), ":1");
 
-    deployment.run(&format!("backup rescued {old}")).unwrap();
+    let backup = deployment.command(&format!("backup rescued {old}")).unwrap().output().unwrap();
+    assert!(
+        String::from_utf8_lossy(&backup.stderr).contains("warning: this cluster is fenced"),
+        "{backup:?}"
+    );
     bring_back_the_lost_entry(&deployment);
 
     deployment.nodes[0].stop().unwrap();
+    deployment.assert_refused("promote --yes --config node-1/node.toml", "was already replaced");
     assert!(deployment.run("unfence --config node-1/node.toml").unwrap().contains("is lifted"));
     deployment.nodes[0].start().unwrap();
     wait_for_reply(&deployment, 2, "DEL none", ":0");
@@ -99,6 +105,7 @@ fn bring_back_the_lost_entry(deployment: &Deployment) {
         report.contains("jobs has other entries under the ids of 1 of the backup's 2"),
         "{report}"
     );
+    assert!(report.contains("invoices is missing in the cluster"), "{report}");
     assert_eq!(compared.status.code(), Some(1));
     deployment.run("restore rescued --stream jobs --as jobs.rescued").unwrap();
     let mut read = deployment.command("read --stream jobs.rescued --from 0-2 --json").unwrap();
@@ -131,6 +138,8 @@ fn a_drill_stops_nothing_and_no_command_chooses_between_the_two_clusters() {
 async fn a_client_never_returns_to_a_fenced_cluster_even_if_that_has_not_learnt_of_it() {
     let mut deployment = Deployment::start(1, "--tls").unwrap();
     add_standby(&mut deployment);
+    deployment.nodes[1].kill();
+    assert_that_a_wrong_certificate_fences_nothing(&deployment);
     deployment.nodes.iter_mut().for_each(Node::kill);
     deployment.run("promote --fence --yes --config node-2/node.toml").unwrap();
     deployment.nodes[1].start().unwrap();
@@ -160,4 +169,32 @@ async fn a_client_never_returns_to_a_fenced_cluster_even_if_that_has_not_learnt_
     wait_for_problems(&deployment, 0, &["fenced"]);
     assert!(deployment.run("unfence").unwrap().contains("is lifted"));
     deployment.run(&format!("append --stream jobs f v {old}")).unwrap();
+    deployment.assert_refused("append --stream jobs f v", "lead to different clusters");
+}
+
+fn assert_that_a_wrong_certificate_fences_nothing(deployment: &Deployment) {
+    deployment
+        .run("config init --tls --dir other --hosts 127.0.0.1:7000,127.0.0.1:7010,127.0.0.1:7020")
+        .unwrap();
+    let mut promote =
+        deployment.command("promote --fence --yes --config node-2/node.toml").unwrap();
+    for (key, file) in [("CERT", "peer.pem"), ("KEY", "peer.key"), ("CA", "ca.pem")] {
+        promote.env(
+            format!("WEIR_SECURITY__PEER_{key}"),
+            deployment.path(&format!("other/node-2/{file}")),
+        );
+    }
+    let said = String::from_utf8(promote.output().unwrap().stderr).unwrap();
+    assert!(said.contains("the old cluster may be serving"), "{said}");
+}
+
+#[test]
+fn a_fence_that_has_not_arrived_is_withdrawn_at_the_promoted_node() {
+    let mut deployment = with_standby(1);
+    deployment.nodes.iter_mut().for_each(Node::kill);
+    deployment.run("promote --fence --yes --config node-2/node.toml").unwrap();
+    assert!(deployment.run("unfence --config node-2/node.toml").unwrap().contains("is withdrawn"));
+    deployment.nodes.iter_mut().for_each(|node| node.start().unwrap());
+    wait_for_problems(&deployment, 0, &["other_cluster"]);
+    wait_for_reply(&deployment, 0, "DEL none", ":0");
 }

@@ -373,21 +373,52 @@ pub fn of_replicas(wanted: usize, nodes: usize, shards: &[(ShardId, Vec<NodeId>)
     vec![kind.at(None, cause, "add a node with `weir node add`")]
 }
 
+/// What a cluster can do about a node that is lost.
+#[derive(Clone, Copy, Debug)]
+pub enum Remedy {
+    Replacement,
+    /// Only a majority of the nodes can replace one.
+    Promotion,
+    /// The cluster is fenced: a promotion has happened already.
+    Successor,
+}
+
+impl Remedy {
+    pub fn of(has_majority: bool, is_fenced: bool) -> Self {
+        match (is_fenced, has_majority) {
+            (true, _) => Self::Successor,
+            (false, true) => Self::Replacement,
+            (false, false) => Self::Promotion,
+        }
+    }
+}
+
+/// Whether a connection has failed because one end refuses the other's certificate. Nodes of any version
+/// report such an error, and they send only its text.
+pub fn is_about_certificates(error: &str) -> bool {
+    ["certificate", "fatal alert"].iter().any(|word| error.contains(word))
+}
+
 /// Blames a node for a missing connection between nodes. `cause` ends with the error of the
-/// connection, if that is known. Only a majority of the nodes can replace one.
-pub fn of_link(node: NodeId, cause: String, has_majority: bool) -> Problem {
-    // `weir status` gets the error from nodes of any version, and they send only its text.
-    if ["certificate", "fatal alert"].iter().any(|word| cause.contains(word)) {
+/// connection, if that is known.
+pub fn of_link(node: NodeId, cause: String, remedy: Remedy) -> Problem {
+    if is_about_certificates(&cause) {
         let next_step = "give it a valid security.peer_cert, and all nodes a security.peer_ca \
                          with the authority of each";
         return ProblemKind::PeerCertificate.at(node, cause, next_step);
     }
-    let if_lost = if has_majority {
-        format!("if it is lost for good, run `weir node replace {node}`")
-    } else {
-        "if a majority of the nodes is lost for good, stop the others, and run `weir promote` at \
-         one; or save their data with `weir backup --data-dir`, and restore it into a new cluster"
-            .to_owned()
+    let if_lost = match remedy {
+        Remedy::Replacement => {
+            format!("if it is lost for good, run `weir node replace {node}`")
+        }
+        Remedy::Successor => {
+            "if it is lost for good, use the cluster that has replaced this one".to_owned()
+        }
+        Remedy::Promotion => {
+            "if a majority of the nodes is lost for good, stop the others, and run `weir promote` at \
+             one; or save their data with `weir backup --data-dir`, and restore it into a new cluster"
+                .to_owned()
+        }
     };
     let next_step = format!("start it, or check the network and its log; {if_lost}");
     ProblemKind::Unreachable.at(node, cause, next_step)
@@ -502,7 +533,9 @@ mod tests {
 
     #[test]
     fn without_a_majority_the_next_step_is_a_backup_and_no_replacement() {
-        let next_step = |has_majority| of_link(NodeId(2), String::new(), has_majority).next_step;
+        let next_step = |has_majority| {
+            of_link(NodeId(2), String::new(), Remedy::of(has_majority, false)).next_step
+        };
         assert!(next_step(true).contains("`weir node replace 2`"));
         assert!(next_step(false).contains("`weir backup --data-dir`"));
         assert!(!next_step(false).contains("replace"));

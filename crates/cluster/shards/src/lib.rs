@@ -57,7 +57,7 @@ pub use archive::Options as ArchiveOptions;
 pub use environment::{DiskTime, Driver, Environment};
 pub use membership::enrolment::{EnrolError, Enrolled};
 pub use offline::{
-    ArchiveReport, Finding, OfflineEnvironment, Promotion, PromotionSurvey, StoppedNodes,
+    ArchiveReport, Finding, OfflineEnvironment, Promotion, PromotionSurvey, StoppedNodes, Unfenced,
     lift_fence, open_archive, verify_archive,
 };
 pub use options::{Options, Unset, timeout_scale};

@@ -16,7 +16,7 @@ mod verify;
 
 pub use directory::{OfflineEnvironment, open_archive};
 pub use finding::Finding;
-pub use lineage::lift_fence;
+pub use lineage::{Unfenced, lift_fence};
 pub use promotion::{Promotion, PromotionSurvey};
 pub use stopped_nodes::StoppedNodes;
 pub use verify::{ArchiveReport, verify_archive};

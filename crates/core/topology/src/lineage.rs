@@ -145,6 +145,16 @@ impl Lineage {
         }
     }
 
+    /// Takes back the fence that [`Lineage::fence_former`] has put. Returns the cluster that it was meant for.
+    /// Nodes that have learnt of the fence keep it.
+    pub fn withdraw_fence(&mut self) -> Option<ClusterId> {
+        let FormerCluster { id, fence: Some(fence), .. } = *self.left_behind()? else {
+            return None;
+        };
+        self.former.iter_mut().filter(|it| it.fence == Some(fence)).for_each(|it| it.fence = None);
+        Some(id)
+    }
+
     /// Records a fence (write ban) on this cluster. If the fence is known already and was lifted, it
     /// stays lifted.
     pub fn add_fence(&mut self, fence: Fence) {

@@ -6,6 +6,7 @@ use base::NodeId;
 use futures::future::join_all;
 use node_config::Config;
 use shard_api::lineage::FormerCluster;
+use shard_api::problem::is_about_certificates;
 use transport::DialError;
 
 /// Why a voter doesn't count as running.
@@ -13,6 +14,9 @@ use transport::DialError;
 pub enum Absence {
     #[error("it no longer belongs to that cluster")]
     OtherCluster,
+    /// Something runs there, but can't be asked.
+    #[error(transparent)]
+    Certificate(DialError),
     #[error(transparent)]
     Unreachable(DialError),
 }
@@ -33,6 +37,9 @@ pub async fn ask_voters(
             // A node runs at this address, but doesn't name its cluster. The safe assumption is that it
             // still belongs to the former cluster.
             Err(DialError::NoAffiliation) => Ok(()),
+            Err(error) if is_about_certificates(&error.to_string()) => {
+                Err(Absence::Certificate(error))
+            }
             Err(error) => Err(Absence::Unreachable(error)),
         };
         (*id, answer)

@@ -43,6 +43,13 @@ pub(super) async fn connect_choosing(
         _ => choice::find(&client(args, args.nodes.iter().cloned())?, &args.nodes).await,
     };
     if clusters.len() < 2 {
+        if let Some(successor) =
+            status.successor_cluster_id.as_ref().filter(|_| choice == Choice::Only)
+        {
+            out::note(format!(
+                "warning: this cluster is fenced, and lacks all that was written to its successor, cluster {successor}"
+            ));
+        }
         stay_with(args, &first_client, &status)?;
         return Ok((first_client, Vec::new()));
     }

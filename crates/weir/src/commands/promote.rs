@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use base::{Clock, NodeId, OsEntropy, SystemClock, majority_of};
 use node_config::Config;
+use server::former::Absence;
 use shard_api::lineage::FormerCluster;
 use shard_api::problem::named;
 use shards::{Finding, Promotion, PromotionSurvey};
@@ -17,12 +18,21 @@ use crate::runtime::block_on;
 
 pub(crate) fn run(args: &Promote) -> Result<(), CommandError> {
     let config = super::server::load(&args.config)?;
+    stopped::act_as_owner(&config.node.data_dir)?;
     let scratch = stopped::scratch(args.scratch.as_deref())?;
     let dir = &config.node.data_dir;
     let survey = PromotionSurvey::read(stopped::environment(), dir, scratch.path())?;
     survey.findings().iter().map(stopped::describe).for_each(out::note);
     let clock = clock_note(SystemClock.wall_ms(), survey.findings());
     let mut promotion = survey.into_promotion()?;
+    if let Some(successor) = promotion.successor() {
+        return Err(CommandError::request(format!(
+            "this node's cluster was already replaced by {successor}. Another promotion would let two \
+             clusters accept writes; nothing was changed. If that cluster is lost, too, first run \
+             `weir unfence --config {}`",
+            args.config.display()
+        )));
+    }
     for shard in promotion.left_out() {
         out::note(format!(
             "shard {shard} is left out: its keys continue from before their split. To keep their later \
@@ -81,16 +91,30 @@ async fn check_voters(
     fences: bool,
 ) -> Result<(), CommandError> {
     let mut answering: Vec<NodeId> = Vec::new();
+    let mut unasked: Vec<NodeId> = Vec::new();
     for (node, answer) in server::former::ask_voters(config, former).await {
         match answer {
             Ok(()) => answering.push(node),
+            Err(Absence::Certificate(why)) => {
+                out::note(format!("the old voter node {node} runs, but cannot be asked: {why}"));
+                unasked.push(node);
+            }
             Err(why) => out::note(format!("the old voter node {node} does not answer: {why}")),
         }
+    }
+    let majority = majority_of(former.voters_count);
+    if fences && answering.len() < majority && answering.len() + unasked.len() >= majority {
+        return Err(CommandError::request(format!(
+            "a certificate is refused between this node and {}, so the old cluster may be serving, and is \
+             not fenced; nothing was changed. Correct security.peer_cert and security.peer_ca, or stop the \
+             old nodes",
+            named("node", unasked)
+        )));
     }
     if answering.is_empty() {
         return Ok(());
     }
-    let is_majority = answering.len() >= majority_of(former.voters_count);
+    let is_majority = answering.len() >= majority;
     let found = format!("the old cluster answers at {}", named("node", answering));
     match (is_majority, fences) {
         (true, true) => {

@@ -2,11 +2,14 @@
 
 use std::fs::Permissions;
 use std::ops::RangeInclusive;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
 use base::{ShardId, SlotId};
 use dialect::RedisDialect;
+use journal::guard::JOURNAL_DIR;
+use rustix::process::{Gid, Uid, geteuid};
+use rustix::thread::{set_thread_gid, set_thread_uid};
 use shard_api::problem::named;
 use shards::{Finding, OfflineEnvironment};
 use tempfile::TempDir;
@@ -18,6 +21,22 @@ use crate::out;
 
 pub(super) fn environment() -> OfflineEnvironment {
     OfflineEnvironment::real(Some(&RedisDialect))
+}
+
+/// Lets root go on as the user who runs a node, so that the node can open the files which the command writes.
+/// Linux keeps the user for each thread, so this must happen before any other is started.
+pub(super) fn act_as_owner(data_dir: &Path) -> Result<(), CommandError> {
+    // The directory itself may be a mount point that belongs to root.
+    let Ok(journal) = std::fs::metadata(data_dir.join(JOURNAL_DIR)) else { return Ok(()) };
+    let owner = Uid::from_raw(journal.uid());
+    if !geteuid().is_root() || owner.is_root() {
+        return Ok(());
+    }
+    let whose = format!("user {}, who owns the node's data", journal.uid());
+    out::note(format!("going on as {whose}"));
+    set_thread_gid(Gid::from_raw(journal.gid()))
+        .and_then(|()| set_thread_uid(owner))
+        .map_err(|error| CommandError::machine(format!("cannot become {whose}: {error}")))
 }
 
 /// Creates and announces the directory for copies of the stores. `parent` is that of `--scratch`.

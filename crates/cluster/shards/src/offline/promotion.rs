@@ -25,7 +25,7 @@ use shard_api::NodeError;
 use store::Store;
 use streams::PromotedSlots;
 use topology::Meta;
-use topology::lineage::{FenceId, FormerCluster, Lineage};
+use topology::lineage::{FenceId, FormerCluster, Lineage, Successor};
 
 use super::checkpoint;
 use super::directory::{Directory, OfflineEnvironment, Purpose, identity_of};
@@ -152,6 +152,11 @@ impl Promotion {
     /// The cluster that goes on without this node if its nodes run; `None` if there are no others.
     pub fn left_behind(&self) -> Option<&FormerCluster> {
         self.lineage.left_behind()
+    }
+
+    /// The cluster that has already replaced the node's cluster, if the node knows of one.
+    pub fn successor(&self) -> Option<Successor> {
+        self.lineage.clone().of_cluster(self.directory.cluster).successor().cloned()
     }
 
     /// Declares the former cluster replaced. Its nodes learn of the fence when they ask the promoted

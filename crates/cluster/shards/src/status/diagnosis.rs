@@ -162,7 +162,9 @@ impl Diagnoser {
             Some(why) => format!("node {me} cannot reach node {id} at {address}: {why}"),
             None => format!("node {id} has not connected to node {me}"),
         };
-        Some(problem::of_link(*id, cause, status.waits_for().is_none()))
+        let remedy =
+            problem::Remedy::of(status.waits_for().is_none(), status.lineage.successor().is_some());
+        Some(problem::of_link(*id, cause, remedy))
     }
 
     fn disk(&self, peer: &PeerStatus) -> Option<Problem> {

@@ -53,11 +53,22 @@ pub(super) async fn find(client: &Client, addresses: &[String]) -> Vec<FoundClus
         TcpStream::connect(address).await.ok()?;
         client.only(address).ok()?.brief_status().await.ok()
     };
-    let answers = addresses.iter().map(async |address| {
+    let answer_at = async |address: &String| {
         let status = timeout(OTHERS_TIMEOUT, status_at(address)).await.ok()??;
         Some((address.clone(), status))
-    });
-    group(&Vec::from_iter(join_all(answers).await.into_iter().flatten()))
+    };
+    let answers =
+        Vec::from_iter(join_all(addresses.iter().map(&answer_at)).await.into_iter().flatten());
+    let mut clusters = group(&answers);
+    // The client has learnt the successor's fences by now, and sends them with each call. A cluster that still
+    // answers has lifted its fence, of which the successor never learns.
+    for cluster in clusters.iter_mut().filter(|it| it.is_fenced) {
+        let admits_fence = answers
+            .iter()
+            .any(|(_, it)| it.cluster_id == cluster.id && it.successor_cluster_id.is_some());
+        cluster.is_fenced = admits_fence || answer_at(&cluster.addresses[0]).await.is_none();
+    }
+    clusters
 }
 
 /// The clusters that have given these answers, in the order of their first addresses.

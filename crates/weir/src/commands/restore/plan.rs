@@ -161,6 +161,9 @@ impl<'a> Plan<'a> {
             keys.iter().zip(&losses).map(|((key, _), loss)| self.is_found(key, loss.is_some()));
         let found = try_join_all(in_the_way).await?;
         for (((key, summary), loss), is_found) in keys.into_iter().zip(losses).zip(found) {
+            if !is_found && comparison.is_some() {
+                out::print(format!("{} is missing in the cluster", word(&key)));
+            }
             match loss {
                 _ if is_found && !resume => return Err(exists(&key)),
                 _ if is_found => {

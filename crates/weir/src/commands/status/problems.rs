@@ -95,9 +95,11 @@ pub(super) fn clocks(survey: &Survey) -> Vec<(NodeId, i64)> {
         .unwrap_or_default()
 }
 
-/// Whether any node that answers reaches a majority.
-fn has_majority(survey: &Survey) -> bool {
-    survey.answers().values().any(|status| status.waits_for.is_none())
+/// The remedy for a lost node, by whether any node that answers reaches a majority, or knows of a fence.
+fn remedy(survey: &Survey) -> problem::Remedy {
+    let answers = survey.answers();
+    let has_majority = answers.values().any(|status| status.waits_for.is_none());
+    problem::Remedy::of(has_majority, answers.values().any(|it| it.successor_cluster_id.is_some()))
 }
 
 /// Why `from` cannot dial `to`, if it has said so.
@@ -178,7 +180,7 @@ fn silent(survey: &Survey, node: &Node) -> Option<Problem> {
             problem::of_link(
                 at,
                 format!("it does not answer at {grpc}, and no node is connected to it{why}"),
-                has_majority(survey),
+                remedy(survey),
             )
         }
     })
@@ -206,7 +208,7 @@ fn links(survey: &Survey) -> Vec<Problem> {
         let why = others.iter().find_map(|it| dial_error(survey, node.max(*it), node.min(*it)));
         let why = why.map(|why| format!("; {why}")).unwrap_or_default();
         let cause = format!("it runs, but has no connection to {}{why}", named("node", others));
-        problems.push(problem::of_link(NodeId(node), cause, has_majority(survey)));
+        problems.push(problem::of_link(NodeId(node), cause, remedy(survey)));
         missing.remove(&node);
         for others in missing.values_mut() {
             others.remove(&node);
