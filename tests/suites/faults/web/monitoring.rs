@@ -131,6 +131,7 @@ fn every_query_of_the_rules_and_the_dashboard_has_a_result() {
         client.group("orders", "billing").create(Policy::default(), Position::Start).await
     };
     block_on(create_group).unwrap();
+    hold_back_retention(&deployment);
     deployment.run("backup backup").unwrap();
     deployment.start_nodes(1, "add").unwrap();
     deployment.run("node add --standby --config node-4/node.toml").unwrap();
@@ -146,5 +147,20 @@ fn every_query_of_the_rules_and_the_dashboard_has_a_result() {
             Ok(())
         };
         wait::until(&query, HANG_LIMIT, has_result).unwrap();
+    }
+}
+
+/// `weir_retention_held` has a series only while an entry is pending for longer than it should be kept.
+fn hold_back_retention(deployment: &Deployment) {
+    let mut client = deployment.client(&deployment.nodes[0].resp()).unwrap();
+    for line in [
+        "XADD jobs * f v",
+        "XGROUP CREATE jobs workers 0",
+        "XGROUP SETPOLICY jobs workers PROTECT",
+        "XREADGROUP GROUP workers one STREAMS jobs >",
+        "XCFGSET jobs KEEP-MS 1000",
+    ] {
+        let reply = client.text(line);
+        assert!(!reply.starts_with('-'), "{line}: {reply}");
     }
 }
