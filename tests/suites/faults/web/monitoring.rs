@@ -152,7 +152,7 @@ fn every_query_of_the_rules_and_the_dashboard_has_a_result() {
 
 /// `weir_retention_held` has a series only while an entry is pending for longer than it should be kept.
 fn hold_back_retention(deployment: &Deployment) {
-    let mut client = deployment.client(&deployment.nodes[0].resp()).unwrap();
+    let url = format!("rediss://{}", deployment.nodes[0].resp());
     for line in [
         "XADD jobs * f v",
         "XGROUP CREATE jobs workers 0",
@@ -160,7 +160,13 @@ fn hold_back_retention(deployment: &Deployment) {
         "XREADGROUP GROUP workers one STREAMS jobs >",
         "XCFGSET jobs KEEP-MS 1000",
     ] {
-        let reply = client.text(line);
-        assert!(!reply.starts_with('-'), "{line}: {reply}");
+        let output = Command::new("redis-cli")
+            .env("REDISCLI_AUTH", deployment.login().password.unwrap())
+            .args(["-e", "-u", &url, "--cacert"])
+            .arg(deployment.path("node-1/ca.pem"))
+            .args(line.split(' '))
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{line}: {output:?}");
     }
 }
