@@ -21,6 +21,7 @@ use crate::api::restore::Piece;
 use crate::data::blocks::block::{Block, Entries};
 use crate::data::blocks::index_entry::IndexEntry;
 use crate::data::blocks::index_page::IndexPage;
+use crate::data::containers::checksum;
 use crate::data::groups::group::GroupNumber;
 use crate::data::idempotence::fingerprints::Fingerprint;
 use crate::data::part_key::{PartKey, TimetablePart};
@@ -178,8 +179,7 @@ impl Contents {
             PartKey::PendingChunk(_, number, _) => {
                 let Some((_, group)) = self.groups.get_mut(&number) else { return Ok(()) };
                 for (id, pending) in pending_values::read_pending_chunk(value)? {
-                    let numbers = [id.ms, id.seq, pending.deliveries()].map(u64::to_le_bytes);
-                    let hash = xxh3_64(numbers.as_flattened());
+                    let hash = checksum::hash_of([id.ms, id.seq, pending.deliveries()]);
                     group.pending_hash = group.pending_hash.wrapping_add(hash);
                 }
             }

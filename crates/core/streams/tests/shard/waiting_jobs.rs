@@ -72,14 +72,7 @@ fn new_jobs_and_jobs_that_are_given_back_for_ever_share_the_deliveries() {
         for read in READS {
             let mut queue = Queue::new(policy, 25);
             // No old job may be left unread in front of the new ones.
-            let reads_count = if policy.contains("maxpending") && options.is_empty() {
-                // After its first release, each job keeps its place for one round of those before it.
-                (1..=26).sum()
-            } else if read.contains("20") && !policy.contains("max") {
-                5
-            } else {
-                100
-            };
+            let reads_count = if read.contains("20") && !policy.contains("max") { 5 } else { 100 };
             for _ in 0..reads_count {
                 queue.work(read, options);
             }

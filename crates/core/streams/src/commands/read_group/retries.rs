@@ -37,11 +37,8 @@ impl ReadingConsumer<'_> {
         entries_max: u64,
     ) -> Result<Vec<Delivered>, Fault> {
         let rules = self.rules;
-        for id in self
-            .prospect()
-            .offered(read, self.current_offer(read))
-            .unqueued((ORDER_SCAN_MAX as usize / self.streams).max(1))
-        {
+        let unqueued_max = (ORDER_SCAN_MAX as usize / self.streams).max(1);
+        for id in self.prospect().offered(read, self.current_offer(read)).unqueued(unqueued_max) {
             self.group.line_up(id);
             self.keys_read += 1;
         }

@@ -245,7 +245,9 @@ impl Group {
             Some(before)
                 if rules.has(Behaviour::WaitingJobsYield) && !is_planted(Bug::SnoozedGoesFirst) =>
             {
-                self.set_pending(id, before.given_back_uncounted(now_ms, due_ms, deliveries));
+                // Behind snoozed entries, it would hold its place until each of them has had a turn.
+                let must_wait = due_ms > now_ms || self.counts.snoozed > 0;
+                self.set_pending(id, before.given_back_uncounted(due_ms, deliveries, must_wait));
             }
             Some(_) | None => self.release_until(due_ms, id, deliveries),
         }

@@ -16,7 +16,7 @@ use super::deadlines::{Choice, is_retry};
 use super::group::Group;
 use super::offer::Offer;
 
-/// What a read with `>` comes to.
+/// One item that a read with `>` would get next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Next {
     /// A pending entry. Its fate says whether it is delivered again, or becomes a dead letter.
@@ -75,7 +75,7 @@ impl<'a> Prospect<'a> {
         Self { wanted, offer, ..self }
     }
 
-    /// Everything that the reader comes to, in its order. Each item is worked out when it is asked for.
+    /// Everything that the reader would get, in order. Each item is worked out when it is asked for.
     pub(crate) fn upcoming(self) -> impl Iterator<Item = Next> + use<'a> {
         let offer = self.offer;
         let takes = move |fate, it: ClaimPosition| offer.takes(fate, it.is_suspect);

@@ -131,8 +131,9 @@ impl Model {
         let is_uncounted =
             !has_failed && before.due_ms.is_none() && self.rules.has(Behaviour::WaitingJobsYield);
         let uncounted = before.uncounted + u64::from(is_uncounted);
+        let has_snoozed = self.pending.iter().any(|(id, it)| it.is_snoozed && self.counts(*id));
         let released = Pending {
-            is_snoozed: !has_failed && uncounted > 1,
+            is_snoozed: !has_failed && (uncounted > 1 || has_snoozed),
             uncounted,
             due_ms: Some(now_ms),
             deliveries: before.deliveries.saturating_sub((!has_failed).into()),

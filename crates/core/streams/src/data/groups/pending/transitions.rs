@@ -63,18 +63,18 @@ impl Pending {
         Self::entering(PendingState::after(release, deliveries), history)
     }
 
-    /// The entry is given back, and its delivery doesn't count. It is snoozed if that is with a delay, or
-    /// not for the first time: no MAXDELIVER would ever free its place.
+    /// The entry is given back, and its delivery doesn't count. It is snoozed if it `must_wait`, or if this is
+    /// not the first time: no MAXDELIVER would ever free its place.
     pub(crate) fn given_back_uncounted(
         mut self,
-        now_ms: u64,
         due_ms: u64,
         deliveries: u64,
+        must_wait: bool,
     ) -> Self {
         self.history.uncounted_deliveries =
             self.history.uncounted_deliveries.saturating_add(self.is_owned().into());
         let released = self.given_back(due_ms, deliveries);
-        if due_ms > now_ms || self.history.uncounted_deliveries > 1 {
+        if must_wait || self.history.uncounted_deliveries > 1 {
             released.snoozed()
         } else {
             released
