@@ -62,8 +62,9 @@ pub fn of_obstacles(Obstacle { key, group, id, kind }: &Obstacle, groups_count: 
 }
 
 /// The cause of a problem for a user who `sees` only some keys. If it names another key, all names are left
-/// out. This goes by the text, because peers of every version send nothing else.
-pub fn cause_for(kind: &str, cause: &str, sees: impl Fn(&[u8]) -> bool) -> String {
+/// out. This goes by the text, because peers of every version send nothing else. If the text may
+/// differ from the key, `sees` gets `None`, and must say whether the user sees every key.
+pub fn cause_for(kind: &str, cause: &str, sees: impl Fn(Option<&[u8]>) -> bool) -> String {
     if !NAMING_KEYS.iter().any(|it| it.name() == kind) {
         return cause.to_owned();
     }
@@ -72,12 +73,17 @@ pub fn cause_for(kind: &str, cause: &str, sees: impl Fn(&[u8]) -> bool) -> Strin
     let mut rest = cause;
     while let Some((before, from_name)) = rest.split_once(" '") {
         let (name, after) = split_at_closing_quote(from_name);
-        sees_all &= before.ends_with("group") || sees(name.as_bytes());
+        sees_all &= before.ends_with("group") || sees(whole_name(name));
         without_names += before;
         without_names += " (hidden)";
         rest = after;
     }
     if sees_all { cause.to_owned() } else { without_names + rest }
+}
+
+/// The name that [`name_shown`] was given, unless it may have been cut or escaped.
+fn whole_name(shown: &str) -> Option<&[u8]> {
+    (shown.len() < NAME_BYTES_SHOWN && !shown.contains('\\')).then_some(shown.as_bytes())
 }
 
 /// [`name_shown`] puts a backslash before each quote and each backslash in a name.
@@ -97,19 +103,27 @@ mod tests {
 
     #[test]
     fn no_part_of_a_name_reaches_a_user_who_may_not_see_its_key() {
-        for name in ["secret", "a' secret 'b", "secret\\", "\\' secret"] {
+        for name in [
+            "secret",
+            "a' secret 'b",
+            "secret\\",
+            "\\' secret",
+            "secret\u{e9}",
+            &"secret".repeat(20),
+        ] {
             for kind in
                 [ObstacleKind::Rejected, ObstacleKind::HoldsRetention, ObstacleKind::FillsGroup]
             {
                 let obstacle = Obstacle {
                     key: format!("app:{name}").into(),
-                    group: name.into(),
+                    group: name.to_owned().into(),
                     id: base::EntryId::MIN,
                     kind,
                 };
                 let Problem { kind, cause, .. } = of_obstacles(&obstacle, 1);
-                assert_eq!(cause_for(kind.name(), &cause, |key| key.starts_with(b"app:")), cause);
-                let hidden = cause_for(kind.name(), &cause, |key| !key.starts_with(b"app:"));
+                assert_eq!(cause_for(kind.name(), &cause, |_| true), cause);
+                let hidden =
+                    cause_for(kind.name(), &cause, |key| key.is_some_and(|it| it != obstacle.key));
                 assert!(
                     hidden.contains("the group (hidden) of (hidden)") && !hidden.contains("secret"),
                     "{hidden}"

@@ -377,7 +377,7 @@ pub fn of_replicas(wanted: usize, nodes: usize, shards: &[(ShardId, Vec<NodeId>)
 #[derive(Clone, Copy, Debug)]
 pub enum Remedy {
     Replacement,
-    /// Only a majority of the nodes can replace one.
+    /// The nodes that remain are no majority, so they cannot replace it.
     Promotion,
     /// The cluster is fenced: a promotion has happened already.
     Successor,

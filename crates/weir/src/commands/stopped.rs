@@ -9,7 +9,7 @@ use base::{ShardId, SlotId};
 use dialect::RedisDialect;
 use journal::guard::JOURNAL_DIR;
 use rustix::process::{Gid, Uid, geteuid};
-use rustix::thread::{set_thread_gid, set_thread_uid};
+use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
 use shard_api::problem::named;
 use shards::{Finding, OfflineEnvironment};
 use tempfile::TempDir;
@@ -34,7 +34,8 @@ pub(super) fn act_as_owner(data_dir: &Path) -> Result<(), CommandError> {
     }
     let whose = format!("user {}, who owns the node's data", journal.uid());
     out::note(format!("going on as {whose}"));
-    set_thread_gid(Gid::from_raw(journal.gid()))
+    set_thread_groups(&[])
+        .and_then(|()| set_thread_gid(Gid::from_raw(journal.gid())))
         .and_then(|()| set_thread_uid(owner))
         .map_err(|error| CommandError::machine(format!("cannot become {whose}: {error}")))
 }

@@ -128,7 +128,13 @@ impl Caller {
 
     /// The cause of a problem of this kind, without the names of keys that the user may not use.
     pub fn cause_shown(&self, kind: &str, cause: &str) -> String {
-        cause_for(kind, cause, |key| self.sees(Object::Key(key, Permission::ANY)))
+        cause_for(kind, cause, |key| {
+            self.sees(
+                key.map_or(Object::AllKeys(Permission::ANY), |key| {
+                    Object::Key(key, Permission::ANY)
+                }),
+            )
+        })
     }
 
     pub fn audit(&self, action: &str, result: &str) {
