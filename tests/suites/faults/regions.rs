@@ -128,6 +128,13 @@ fn a_drill_stops_nothing_and_no_command_chooses_between_the_two_clusters() {
     assert!(causes.contains("is not fenced"), "{causes}");
     assert_eq!(ask(&deployment, 0, "XADD jobs 0-* f v"), "'0-2'");
 
+    let repository = format!("file://{}", deployment.path("repository").display());
+    for node in &deployment.nodes {
+        deployment.run(&format!("backup {repository} --node {}", node.grpc())).unwrap();
+    }
+    deployment
+        .assert_refused(&format!("restore {repository} --data-dir restored"), "since the promotion");
+
     deployment.assert_refused("append --stream jobs f v", "lead to different clusters");
     let said = deployment.run(&format!("node remove 2 --node {}", deployment.nodes[0].grpc()));
     assert!(said.unwrap().contains("keep its data directory"));

@@ -29,6 +29,16 @@ pub const LAST_BACKUP: &str = "last-backup";
 const RESTORE: [&str; 4] =
     ["restore-backup", "restore-cluster", "restore-users", "restore-finished"];
 
+/// The [number](cluster_number) of the cluster from which this one was promoted, and the time of that in
+/// milliseconds since 1970. From format 15 on, they are kept like settings. Backups have them, so that a
+/// restore can tell that two clusters are rivals, but they are never restored.
+pub const PROMOTION: [&str; 2] = ["promoted-from", "promoted-at"];
+
+/// The number by which a record names the cluster with this id, as text.
+pub fn cluster_number(cluster: &[u8]) -> u64 {
+    base::sum::crc32c(cluster).into()
+}
+
 /// What a client has recorded of the last restore. The cluster only keeps it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RestoreRecord {
@@ -129,6 +139,13 @@ pub const ALL: [&str; 7] = [
     STRINGS_BYTES,
     COLLECTIONS_BYTES,
 ];
+
+/// The values that a backup has, by name.
+pub fn backed_up(
+    settings: &topology::ClusterSettings,
+) -> impl Iterator<Item = (&'static str, u64)> {
+    ALL.into_iter().chain(PROMOTION).filter_map(|name| Some((name, *settings.values.get(name)?)))
+}
 
 /// The feature that the cluster's format must have before a setting may be changed.
 pub fn feature_of(name: &str) -> Feature {

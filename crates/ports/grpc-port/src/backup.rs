@@ -106,16 +106,14 @@ impl Backups {
 
     pub(super) async fn cluster(&self) -> Result<v1::ClusterData, CallFailure> {
         let meta = self.node()?.current_meta().await.map_err(given_up)?;
-        let setting = |name: &str| {
-            Some(v1::Setting { name: name.to_owned(), value: *meta.settings().values.get(name)? })
-        };
+        let setting = |(name, value): (&str, u64)| v1::Setting { name: name.to_owned(), value };
         let users = meta.users().by_name.iter().map(|(name, it)| v1::Part {
             name: name.clone().into(),
             value: it.rules.clone().into(),
         });
         let defaults = shard_api::defaults::backed_up(meta.defaults()).into_iter();
         Ok(v1::ClusterData {
-            settings: shard_api::settings::ALL.into_iter().filter_map(setting).collect(),
+            settings: shard_api::settings::backed_up(meta.settings()).map(setting).collect(),
             users: users.collect(),
             defaults: defaults.map(|(name, value)| v1::Part { name, value }).collect(),
         })

@@ -14,7 +14,7 @@ use port_common::failure::OUT_OF_MEMORY;
 use port_common::failure::{CallFailure, Code};
 use port_common::rights::{self, Operation};
 use shard_api::defaults::{self, DefaultsChange};
-use shard_api::settings::RestoreRecord;
+use shard_api::settings::{PROMOTION, RestoreRecord};
 use streams::command::Command;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -156,8 +156,9 @@ impl ClusterData {
         for operation in [Operation::Configure, Operation::SetUser] {
             backend.permit.check(operation, [])?;
         }
-        let settings: BTreeMap<_, _> =
+        let mut settings: BTreeMap<_, _> =
             data.settings.into_iter().map(|it| (it.name, it.value)).collect();
+        settings.retain(|name, _| !PROMOTION.contains(&name.as_str()));
         if settings.keys().any(|name| !shard_api::settings::ALL.contains(&name.as_str())) {
             return Err(CallFailure::invalid(
                 "NO_SETTING",

@@ -22,9 +22,11 @@ use replica::runtime::types::{
     LogId, Membership, SnapshotMeta, StoredMembership, Vote, decode_vote, encode_vote, log_id,
 };
 use shard_api::NodeError;
+use shard_api::settings::{PROMOTION, cluster_number};
 use store::Store;
 use streams::PromotedSlots;
 use topology::Meta;
+use topology::MetaCommand;
 use topology::lineage::{FenceId, FormerCluster, Lineage, Successor};
 
 use super::checkpoint;
@@ -205,6 +207,7 @@ impl Promotion {
         for (shard, slots) in &self.plan.slots {
             positions.insert(*shard, self.promote_shard(*shard, *slots)?);
         }
+        self.record_origin(clock.wall_ms());
         // Last, because a replay of the others needs the old one's write-offs.
         let mut meta = MetaMachine::from(self.plan.meta.clone());
         positions
@@ -221,6 +224,14 @@ impl Promotion {
         let store = &self.directory.store;
         let is_kept = |id: &ShardId| id.is_meta() || self.plan.slots.contains_key(id);
         store.shards().into_iter().filter(|id| !is_kept(id)).try_for_each(|id| store.forget(id))
+    }
+
+    fn record_origin(&mut self, now_ms: u64) {
+        if self.plan.meta.format().has(Feature::RulesV15) {
+            let former = cluster_number(self.directory.cluster.to_string().as_bytes());
+            let values = PROMOTION.map(str::to_owned).into_iter().zip([former, now_ms]).collect();
+            self.plan.meta.apply(MetaCommand::Configure { values });
+        }
     }
 
     fn promote_shard(&self, shard: ShardId, slots: PromotedSlots) -> Result<LogId, NodeError> {

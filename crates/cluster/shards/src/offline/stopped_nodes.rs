@@ -130,8 +130,9 @@ impl StoppedNodes {
 
     /// The settings that clients have changed, by name.
     pub fn settings(&self) -> Vec<(Bytes, u64)> {
-        let values = &self.meta.settings().values;
-        settings::ALL.into_iter().filter_map(|it| Some((it.into(), *values.get(it)?))).collect()
+        settings::backed_up(self.meta.settings())
+            .map(|(name, value)| (name.into(), value))
+            .collect()
     }
 
     /// The prefixes with defaults, and their limits as the cluster stores them.

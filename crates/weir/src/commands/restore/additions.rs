@@ -3,6 +3,7 @@
 
 use backup_format::Manifest;
 use bytes::Bytes;
+use shard_api::settings::PROMOTION;
 use weir_client::backup::{ClusterData, Part, Setting};
 
 use super::sender::parts;
@@ -23,7 +24,12 @@ impl Additions {
             name: String::from_utf8_lossy(name).into_owned(),
             value: *value,
         };
-        let settings = manifest.settings.iter().map(setting).collect();
+        let settings = manifest
+            .settings
+            .iter()
+            .map(setting)
+            .filter(|it| !PROMOTION.contains(&&*it.name))
+            .collect();
         let user = |it: &Part| word(&it.name);
         let prefix = |it: &Part| format!("the defaults of {}", word(&it.name));
         let mut additions = Self::default();

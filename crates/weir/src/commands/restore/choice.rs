@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use backup_repository::Backup;
+use shard_api::settings::{PROMOTION, cluster_number};
 
 use super::target::Past;
 use crate::out::word;
@@ -28,6 +29,11 @@ pub(super) enum NoChoice {
     UnfinishedIsGone,
     #[error("several clusters have backups here, up to {}", .0.join(" and "))]
     SeveralClusters(Vec<String>),
+    #[error(
+        "a promoted cluster and its former one both have backups since the promotion: {successor} is the \
+         newest of the promoted cluster, and {former} of the former one"
+    )]
+    Rivals { successor: String, former: String },
     #[error(
         "the newest backup, {newest}, is from stopped nodes, and may lack data that {other} has"
     )]
@@ -65,6 +71,9 @@ pub(super) fn choose<'a>(
     let mut series = fitting;
     series.retain(|it| cluster.is_none_or(|cluster| it.manifest.cluster == cluster));
     let (&backup, earlier) = series.split_last().ok_or(NoChoice::OnlySingleKeys)?;
+    if backup.manifest.cluster != criteria.cluster {
+        check_rivals(backup, all, &newest_by_cluster)?;
+    }
     let mut notes = Vec::from_iter(check_against(backup, earlier)?);
     for (cluster, other) in newest_by_cluster {
         if cluster != backup.manifest.cluster {
@@ -107,6 +116,34 @@ fn meant_cluster<'a>(
     Ok(related)
 }
 
+/// Fails if the cluster of the `chosen` backup is one of two that have both gone on after a promotion.
+fn check_rivals(
+    chosen: &Backup,
+    all: &[Backup],
+    newest: &BTreeMap<&[u8], &Backup>,
+) -> Result<(), NoChoice> {
+    for successor in all {
+        let value_of =
+            |name: &str| Some(successor.manifest.settings.iter().find(|it| it.0 == name)?.1);
+        let [Some(origin), Some(promoted_ms)] = PROMOTION.map(value_of) else { continue };
+        // The order of the numbers holds even if a clock is wrong.
+        let has_gone_on = |it: &&&Backup| {
+            cluster_number(&it.manifest.cluster) == origin
+                && (it.manifest.began_ms > promoted_ms || it.number > successor.number)
+        };
+        if let Some(former) = newest.values().find(has_gone_on)
+            && let Some(successor) = newest.get(&successor.manifest.cluster[..])
+            && [former, successor].iter().any(|it| it.manifest.cluster == chosen.manifest.cluster)
+        {
+            return Err(NoChoice::Rivals {
+                successor: successor.name.clone(),
+                former: former.name.clone(),
+            });
+        }
+    }
+    Ok(())
+}
+
 /// Fails if an earlier backup is likely to be the better one. Returns a note if it may be.
 fn check_against(newest: &Backup, earlier: &[&Backup]) -> Result<Option<String>, NoChoice> {
     let own = || earlier.iter().filter(|it| it.manifest.cluster == newest.manifest.cluster);
@@ -134,30 +171,57 @@ mod tests {
     use backup_repository::Totals;
     use weir_client::backup::RestoreRecord;
 
-    use super::super::target::number_of;
     use super::*;
 
-    /// Each word is a backup: the letter of its cluster, and its id.
-    fn resumed(words: &str, past: Past) -> Result<String, NoChoice> {
-        let backup = |word: &str| {
+    /// Each word is a backup: the letter of its cluster, and its id, which is also its time. The cluster `s` was
+    /// promoted from `o` at the time 5.
+    fn chosen(words: &str, criteria: Criteria<'_>) -> Result<String, NoChoice> {
+        let backup = |(number, word): (u64, &str)| {
             let id = word[1..].parse().unwrap();
             let mut backup = Backup::default();
             backup.name = word.to_owned();
-            backup.manifest =
-                Manifest { id, cluster: word[..1].to_owned().into(), ..Manifest::default() };
+            backup.number = number;
+            backup.manifest = Manifest {
+                id,
+                began_ms: id,
+                cluster: word[..1].to_owned().into(),
+                ..Manifest::default()
+            };
+            if word.starts_with('s') {
+                backup
+                    .manifest
+                    .settings
+                    .extend(PROMOTION.map(Into::into).into_iter().zip([cluster_number(b"o"), 5]));
+            }
             backup.totals = Totals { keys: 1, ..Totals::default() };
             backup
         };
-        let all = Vec::from_iter(words.split(' ').map(backup));
-        let criteria = Criteria { keys: &[], resumes: true, cluster: b"n", past };
+        let all = Vec::from_iter((1..).zip(words.split(' ')).map(backup));
         choose(&all, criteria).map(|choice| choice.backup.name.clone())
+    }
+
+    fn resumed(words: &str, past: Past) -> Result<String, NoChoice> {
+        chosen(words, Criteria { keys: &[], resumes: true, cluster: b"n", past })
+    }
+
+    #[test]
+    fn no_backup_is_chosen_if_both_clusters_have_one_since_a_promotion() {
+        let into = |cluster, words| {
+            chosen(words, Criteria { keys: &[], resumes: false, cluster, past: Past::Unknown })
+        };
+        for words in ["o1 s6 o7", "o6 s7", "s6 o2 s8"] {
+            assert!(matches!(into(b"n", words), Err(NoChoice::Rivals { .. })), "{words}");
+        }
+        assert_eq!(into(b"n", "o1 o4 s6"), Ok("s6".into()));
+        assert_eq!(into(b"n", "s6 o7 x8"), Ok("x8".into()));
+        assert_eq!(into(b"s", "s6 o7"), Ok("s6".into()));
     }
 
     #[test]
     fn an_interrupted_restore_goes_on_with_its_backup_and_a_later_one_takes_the_newest() {
         let record = RestoreRecord {
             backup_id: 1,
-            cluster: number_of(b"o"),
+            cluster: cluster_number(b"o"),
             adds_users: true,
             finished: false,
         };

@@ -6,6 +6,7 @@ use backup_format::{Manifest, Salvage};
 use base::{Clock, SystemClock};
 use bytes::Bytes;
 use futures::future::try_join_all;
+use shard_api::settings::cluster_number;
 use weir_client::backup::{ClusterData, RestoreRecord};
 
 use super::additions::Additions;
@@ -13,7 +14,7 @@ use super::difference::KeySummary;
 use super::existing::Comparison;
 use super::input::Input;
 use super::limits::{self, Limits, Loss};
-use super::target::{Past, Target, number_of};
+use super::target::{Past, Target};
 use crate::cli::backup::Restore;
 use crate::command_error::CommandError;
 use crate::commands::backup_files::Tally;
@@ -93,7 +94,7 @@ impl<'a> Plan<'a> {
     pub(super) fn record(&self, manifest: &Manifest) -> Option<RestoreRecord> {
         self.is_whole.then(|| RestoreRecord {
             backup_id: manifest.id,
-            cluster: number_of(&manifest.cluster),
+            cluster: cluster_number(&manifest.cluster),
             adds_users: self.adds,
             finished: false,
         })

@@ -1,5 +1,6 @@
 //! The cluster that a backup is restored into, and its state before the restore.
 
+use shard_api::settings::cluster_number;
 use weir_client::backup::{ClusterData, RestoreRecord, RestoreRequest};
 use weir_client::{Client, Defaults, Error};
 
@@ -27,11 +28,6 @@ pub(super) enum Past {
     Restored(RestoreRecord),
 }
 
-/// The number by which a [`RestoreRecord`] names a cluster.
-pub(super) fn number_of(cluster: &[u8]) -> u64 {
-    base::sum::crc32c(cluster).into()
-}
-
 impl Past {
     /// The id of the backup whose restore was interrupted.
     pub(super) fn unfinished(self) -> Option<u64> {
@@ -43,7 +39,7 @@ impl Past {
 
     /// Whether the cluster was restored, wholly or not, from a backup of that cluster.
     pub(super) fn is_from(self, cluster: &[u8]) -> bool {
-        matches!(self, Self::Restored(record) if record.cluster == number_of(cluster))
+        matches!(self, Self::Restored(record) if record.cluster == cluster_number(cluster))
     }
 }
 
