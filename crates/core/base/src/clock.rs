@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use rustix::time::{ClockId, clock_gettime};
+
 /// A source of time.
 pub trait Clock: Send + Sync + 'static {
     /// Milliseconds since the Unix epoch. The value may jump, so no order may depend on it.
@@ -10,6 +12,11 @@ pub trait Clock: Send + Sync + 'static {
 
     /// The time since an arbitrary fixed moment. Never goes back.
     fn monotonic(&self) -> Duration;
+
+    /// The processor time that this process has used. A simulated one uses none.
+    fn process_time(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// The machine's clocks.
@@ -24,19 +31,23 @@ impl Clock for SystemClock {
     }
 
     fn monotonic(&self) -> Duration {
-        let now = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
-        let seconds = u64::try_from(now.tv_sec).unwrap_or(0);
-        let nanos = u32::try_from(now.tv_nsec).unwrap_or(0);
-        Duration::new(seconds, nanos)
+        read(ClockId::Monotonic)
     }
+
+    fn process_time(&self) -> Duration {
+        read(ClockId::ProcessCPUTime)
+    }
+}
+
+fn read(clock: ClockId) -> Duration {
+    let time = clock_gettime(clock);
+    Duration::new(u64::try_from(time.tv_sec).unwrap_or(0), u32::try_from(time.tv_nsec).unwrap_or(0))
 }
 
 /// The processor time that this thread has used. Other load on the machine doesn't affect it. Only
 /// for measurements.
 pub fn thread_time() -> Duration {
-    let used = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
-    let seconds = u64::try_from(used.tv_sec).unwrap_or(0);
-    Duration::new(seconds, u32::try_from(used.tv_nsec).unwrap_or(0))
+    read(ClockId::ThreadCPUTime)
 }
 
 /// A clock that moves only on request, for tests and simulation.

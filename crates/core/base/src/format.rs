@@ -141,6 +141,8 @@ pub enum Feature {
     ValueLimits,
     /// Nodes report their memory, and a leader restricts commands while a voter is short of it.
     MemoryLimits,
+    /// Nodes tell each other their health, and send beats on the lane of log entries.
+    Health,
 }
 
 impl Feature {
@@ -201,7 +203,7 @@ impl Feature {
             | Self::Lists
             | Self::Decimals
             | Self::JoinedOptions => const { Format::supported(14) },
-            Self::RulesV15 | Self::ValueLimits | Self::MemoryLimits => {
+            Self::RulesV15 | Self::ValueLimits | Self::MemoryLimits | Self::Health => {
                 const { Format::supported(15) }
             }
         }

@@ -76,6 +76,10 @@ bugs! {
     SnoozedGoesFirst "snoozed-goes-first" "a job that is snoozed again and again never lets a new one go first"
     RetryPassesBound "retry-passes-bound" "retries are delivered whatever MAXPENDING says"
     RemovedStillCounts "removed-still-counts" "a pending entry that has left its stream counts against bounds"
+    SickLeaderStays "sick-leader-stays" "a leader keeps its shards although another voter is healthier"
+    StallUnseen "stall-unseen" "a link counts as healthy while its heartbeats pass"
+    BalancingUndoes "balancing-undoes" "balancing gives leaderships back to a sick node"
+    ReaderStranded "reader-stranded" "a blocked reader stays at a node that cannot serve it"
 }
 
 #[cfg(feature = "planted")]

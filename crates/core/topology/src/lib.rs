@@ -1,10 +1,11 @@
 //! The cluster's layout: slots to shards, and the state machine of the meta group,
-//! which records the nodes, the shard map and the cluster's settings.
+//! which records the nodes, the shard map and the cluster's settings. Also judges the health of nodes and links.
 //!
 //! The crate is deterministic, like the crate `streams`: it uses no clock, no socket, no thread and no
 //! map whose order differs between nodes.
 
 mod defaults;
+pub mod health;
 pub mod lineage;
 mod map;
 pub mod meta;
