@@ -191,6 +191,10 @@ impl Link for GrpcLink {
         connection.ok_or(SendError::Down)?.queue(lane).push(message)
     }
 
+    fn received_bytes(&self, peer: NodeId) -> Option<[u64; 2]> {
+        Some(self.shared.connections.lock().get(&peer)?.received_bytes())
+    }
+
     fn cut(&self, peer: NodeId) {
         let connection = self.shared.connections.lock().get(&peer).cloned();
         if let Some(connection) = connection {
@@ -275,9 +279,12 @@ impl Shared {
     /// connections of a server on one thread.
     fn serve(self: &Arc<Self>, socket: Socket) {
         let thread = socket.thread.clone();
-        let service = PeersServer::new(PeersService(self.clone()))
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+        let service = PeersServer::new(PeersService {
+            shared: self.clone(),
+            received: socket.received.clone(),
+        })
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX);
         let serving = Server::builder()
             .max_frame_size(HTTP_FRAME_BYTES)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
@@ -410,10 +417,11 @@ impl Shared {
         }
     }
 
-    /// Opens the lane that a peer's first frame requests. `thread` is that of the lane's socket.
+    /// Opens the lane that a peer's first frame requests. `thread` and `received` are those of the lane's socket.
     fn accept(
         self: &Arc<Self>,
         thread: &Handle,
+        received: &sockets::ByteCount,
         hello: &Hello,
         frames: Streaming<WireFrame>,
     ) -> Result<Outgoing, Status> {
@@ -442,6 +450,7 @@ impl Shared {
         let outgoing = self
             .outgoing(&connection, hello.lane)
             .ok_or_else(|| Status::unavailable("starting"))?;
+        connection.count_with(hello.lane, received);
         self.receive(thread, connection.clone(), frames, hello);
         if connection.lane_opened() == Lane::ALL.len() {
             self.opening.lock().remove(&key);
@@ -466,8 +475,11 @@ async fn next_before_silence(
     None
 }
 
-/// The gRPC service that peers call.
-struct PeersService(Arc<Shared>);
+/// The gRPC service that a peer calls over one socket.
+struct PeersService {
+    shared: Arc<Shared>,
+    received: sockets::ByteCount,
+}
 
 #[tonic::async_trait]
 impl Peers for PeersService {
@@ -479,7 +491,8 @@ impl Peers for PeersService {
     ) -> Result<Response<Self::TalkStream>, Status> {
         let certificate = request.extensions().get::<Option<PeerCertificate>>().cloned().flatten();
         let mut frames = request.into_inner();
-        let first = tokio::time::timeout(self.0.scale.apply(DIAL_TIMEOUT), frames.message()).await;
+        let first =
+            tokio::time::timeout(self.shared.scale.apply(DIAL_TIMEOUT), frames.message()).await;
         let first = first.map_err(|_| Status::deadline_exceeded("no greeting"))??;
         let hello = first.and_then(frames::decode_hello);
         let hello = hello
@@ -490,10 +503,11 @@ impl Peers for PeersService {
                 "the certificate does not name node {from}"
             )));
         }
-        let shared = self.0.clone();
+        let shared = self.shared.clone();
         let here = Handle::current();
-        let accepting = async move { shared.accept(&here, &hello, frames) };
-        let accepted = run_on(&self.0.threads.main, accepting).await;
+        let received = self.received.clone();
+        let accepting = async move { shared.accept(&here, &received, &hello, frames) };
+        let accepted = run_on(&self.shared.threads.main, accepting).await;
         let outgoing = accepted.ok_or_else(|| Status::unavailable("stopping"))??;
         Ok(Response::new(Box::pin(outgoing.map(Ok))))
     }
@@ -502,7 +516,7 @@ impl Peers for PeersService {
         &self,
         _: Request<AffiliationRequest>,
     ) -> Result<Response<WireAffiliation>, Status> {
-        let own = self.0.handler().map(|handler| handler.affiliation());
+        let own = self.shared.handler().map(|handler| handler.affiliation());
         affiliation::answer(own).map(Response::new)
     }
 }

@@ -33,6 +33,11 @@ impl Lane {
         }
     }
 
+    /// Which of the two TCP connections to a peer carries the lane.
+    pub fn socket_number(self) -> usize {
+        usize::from(self != Lane::Urgent)
+    }
+
     /// Most bytes that the lane may queue for one peer. This exceeds the followers' append windows
     /// of all shards together, so only a stalled peer fills it.
     pub fn queued_bytes_max(self) -> usize {
@@ -140,6 +145,12 @@ pub trait Link: Send + Sync + 'static {
     /// Sets the address that this node's greetings name, those of probes too. A peer that dials this
     /// node in vain tries that address next.
     fn set_own_address(&self, _address: Option<String>) {}
+
+    /// The bytes that have arrived from a peer, by [`Lane::socket_number`]. Unlike whole frames, they show
+    /// progress while a large log entry crosses a slow line.
+    fn received_bytes(&self, _peer: NodeId) -> Option<[u64; 2]> {
+        None
+    }
 
     /// Why the last attempt to dial a peer failed. `None` after a success, and for a peer that dials
     /// this node.

@@ -288,6 +288,13 @@ impl Journal {
         self.shared().synced()
     }
 
+    /// A number that rises with each batch that is written; `None` while nothing waits for the disk.
+    pub fn progress(&self) -> Option<u64> {
+        let shared = self.shared();
+        let has_work = shared.queue.is_awaited() || shared.in_flight.load(Ordering::Relaxed) > 0;
+        has_work.then(|| shared.written.load(Ordering::Relaxed))
+    }
+
     /// Whether an entry is durable. True for purged entries, false after the last one.
     pub fn is_synced(&self, shard: ShardId, index: u64) -> bool {
         let shared = self.shared();

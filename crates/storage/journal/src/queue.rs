@@ -215,6 +215,11 @@ impl WriteQueue {
         self.state().failed.clone()
     }
 
+    /// Whether a callback waits for queued records.
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.state().urgent
+    }
+
     /// Bytes queued.
     pub(crate) fn bytes(&self) -> u64 {
         self.state().bytes

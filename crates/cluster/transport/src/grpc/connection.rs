@@ -1,8 +1,8 @@
 //! A connection and its lanes' outgoing streams, each drained from a queue.
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use base::NodeId;
@@ -13,6 +13,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::limits::BEAT_EVERY;
 use super::queue::Queue;
+use super::sockets::ByteCount;
 use crate::frames;
 use crate::link::{Lane, LinkHandler};
 
@@ -20,6 +21,8 @@ pub(super) struct Connection {
     pub(super) peer: NodeId,
     pub(super) id: u64,
     queues: [Queue; 3],
+    /// By [`Lane::socket_number`].
+    received: [OnceLock<ByteCount>; 2],
     lanes_open: AtomicUsize,
     closed: watch::Sender<bool>,
 }
@@ -30,6 +33,7 @@ impl Connection {
             peer,
             id,
             queues: Lane::ALL.map(Queue::new),
+            received: Default::default(),
             lanes_open: AtomicUsize::new(0),
             closed: watch::Sender::new(false),
         }
@@ -37,6 +41,15 @@ impl Connection {
 
     pub(super) fn queue(&self, lane: Lane) -> &Queue {
         &self.queues[lane.number()]
+    }
+
+    /// Notes the counter of the socket that carries a lane.
+    pub(super) fn count_with(&self, lane: Lane, received: &ByteCount) {
+        self.received[lane.socket_number()].get_or_init(|| received.clone());
+    }
+
+    pub(super) fn received_bytes(&self) -> [u64; 2] {
+        self.received.each_ref().map(|it| it.get().map_or(0, |count| count.load(Ordering::Relaxed)))
     }
 
     /// Counts a lane as open. Returns the number of open lanes.

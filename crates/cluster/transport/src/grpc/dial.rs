@@ -19,7 +19,7 @@ use super::limits::{
     BUSY_PING_TIMEOUT, CONNECTION_WINDOW_BYTES, DIAL_TIMEOUT, HTTP_FRAME_BYTES, MESSAGE_BYTES_MAX,
     PING_EVERY, PING_TIMEOUT, STREAM_WINDOW_BYTES,
 };
-use super::sockets::{self, Socket};
+use super::sockets::{self, ByteCount, Socket};
 use super::threads::{Thread, run_on};
 use crate::error::DialError;
 use crate::frames;
@@ -166,12 +166,13 @@ async fn open_lanes(
         let endpoint = endpoint.clone().keep_alive_timeout(shared.scale.apply(ping_timeout));
         Dialled::connect(shared, endpoint, peer, at, tls.clone())
     };
-    let (mut urgent, mut busy) =
-        tokio::try_join!(connect(PING_TIMEOUT), connect(BUSY_PING_TIMEOUT))?;
+    let mut sockets: [Dialled; 2] =
+        tokio::try_join!(connect(PING_TIMEOUT), connect(BUSY_PING_TIMEOUT))?.into();
     let mut opened = Vec::new();
     for lane in Lane::ALL {
         let outgoing = shared.outgoing(connection, lane).ok_or(DialError::Stopping)?;
-        let Dialled { client, thread } = if lane == Lane::Urgent { &mut urgent } else { &mut busy };
+        let Dialled { client, thread, received } = &mut sockets[lane.socket_number()];
+        connection.count_with(lane, received);
         let talk = client.talk(outgoing).await.map_err(DialError::LaneRefused)?;
         let mut incoming = talk.into_inner();
         let first = incoming.message().await.map_err(DialError::LaneBroken)?;
@@ -194,6 +195,7 @@ async fn open_lanes(
 struct Dialled {
     client: PeersClient<Channel>,
     thread: Thread,
+    received: ByteCount,
 }
 
 impl Dialled {
@@ -206,11 +208,12 @@ impl Dialled {
     ) -> Result<Self, DialError> {
         let scale = shared.scale;
         let thread = shared.threads.least_used();
-        let for_socket = thread.clone();
+        let received = ByteCount::default();
+        let for_socket = (thread.clone(), received.clone());
         let connector = tower::service_fn(move |_| {
-            let thread = for_socket.clone();
+            let (thread, received) = for_socket.clone();
             let dialling = sockets::dial(peer, at, tls.clone(), scale);
-            dialling.map_ok(|stream| TokioIo::new(Socket { stream, thread }))
+            dialling.map_ok(|stream| TokioIo::new(Socket { stream, thread, received }))
         });
         // tonic starts the tasks of a connection on the thread that opens it.
         let connecting = async move { endpoint.connect_with_connector(connector).await };
@@ -218,7 +221,7 @@ impl Dialled {
         let client = PeersClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        Ok(Self { client, thread })
+        Ok(Self { client, thread, received })
     }
 }
 

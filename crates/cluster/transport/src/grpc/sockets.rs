@@ -5,7 +5,9 @@ use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use base::{NodeId, TimeoutScale};
@@ -115,7 +117,7 @@ async fn accept(
     };
     let handshake = policy.accept(socket, Protocol::Grpc);
     let stream = timeout(scale.apply(HANDSHAKE_TIMEOUT), handshake).await??;
-    Ok(Socket { stream, thread })
+    Ok(Socket { stream, thread, received: ByteCount::default() })
 }
 
 fn prepare(socket: &TcpStream, scale: TimeoutScale) -> io::Result<()> {
@@ -127,7 +129,10 @@ fn prepare(socket: &TcpStream, scale: TimeoutScale) -> io::Result<()> {
 pub(super) struct Socket {
     pub(super) stream: tls::Stream,
     pub(super) thread: Thread,
+    pub(super) received: ByteCount,
 }
+
+pub(super) type ByteCount = Arc<AtomicU64>;
 
 /// tonic attaches the peer's certificate to each call.
 impl Connected for Socket {
@@ -144,7 +149,10 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, buffer)
+        let before = buffer.filled().len();
+        ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+        self.received.fetch_add((buffer.filled().len() - before) as u64, Ordering::Relaxed);
+        Poll::Ready(Ok(()))
     }
 }
 
