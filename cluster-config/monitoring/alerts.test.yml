@@ -300,3 +300,28 @@ tests:
             exp_annotations:
               summary: 'Entry 7-0 of group g keeps the finished entries of s on disk. Set MAXDELIVER.'
               runbook: docs/recovery.md#a-group-is-stuck
+  - input_series:
+      - {series: 'weir_node_sick{job="weir",instance="a",cause="processor"}', values: '0 0 1x40'}
+      - {series: 'weir_journal_sync_seconds_bucket{job="weir",instance="a",le="1"}', values: '0+10x40'}
+      - {series: 'weir_journal_sync_seconds_bucket{job="weir",instance="a",le="+Inf"}', values: '0+10x40'}
+      - {series: 'weir_link_sick{job="weir",instance="a",node="2"}', values: '0 0 1x40'}
+      - {series: 'weir_link_sick{job="weir",instance="a",node="3"}', values: '0x8 1 0x30'}
+    interval: 30s
+    alert_rule_test:
+      - {alertname: WeirNodeSick, eval_time: 0m}
+      - {alertname: WeirLinkSick, eval_time: 1m}
+      - {alertname: WeirSlowSyncs, eval_time: 18m}
+      - alertname: WeirNodeSick
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", instance: "a", cause: "processor"}
+            exp_annotations:
+              summary: 'a is sick: it waits for its processor.'
+              runbook: docs/recovery.md#a-node-or-a-link-is-sick
+      - alertname: WeirLinkSick
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", instance: "a", node: "2"}
+            exp_annotations:
+              summary: 'Messages between a and node 2 do not arrive.'
+              runbook: docs/recovery.md#a-node-or-a-link-is-sick

@@ -17,6 +17,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} runs, but is not ready."
           runbook: docs/recovery.md#a-node-is-down
+      - alert: WeirNodeSick
+        # A slow node may look healthy again as soon as it leads nothing.
+        expr: max_over_time(weir_node_sick[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is sick: it waits for its {{ $labels.cause }}."
+          runbook: docs/recovery.md#a-node-or-a-link-is-sick
+      - alert: WeirLinkSick
+        expr: avg_over_time(weir_link_sick[1m]) > 0.5
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages between {{ $labels.instance }} and node {{ $labels.node }} do not arrive."
+          runbook: docs/recovery.md#a-node-or-a-link-is-sick
       - alert: WeirShardWithoutLeader
         expr: max by (job, shard) (weir_shard_leader) == 0
         for: 30s
@@ -52,7 +66,7 @@ groups:
           summary: "Clients of {{ $labels.instance }} do not know whether writes have happened."
           runbook: docs/recovery.md#writes-are-slow-or-refused
       - alert: WeirSlowSyncs
-        expr: histogram_quantile(0.99, rate(weir_journal_sync_seconds_bucket[5m])) > 0.25
+        expr: (histogram_quantile(0.99, rate(weir_journal_sync_seconds_bucket[5m])) unless on (job, instance) max_over_time(weir_node_sick{cause="processor"}[5m]) == 1) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -92,7 +106,7 @@ groups:
           summary: "The archive of {{ $labels.instance }} has a damaged file."
           runbook: docs/recovery.md#a-file-of-the-archive-is-damaged
       - alert: WeirProblem
-        expr: weir_problems_count{kind!~"unreachable|no_leader|disk_full|appends_refused|memory_low|memory_full|archive_damage|shard_clock|standby_behind|fenced|other_cluster|retention_held"} > 0
+        expr: weir_problems_count{kind!~"unreachable|link_stalled|disk_hung|node_slow|no_leader|disk_full|appends_refused|memory_low|memory_full|archive_damage|shard_clock|standby_behind|fenced|other_cluster|retention_held"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -37,6 +37,7 @@ const ORDERS: &[(&str, &[&str])] = &[
             "membership",
             "split",
             "status",
+            "monitor",
             "supervisor",
             "host",
             "service",

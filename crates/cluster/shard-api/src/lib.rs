@@ -45,7 +45,7 @@ pub use status::{
 };
 pub use stop_delay::{StopDelay, StopDelays};
 pub use subscription::{Subscriber, Subscription, SubscriptionChange, Wait, Wake};
-pub use topology::lineage;
 pub use topology::{InvalidZone, MemberChange, NodeState, SplitStage, Zone};
+pub use topology::{health, lineage};
 pub use unavailable::Unavailable;
 pub use users::{KnownUsers, LEASE};

@@ -74,6 +74,12 @@ pub enum ProblemKind {
     Unreachable,
     /// Two nodes cannot connect because one refuses the other's certificate.
     PeerCertificate,
+    /// Two nodes are connected, but one of their two connections delivers nothing.
+    LinkStalled,
+    /// The journal or the store of a node has work, and makes no progress.
+    DiskHung,
+    /// A node gets too little processor time.
+    NodeSlow,
     /// A node that is configured by name waits to be enrolled, or the record that the cluster has
     /// formed cannot be kept.
     Enrolment,
@@ -127,11 +133,14 @@ pub enum ProblemKind {
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 36] = [
         Self::Fenced,
         Self::OtherCluster,
         Self::Unreachable,
         Self::PeerCertificate,
+        Self::LinkStalled,
+        Self::DiskHung,
+        Self::NodeSlow,
         Self::Enrolment,
         Self::Address,
         Self::Certificate,
@@ -170,6 +179,9 @@ impl ProblemKind {
             Self::OtherCluster => "other_cluster",
             Self::Unreachable => "unreachable",
             Self::PeerCertificate => "peer_certificate",
+            Self::LinkStalled => "link_stalled",
+            Self::DiskHung => "disk_hung",
+            Self::NodeSlow => "node_slow",
             Self::Enrolment => "enrolment",
             Self::Address => "address",
             Self::Certificate => "certificate",

@@ -8,8 +8,10 @@ use base::{Format, NodeId, ShardId};
 use streams::command::Command;
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use topology::ShardMap;
+use topology::health::Shedding;
 
 use crate::answer::Pending;
 use crate::bus::Bus;
@@ -60,6 +62,10 @@ pub trait ClusterView: Send + Sync + 'static {
     /// The nodes that this one waits for, as in [`NodeStatus::waits_for`]. Cheap enough to call for
     /// each reply.
     fn missing(&self) -> Option<String>;
+
+    /// The shards whose clients should go to another node. While there are any, a port closes each connection
+    /// on which a request fails for want of a leader.
+    fn shedding(&self) -> watch::Receiver<Shedding>;
 }
 
 /// Sends requests to any shard of the cluster. Requests for a shard that another node leads are

@@ -6,6 +6,7 @@ use std::time::Duration;
 use base::{ClusterId, Format, NodeId, ShardId, SlotId, majority_of};
 use streams::memory::{Footprint, NodeMemory};
 use streams::{Activity, EarlyDrop, ValueLimits};
+use topology::health::Health;
 use topology::lineage::Lineage;
 use topology::{NodeState, ShardMap, SplitStage, Zone};
 
@@ -21,8 +22,8 @@ pub struct NodeStatus {
     /// Every local shard has a leader, this replica is caught up, a majority of the nodes is connected,
     /// and the cluster is not fenced. Without a majority, what the node knows about leaders is outdated.
     pub ready: bool,
-    /// The readiness of this node alone: as `ready`, but a shard that has no leader on any node
-    /// doesn't count against it.
+    /// The readiness of this node alone: as `ready`, but a shard without a working leader
+    /// counts against it only if a peer serves more.
     pub is_in_service: bool,
     /// The cluster's nodes as this node sees them. Replaced nodes are not listed.
     pub peers: Vec<PeerStatus>,
@@ -54,6 +55,7 @@ pub struct NodeStatus {
     pub leader_zone: Option<Zone>,
     /// The clusters from which this one was promoted, and the fences on it.
     pub lineage: Arc<Lineage>,
+    pub health: Arc<Health>,
 }
 
 /// The archive of a node. Reads, compactions, scrubs and damaged files are counted since its start.

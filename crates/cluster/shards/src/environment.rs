@@ -73,6 +73,11 @@ impl ShardThreads {
         Thread(self.for_data[position].clone())
     }
 
+    /// Waits until the thread of every data shard has run a task.
+    pub(crate) async fn round_trip(&self) {
+        futures::future::join_all(self.for_data.iter().map(|thread| thread.spawn(async {}))).await;
+    }
+
     /// Calls `hook` whenever a task of any shard panics. Must be called on the main thread.
     pub(crate) fn on_panic(&self, hook: impl Fn(&str) + Clone + Send + Sync + 'static) {
         for thread in &self.for_data {

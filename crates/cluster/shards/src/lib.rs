@@ -24,6 +24,7 @@
 //! membership   forming the cluster; adding, replacing and removing nodes; moving shards
 //! split        splitting a shard
 //! status       status and diagnosis
+//! monitor      measures the health of this node and its links
 //! supervisor   the regular round of checks
 //! host         the requests of peers
 //! service      builds all parts, and is their interface to the rest of the program
@@ -41,6 +42,7 @@ mod leadership;
 mod lineage;
 mod local;
 mod membership;
+mod monitor;
 mod offline;
 mod options;
 mod repair;

@@ -5,6 +5,7 @@
 //! delays     notices moves and splits that make no progress
 //! storage    finds the problems of archive and store
 //! memory     finds those of memory and of request ids
+//! sickness   finds stalled links, hung disks and slow nodes
 //! zones      finds the shards that depend on one zone
 //! diagnosis  lists the problems that an operator should act on
 //! ```
@@ -15,5 +16,6 @@ pub(super) mod diagnosis;
 pub(super) mod figures;
 mod memory;
 pub(super) mod reader;
+pub(super) mod sickness;
 mod storage;
 mod zones;

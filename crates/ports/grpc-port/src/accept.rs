@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use futures::{Stream, StreamExt};
+use futures::Stream;
 use port_common::descriptors::{ConnectionKind, leaves_reserve};
 use port_common::linger::Linger;
 use tls::{Policy, Protocol};
@@ -16,12 +16,10 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Sleep;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::transport::server::Connected;
 use tracing::warn;
 
-use super::authority::AnyAuthority;
-use super::cut_off::CutOff;
-use super::go_away::GoAway;
 use super::limits::{FIRST_BYTE_TIMEOUT, RECEIVING_BYTES_MAX, WAITING_CALLS_MAX};
 
 /// The pause after a failed `accept`. Usually no file descriptor is left, and an immediate retry
@@ -42,26 +40,6 @@ pub(super) fn sockets(
     let places = Arc::new(Semaphore::new(connections_max));
     futures::stream::unfold((listener, places), |(listener, places)| async move {
         Some((next(&listener, &places).await, (listener, places)))
-    })
-}
-
-/// Opens a connection on each socket. The thread that polls the stream gets the sockets' events.
-pub(super) fn connections(
-    sockets: impl Stream<Item = Accepted>,
-    tls: Policy,
-    cut_off: CutOff,
-) -> impl Stream<Item = io::Result<AnyAuthority<Connection>>> {
-    let handshakes =
-        sockets.map(move |accepted| Connection::open(accepted, tls.clone(), cut_off.clone()));
-    // The places limit the handshakes.
-    handshakes.buffer_unordered(usize::MAX).filter_map(|opened| async {
-        match opened {
-            Ok(connection) => Some(Ok(AnyAuthority::new(connection))),
-            Err(error) => {
-                tracing::debug!(%error, "refused a gRPC connection");
-                None
-            }
-        }
     })
 }
 
@@ -88,14 +66,18 @@ async fn next(listener: &TcpListener, places: &Arc<Semaphore>) -> Accepted {
 pub(super) struct Connection {
     stream: tls::Stream,
     linger: Linger,
-    go_away: GoAway,
+    /// See [`ConnectionInfo::sent_away`].
+    pub(super) sent_away: CancellationToken,
+    /// Cancels its token when the connection is dropped.
+    pub(super) closed: DropGuard,
     /// When the client must have sent its first byte; `None` once it has.
     first_byte_deadline: Option<Pin<Box<Sleep>>>,
     _place: OwnedSemaphorePermit,
 }
 
 impl Connection {
-    async fn open(accepted: Accepted, tls: Policy, cut_off: CutOff) -> io::Result<Self> {
+    /// The calling thread gets the events of the socket.
+    pub(super) async fn open(accepted: Accepted, tls: Policy) -> io::Result<Self> {
         let Accepted { socket, place } = accepted;
         let stream = TcpStream::from_std(socket)?;
         if let Err(error) = stream.set_nodelay(true) {
@@ -104,8 +86,14 @@ impl Connection {
         let first_byte_deadline = Some(Box::pin(tokio::time::sleep(FIRST_BYTE_TIMEOUT)));
         let stream =
             tokio::time::timeout(FIRST_BYTE_TIMEOUT, tls.accept(stream, Protocol::Grpc)).await??;
-        let go_away = GoAway::new(cut_off);
-        Ok(Self { stream, linger: Linger::default(), go_away, first_byte_deadline, _place: place })
+        Ok(Self {
+            stream,
+            linger: Linger::default(),
+            sent_away: CancellationToken::new(),
+            closed: CancellationToken::new().drop_guard(),
+            first_byte_deadline,
+            _place: place,
+        })
     }
 }
 
@@ -118,6 +106,8 @@ pub(super) struct ConnectionInfo {
     pub(super) waiting_places: Arc<Semaphore>,
     /// One permit for each byte of appends that may be incomplete.
     pub(super) receiving_bytes: Arc<Semaphore>,
+    /// Cancel this to ask the client to connect anew. Its open calls go on.
+    pub(super) sent_away: CancellationToken,
 }
 
 impl Connected for Connection {
@@ -129,6 +119,7 @@ impl Connected for Connection {
             from: self.stream.socket().peer_addr().ok(),
             waiting_places: Arc::new(Semaphore::new(WAITING_CALLS_MAX as usize)),
             receiving_bytes: Arc::new(Semaphore::new(RECEIVING_BYTES_MAX)),
+            sent_away: self.sent_away.clone(),
         }
     }
 }
@@ -167,9 +158,7 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let Self { stream, go_away, .. } = &mut *self;
-        ready!(go_away.poll_write(stream, context))?;
-        Pin::new(stream).poll_write_vectored(context, slices)
+        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -177,10 +166,7 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Self { stream, go_away, .. } = &mut *self;
-        go_away.check();
-        ready!(go_away.poll_write(stream, context))?;
-        Pin::new(stream).poll_flush(context)
+        Pin::new(&mut self.stream).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -2,6 +2,9 @@
 //! cluster is fenced. No entry would reach them here, so their clients must continue at another node.
 //!
 //! A call that begins without a majority is not affected: it waits for a leader like any other.
+//!
+//! Also asks clients to connect anew if this node cannot serve them. Behind a load balancer, they would
+//! otherwise stay.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -16,20 +19,30 @@ use hyper::HeaderMap;
 use hyper::body::Frame;
 use port_common::failure::{CallFailure, Code};
 use shard_api::Shards;
+use shard_api::health::Shedding;
 use tokio::sync::watch;
 use tonic::Status;
 
+use super::accept::ConnectionInfo;
 use super::limits::MAJORITY_INTERVAL;
+use super::waiting;
 
 const REASON: &str = "CUT_OFF";
 const MESSAGE: &str =
     "this node has lost the majority of the nodes, or is fenced; continue at another one";
 
-/// Whether this node has lost the majority. Only a loss wakes the waiting calls.
-#[derive(Clone, Debug, Default)]
-pub(super) struct CutOff(watch::Sender<bool>);
+#[derive(Clone, Debug)]
+pub(super) struct CutOff {
+    /// Whether this node has lost the majority. Only a loss wakes the waiting calls.
+    is_cut_off: watch::Sender<bool>,
+    shedding: watch::Receiver<Shedding>,
+}
 
 impl CutOff {
+    pub(super) fn new(shedding: watch::Receiver<Shedding>) -> Self {
+        Self { is_cut_off: watch::Sender::default(), shedding }
+    }
+
     /// Checks periodically whether the node has lost contact with the majority or is fenced. Never
     /// returns.
     pub(super) async fn watch(&self, shards: Arc<dyn Shards>) -> Infallible {
@@ -39,7 +52,7 @@ impl CutOff {
             let status = shards.outline();
             let serves = shard_api::reaches_majority(&status.peers) && !status.is_fenced();
             let is_loss = has_served && !serves;
-            self.0.send_if_modified(|is_cut_off| {
+            self.is_cut_off.send_if_modified(|is_cut_off| {
                 *is_cut_off = is_loss || (*is_cut_off && !serves);
                 is_loss
             });
@@ -47,18 +60,50 @@ impl CutOff {
         }
     }
 
-    /// Whether the node was in contact with a majority of the cluster earlier, and is not now.
-    pub(super) fn is_cut_off(&self) -> bool {
-        *self.0.borrow()
+    /// Whether these headers or trailers end a call which another node may serve.
+    fn is_for_other_node(&self, headers: &HeaderMap) -> bool {
+        let code =
+            headers.get(Status::GRPC_STATUS).map(|it| tonic::Code::from_bytes(it.as_bytes()));
+        matches!(code, Some(tonic::Code::Unavailable | tonic::Code::DeadlineExceeded))
+            && (*self.is_cut_off.borrow() || !self.shedding.borrow().is_empty())
     }
 }
 
-/// Middleware that ends a waiting call at the next loss of the majority.
-pub(super) async fn end_calls(
+/// Middleware that ends the waiting calls and the connections which this node cannot serve.
+pub(super) async fn send_away(
     State(cut_off): State<CutOff>,
     request: Request,
     next: Next,
 ) -> Response {
+    let path = request.uri().path();
+    let is_status = matches!(path, "/weir.v1.Cluster/Status" | "/weir.v1.Cluster/Diagnose");
+    let is_waiting = waiting::METHODS.contains(&path);
+    let Some(connection) = request.extensions().get::<ConnectionInfo>().filter(|_| !is_status)
+    else {
+        return next.run(request).await;
+    };
+    let sent_away = connection.sent_away.clone();
+    if *cut_off.is_cut_off.borrow() {
+        sent_away.cancel();
+    }
+    let response = end_at_loss(&cut_off, request, next).await;
+    if cut_off.is_for_other_node(response.headers()) {
+        sent_away.cancel();
+    }
+    if !is_waiting || response.headers().contains_key(Status::GRPC_STATUS) {
+        return response;
+    }
+    let check = move |frame: Frame<_>| {
+        if frame.trailers_ref().is_some_and(|it| cut_off.is_for_other_node(it)) {
+            sent_away.cancel();
+        }
+        frame
+    };
+    response.map(|body| Body::new(http_body_util::BodyExt::map_frame(body, check)))
+}
+
+/// Runs a call. One that waits for entries ends at the next loss of the majority.
+async fn end_at_loss(cut_off: &CutOff, request: Request, next: Next) -> Response {
     let failure = match request.uri().path() {
         "/weir.v1.Streams/Tail" => CallFailure::refused(Code::Unavailable, REASON, MESSAGE),
         // A fetch or a settlement may be under way.
@@ -67,7 +112,7 @@ pub(super) async fn end_calls(
         }
         _ => return next.run(request).await,
     };
-    let mut losses = cut_off.0.subscribe();
+    let mut losses = cut_off.is_cut_off.subscribe();
     let mut lost = async move { drop(losses.changed().await) }.boxed();
     let response = tokio::select! {
         biased;

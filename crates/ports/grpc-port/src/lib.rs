@@ -18,7 +18,6 @@ mod defaults;
 mod diagnosis;
 mod error;
 mod fences;
-mod go_away;
 mod groups;
 mod health;
 mod joining;
@@ -32,6 +31,7 @@ mod receiving;
 mod remove;
 mod restore;
 mod scheduled;
+mod serving;
 mod splits;
 mod streams;
 mod tonic_errors;
@@ -43,20 +43,14 @@ mod fuzz;
 #[cfg(test)]
 mod tests;
 
-use std::pin::pin;
 use std::sync::Arc;
 
 use axum::middleware::{from_fn, from_fn_with_state};
-use futures::StreamExt;
-use port_common::deadline::Deadline;
 use shard_api::Shards;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
-use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
-use tonic::service::interceptor::InterceptorLayer;
-use tonic::transport::Server;
 use weir_proto::v1;
 
 use cluster::ClusterService;
@@ -74,9 +68,6 @@ pub enum Error {
     /// The descriptors compiled into the binary do not decode.
     #[error("gRPC reflection: {0}")]
     Reflection(#[from] tonic_reflection::server::Error),
-    /// The listener failed.
-    #[error("gRPC: {0}")]
-    Transport(#[from] tonic::transport::Error),
 }
 
 /// Serves gRPC until `stopping` is cancelled. Then it accepts no more calls, finishes the running
@@ -84,7 +75,7 @@ pub enum Error {
 ///
 /// # Errors
 ///
-/// If the listener fails.
+/// If reflection cannot be set up.
 pub async fn serve(
     listener: TcpListener,
     threads: Vec<Handle>,
@@ -93,41 +84,16 @@ pub async fn serve(
     options: Options,
     stopping: CancellationToken,
 ) -> Result<(), Error> {
-    let cut_off = CutOff::default();
+    let cut_off = CutOff::new(shards.shedding());
     let routes = routes(Arc::clone(&shards), members, &options, stopping.clone(), cut_off.clone())?;
-    // tonic keeps all connections of a server on one thread, so each thread gets a server.
-    let mut servers = JoinSet::new();
-    let mut inboxes = Vec::new();
-    for thread in &threads {
-        let (inbox, sockets) = futures::channel::mpsc::unbounded();
-        let incoming = accept::connections(sockets, options.tls.clone(), cut_off.clone());
-        // The deadline counts from here. Layers inside the router run only when the call gets its turn.
-        let serving = limits::apply(Server::builder())
-            .layer(InterceptorLayer::new(Deadline::attach))
-            .add_routes(routes.clone())
-            .serve_with_incoming_shutdown(incoming, stopping.clone().cancelled_owned());
-        servers.spawn_on(serving, thread);
-        inboxes.push(inbox);
-    }
-    let accepting = async {
-        let sockets = accept::sockets(listener, options.connections_max);
-        let mut sockets = pin!(sockets.take_until(stopping.cancelled()));
-        for inbox in inboxes.iter().cycle() {
-            let Some(socket) = sockets.next().await else { break };
-            // A server ends only when the port stops. The socket is then closed.
-            drop(inbox.unbounded_send(socket));
-        }
-    };
-    let served = async {
-        let ((), ended) = tokio::join!(accepting, servers.join_all());
-        ended.into_iter().collect::<Result<(), _>>()
-    };
+    let sockets = accept::sockets(listener, options.connections_max);
+    let served = serving::serve_all(sockets, &threads, &options.tls, routes, &stopping);
     let drain_timeout = async {
         stopping.cancelled().await;
         tokio::time::sleep(limits::DRAIN_TIMEOUT).await;
     };
     tokio::select! {
-        served = served => Ok(served?),
+        () = served => Ok(()),
         () = drain_timeout => Ok(()),
         never = cut_off.watch(shards) => match never {},
     }
@@ -162,12 +128,12 @@ fn routes(
         .add_service(health);
     let router = routes
         .into_axum_router()
-        .layer(from_fn_with_state(cut_off, cut_off::end_calls))
         .layer(from_fn(waiting::admit))
         .layer(from_fn(receiving::charge))
         .layer(from_fn_with_state(Arc::clone(&options.access), auth::admit))
         .layer(from_fn_with_state(options.node.clone(), fences::admit))
         .layer(from_fn_with_state(options.entry_bytes_max, tonic_errors::translate))
+        .layer(from_fn_with_state(cut_off, cut_off::send_away))
         .layer(from_fn(waiting::time));
     Ok(Routes::from(router))
 }

@@ -75,7 +75,7 @@ pub const DELIVERY_GROWTH_MAX: u64 = 4;
 /// the call. The gateway limits their bytes.
 pub const SETTLING_MAX: usize = 64;
 
-/// How old a connection must be before a node that has lost the majority tells its client to reconnect.
+/// How old a connection must be before a node that cannot serve it tells its client to reconnect.
 /// So clients that find no better node connect at most this often.
 pub const CUT_OFF_CONNECTION_AGE: Duration = Duration::from_secs(1);
 

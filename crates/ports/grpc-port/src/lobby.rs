@@ -8,11 +8,9 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::service::Routes;
-use tonic::transport::Server;
 use transport::enrolment::Obstacle;
 
-use super::cut_off::CutOff;
-use super::{Error, accept, limits};
+use super::{accept, serving};
 
 /// The error reason with which a node that is not yet enrolled in its cluster refuses calls. The error's
 /// metadata has `cause` and `next_step`.
@@ -27,16 +25,15 @@ pub async fn serve_lobby(
     tls: Policy,
     obstacle: watch::Receiver<Option<Obstacle>>,
     stopping: CancellationToken,
-) -> Result<(), Error> {
+) {
     let sockets = accept::sockets(listener, CONNECTIONS_MAX);
-    let incoming = accept::connections(sockets, tls, CutOff::default());
     let refuse = move || {
         let status = Status::from(refusal(obstacle.borrow().clone()));
         std::future::ready(status.into_http::<axum::body::Body>())
     };
     let routes = Routes::from(axum::Router::new().fallback(refuse));
-    let router = limits::apply(Server::builder()).add_routes(routes);
-    Ok(router.serve_with_incoming_shutdown(incoming, stopping.cancelled()).await?)
+    serving::serve_all(sockets, &[tokio::runtime::Handle::current()], &tls, routes, &stopping)
+        .await;
 }
 
 fn refusal(obstacle: Option<Obstacle>) -> CallFailure {

@@ -19,7 +19,7 @@ use super::accept::ConnectionInfo;
 use super::limits::WAITING_CALLS_MAX;
 
 /// The methods whose calls last as long as their client likes.
-const METHODS: [&str; 5] = [
+pub(super) const METHODS: [&str; 5] = [
     "/weir.v1.Streams/AppendMany",
     "/weir.v1.Streams/Tail",
     "/weir.v1.Groups/Fetch",

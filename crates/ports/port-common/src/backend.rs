@@ -164,7 +164,7 @@ impl Backend {
         self.shards.shard_of(key.map_or(&[], |key| key))
     }
 
-    fn answer(&self, shard: ShardId, effect: Effect, outcome: Outcome) -> Answer {
+    pub(crate) fn answer(&self, shard: ShardId, effect: Effect, outcome: Outcome) -> Answer {
         match outcome {
             Ok(Reply::Refused(refusal)) => Err(refusal_failure(&refusal)),
             Ok(reply) => Ok(reply),

@@ -2,14 +2,14 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use shard_api::Wait;
+use shard_api::{Wait, Wake};
 use streams::Texts;
 use streams::command::ReadLimits;
 use streams::query::{After, Query};
 use streams::reply::{Entry, Reply};
 
 use super::backend::Backend;
-use super::failure::CallFailure;
+use super::failure::{CallFailure, Effect};
 use super::limits::{PAGE_BYTES, PAGE_ENTRIES_FIRST, PAGE_ENTRIES_MAX};
 
 /// How many times as many entries as its last page had a cursor may query next.
@@ -84,7 +84,7 @@ impl Cursor {
     }
 
     /// The next entries, however long it takes until there are some; none if no id is left. Fails
-    /// when the node stops.
+    /// when the node stops, or cannot serve the stream.
     pub async fn follow(&mut self, backend: &Backend) -> Result<Vec<Entry>, CallFailure> {
         loop {
             let entries = self.read(backend).await?;
@@ -94,7 +94,10 @@ impl Cursor {
             let after = After::Id(start.previous().unwrap_or(EntryId::MIN));
             let streams = vec![(self.key.clone(), after)];
             let query = Query::Read { count: 1, limits: ReadLimits::default(), streams };
-            backend.wait(&mut backend.subscribe(Wait::for_hint(query))).await?;
+            let mut subscription = backend.subscribe(Wait::for_hint(query));
+            if let Some(Wake::Read(outcome)) = backend.wait(&mut subscription).await? {
+                backend.answer(backend.shard_of(Some(&self.key)), Effect::Read, outcome)?;
+            }
         }
     }
 }

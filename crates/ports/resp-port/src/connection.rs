@@ -226,6 +226,8 @@ impl<S: Socket> Connection<S> {
             if self.session.client.are_replies_withheld() {
                 self.output.clear();
                 self.abandon_requests();
+            } else if self.session.client.is_sent_away() {
+                self.abandon_requests();
             }
             let client = &self.session.client;
             self.port.clients.set_blocked_on(client, self.replies.blocked_read());

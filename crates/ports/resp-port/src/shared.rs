@@ -15,6 +15,7 @@ pub(crate) mod redact;
 pub(crate) mod scripts;
 pub(crate) mod sentinel;
 pub(crate) mod settings;
+pub(crate) mod shedding;
 pub(crate) mod slow_log;
 pub(crate) mod statistics;
 pub(crate) mod subscriptions;

@@ -136,7 +136,12 @@ async fn web(
         }
     };
     metrics::observe_request(Port::Http, Some(began.elapsed()));
+    let is_unserved =
+        matches!(response.status(), StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT);
     let headers = response.headers_mut();
+    if is_unserved && pages.console().is_some_and(|it| it.site().sheds_clients()) {
+        headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
     if let Some(origin) = origin {
         cors::allow(origin, headers);
     }

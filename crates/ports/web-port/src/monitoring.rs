@@ -78,6 +78,12 @@ pub(super) fn not_ready_reason(status: &NodeStatus) -> String {
             format!("no majority of the nodes is reachable: waiting for {missing}")
         }
         Some(missing) => format!("{}: waiting for {missing}", forming()),
+        None if status.health.serves_less(status.node) => {
+            format!(
+                "cannot serve {}, but another node can",
+                shard_api::problem::named("shard", status.health.unserved())
+            )
+        }
         None if !leaderless.is_empty() => format!("no leader: shard {}", leaderless.join(", ")),
         None if !behind.is_empty() => format!("catching up: shard {}", behind.join(", ")),
         None if status.formed => "catching up with the cluster".to_owned(),

@@ -42,7 +42,7 @@ fn unavailable(reason: &str) -> Response {
 fn out_of_service_reason(status: &NodeStatus) -> String {
     let behind = status.shards.iter().filter(|it| it.leader.is_some() && !it.is_caught_up());
     let behind: Vec<ShardId> = behind.map(|it| it.shard).collect();
-    if behind.is_empty() || status.is_fenced() {
+    if behind.is_empty() || status.is_fenced() || status.health.serves_less(status.node) {
         not_ready_reason(status)
     } else {
         format!("catching up: {}", named("shard", behind))
@@ -106,8 +106,13 @@ fn why_unfit(
         return Some("is stopping");
     }
     let Some(figures) = figures else { return Some("does not answer") };
-    let mut own_problems = figures.problems.iter().filter(|it| it.node == Some(node.0));
-    if own_problems.any(|it| it.kind == ProblemKind::DiskFull.name()) {
+    let has = |kind: ProblemKind| {
+        figures.problems.iter().any(|it| it.node == Some(node.0) && it.kind == kind.name())
+    };
+    if has(ProblemKind::DiskHung) {
+        return Some("has a disk that hangs");
+    }
+    if has(ProblemKind::DiskFull) {
         return Some("has a full disk");
     }
     if figures.quiet.contains(&shard.0) {

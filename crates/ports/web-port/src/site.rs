@@ -108,6 +108,10 @@ impl Site {
         guard::check_host(headers, &self.settings.hosts)
     }
 
+    pub(super) fn sheds_clients(&self) -> bool {
+        !self.backend.shards.shedding().borrow().is_empty()
+    }
+
     pub(super) fn format(&self) -> base::Format {
         self.backend.shards.format()
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use base::{Clock, ClusterId, Format, ManualClock, NodeId, ShardId};
 use parking_lot::Mutex;
 use shard_api::defaults::{self, DefaultsChange, DefaultsError, PendingDefaults};
+use shard_api::health::Shedding;
 use shard_api::problem::Diagnosis;
 use shard_api::settings::Settings;
 use shard_api::{
@@ -51,6 +52,7 @@ pub struct FakeShards {
     clock: Arc<ManualClock>,
     bus: Bus,
     stop_delays: StopDelays,
+    pub shedding: watch::Sender<Shedding>,
     reply_memory: ReplyMemory,
     counts: watch::Sender<Counts>,
     inner: Mutex<Inner>,
@@ -92,6 +94,7 @@ impl FakeShards {
             placement: None,
             clock,
             stop_delays: StopDelays::default(),
+            shedding: watch::Sender::default(),
             bus: Bus::alone(),
             reply_memory: ReplyMemory::new(u64::MAX),
             counts: watch::Sender::default(),
@@ -333,6 +336,10 @@ impl ClusterView for FakeShards {
 
     fn diagnosis(&self) -> Diagnosis {
         Diagnosis::default()
+    }
+
+    fn shedding(&self) -> watch::Receiver<Shedding> {
+        self.shedding.subscribe()
     }
 
     fn missing(&self) -> Option<String> {

@@ -70,7 +70,7 @@ impl Elector {
 
     /// Whether a long log entry explains any silence of a leader.
     pub(crate) fn is_patient(&self) -> bool {
-        self.router.patience.lasts()
+        self.router.is_patient()
     }
 
     /// Watches the leader, and campaigns when this node is the chosen candidate. Returns when the group
@@ -178,7 +178,9 @@ impl Elector {
                 && !self.is_patient();
             is_silent.then_some(Loss::Silent)
         };
-        let may_lead = !self.router.is_leaving() && !self.is_left_to_timer(silence);
+        let may_lead = !self.router.is_leaving()
+            && !self.is_left_to_timer(silence)
+            && !self.router.health().should_abstain(&group.voters());
         let account = Account { loss, may_lead, last_log_id };
         Ok(Some(Following { vote, silence, account }))
     }

@@ -73,6 +73,7 @@ async fn step(
     {
         router.patience.extend(patience.saturating_sub(silence));
     }
-    config.tick(silence.is_none_or(|silence| silence >= half_timeout) && !router.patience.lasts());
+    let may_campaign = || !router.is_patient() && !router.health().should_abstain(&group.voters());
+    config.tick(silence.is_none_or(|silence| silence >= half_timeout) && may_campaign());
     Ok(half_timeout)
 }

@@ -183,6 +183,9 @@ impl Gateway {
                 self.restart();
             }
             self.follow_split();
+            if self.setup.route.is_served_elsewhere() {
+                self.expire(Instant::now() + self.setup.timeout);
+            }
             self.send_pending();
             let wake = self.wake_at();
             tokio::select! {
@@ -204,7 +207,7 @@ impl Gateway {
                     Change::RaftGroup => self.restart(),
                     Change::End => return,
                 },
-                () = tokio::time::sleep_until(wake) => self.expire(),
+                () = tokio::time::sleep_until(wake) => self.expire(Instant::now()),
             }
         }
     }
@@ -489,9 +492,8 @@ impl Gateway {
         self.backlog.note_answered(Instant::now(), pending_before - pending, pending);
     }
 
-    /// Answers requests whose deadline has passed.
-    fn expire(&mut self) {
-        let now = Instant::now();
+    /// Answers requests whose deadline has passed at the time `now`.
+    fn expire(&mut self, now: Instant) {
         let numbered = to_index(self.never_sent - self.lowest);
         self.setup.budget.give_back(expire_writes(&mut self.writes, numbered, now));
         self.count_requests();

@@ -10,6 +10,7 @@ use base::{NodeId, ShardId};
 use openraft::async_runtime::watch::{Watch, WatchReceiver};
 use tokio::sync::watch;
 use tokio::time::Instant;
+use topology::health::Shedding;
 
 use crate::group::shard::RaftGroup;
 use crate::peers::router::Router;
@@ -48,6 +49,7 @@ pub struct Route {
     shard: ShardId,
     reports: watch::Receiver<BTreeMap<NodeId, Report>>,
     reported: Option<(u64, NodeId)>,
+    shedding: watch::Receiver<Shedding>,
     leaders: Option<Leaders>,
     /// The leader by the replica or by reports, when the target was last determined.
     known: Option<NodeId>,
@@ -76,6 +78,7 @@ impl Route {
             shard,
             reports: router.reports.subscribe(),
             reported: router.reported_leader(shard),
+            shedding: router.shedding(),
             here: None,
             leaders: None,
             known: None,
@@ -128,6 +131,16 @@ impl Route {
         let reaches = self.router.reaches_majority(&voters);
         self.majority = Some((Instant::now(), reaches));
         reaches
+    }
+
+    /// Whether this node has not served the shard for a while, and knows that another node does.
+    pub(crate) fn is_served_elsewhere(&self) -> bool {
+        self.shedding.borrow().served_elsewhere.contains(&self.shard)
+    }
+
+    /// Whether the shard's clients should go to another node.
+    pub(crate) fn is_shed(&self) -> bool {
+        self.shedding.borrow().contains(self.shard)
     }
 
     /// The next connected peer after the current target.

@@ -1,5 +1,5 @@
 //! Notices groups that this node leads and that make no progress, and transfers their leaderships.
-//! The limits here are the defaults, which grow with the election timeout.
+//! This covers causes that the view of health doesn't see. The limit grows with the election timeout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,23 +20,11 @@ use crate::options::timeout_scale;
 /// leadership. A large entry gets more time: the next leader would have the same network.
 const STALL: Duration = Duration::from_secs(5);
 
-/// A leader whose disk syncs nothing for this long while log entries are pending also transfers its
-/// leadership. The followers may still form a majority, but each entry then needs both of them. The
-/// limit is far above the longest sync that was measured.
-const SYNC_STALL: Duration = Duration::from_secs(2);
-
-/// A leader whose checkpoints make no progress for this long also transfers its leadership, if so
-/// much data waits for the store that the node accepts no log entries.
-const STORE_STALL: Duration = Duration::from_secs(15);
-
-/// Transfers the leaderships of groups that commit nothing, or whose log entries this node's disk
-/// doesn't accept.
+/// Transfers the leaderships of groups that commit nothing.
 pub(crate) struct Stalls {
     successors: Successors,
     scale: TimeoutScale,
     commits: Positions,
-    syncs: Positions,
-    checkpoints: Positions,
 }
 
 impl Stalls {
@@ -45,8 +33,6 @@ impl Stalls {
             successors: Successors::new(parts),
             scale: timeout_scale(parts.options.election.1),
             commits: Positions::default(),
-            syncs: Positions::default(),
-            checkpoints: Positions::default(),
         }
     }
 
@@ -54,42 +40,20 @@ impl Stalls {
     /// called regularly.
     pub(crate) async fn transfer_stalled(&mut self, shards: &LocalShards) {
         for group in shards.groups() {
-            if let Some(why) = self.observe(&group, shards.storage())
+            if self.is_stalled(&group, shards.storage())
                 && let Some(to) = self.successors.most_advanced(&group)
             {
-                tracing::warn!(shard = %group.shard, %to, "{why}: transferring the leadership");
+                tracing::warn!(shard = %group.shard, %to, "commits stall: transferring the leadership");
                 request_transfer(&group, to).await;
             }
         }
     }
 
-    /// Notes a group's positions. Returns the reason for a transfer, if there is one.
-    fn observe(&mut self, group: &RaftGroup, storage: &Storage) -> Option<&'static str> {
+    fn is_stalled(&mut self, group: &RaftGroup, storage: &Storage) -> bool {
         let status = group.status(false);
-        let ShardStatus { shard, committed_index, synced_index, checkpoint_index, .. } = status;
-        let has_entries_after = |index| group.leads() && status.last_index > index;
-
+        let has_work = group.leads() && status.last_index > status.committed_index;
         let limit = self.scale.apply(STALL) + transit_time(storage, group, &status);
-        let commits_stall = self.commits.is_stuck(
-            shard,
-            committed_index,
-            has_entries_after(committed_index),
-            limit,
-        );
-        let limit = self.scale.apply(SYNC_STALL);
-        let syncs_stall =
-            self.syncs.is_stuck(shard, synced_index, has_entries_after(synced_index), limit);
-        let is_pressed = group.leads() && storage.is_pressed();
-        let limit = self.scale.apply(STORE_STALL);
-        let store_stalls = self.checkpoints.is_stuck(shard, checkpoint_index, is_pressed, limit);
-
-        if commits_stall {
-            Some("commits stall")
-        } else if syncs_stall || store_stalls {
-            Some("this node's disk is too slow")
-        } else {
-            None
-        }
+        self.commits.is_stuck(group.shard, status.committed_index, has_work, limit)
     }
 }
 

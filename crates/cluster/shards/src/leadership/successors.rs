@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::planted::{Bug, is_planted};
 use base::{NodeId, ShardId};
 use replication::group::shard::RaftGroup;
 use replication::peers::clock::LeaderClock;
@@ -21,7 +22,7 @@ const BEHIND_MAX: u64 = 16;
 const KEEP_UP_WITHIN: Duration = Duration::from_millis(400);
 const KEEP_UP_CHECK_EVERY: Duration = Duration::from_millis(20);
 
-/// Judges the voters of a group that this node leads by their logs, connections, disks and clocks.
+/// Judges the voters of a group that this node leads by their logs, health, disk space and clocks.
 #[derive(Clone)]
 pub(crate) struct Successors {
     router: Arc<Router>,
@@ -38,7 +39,7 @@ impl Successors {
         }
     }
 
-    /// Voters that are connected, not about to stop, and have almost all log entries.
+    /// Voters that are available, and have almost all log entries.
     pub(crate) fn caught_up(&self, group: &RaftGroup) -> Vec<NodeId> {
         let metrics = group.metrics();
         let last = metrics.last_log_index.unwrap_or(0);
@@ -76,14 +77,36 @@ impl Successors {
         }
     }
 
-    /// The voters that may take over the group's leadership: they have caught up, should lead the
+    /// The healthiest voters that may take over the group's leadership: they have caught up, should lead the
     /// shard, and their disks are not too full. If some of them are in the preferred zone and have a
     /// correct clock, only those are returned.
     pub(crate) fn suitable(&self, group: &RaftGroup, meta: &Meta) -> Vec<NodeId> {
         let mut voters = self.caught_up(group);
-        voters.retain(|it| should_lead(meta, *it, group.shard) && !self.is_too_full(group, *it));
+        voters.retain(|it| self.may_keep(group, meta, *it));
+        self.keep_healthiest(group, &mut voters);
         prefer(&mut voters, |it| meta.is_preferred_leader(it) && self.has_right_clock(it));
         voters
+    }
+
+    pub(super) fn may_keep(&self, group: &RaftGroup, meta: &Meta, voter: NodeId) -> bool {
+        should_lead(meta, voter, group.shard) && !self.is_too_full(group, voter)
+    }
+
+    pub(super) fn keep_healthiest(&self, group: &RaftGroup, candidates: &mut Vec<NodeId>) {
+        let health = self.router.health();
+        let voters = group.voters();
+        let fitness = health.fitness(&voters);
+        let best = candidates.iter().map(|it| fitness(*it)).max();
+        candidates.retain(|it| Some(fitness(*it)) == best);
+    }
+
+    /// Whether a peer would lead no worse than this node, and has not lately given up leaderships as sick.
+    pub(super) fn is_as_healthy(&self, group: &RaftGroup, peer: NodeId) -> bool {
+        let health = self.router.health();
+        let voters = group.voters();
+        let fitness = health.fitness(&voters);
+        (fitness(peer) >= fitness(health.me) && !health.is_resting(peer))
+            || is_planted(Bug::BalancingUndoes)
     }
 
     /// The connected voter with the most log entries, among those that accept more. Any other voter
@@ -113,10 +136,10 @@ impl Successors {
         self.is_available(peer) && !self.router.peer(peer).pressed
     }
 
-    /// Whether a peer is connected and not about to stop.
-    fn is_available(&self, peer: NodeId) -> bool {
-        let peer = self.router.peer(peer);
-        peer.connected && !peer.leaving
+    /// Whether a peer is connected, is not about to stop, and has a disk that works.
+    fn is_available(&self, id: NodeId) -> bool {
+        let peer = self.router.peer(id);
+        peer.connected && !peer.leaving && self.router.health().disk_fault(id).is_none()
     }
 }
 

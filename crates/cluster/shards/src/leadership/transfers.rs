@@ -58,7 +58,7 @@ impl LeaderTransfers {
         for group in shards.groups().iter().filter(|group| group.leads()) {
             let shard = group.shard;
             let mut followers = self.successors.caught_up(group);
-            followers.retain(|it| self.may_lead_more(*it) && should_lead(&meta, *it, shard));
+            followers.retain(|it| self.may_lead_more(group, *it) && should_lead(&meta, *it, shard));
             if meta.is_preferred_leader(self.me) {
                 followers.retain(|it| meta.is_preferred_leader(*it));
             }
@@ -93,7 +93,7 @@ impl LeaderTransfers {
         let mut voters = Nodes::from_iter(group.voters());
         voters.retain(|it| {
             meta.is_preferred_leader(*it)
-                && self.may_lead_more(*it)
+                && self.may_lead_more(group, *it)
                 && should_lead(meta, *it, shard)
         });
         let voters = Vec::from_iter(self.successors.keeping_up(group, &voters, 0).await);
@@ -105,10 +105,11 @@ impl LeaderTransfers {
 
     /// It needs spare disk space: a node whose free space hovers around the minimum would get and
     /// give up leaderships in turn.
-    fn may_lead_more(&self, peer: NodeId) -> bool {
+    fn may_lead_more(&self, group: &RaftGroup, peer: NodeId) -> bool {
         self.successors.accepts_entries(peer)
             && self.successors.has_right_clock(peer)
             && self.gauge.has_spare(peer)
+            && self.successors.is_as_healthy(group, peer)
     }
 
     /// Transfers one leadership, because this node's clock is off.
@@ -153,6 +154,7 @@ impl LeaderTransfers {
         let stays = |voter: &NodeId| placement.is_none_or(|it| it.wanted.contains(voter));
         let mut voters = self.successors.caught_up(group);
         voters.retain(|voter| !self.gauge.is_full(*voter) && stays(voter));
+        self.successors.keep_healthiest(group, &mut voters);
         prefer(&mut voters, |it| {
             should_lead(meta, it, shard) && self.successors.has_right_clock(it)
         });
@@ -192,6 +194,7 @@ impl LeaderTransfers {
                 group.raft.runtime_config().elect(false);
                 let mut voters = self.successors.caught_up(group);
                 prefer(&mut voters, |it| !self.gauge.is_full(it));
+                self.successors.keep_healthiest(group, &mut voters);
                 prefer(&mut voters, |it| meta.is_preferred_leader(it));
                 if let Some(to) = take_turn(&voters, usize::from(group.shard.0) + seconds) {
                     request_transfer(group, to).await;

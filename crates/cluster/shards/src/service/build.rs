@@ -25,6 +25,7 @@ use crate::membership::admission::Admission;
 use crate::membership::forming::Formation;
 use crate::membership::relocation::Relocation;
 use crate::membership::rounds::MemberRounds;
+use crate::monitor::Monitor;
 use crate::options::Options;
 use crate::repair::keeper::ReplicaKeeper;
 use crate::repair::reports;
@@ -196,6 +197,13 @@ impl NodeParts {
         self.tasks.spawn(lag.run());
         self.tasks.spawn(self.lineage.clone().run());
         self.spawn_vital(Supervisor::new(&self.common, self.groups.clone(), checked).run());
+        let monitor = Monitor::new(
+            self.common.clone(),
+            self.groups.clone(),
+            self.status.clone(),
+            self.users.clone(),
+        );
+        self.spawn_vital(monitor.run());
         self.tasks.spawn(self.users.clone().run());
         self.spawn_vital(self.splitter.clone().run());
         self.tasks.spawn(self.splitter.clone().follow_map());

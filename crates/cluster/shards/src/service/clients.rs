@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use base::{Format, NodeId, ShardId};
 use replication::requests::replica_acks;
 use shard_api::defaults::{DefaultsChange, DefaultsError, PendingDefaults};
+use shard_api::health::Shedding;
 use shard_api::problem::Diagnosis;
 use shard_api::settings::Settings;
 use shard_api::{
@@ -15,6 +16,7 @@ use streams::command::Command;
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
 use tokio::sync::oneshot;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use topology::ShardMap;
 
@@ -59,6 +61,10 @@ impl ClusterView for ShardService {
 
     fn diagnosis(&self) -> Diagnosis {
         self.parts().diagnoser.diagnose(&self.parts().status.outline())
+    }
+
+    fn shedding(&self) -> watch::Receiver<Shedding> {
+        self.parts().common.router.shedding()
     }
 
     fn missing(&self) -> Option<String> {

@@ -30,7 +30,7 @@ use crate::membership::admission::Admission;
 use crate::repair::keeper::{ReplicaKeeper, all_shards};
 use crate::split::state::fork_of;
 use crate::status::delays::Delays;
-use crate::status::{clusters, memory, storage, zones};
+use crate::status::{clusters, memory, sickness, storage, zones};
 
 const FREE_SPACE: &str = "enlarge its volume, or delete data with XTRIM or DEL";
 
@@ -100,6 +100,7 @@ impl Diagnoser {
             problems.extend(low.map(|it| memory::of_node(status, peer, it, &survey)));
             problems.extend(standby_behind(peer));
         }
+        problems.extend(sickness::problems(&status.health));
         problems.extend(clocks(status));
         problems.extend(self.clock.awaited_jump().map(problem::of_clock_jump));
         problems.extend(problem::of_shard_clocks(&status.shards));

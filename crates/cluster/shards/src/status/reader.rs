@@ -99,7 +99,7 @@ impl StatusReader {
         let voting = || status.shards.iter().filter(votes);
         status.is_in_service = takes_part
             && !status.is_standby()
-            && voting().all(|it| it.is_caught_up() || self.has_no_leader_anywhere(it));
+            && voting().all(|it| it.is_caught_up() || self.has_no_working_leader(it));
         status.ready = takes_part
             && voting().all(ShardStatus::is_caught_up)
             && status.placements.iter().all(|it| it.leader.is_some());
@@ -133,7 +133,7 @@ impl StatusReader {
         })
     }
 
-    /// Whether this node is a full member that accepts requests and reaches a majority.
+    /// Whether this node is a full member that accepts requests, reaches a majority, and serves no less than a peer.
     fn takes_part(&self, status: &NodeStatus, meta: &Meta) -> bool {
         let me = self.me;
         let is_new = meta.state_of(me).is_none_or(NodeState::is_new);
@@ -145,14 +145,17 @@ impl StatusReader {
             && status.format == self.router.format.get()
             && self.users.known().is_current()
             && reaches_majority(&status.peers)
+            && !status.health.serves_less(me)
     }
 
-    /// Whether a replica lacks a leader because its shard has none, and not because it has yet to
+    /// Whether a replica lacks a leader because none could serve it, and not because it has yet to
     /// hear from one.
-    fn has_no_leader_anywhere(&self, replica: &ShardStatus) -> bool {
+    fn has_no_working_leader(&self, replica: &ShardStatus) -> bool {
         let Some(leaderless) = replica.leaderless else { return false };
         let has_waited = replica.committed_index > 0 || leaderless >= FIRST_LEADER_WAIT;
-        has_waited && self.router.reported_leader(replica.shard).is_none()
+        let health = self.router.health();
+        let works = |(_, leader)| health.is_served_by(leader, &replica.voters);
+        has_waited && !self.router.reported_leader(replica.shard).is_some_and(works)
     }
 
     /// The part of this node's status that describes the cluster and its nodes, without shards and
@@ -182,6 +185,7 @@ impl StatusReader {
             formed: self.formation.has_formed(),
             map: meta.map(),
             lineage: self.router.fence.lineage(),
+            health: self.router.health(),
             leader_zone: meta.leader_zone().cloned(),
             last_backup_s: meta.settings().values.get(LAST_BACKUP).copied().unwrap_or(0),
             ..NodeStatus::default()

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use base::{Format, NodeId, ShardId};
 use node_config::{Member, Outside};
 use shard_api::defaults::{DefaultsChange, PendingDefaults};
+use shard_api::health::Shedding;
 use shard_api::problem::Diagnosis;
 use shard_api::settings::Settings;
 use shard_api::{
@@ -17,6 +18,7 @@ use shard_api::{
 use streams::command::Command;
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use topology::ShardMap;
 
@@ -85,6 +87,10 @@ impl ClusterView for OutsideAddresses {
 
     fn diagnosis(&self) -> Diagnosis {
         self.shards.diagnosis()
+    }
+
+    fn shedding(&self) -> watch::Receiver<Shedding> {
+        self.shards.shedding()
     }
 
     fn missing(&self) -> Option<String> {

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use shard_api::PeerStatus;
 use shard_api::ShardStatus;
+use shard_api::health::LinkFault;
 use shard_api::problem::Problem;
 
 use super::busiest::{Busiest, NAME_BYTES_MAX};
@@ -89,13 +91,17 @@ impl Figures {
     pub fn of(facts: &Facts, groups: &Groups, busiest: &Busiest, now: Duration) -> Self {
         let Facts { status, diagnosis, disk, .. } = facts;
         let copies = diagnosis.copies.iter();
+        let is_unreached = |it: &&PeerStatus| {
+            !it.connected
+                || status.health.link_fault(status.node, it.node) == Some(LinkFault::Stalled)
+        };
         let caught_up = status.shards.iter().filter(|it| it.is_caught_up());
         Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             is_ready: status.ready,
             caught_up: Some(caught_up.map(|it| it.shard.0).collect()),
             quiet: status.shards.iter().filter(|it| it.is_quiet).map(|it| it.shard.0).collect(),
-            unreached: status.peers.iter().filter(|it| !it.connected).map(|it| it.node.0).collect(),
+            unreached: status.peers.iter().filter(is_unreached).map(|it| it.node.0).collect(),
             disk_free_bytes: disk.free_bytes,
             disk_size_bytes: disk.size_bytes,
             journal_bytes: disk.journal_bytes,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use base::{Format, NodeId, ShardId};
 use shard_api::defaults::{DefaultsChange, PendingDefaults};
+use shard_api::health::Shedding;
 use shard_api::problem::Diagnosis;
 use shard_api::settings::Settings;
 use shard_api::{
@@ -14,6 +15,7 @@ use shard_api::{
 use streams::command::{Command, ReadGroup};
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use topology::ShardMap;
 
@@ -82,6 +84,10 @@ impl ClusterView for MeteredShards {
 
     fn diagnosis(&self) -> Diagnosis {
         self.shards.diagnosis()
+    }
+
+    fn shedding(&self) -> watch::Receiver<Shedding> {
+        self.shards.shedding()
     }
 
     fn missing(&self) -> Option<String> {

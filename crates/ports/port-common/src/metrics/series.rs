@@ -27,6 +27,22 @@ pub(super) fn requests(_: &Facts) -> Series {
     Port::ALL.map(|port| (port.name().to_owned(), count(port))).into()
 }
 
+pub(super) fn sickness(facts: &Facts) -> Series {
+    let NodeStatus { node, health, .. } = &facts.status;
+    vec![
+        ("disk".to_owned(), health.disk_fault(*node).is_some().into()),
+        ("processor".to_owned(), health.is_slow(*node).into()),
+    ]
+}
+
+/// A peer that is down is no fault of the link.
+pub(super) fn sick_links(facts: &Facts) -> Series {
+    let NodeStatus { node, health, peers, .. } = &facts.status;
+    let is_sick = |peer| health.is_heard_of(peer) && !health.reaches(*node, peer);
+    let others = peers.iter().filter(|it| it.node != *node);
+    others.map(|it| (it.node.to_string(), is_sick(it.node).into())).collect()
+}
+
 /// The number of the node's current problems of each kind. Kinds without a problem are listed with 0, so
 /// that a Prometheus query always has a result.
 pub(super) fn problems(facts: &Facts) -> Series {

@@ -297,6 +297,16 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Counter(&LOG_LINES_DROPPED),
     },
     Metric {
+        name: "weir_node_sick",
+        help: "1 while this node's `disk` hangs, or while it waits far longer for a `processor` than its peers.",
+        source: Source::Gauges("cause", series::sickness),
+    },
+    Metric {
+        name: "weir_link_sick",
+        help: "1 while a peer runs, but messages between it and this node don't arrive.",
+        source: Source::Gauges("node", series::sick_links),
+    },
+    Metric {
         name: "weir_problems_count",
         help: "Problems that this node sees, by the kinds of `weir status`.",
         source: Source::Gauges("kind", series::problems),

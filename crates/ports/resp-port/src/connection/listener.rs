@@ -23,6 +23,7 @@ use crate::shared::counters::Stats;
 use crate::shared::options::{Options, PortMode};
 use crate::shared::port::PortState;
 use crate::shared::sentinel::failover;
+use crate::shared::shedding::follow_subscribers;
 use crate::table::rows;
 
 /// One RESP port.
@@ -81,6 +82,7 @@ impl Service {
         let access = &self.port.options.access;
         let mut revision = access.revision();
         let mut announcing = pin!(failover::announce(&self.port));
+        let mut shedding = pin!(follow_subscribers(&*self.port.shards, &self.port.clients));
         let is_sentinel = self.port.options.mode == PortMode::Standalone;
         loop {
             // Clients that connected before the stop are still served.
@@ -92,6 +94,7 @@ impl Service {
                 }
                 () = access.lapsed() => self.port.clients.wake_all(),
                 () = &mut announcing, if is_sentinel => {}
+                never = &mut shedding => match never {},
                 accepted = self.listener.accept() => match accepted {
                     Ok((stream, address)) => {
                         self.serve(stream, address, &connections, stop.clone());

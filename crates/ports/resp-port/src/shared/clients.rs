@@ -32,6 +32,7 @@ pub(crate) struct Client {
     blocked_on: Mutex<Option<BlockedOn>>,
     is_monitor: AtomicBool,
     are_replies_withheld: AtomicBool,
+    is_sent_away: AtomicBool,
     info: Mutex<ClientInfo>,
     subscriptions: Mutex<Subscriptions>,
     pub(crate) inbox: Inbox,
@@ -86,6 +87,7 @@ impl Client {
             blocked_on: Mutex::default(),
             is_monitor: AtomicBool::new(false),
             are_replies_withheld: AtomicBool::new(false),
+            is_sent_away: AtomicBool::new(false),
             info: Mutex::default(),
             subscriptions: Mutex::default(),
             inbox: Inbox::default(),
@@ -143,6 +145,16 @@ impl Client {
 
     pub(crate) fn are_replies_withheld(&self) -> bool {
         self.are_replies_withheld.load(Ordering::Relaxed)
+    }
+
+    /// Makes the connection end once the requests that have started are answered.
+    pub(crate) fn send_away(&self) {
+        self.is_sent_away.store(true, Ordering::Relaxed);
+        self.inbox.wake();
+    }
+
+    pub(crate) fn is_sent_away(&self) -> bool {
+        self.is_sent_away.load(Ordering::Relaxed)
     }
 
     pub(crate) fn is_monitor(&self) -> bool {

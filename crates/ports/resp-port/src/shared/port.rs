@@ -214,6 +214,7 @@ impl PortState {
     pub(crate) fn record_error_for(&self, client: &Client, text: &str) {
         self.record_error(text);
         debezium::check_error(&self.counters, client, text);
+        super::shedding::check_error(&*self.shards, client, text);
     }
 
     pub(crate) fn show_to_monitors(&self, spec: &Spec, client: &Client, args: &[Bytes]) {

@@ -58,7 +58,7 @@ pub(crate) fn master(status: &NodeStatus) -> Option<&PeerStatus> {
     if is_usable(status, this) {
         return Some(this);
     }
-    // Nodes don't report their readiness to each other, but a leader has a majority.
+    // A leader has a majority, and serves at least its own shard.
     let shards = status.all_shards();
     let leads = |peer: &&PeerStatus| shards.iter().any(|shard| shard.leader == Some(peer.node));
     let leader = status.peers.iter().filter(leads).find(|peer| is_usable(status, peer));
@@ -72,6 +72,7 @@ pub(crate) fn is_usable(status: &NodeStatus, peer: &PeerStatus) -> bool {
         && !status.is_fenced()
         && !peer.is_standby
         && !peer.leaving
+        && !status.health.serves_less(peer.node)
         && peer.state == NodeState::Active
 }
 
@@ -81,6 +82,7 @@ fn can_serve(status: &NodeStatus) -> bool {
     let is_electing = || {
         let mut leaderless = status.shards.iter().filter_map(|shard| shard.leaderless);
         status.formed
+            && !status.health.serves_less(status.node)
             && reaches_majority(&status.peers)
             && status.all_shards().iter().any(|shard| shard.leader.is_none())
             && leaderless.all(|time| time < SENTINEL_ELECTION_MAX)

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use peer_proto::peer::Frame as WireFrame;
 use prost::Message as _;
 use replica::runtime::types::{LeaderId, Vote, encode_vote, log_id};
+use topology::health::{Bulletin, LinkFault, Vitals};
 use transport::frames;
 
 use super::*;
@@ -63,7 +64,13 @@ fn corpus() -> Vec<Vec<u8>> {
         Message { kind, session, number: 4, head, body, ..Message::default() }
     };
     let vote = Bytes::copy_from_slice(&encode_vote(&vote));
+    let vitals = Vitals {
+        links: [(to, LinkFault::Stalled)].into(),
+        unserved: [ShardId(9)].into(),
+        ..Vitals::default()
+    };
     let messages = vec![
+        of(kind::BULLETIN, 0, Bulletin([(from, vitals)].into()).encode().into(), &[]),
         of(kind::APPEND, 9, append, &[]),
         of(kind::APPENDED, 9, wire::encode_appended(&Ok(Some(log_id(3, 8)))), &[]),
         of(kind::CALL, Method::Vote.number(), vote, &[]),

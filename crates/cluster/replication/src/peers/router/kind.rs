@@ -12,3 +12,7 @@ pub(crate) const REFUSAL: u8 = 7;
 pub(crate) const NOTICE: u8 = 8;
 /// The sender's replicas and leaderships; it gets no reply.
 pub(crate) const REPORT: u8 = 9;
+/// The sender's vitals, from format 15 on; it gets no reply.
+pub(crate) const BULLETIN: u8 = 10;
+/// Shows that the lane of log entries works, from format 15 on. Its head is empty, or padding.
+pub(crate) const BEAT: u8 = 11;

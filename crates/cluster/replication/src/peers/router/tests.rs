@@ -5,6 +5,8 @@ use futures::FutureExt;
 use replica::rig::SHARD;
 
 use super::call::{FULL_LANE_RETRY, LARGE_BYTES};
+use super::call::{IncomingCall, Responder};
+use super::host::{AppendSession, IncomingAppend};
 use super::*;
 use crate::rig::{ME, PEER, appended, arrive, router_with_peer};
 

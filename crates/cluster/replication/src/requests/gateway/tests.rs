@@ -239,7 +239,7 @@ async fn a_query_in_flight_expires_and_the_others_are_still_answered() {
     gateway.send_reads(NodeId(2));
     assert_eq!(gateway.wake_at(), gateway.reads.sent[0].deadline);
     tokio::time::advance(Duration::from_secs(9)).await;
-    gateway.expire();
+    gateway.expire(Instant::now());
     assert_eq!(late.now_or_never().unwrap(), Err(ProposeError::Expired));
     assert_eq!(gateway.wake_at(), gateway.reads.sent[1].deadline);
     let replies = vec![Reply::Count(1), Reply::Count(2)];
@@ -254,7 +254,7 @@ async fn expired_queries_are_removed_while_there_is_no_leader() {
     let (read, answer) = read(Bytes::from_static(b"a"));
     gateway.reads.waiting.push_back(read);
     tokio::time::advance(Duration::from_secs(9)).await;
-    gateway.expire();
+    gateway.expire(Instant::now());
     assert_eq!(answer.now_or_never().unwrap(), Err(ProposeError::Expired));
     assert!(gateway.reads.waiting.is_empty());
 }

@@ -200,6 +200,17 @@ impl NodeWaits {
         None
     }
 
+    /// Wakes a client with an error, because this node cannot serve it.
+    pub(super) fn fail(&mut self, id: u64) {
+        let Some(open) = self.open.get_mut(&id) else { return };
+        let error = match std::mem::replace(&mut open.stage, Stage::Awake) {
+            Stage::Awake => return,
+            Stage::Waiting => ProposeError::Expired,
+            Stage::Standing(_) | Stage::Withdrawing(..) => ProposeError::Unknown,
+        };
+        self.woken.push((id, Wake::Read(Err(error))));
+    }
+
     /// Starts a new epoch: all pending waits are sent again, in the order in which they arrived.
     pub(super) fn restart(&mut self) {
         let pending = self.open.iter().filter(|(_, open)| open.stage != Stage::Awake);

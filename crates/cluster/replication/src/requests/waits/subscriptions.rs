@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::planted::{Bug, is_planted};
 use base::{Feature, NodeId, ShardId};
 use shard_api::{SubscriptionChange, Wake};
 use streams::Origin;
@@ -62,6 +63,9 @@ impl Subscriptions {
         loop {
             if self.setup.route.update_target() {
                 self.waits.restart();
+            }
+            if self.setup.route.is_shed() && !is_planted(Bug::ReaderStranded) {
+                self.sleepers.keys().for_each(|id| self.waits.fail(*id));
             }
             self.make_calls();
             let deadline = self.waits.expire(Instant::now());

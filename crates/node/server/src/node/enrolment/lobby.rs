@@ -27,12 +27,7 @@ pub(super) fn open(
     for listener in [share(&listeners.resp)?, share(&listeners.resp_cluster)?] {
         tokio::spawn(stopping.clone().run_until_cancelled_owned(close_connections(listener)));
     }
-    let serving = grpc_port::serve_lobby(share(&listeners.grpc)?, tls, obstacle, stopping);
-    tokio::spawn(async move {
-        if let Err(error) = serving.await {
-            tracing::warn!(%error, "cannot tell clients why this node waits");
-        }
-    });
+    tokio::spawn(grpc_port::serve_lobby(share(&listeners.grpc)?, tls, obstacle, stopping));
     Ok(guard)
 }
 
