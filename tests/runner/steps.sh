@@ -62,20 +62,21 @@ documentation() {
 }
 # It has no bound on real time, so the tests beside it get more of the processor.
 simulation() {
-    # One defect each of the log, of votes, of reads, of groups and of snapshots, and for each rule of the queue.
-    local defects=(ack-before-sync vote-not-synced lease-without-lease claim-dropped chunk-encoded-late suspect-beside-others retry-passes-bound)
+    # One defect each of the log, of votes, of reads, of groups, of snapshots and of health, and for each rule of the queue.
+    local defects=(ack-before-sync vote-not-synced lease-without-lease claim-dropped chunk-encoded-late suspect-beside-others retry-passes-bound sick-leader-stays)
     local runs=(--seeds 8)
-    local queue_runs=(--seeds 2)
+    local mode_runs=(--seeds 2)
     local jobs=1
     case $form in
-    short) defects=(ack-before-sync) runs=(--seeds 2 --seconds 10) queue_runs=(--seeds 1 --seconds 5) ;;
-    long) defects=() runs=(--seeds 100) queue_runs=(--seeds 100) jobs=2 ;;
+    short) defects=(ack-before-sync) runs=(--seeds 2 --seconds 10) mode_runs=(--seeds 1 --seconds 5) ;;
+    long) defects=() runs=(--seeds 100) mode_runs=(--seeds 100) jobs=2 ;;
     esac
     # The known seed finds its defect, so a second job would have nothing to do. The other core runs the simulations.
     PLANTED_SIM=$built/sim nice -n 5 scripts/planted --known --jobs 1 "${defects[@]}" &
     local planted=$!
     WEIR_SIM=$built/sim nice -n 5 scripts/sim "${runs[@]}" --jobs "$jobs"
-    WEIR_SIM=$built/sim nice -n 5 scripts/sim --queue "${queue_runs[@]}" --jobs "$jobs"
+    WEIR_SIM=$built/sim nice -n 5 scripts/sim --queue "${mode_runs[@]}" --jobs "$jobs"
+    WEIR_SIM=$built/sim nice -n 5 scripts/sim --liveness "${mode_runs[@]}" --jobs "$jobs"
     wait $planted
 }
 packages() {

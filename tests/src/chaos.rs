@@ -5,6 +5,7 @@ mod fault;
 mod finish;
 mod injector;
 mod load;
+pub mod partial;
 mod producers;
 mod verdict;
 

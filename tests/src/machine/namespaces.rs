@@ -82,6 +82,20 @@ impl Namespaces {
         self.inside(high, &args)
     }
 
+    /// Drops the packets above 1,400 bytes between two nodes, as a tunnel with a wrong MTU does.
+    ///
+    /// # Errors
+    /// The kernel refuses a rule.
+    pub fn block_large(&self, one: usize, other: usize) -> anyhow::Result<()> {
+        [(one, other), (other, one)].into_iter().try_for_each(|(from, to)| {
+            let rule = format!(
+                "iptables -w -A INPUT -s {} -m length --length 1401: -j DROP",
+                self.host(from)
+            );
+            self.inside(to, &rule.split(' ').collect::<Vec<_>>())
+        })
+    }
+
     /// The local ports of the connections from a node to the gate of another one.
     ///
     /// # Errors

@@ -29,6 +29,9 @@ pub(crate) struct Arguments {
     /// Let every fault hit the leader of most shards and no other node, and measure the pause of producers at the others
     #[arg(long, conflicts_with = "dev")]
     leaders: bool,
+    /// Try partial failures that don't heal, each on a new cluster, and judge that the healthy nodes serve
+    #[arg(long, conflicts_with_all = ["dev", "faults", "leaders"])]
+    partial: bool,
     /// Minutes of faults
     #[arg(long, value_name = "MINUTES", default_value_t = 10.0)]
     minutes: f64,
@@ -66,6 +69,9 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<()> {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let resume = |campaign: &String| Ledger::find(here)?.resume(campaign);
     let recorded = arguments.campaign.as_ref().map(resume).transpose()?;
+    if arguments.partial {
+        return run_partial(recorded);
+    }
     let seed = recorded.as_ref().map_or(arguments.seed, Run::first);
     let nodes = arguments.nodes;
     let shards = arguments.shards;
@@ -86,6 +92,16 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<()> {
         run.end(figures(&verdict))?;
     }
     anyhow::ensure!(verdict.is_good(), "the checker found violations (seed {seed})");
+    Ok(())
+}
+
+fn run_partial(recorded: Option<Run>) -> anyhow::Result<()> {
+    let (cases, violations) =
+        chaos::partial::run(|line| drop(writeln!(std::io::stdout(), "{line}")));
+    if let Some(run) = recorded {
+        run.end(Figures { cases, faults: cases, operations: 0, violations })?;
+    }
+    anyhow::ensure!(violations == 0, "{violations} of {cases} cases have failed");
     Ok(())
 }
 

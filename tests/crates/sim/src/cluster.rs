@@ -259,6 +259,18 @@ impl Cluster {
         Duration::from_millis(self.entropy.below(most_ms))
     }
 
+    pub(crate) async fn until(
+        &self,
+        what: &str,
+        within: Duration,
+        mut holds: impl FnMut(&Self) -> bool,
+    ) {
+        let deadline = Instant::now() + within;
+        while !holds(self) {
+            self.wait_longer(what, deadline).await;
+        }
+    }
+
     /// Waits a moment longer for the cluster to become `what`. Panics after the deadline.
     pub(crate) async fn wait_longer(&self, what: &str, deadline: Instant) {
         let seed = self.options.seed;

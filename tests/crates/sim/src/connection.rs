@@ -26,6 +26,7 @@ pub(crate) struct Connection {
     end: PipeEnd,
     parser: ReplyParser,
     input: BytesMut,
+    timeout: Duration,
 }
 
 impl Connection {
@@ -33,7 +34,11 @@ impl Connection {
     pub(crate) fn open(process: &Process, delay: &Delay) -> Self {
         let parser = ReplyParser::new();
         let input = BytesMut::new();
-        Self { end: process.connect(delay), parser, input }
+        Self { end: process.connect(delay), parser, input, timeout: REPLY_TIMEOUT }
+    }
+
+    pub(crate) fn without_timeout(self) -> Self {
+        Self { timeout: Duration::MAX, ..self }
     }
 
     /// Sends several requests together and returns their replies; fewer if the connection is lost.
@@ -54,7 +59,7 @@ impl Connection {
             }
         };
         // After the timeout, replies received so far count.
-        drop(timeout(REPLY_TIMEOUT, asking).await);
+        drop(timeout(self.timeout, asking).await);
         replies
     }
 }

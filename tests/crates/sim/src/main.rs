@@ -10,6 +10,7 @@ mod connection;
 mod durability;
 mod faults;
 mod invariants;
+mod liveness;
 mod machine;
 mod many;
 mod old_region;
@@ -33,7 +34,7 @@ use base::planted::Bug;
 use clap::Parser;
 
 use crate::faults::Kind;
-use crate::options::Overrides;
+use crate::options::{Mode, Overrides};
 
 /// The same allocator as in `weir`. A simulation takes a tenth less time than with libc's. Tests have
 /// that of `fuzz`, which counts.
@@ -67,6 +68,9 @@ struct Arguments {
     /// Simulate one queue with workers of all kinds, and judge how its jobs are treated.
     #[arg(long, conflicts_with = "faults")]
     queue: bool,
+    /// Give all nodes but a majority faults that never end, and judge that the majority serves.
+    #[arg(long, conflicts_with_all = ["faults", "queue"])]
+    liveness: bool,
     /// Simulations that run in parallel (default: the number of processors).
     #[arg(long, value_name = "N", requires = "seeds")]
     jobs: Option<usize>,
@@ -97,10 +101,18 @@ fn kind(name: &str) -> anyhow::Result<Kind> {
 }
 
 impl Arguments {
+    fn mode(&self) -> Mode {
+        match (self.queue, self.liveness) {
+            (true, _) => Mode::Queue,
+            (_, true) => Mode::Liveness,
+            _ => Mode::Safety,
+        }
+    }
+
     fn chosen(&self) -> Overrides {
         Overrides {
             seconds: Some(self.seconds),
-            is_queue: self.queue,
+            mode: self.mode(),
             reads: self.lease.then_some(shards::Reads::Lease),
             kinds: (!self.faults.is_empty()).then(|| self.faults.clone()),
         }

@@ -17,6 +17,7 @@ use base::{Clock, SystemClock};
 use checker::ledger::{Figures, Ledger, Run};
 
 use crate::Arguments;
+use crate::options::Mode;
 use crate::planted;
 use crate::simulation::Report;
 
@@ -25,8 +26,6 @@ const PROGRESS_EVERY: u64 = 100;
 
 /// Simulations for each line in the ledger: an interruption loses at most this many.
 const RECORD_EVERY: u64 = 200;
-
-const QUEUE_CAMPAIGN: &str = "simulation-queue";
 
 /// Every seed that is a multiple of this, and the first one, is simulated twice: the results must
 /// be equal.
@@ -62,13 +61,8 @@ struct Totals {
 /// Runs all simulations.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     let count = arguments.seeds.unwrap_or(1);
-    let campaign = if arguments.queue {
-        QUEUE_CAMPAIGN
-    } else if arguments.lease {
-        "simulation-lease"
-    } else {
-        "simulation"
-    };
+    let variant = arguments.mode().name().or(arguments.lease.then_some("lease"));
+    let campaign = &variant.map_or("simulation".to_owned(), |name| format!("simulation-{name}"));
     let ledger = arguments.record.then(|| Ledger::find(&std::env::current_dir()?)).transpose()?;
     let recorded_next = ledger.as_ref().map(|ledger| ledger.next(campaign)).transpose()?;
     let first = arguments.start.or(recorded_next).unwrap_or(1);
@@ -84,7 +78,8 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     let mut next = first;
     while next < first + count {
         let section = Section { first: next, count: RECORD_EVERY.min(first + count - next) };
-        let recorded = ledger.as_ref().map(|ledger| section.begin(ledger, campaign));
+        let recorded =
+            ledger.as_ref().map(|ledger| section.begin(ledger, campaign, arguments.mode()));
         let before = totals.clone();
         run_section(arguments, &section, jobs, &minutes, &mut totals)?;
         if let Some(runs) = recorded {
@@ -110,10 +105,10 @@ struct Section {
 
 impl Section {
     /// Begins three lines: one for the simulations, one for linearizable replies, one
-    /// for retried appends. The queue's simulation has only the first.
-    fn begin(&self, ledger: &Ledger, campaign: &str) -> Vec<Run> {
+    /// for retried appends. The other modes have only the first.
+    fn begin(&self, ledger: &Ledger, campaign: &str, mode: Mode) -> Vec<Run> {
         let lines: &[&str] =
-            if campaign == QUEUE_CAMPAIGN { &[""] } else { &["", ": one order", ": asked again"] };
+            if mode != Mode::Safety { &[""] } else { &["", ": one order", ": asked again"] };
         lines.iter().map(|what| ledger.begin(&format!("{campaign}{what}"), self.first)).collect()
     }
 
@@ -217,9 +212,7 @@ fn arguments_of(seed: u64, arguments: &Arguments) -> Vec<OsString> {
     if arguments.lease {
         args.push("--lease".to_owned());
     }
-    if arguments.queue {
-        args.push("--queue".to_owned());
-    }
+    args.extend(arguments.mode().name().map(|name| format!("--{name}")));
     if let Some(bug) = arguments.bug {
         args.extend(["--bug".to_owned(), bug.name().to_owned()]);
     }

@@ -57,12 +57,34 @@ pub(crate) struct Options {
 
 pub(crate) const SMALL_STATE_BYTES: u64 = 1 << 20;
 
+/// What a simulation judges.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// Every reply, under faults that come and go.
+    #[default]
+    Safety,
+    /// See [`crate::queue`].
+    Queue,
+    /// See [`crate::liveness`].
+    Liveness,
+}
+
+impl Mode {
+    /// The name of its flag, and the end of its name in the ledger.
+    pub(crate) fn name(self) -> Option<&'static str> {
+        match self {
+            Self::Safety => None,
+            Self::Queue => Some("queue"),
+            Self::Liveness => Some("liveness"),
+        }
+    }
+}
+
 /// Options given on the command line for all simulations.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Overrides {
     pub(crate) seconds: Option<u64>,
-    /// Whether to run [`crate::queue`] in place of the usual clients and faults.
-    pub(crate) is_queue: bool,
+    pub(crate) mode: Mode,
     pub(crate) reads: Option<Reads>,
     pub(crate) kinds: Option<Vec<Kind>>,
 }

@@ -43,13 +43,5 @@ pub(crate) async fn run(drawn: Options, entropy: Arc<SeededEntropy>, trace: Trac
     let history = world.history.lock();
     let violations = justice::check(&history);
     assert!(violations.is_empty(), "{}", violations[..violations.len().min(5)].join("\n"));
-    let (trace_sum, trace_lines) = trace.sum();
-    Report {
-        simulated: trace.now(),
-        faults: trace.faults(),
-        operations: history.deliveries.len() as u64,
-        trace_sum,
-        trace_lines,
-        ..Report::default()
-    }
+    Report::of(&trace, history.deliveries.len() as u64)
 }

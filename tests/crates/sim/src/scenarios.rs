@@ -137,13 +137,6 @@ impl Cluster {
         self.ready().await;
     }
 
-    async fn until(&self, what: &str, within: Duration, mut holds: impl FnMut(&Self) -> bool) {
-        let deadline = Instant::now() + within;
-        while !holds(self) {
-            self.wait_longer(what, deadline).await;
-        }
-    }
-
     fn are_running_nodes_ready(&self) -> bool {
         self.processes().all(|process| process.node.outline().ready)
     }

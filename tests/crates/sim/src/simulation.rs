@@ -17,9 +17,10 @@ use crate::clients::{Client, Shared, Workload};
 use crate::cluster::{Cluster, is_gone};
 use crate::faults::{Faults, archive};
 use crate::invariants::Invariants;
+use crate::liveness;
 use crate::machine::Process;
 use crate::old_region;
-use crate::options::{Options, Overrides};
+use crate::options::{Mode, Options, Overrides};
 use crate::pipe;
 use crate::promotion::add_standby;
 use crate::queue;
@@ -70,8 +71,10 @@ pub(crate) fn run(seed: u64, chosen: &Overrides, shown: bool) -> thread::Result<
     runtime::run(seed, async |entropy| {
         let trace = Trace::new(shown);
         let options = Options::draw(seed, &*entropy, chosen);
-        if chosen.is_queue {
-            return queue::run(options, entropy, trace).await;
+        match chosen.mode {
+            Mode::Queue => return queue::run(options, entropy, trace).await,
+            Mode::Liveness => return liveness::run(options, entropy, trace).await,
+            Mode::Safety => {}
         }
         trace.note(&options);
         if !shown {
@@ -80,6 +83,21 @@ pub(crate) fn run(seed: u64, chosen: &Overrides, shown: bool) -> thread::Result<
         }
         Simulation::new(options, entropy, trace).run().await
     })
+}
+
+impl Report {
+    /// The figures of a simulation that counts only its operations.
+    pub(crate) fn of(trace: &Trace, operations: u64) -> Self {
+        let (trace_sum, trace_lines) = trace.sum();
+        Self {
+            simulated: trace.now(),
+            faults: trace.faults(),
+            operations,
+            trace_sum,
+            trace_lines,
+            ..Self::default()
+        }
+    }
 }
 
 struct Simulation {

@@ -6,7 +6,7 @@
 //! it heals; or the connection times out, and all of them are lost.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -23,6 +23,12 @@ const KEEPALIVE: Duration = Duration::from_secs(4);
 
 /// Interval between attempts to connect.
 const DIAL_AGAIN: Duration = Duration::from_millis(100);
+
+/// The largest message that passes a link which loses large packets.
+const SMALL_BYTES_MAX: usize = 1400;
+
+/// How long a connection survives with a packet that is never acknowledged.
+const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(8);
 
 /// Which connections of a running node are closed and refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +52,8 @@ struct Net {
     nodes: Mutex<BTreeMap<NodeId, Arc<SimLink>>>,
     pairs: Mutex<BTreeMap<(NodeId, NodeId), Arc<Wire>>>,
     blocked: watch::Sender<BTreeSet<(NodeId, NodeId)>>,
+    /// The links (from, to) that lose large packets.
+    narrow: Mutex<BTreeSet<(NodeId, NodeId)>>,
     refusals: Mutex<BTreeMap<NodeId, Refusal>>,
     /// Closed connections (node, peer) that the node takes for open.
     unnoticed: Mutex<BTreeSet<(NodeId, NodeId)>>,
@@ -88,6 +96,16 @@ impl GatedHandler {
 struct Wire {
     closed: watch::Sender<bool>,
     pipes: BTreeMap<(NodeId, Lane), Pipe>,
+    /// By their sender, and by [`Lane::socket_number`].
+    sockets: BTreeMap<NodeId, [Arc<Socket>; 2]>,
+}
+
+/// One direction of a TCP connection.
+#[derive(Default)]
+struct Socket {
+    delivered_bytes: AtomicU64,
+    /// A packet is lost again and again, and all later ones wait behind it.
+    is_stuck: AtomicBool,
 }
 
 /// One direction of one lane.
@@ -110,6 +128,7 @@ impl SimNet {
             nodes: Mutex::default(),
             pairs: Mutex::default(),
             blocked: watch::Sender::default(),
+            narrow: Mutex::default(),
             refusals: Mutex::default(),
             unnoticed: Mutex::default(),
             transfer_cut: AtomicU64::new(0),
@@ -157,6 +176,11 @@ impl SimNet {
         self.0.blocked.send_modify(|blocked| {
             blocked.insert((from, to));
         });
+    }
+
+    /// Makes the link from one node to another lose large packets, as with a wrong MTU.
+    pub(crate) fn narrow(&self, from: NodeId, to: NodeId) {
+        self.0.narrow.lock().insert((from, to));
     }
 
     /// Partitions a node from all others, in both directions.
@@ -303,12 +327,15 @@ impl Net {
         let Some((other, one)) = self.greet(ends.1, ends.0) else { return };
         let closed = watch::Sender::new(false);
         let mut pipes = BTreeMap::new();
+        let sockets: BTreeMap<_, [Arc<Socket>; 2]> =
+            [ends.0, ends.1].map(|from| (from, Default::default())).into();
         for (from, to) in [ends, (ends.1, ends.0)] {
             for lane in Lane::ALL {
-                pipes.insert((from, lane), self.pipe((from, to), lane, &closed));
+                let socket = sockets[&from][lane.socket_number()].clone();
+                pipes.insert((from, lane), self.pipe((from, to), lane, socket, &closed));
             }
         }
-        self.pairs.lock().insert(ends, Arc::new(Wire { closed, pipes }));
+        self.pairs.lock().insert(ends, Arc::new(Wire { closed, pipes, sockets }));
         one.with(|handler| handler.up(ends.1));
         other.with(|handler| handler.up(ends.0));
     }
@@ -317,6 +344,7 @@ impl Net {
         self: &Arc<Self>,
         (from, to): (NodeId, NodeId),
         lane: Lane,
+        socket: Arc<Socket>,
         closed: &watch::Sender<bool>,
     ) -> Pipe {
         let (sender, mut frames) = mpsc::unbounded_channel::<(Instant, Frame, usize)>();
@@ -336,8 +364,14 @@ impl Net {
                     waiting.fetch_sub(size, Ordering::SeqCst);
                     let Some(net) = this.upgrade() else { return };
                     let Some(handler) = net.handler(to) else { return };
-                    let is_cut = net.is_cut(lane);
+                    let is_lost = size > SMALL_BYTES_MAX && net.narrow.lock().contains(&(from, to));
+                    let is_stuck = socket.is_stuck.fetch_or(is_lost, Ordering::Relaxed) || is_lost;
+                    let is_cut = net.is_cut(lane) || is_stuck;
                     drop(net);
+                    if is_stuck {
+                        sleep(UNACKNOWLEDGED_MAX).await;
+                    }
+                    socket.delivered_bytes.fetch_add(size as u64, Ordering::Relaxed);
                     let accepted = !is_cut && handler.deliver(frame).await;
                     if let Some(net) = this.upgrade().filter(|_| !accepted) {
                         net.close(pair(from, to));
@@ -435,6 +469,11 @@ impl Link for SimLink {
         let frame = Frame { envelope: handler.handler.envelope(to), messages: vec![message] };
         let at = Instant::now() + net.delay(self.node, to);
         pipe.sender.send((at, frame, size)).map_err(|_| SendError::Down)
+    }
+
+    fn received_bytes(&self, peer: NodeId) -> Option<[u64; 2]> {
+        let wire = self.net.upgrade()?.pairs.lock().get(&pair(self.node, peer)).cloned()?;
+        Some(wire.sockets[&peer].each_ref().map(|it| it.delivered_bytes.load(Ordering::Relaxed)))
     }
 
     fn cut(&self, peer: NodeId) {

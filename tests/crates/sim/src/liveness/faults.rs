@@ -1,0 +1,106 @@
+//! The faults that never end.
+
+use std::time::Duration;
+
+use base::{Entropy, NodeId};
+use shard_api::problem::ProblemKind;
+use tokio::time::sleep;
+
+use crate::cluster::Cluster;
+
+/// A slow node stands still, and runs, for these times in turn.
+const THROTTLED: Duration = Duration::from_millis(200);
+const RUNNING: Duration = Duration::from_millis(30);
+
+const HUNG_SYNC: Duration = Duration::from_secs(1_000_000_000);
+
+/// The longest sync on a slow disk. Heartbeats wait for syncs, and must still be answered within a lease.
+const SLOW_SYNC: Duration = Duration::from_millis(200);
+
+/// What the cluster must make of the faults.
+#[derive(Default)]
+pub(super) struct Expected {
+    /// Each is the node that reports a problem, its kind, and the node that it names.
+    pub(super) problems: Vec<(NodeId, ProblemKind, NodeId)>,
+    /// The nodes that must lead nothing.
+    pub(super) unfit: Vec<NodeId>,
+}
+
+/// Breaks some of the nodes that are not `healthy`, and some of their links.
+pub(super) fn inject(cluster: &mut Cluster, healthy: &[NodeId]) -> Expected {
+    let mut expected = Expected::default();
+    for node in cluster.all().into_iter().filter(|it| !healthy.contains(it)) {
+        let kind = break_node(cluster, node);
+        if let Some(kind) = kind.filter(|_| cluster.entropy.below(2) == 0) {
+            expected.problems.extend(healthy.iter().map(|it| (*it, kind, node)));
+            expected.unfit.push(node);
+            continue;
+        }
+        for peer in cluster.all().into_iter().filter(|it| *it != node) {
+            if break_link(cluster, node, peer) && healthy.contains(&peer) {
+                expected.problems.push((peer, ProblemKind::Unreachable, node));
+            }
+        }
+    }
+    expected
+}
+
+/// Returns the problem of the node, if it gets a fault.
+fn break_node(cluster: &mut Cluster, node: NodeId) -> Option<ProblemKind> {
+    let kind = match cluster.entropy.below(6) {
+        0 => {
+            cluster.kill(node);
+            ProblemKind::Unreachable
+        }
+        1 => {
+            cluster.set_pace(node, HUNG_SYNC);
+            ProblemKind::DiskHung
+        }
+        2 => {
+            throttle(cluster, node);
+            ProblemKind::NodeSlow
+        }
+        _ => return None,
+    };
+    cluster.trace.fault(format!("node {node}: {}", kind.name()));
+    Some(kind)
+}
+
+/// Returns whether the link's connections will close for good.
+fn break_link(cluster: &Cluster, one: NodeId, other: NodeId) -> bool {
+    let ways = [(one, other), (other, one)];
+    let chosen = cluster.one_of(&[&ways[..], &ways[..1], &ways[1..], &[], &[]]).unwrap_or_default();
+    let is_cut = cluster.entropy.below(2) == 0;
+    for &(from, to) in chosen {
+        if is_cut {
+            cluster.trace.fault(format!("{to} receives nothing from {from}"));
+            cluster.net.block(from, to);
+        } else {
+            cluster.trace.fault(format!("{to} receives no large packet from {from}"));
+            cluster.net.narrow(from, to);
+        }
+    }
+    is_cut && !chosen.is_empty()
+}
+
+pub(super) fn slow_down_all(cluster: &Cluster) {
+    if cluster.entropy.below(2) == 0 {
+        cluster.trace.fault("all disks are slow");
+        cluster.all().into_iter().for_each(|node| cluster.set_pace(node, SLOW_SYNC));
+    } else {
+        cluster.trace.fault("all nodes are throttled");
+        cluster.all().into_iter().for_each(|node| throttle(cluster, node));
+    }
+}
+
+fn throttle(cluster: &Cluster, node: NodeId) {
+    let gate = cluster.process(node).gate;
+    tokio::spawn(async move {
+        loop {
+            gate.close();
+            sleep(THROTTLED).await;
+            gate.open();
+            sleep(RUNNING).await;
+        }
+    });
+}
