@@ -143,6 +143,8 @@ pub enum Feature {
     MemoryLimits,
     /// Nodes tell each other their health, and send beats on the lane of log entries.
     Health,
+    /// An append says up to which of its numbered request ids the producer has its answers.
+    NumberedAppends,
 }
 
 impl Feature {
@@ -203,9 +205,11 @@ impl Feature {
             | Self::Lists
             | Self::Decimals
             | Self::JoinedOptions => const { Format::supported(14) },
-            Self::RulesV15 | Self::ValueLimits | Self::MemoryLimits | Self::Health => {
-                const { Format::supported(15) }
-            }
+            Self::RulesV15
+            | Self::ValueLimits
+            | Self::MemoryLimits
+            | Self::Health
+            | Self::NumberedAppends => const { Format::supported(15) },
         }
     }
 }

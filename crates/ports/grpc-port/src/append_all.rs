@@ -17,10 +17,11 @@ impl StreamsService {
         request: v1::AppendAllRequest,
         deadline: Option<Deadline>,
     ) -> Result<v1::AppendAllResponse, CallFailure> {
+        let producer = convert::producer(request.producer, request.request_id, AddId::Auto)?;
         let add = AddAll {
             key: convert::key_with_bytes_twin(request.stream, request.stream_bytes)?,
             last_id: request.last_id.map(convert::entry_id),
-            producer: convert::producer(request.producer, request.request_id, AddId::Auto)?,
+            producer: convert::numbered(producer, request.answered, self.backend.shards.format())?,
             entries: entries(request.entries, self.entry_bytes_max)?,
         };
         let Reply::Ids(ids) = self.backend.write(Command::AddAll(add), deadline).await? else {

@@ -2,6 +2,7 @@
 //! the stream's state is are refused here.
 
 use base::EntryId;
+use base::{Feature, Format};
 use bytes::Bytes;
 use port_common::checks;
 use port_common::failure::CallFailure;
@@ -19,6 +20,7 @@ use super::limits::{APPEND_ROOM_BYTES, ITEMS_MAX};
 pub(super) fn append(
     request: v1::AppendRequest,
     entry_bytes_max: usize,
+    format: Format,
 ) -> Result<Command, CallFailure> {
     let key = key_with_text_twin(request.stream, request.stream_text)?;
     let id = match request.id {
@@ -32,6 +34,7 @@ pub(super) fn append(
     let fields = fields(request.fields, request.fields_text, entry_bytes_max)?;
     let trim = request.trim.map(trim).transpose()?;
     let producer = producer(request.producer, request.request_id, id)?;
+    let producer = numbered(producer, request.answered, format)?;
     let add = Add { key, id, fields, must_exist: request.must_exist, trim, producer };
     Ok(match request.last_id {
         Some(last_id) => Command::AddIfLast { last_id: entry_id(last_id), add },
@@ -72,6 +75,20 @@ pub(super) fn producer(
             Err(CallFailure::invalid("PRODUCER_INCOMPLETE", message))
         }
     }
+}
+
+/// Adds a request's `answered` to its producer. Before format 15, the id stays an ordinary one.
+pub(super) fn numbered(
+    producer: Option<Producer>,
+    answered: Option<u64>,
+    format: Format,
+) -> Result<Option<Producer>, CallFailure> {
+    if answered.is_some() && producer.as_ref().and_then(Producer::number) <= answered {
+        let message = "with `answered`, `request_id` must be a greater number";
+        return Err(CallFailure::invalid("NOT_NUMBERED", message));
+    }
+    let answered = answered.filter(|_| format.has(Feature::NumberedAppends));
+    Ok(producer.map(|producer| Producer { answered, ..producer }))
 }
 
 /// The key of a request of the first release: the bytes are in `stream`, the text in `stream_text`.

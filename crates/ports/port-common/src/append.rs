@@ -82,7 +82,7 @@ pub struct RequestName {
 
 impl RequestName {
     fn with_id(&self, id: Bytes) -> Producer {
-        Producer { name: self.name.clone(), id, former_name: self.former_name.clone() }
+        Producer { former_name: self.former_name.clone(), ..Producer::new(self.name.clone(), id) }
     }
 }
 

@@ -298,6 +298,9 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
             failed("ADDED_BELOW_LENGTH", "the count is smaller than the length")
         }
         Refusal::NotRestorable => CallFailure::invalid("NOT_RESTORABLE", "the pieces do not fit"),
+        Refusal::Overtaken => {
+            failed("OVERTAKEN", "a later append of this producer is stored already")
+        }
         Refusal::TooBigToCopy => failed("TOO_BIG_TO_COPY", "the stream is too large to copy"),
         Refusal::TransactionReadsTooMuch => {
             failed("READS_TOO_MUCH", "the transaction exceeds the limit for reads")

@@ -3860,6 +3860,12 @@ pub struct RetryRules {
     /// As in `Policy`. With 1, an entry must not be released once its handler has begun.
     #[prost(uint32, tag = "2")]
     pub deliveries_max: u32,
+    /// As in `Controls`. A consumer that chooses the delay of a RETRY should lengthen it by up to this share.
+    #[prost(uint32, tag = "3")]
+    pub jitter_percent: u32,
+    /// The group has `order_by`, so a settlement lets the next entry of the key be delivered.
+    #[prost(bool, tag = "4")]
+    pub is_ordered: bool,
 }
 /// What to do with one delivery.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5672,6 +5678,14 @@ pub struct AppendRequest {
     /// Names this request among those of its producer, so that a repeat appends nothing.
     #[prost(string, tag = "9")]
     pub request_id: ::prost::alloc::string::String,
+    /// For a producer whose request ids are decimal numbers that rise: it has the answers to all its
+    /// requests for this stream up to this number. The stream forgets those ids, and keeps the later ones
+    /// for ten minutes, apart from all other ids. An append that it does not remember, and whose number is
+    /// below that of an appended one, fails with FAILED_PRECONDITION, reason `OVERTAKEN`.
+    ///
+    /// Before format 15, the field is ignored.
+    #[prost(uint64, optional, tag = "12")]
+    pub answered: ::core::option::Option<u64>,
     /// If unset, the server chooses the id from the leader's clock and the stream's last id.
     #[prost(oneof = "append_request::Id", tags = "3, 4")]
     pub id: ::core::option::Option<append_request::Id>,
@@ -5820,6 +5834,9 @@ pub struct AppendAllRequest {
     /// Names this request among those of its producer, so that a repeat appends nothing.
     #[prost(string, tag = "6")]
     pub request_id: ::prost::alloc::string::String,
+    /// As in `AppendRequest`.
+    #[prost(uint64, optional, tag = "7")]
+    pub answered: ::core::option::Option<u64>,
 }
 /// The response of `AppendAll`.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -413,12 +413,16 @@ class FetchResponse(_message.Message):
     def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ..., retry_rules: _Optional[_Union[RetryRules, _Mapping]] = ...) -> None: ...
 
 class RetryRules(_message.Message):
-    __slots__ = ("has_backoff", "deliveries_max")
+    __slots__ = ("has_backoff", "deliveries_max", "jitter_percent", "is_ordered")
     HAS_BACKOFF_FIELD_NUMBER: _ClassVar[int]
     DELIVERIES_MAX_FIELD_NUMBER: _ClassVar[int]
+    JITTER_PERCENT_FIELD_NUMBER: _ClassVar[int]
+    IS_ORDERED_FIELD_NUMBER: _ClassVar[int]
     has_backoff: bool
     deliveries_max: int
-    def __init__(self, has_backoff: bool = ..., deliveries_max: _Optional[int] = ...) -> None: ...
+    jitter_percent: int
+    is_ordered: bool
+    def __init__(self, has_backoff: bool = ..., deliveries_max: _Optional[int] = ..., jitter_percent: _Optional[int] = ..., is_ordered: bool = ...) -> None: ...
 
 class Settlement(_message.Message):
     __slots__ = ("token", "action", "delay_ms", "reason")

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class AppendRequest(_message.Message):
-    __slots__ = ("stream", "stream_text", "fields", "fields_text", "exact_id", "ms", "must_exist", "trim", "last_id", "producer", "request_id")
+    __slots__ = ("stream", "stream_text", "fields", "fields_text", "exact_id", "ms", "must_exist", "trim", "last_id", "producer", "request_id", "answered")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_TEXT_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
@@ -20,6 +20,7 @@ class AppendRequest(_message.Message):
     LAST_ID_FIELD_NUMBER: _ClassVar[int]
     PRODUCER_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    ANSWERED_FIELD_NUMBER: _ClassVar[int]
     stream: bytes
     stream_text: str
     fields: _containers.RepeatedCompositeFieldContainer[_types_pb2.Field]
@@ -31,7 +32,8 @@ class AppendRequest(_message.Message):
     last_id: _types_pb2.EntryId
     producer: str
     request_id: str
-    def __init__(self, stream: _Optional[bytes] = ..., stream_text: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., fields_text: _Optional[_Iterable[_Union[TextField, _Mapping]]] = ..., exact_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., ms: _Optional[int] = ..., must_exist: bool = ..., trim: _Optional[_Union[Trim, _Mapping]] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
+    answered: int
+    def __init__(self, stream: _Optional[bytes] = ..., stream_text: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., fields_text: _Optional[_Iterable[_Union[TextField, _Mapping]]] = ..., exact_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., ms: _Optional[int] = ..., must_exist: bool = ..., trim: _Optional[_Union[Trim, _Mapping]] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ..., answered: _Optional[int] = ...) -> None: ...
 
 class TextField(_message.Message):
     __slots__ = ("name", "value")
@@ -106,20 +108,22 @@ class NewEntry(_message.Message):
     def __init__(self, fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., fields_text: _Optional[_Iterable[_Union[TextField, _Mapping]]] = ...) -> None: ...
 
 class AppendAllRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "entries", "last_id", "producer", "request_id")
+    __slots__ = ("stream", "stream_bytes", "entries", "last_id", "producer", "request_id", "answered")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     LAST_ID_FIELD_NUMBER: _ClassVar[int]
     PRODUCER_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    ANSWERED_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     entries: _containers.RepeatedCompositeFieldContainer[NewEntry]
     last_id: _types_pb2.EntryId
     producer: str
     request_id: str
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., entries: _Optional[_Iterable[_Union[NewEntry, _Mapping]]] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
+    answered: int
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., entries: _Optional[_Iterable[_Union[NewEntry, _Mapping]]] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ..., answered: _Optional[int] = ...) -> None: ...
 
 class AppendAllResponse(_message.Message):
     __slots__ = ("ids",)

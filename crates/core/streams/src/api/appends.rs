@@ -57,9 +57,19 @@ impl AddOptions {
         matches!(self, Self { trim: None, producer: None, is_damaged: false })
     }
 
+    fn is_numbered(&self) -> bool {
+        self.producer.as_ref().is_some_and(|it| it.answered.is_some())
+    }
+
     /// The feature that a cluster needs before such an append may be joined with others.
     pub fn feature(&self) -> Feature {
-        if self.is_plain() { Feature::JoinedAppends } else { Feature::JoinedOptions }
+        if self.is_plain() {
+            Feature::JoinedAppends
+        } else if self.is_numbered() {
+            Feature::NumberedAppends
+        } else {
+            Feature::JoinedOptions
+        }
     }
 }
 
@@ -147,7 +157,8 @@ impl Appends {
 
     pub(crate) fn feature(&self) -> Feature {
         let first_with_options = self.options.iter().position(|options| !options.is_plain());
-        self.options_at(first_with_options.unwrap_or(0)).feature()
+        let first_numbered = self.options.iter().position(AddOptions::is_numbered);
+        self.options_at(first_numbered.or(first_with_options).unwrap_or(0)).feature()
     }
 
     /// The index, the key and the trim of each append that trims its stream.

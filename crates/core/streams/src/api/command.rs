@@ -222,12 +222,20 @@ pub struct Producer {
     /// The name that an earlier version of Weir gave this producer. Ids remembered under the former
     /// name also count as duplicates, but no new id is recorded under it.
     pub former_name: Option<Bytes>,
+    /// Set by a producer that numbers its requests in the order of sending: it has the answers to all its
+    /// requests for this stream up to this number, and will repeat none of them.
+    pub answered: Option<u64>,
 }
 
 impl Producer {
     /// A producer that never had another name.
     pub fn new(name: Bytes, id: Bytes) -> Self {
-        Self { name, id, former_name: None }
+        Self { name, id, former_name: None, answered: None }
+    }
+
+    /// The id as a number, if it is one. An atomic append puts a zero byte and its size behind the id.
+    pub fn number(&self) -> Option<u64> {
+        str::from_utf8(self.id.split(|byte| *byte == 0).next()?).ok()?.parse().ok()
     }
 
     /// The names under which the producer's id may be remembered: the current and the former name.

@@ -57,6 +57,8 @@ pub enum Refusal {
     BacklogFull { key: Bytes, group: Bytes },
     /// The command would add to the state, for which this node has too little memory.
     OutOfMemory(NodeId),
+    /// The producer of a numbered append has already added an entry with a higher number.
+    Overtaken,
     /// As [`StringRefusal::Full`], with the limit that a setting has put in place of the default.
     StringsFull { bytes_max: u64 },
     /// As [`CollectionRefusal::Full`], with the limit that a setting has put in place of the default.
@@ -200,6 +202,7 @@ impl Refusal {
                 | Script::Undecodable
                 | Script::ChannelDenied,
             )
+            | Self::Overtaken
             | Self::Misplaced
             | Self::ShardSplit => false,
         }

@@ -348,3 +348,10 @@ pub const SPLIT_KEPT_BYTES_MAX: u64 = 128 << 20;
 /// A stream with more sealed blocks, groups, consumers and pending entries together is never evicted. It is in
 /// memory on every replica, and the hash and the budget of a log entry rely on that.
 pub const EVICTED_ITEMS_MAX: usize = 256;
+
+/// How long a stream remembers a numbered request id that its producer has not called answered. Such a
+/// producer gives up within half of this time.
+pub const NUMBERED_ID_MS: u64 = 600_000;
+
+/// The most numbered ids of a stream: full batches of 250 producers, in 24 MB.
+pub const NUMBERED_IDS_MAX: usize = 250_000;

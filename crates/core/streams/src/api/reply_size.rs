@@ -262,6 +262,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::AnswerTooLarge
         | Refusal::ArchiveDamaged
         | Refusal::OutOfMemory(_)
+        | Refusal::Overtaken
         | Refusal::StringsFull { .. }
         | Refusal::CollectionsFull { .. }
         | Refusal::NotRestorable

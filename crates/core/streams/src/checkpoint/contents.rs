@@ -24,6 +24,7 @@ use crate::data::blocks::index_page::IndexPage;
 use crate::data::containers::checksum;
 use crate::data::groups::group::GroupNumber;
 use crate::data::idempotence::fingerprints::Fingerprint;
+use crate::data::idempotence::window::Tier;
 use crate::data::part_key::{PartKey, TimetablePart};
 use crate::data::timetable::page::{self, Kind};
 use crate::data::timetable::record::{Fields, Record};
@@ -117,6 +118,8 @@ impl Contents {
             PartKey::Group(..) | PartKey::PendingChunk(..) | PartKey::ConsumerChunk(..) => {
                 self.add_part_of_group(part, value)?;
             }
+            // Their producers have long had their answers.
+            PartKey::FingerprintChunk(_, Tier::Numbered, _) => {}
             PartKey::FingerprintChunk(..) => {
                 let ids = request_ids::read_fingerprint_chunk(value)?;
                 self.request_ids.extend(ids.iter().map(|(_, it)| it.fingerprint.first_half()));

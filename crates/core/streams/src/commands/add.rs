@@ -68,6 +68,9 @@ impl ApplyContext<'_> {
             return Ok(Reply::Added(id));
         }
         let stream = self.state.numbered_mut(number).expect("the stream was found or added");
+        if add.producer.as_ref().is_some_and(|it| stream.idempotence.is_overtaken(it)) {
+            return Err(Refusal::Overtaken.into());
+        }
         let id = next_id(stream.last_id, self.now_ms, add.id)?;
         let sealed = stream.append(id, &add.fields, &settings);
         let trimmed = match trim {

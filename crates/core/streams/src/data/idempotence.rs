@@ -16,7 +16,7 @@ use crate::api::rules::{Behaviour, Rules};
 use crate::api::settings::ShardSettings;
 use crate::data::heap::HeapBytes;
 
-use self::fingerprints::{Fingerprint, FingerprintIds, Record};
+use self::fingerprints::{FingerprintIds, Record};
 use self::legacy::{Addition, TextIds};
 use self::window::{Dropped, Tier, Window};
 
@@ -106,13 +106,17 @@ impl Idempotence {
 
     /// The entry that a producer has added with its request id, unless the id has expired.
     pub(crate) fn find(&self, producer: &Producer, window: Window, now_ms: u64) -> Option<EntryId> {
-        producer.names().find_map(|name| match self.texts() {
-            Some(ids) => ids
-                .find(name, &producer.id)
-                .filter(|it| !it.is_expired(window, now_ms))
-                .map(|it| it.entry),
-            None => self.fingerprints()?.find(Fingerprint::of(name, &producer.id), window, now_ms),
-        })
+        let Some(texts) = self.texts() else {
+            return self.fingerprints()?.find(producer, window, now_ms);
+        };
+        let mut found = producer.names().filter_map(|name| texts.find(name, &producer.id));
+        found.find(|it| !it.is_expired(window, now_ms)).map(|it| it.entry)
+    }
+
+    /// Whether this is a numbered request, and its producer has already added an entry with a later one.
+    pub(crate) fn is_overtaken(&self, producer: &Producer) -> bool {
+        let floor = producer.answered.and_then(|_| self.fingerprints()?.floor_of(&producer.name));
+        floor.is_some_and(|floor| producer.number().is_some_and(|id| id < floor))
     }
 
     /// The number of each id, and when it was added.
@@ -138,8 +142,10 @@ impl Idempotence {
             return Some(IdTimer { after: None, ms: 0 });
         }
         let ids = self.fingerprints()?;
-        // The surplus is gone within minutes, and each visit looks at both tiers.
-        let tier = if ids.tier(Tier::Surplus).len() > 0 { Tier::Surplus } else { Tier::Guaranteed };
+        // The first two are gone within minutes, and each visit looks at all tiers.
+        let tier = [Tier::Surplus, Tier::Numbered, Tier::Guaranteed]
+            .into_iter()
+            .find(|it| ids.tier(*it).len() > 0)?;
         let oldest_ms = ids.tier(tier).first()?.1.added_ms;
         let newest_ms = ids.tier(tier).last()?.1.added_ms;
         let ms = newest_ms.clamp(oldest_ms, oldest_ms.saturating_add(EXPIRY_SLACK_MS));
@@ -248,19 +254,23 @@ impl<'a> IdChange<'a> {
     }
 
     /// Remembers that a producer has added an entry with its request id.
-    pub(crate) fn remember(&mut self, Producer { name, id, .. }: &Producer, entry: EntryId) {
+    pub(crate) fn remember(&mut self, producer: &Producer, entry: EntryId) {
+        let Producer { name, id, .. } = producer;
         let window = self.ids.window(self.settings);
         let number = self.ids.number_next;
         self.ids.number_next += 1;
         self.ids.added = self.ids.added.saturating_add(1);
         if self.rules.has(Behaviour::IdFingerprints) {
-            let record = Record::new(name, id, self.now_ms, entry);
-            self.ids.fingerprints.get_or_insert_default().remember(
-                number,
-                record,
-                window,
-                &mut self.dropped,
-            );
+            let ids = self.ids.fingerprints.get_or_insert_default();
+            if let Some(answered) = producer.answered
+                && let Some(id) = producer.number()
+            {
+                let record = Record::numbered(name, id, self.now_ms, entry);
+                ids.remember_numbered(number, record, answered, &mut self.dropped);
+            } else {
+                let record = Record::new(name, id, self.now_ms, entry);
+                ids.remember(number, record, window, &mut self.dropped);
+            }
         } else {
             // Copies: the arguments are slices of a whole batch.
             let [producer, id] = [name, id].map(|text| Bytes::copy_from_slice(text));

@@ -1,6 +1,6 @@
 //! Joined appends as bytes: their keys, their shared buffer, and the options of each unless all are plain.
 
-use crate::api::command::{AddOptions, Appends, Producer};
+use crate::api::command::{AddOptions, Appends};
 use crate::api::error::Fault;
 
 use super::encoded::{Encoded, records};
@@ -9,7 +9,6 @@ use super::tags::CommandTag as Tag;
 
 records! {
     AddOptions { trim, producer, is_damaged }
-    Producer { name, id, former_name }
 }
 
 pub(super) fn put_appends(to: &mut impl Put, appends: &Appends) {

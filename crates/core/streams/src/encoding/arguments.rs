@@ -58,32 +58,64 @@ numbered! {
     }
 }
 
-/// The form of an automatic id with a producer's id (IDMP).
-const ADD_IDEMPOTENT: u8 = 40;
-/// The form of an automatic id whose producer has a former name.
-const ADD_RENAMED: u8 = 41;
+/// The first of the forms of an automatic id with a producer's id (IDMP): one for each form of producer.
+const ADD_WITH_PRODUCER: u8 = 40;
 
-/// The forms of the producer of an atomic append.
+/// The first of the forms of an atomic append with a producer, and its form without one.
+const ALL_WITH_PRODUCER: u8 = 1;
 const ALL_WITHOUT_PRODUCER: u8 = 0;
-const ALL_IDEMPOTENT: u8 = 1;
-const ALL_RENAMED: u8 = 2;
 
-/// Writes a producer in the form of released commands, where one byte also says whether it has a former
-/// name: that byte is `plain` or `renamed`.
-fn put_producer(to: &mut impl Put, producer: &Producer, [plain, renamed]: [u8; 2]) {
-    let Producer { name, id, former_name } = producer;
-    match former_name {
-        None => to.put_tagged(plain, &[name, id]),
-        Some(former_name) => to.put_tagged(renamed, &[name, id, former_name]),
+/// The bits of a producer's form, which say what follows its name and its id.
+const HAS_FORMER_NAME: u8 = 1;
+const HAS_ANSWERED: u8 = 2;
+
+impl Producer {
+    fn form(&self) -> u8 {
+        self.former_name.as_ref().map_or(0, |_| HAS_FORMER_NAME)
+            | self.answered.map_or(0, |_| HAS_ANSWERED)
+    }
+
+    fn put_rest(&self, to: &mut impl Put) {
+        self.former_name.iter().for_each(|name| to.put_bytes(name));
+        self.answered.into_iter().for_each(|number| to.put_number(number));
+    }
+
+    fn read_rest(self, from: &mut Decoder, form: u8) -> Result<Self, Fault> {
+        if form > HAS_FORMER_NAME | HAS_ANSWERED {
+            return Err(from.damaged("unknown form of producer"));
+        }
+        Ok(Self {
+            former_name: (form & HAS_FORMER_NAME != 0).then(|| from.bytes()).transpose()?,
+            answered: (form & HAS_ANSWERED != 0).then(|| from.number()).transpose()?,
+            ..self
+        })
     }
 }
 
-fn read_producer(from: &mut Decoder, is_renamed: bool) -> Result<Producer, Fault> {
-    Ok(Producer {
-        name: from.bytes()?,
-        id: from.bytes()?,
-        former_name: is_renamed.then(|| from.bytes()).transpose()?,
-    })
+/// Among joined appends, the form follows the name and the id.
+impl Encoded for Producer {
+    fn put(&self, to: &mut impl Put) {
+        to.put_bytes(&self.name);
+        to.put_bytes(&self.id);
+        to.put_u8(self.form());
+        self.put_rest(to);
+    }
+
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
+        let producer = Self::new(from.bytes()?, from.bytes()?);
+        let form = from.u8()?;
+        producer.read_rest(from, form)
+    }
+}
+
+/// In a command of its own, the producer's form comes first, added to `first_form`.
+fn put_producer(to: &mut impl Put, producer: &Producer, first_form: u8) {
+    to.put_tagged(first_form + producer.form(), &[&producer.name, &producer.id]);
+    producer.put_rest(to);
+}
+
+fn read_producer(from: &mut Decoder, form: u8) -> Result<Producer, Fault> {
+    Producer::new(from.bytes()?, from.bytes()?).read_rest(from, form)
 }
 
 impl Encoded for Add {
@@ -92,7 +124,7 @@ impl Encoded for Add {
         match self.id {
             AddId::Auto => match &self.producer {
                 None => to.put_u8(1),
-                Some(producer) => put_producer(to, producer, [ADD_IDEMPOTENT, ADD_RENAMED]),
+                Some(producer) => put_producer(to, producer, ADD_WITH_PRODUCER),
             },
             AddId::Ms(ms) => {
                 to.put_u8(2);
@@ -113,8 +145,8 @@ impl Encoded for Add {
         let mut producer = None;
         let id = match from.u8()? {
             1 => AddId::Auto,
-            form @ (ADD_IDEMPOTENT | ADD_RENAMED) => {
-                producer = Some(read_producer(from, form == ADD_RENAMED)?);
+            form @ ADD_WITH_PRODUCER.. => {
+                producer = Some(read_producer(from, form - ADD_WITH_PRODUCER)?);
                 AddId::Auto
             }
             2 => AddId::Ms(from.number()?),
@@ -143,7 +175,7 @@ impl Encoded for AddAll {
         to.put_option(self.last_id, Put::put_id);
         match &self.producer {
             None => to.put_u8(ALL_WITHOUT_PRODUCER),
-            Some(producer) => put_producer(to, producer, [ALL_IDEMPOTENT, ALL_RENAMED]),
+            Some(producer) => put_producer(to, producer, ALL_WITH_PRODUCER),
         }
         to.put_list(&self.entries, Put::put_texts);
     }
@@ -154,10 +186,7 @@ impl Encoded for AddAll {
             last_id: from.option(Decoder::id)?,
             producer: match from.u8()? {
                 ALL_WITHOUT_PRODUCER => None,
-                form @ (ALL_IDEMPOTENT | ALL_RENAMED) => {
-                    Some(read_producer(from, form == ALL_RENAMED)?)
-                }
-                _ => return Err(from.damaged("unknown form of producer")),
+                form => Some(read_producer(from, form - ALL_WITH_PRODUCER)?),
             },
             entries: from.list(read_fields)?,
         })

@@ -313,6 +313,7 @@ tags! {
         StringsFull = 220,
         CollectionsFull = 221,
         OutOfMemory = 222,
+        Overtaken = 223,
     }
 }
 

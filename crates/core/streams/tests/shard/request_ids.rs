@@ -3,11 +3,13 @@
 use std::ops::Range;
 
 use streams::command::{Add, Command, Producer, Stamp};
+use streams::error::Refusal;
 use streams::limits::{
     GUARANTEED_IDS_MAX, IDEMPOTENCE_BYTES_MAX, IDEMPOTENCE_IDS_MAX, IDEMPOTENCE_MS_MAX,
-    REQUEST_ID_BYTES, SURPLUS_ID_MS,
+    NUMBERED_ID_MS, NUMBERED_IDS_MAX, REQUEST_ID_BYTES, SURPLUS_ID_MS,
 };
 use streams::memory::MemoryKind;
+use streams::reply::Reply;
 use streams::{Rules, Texts};
 
 use crate::paging::bytes_of;
@@ -156,4 +158,57 @@ fn the_expiry_of_ids_aborts_no_transaction() {
     let watched = shard.apply(at(1000), &watch);
     assert_eq!(shard.expire_ids(at(2 * DAY_MS)), 1);
     assert_eq!(shard.apply(at(2 * DAY_MS), &watch), watched);
+}
+
+/// An append to `s` by a producer that numbers its ids.
+pub(crate) fn numbered(producer: &str, id: u64, answered: u64) -> Add {
+    let producer = Producer::new(producer.to_owned().into(), id.to_string().into());
+    let producer = Some(Producer { answered: Some(answered), ..producer });
+    Add { key: "s".into(), fields: Texts::of(["f", "v"]), producer, ..Add::default() }
+}
+
+#[test]
+fn answered_ids_give_way_to_a_floor_which_refuses_late_copies_until_the_producer_is_forgotten() {
+    let mut shard = Stored::default();
+    let mut send = |id, answered| {
+        let hash = shard.state.hash();
+        shard.reload();
+        assert_eq!(shard.state.hash(), hash);
+        shard.evict_streams();
+        shard.apply(at(1000), &Command::Add(numbered("p", id, answered)))
+    };
+    let replies = [send(1, 0), send(3, 0)];
+    assert_eq!([send(1, 0), send(3, 0)], replies);
+    assert_eq!(send(2, 0), Reply::Refused(Refusal::Overtaken), "it would follow the third");
+    assert!(matches!(send(4, 3), Reply::Added(_)));
+    assert_eq!(send(3, 0), Reply::Refused(Refusal::Overtaken));
+
+    assert_eq!(shard.expire_ids(at(NUMBERED_ID_MS)), 0);
+    assert_eq!(shard.expire_ids(at(1000 + NUMBERED_ID_MS)), 1);
+    assert_eq!(shard.state.early_drops(at(0)).count(), 0);
+    assert_eq!(ids_bytes(&mut shard), 0);
+}
+
+#[test]
+fn a_request_is_the_same_whether_or_not_its_node_knows_of_numbers() {
+    let mut shard = Stored::default();
+    append(&mut shard, 0, "s", "p", 1..2);
+    assert!(shard.apply_with_events(at(0), &Command::Add(numbered("p", 1, 0))).1.is_empty());
+    shard.apply(at(0), &Command::Add(numbered("p", 2, 1)));
+    assert!(remembers(&mut shard, 0, "p", 2));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
+fn numbered_ids_are_bounded_and_evict_no_other() {
+    let mut shard = Stored::default();
+    append(&mut shard, 0, "s", "app", 7..8);
+    let last = NUMBERED_IDS_MAX as u64 + 1;
+    for id in 1..=last {
+        shard.apply(at(0), &Command::Add(numbered("p", id, 0)));
+    }
+    assert_eq!(shard.state.early_drops(at(0)).count(), 1);
+    shard.apply(at(0), &Command::Add(numbered("p", last + 1, last)));
+    assert!(ids_bytes(&mut shard) < 10_000);
+    assert!(remembers(&mut shard, DAY_MS - 1, "app", 7));
 }

@@ -77,6 +77,8 @@ pub(super) fn retry_rules(policy: &Policy) -> v1::RetryRules {
     v1::RetryRules {
         has_backoff: !policy.backoff_ms.is_empty(),
         deliveries_max: small(policy.deliveries_max),
+        jitter_percent: small(policy.jitter_percent),
+        is_ordered: policy.order_by.is_some(),
     }
 }
 

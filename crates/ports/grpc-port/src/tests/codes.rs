@@ -159,6 +159,7 @@ async fn an_invalid_request_reaches_no_shard_and_gets_its_own_reason() {
         (v1::AppendRequest { fields: vec![], ..request.clone() }, "NO_FIELDS"),
         (v1::AppendRequest { id: Some(zero), ..request.clone() }, "ID_ZERO"),
         (v1::AppendRequest { producer: "p".into(), ..request.clone() }, "PRODUCER_INCOMPLETE"),
+        (v1::AppendRequest { answered: Some(0), ..request.clone() }, "NOT_NUMBERED"),
         (
             v1::AppendRequest {
                 producer: "p".into(),

@@ -31,7 +31,7 @@ impl Command {
                 grows(appends.feature(), Many(appends.keys())).with_bytes(joined_bytes(appends))
             }
             Self::AddAll(add) => {
-                grows(unless_renamed(AtomicAppends, add.producer.as_ref()), One(&add.key))
+                grows(feature_with(AtomicAppends, add.producer.as_ref()), One(&add.key))
                     .creating(&add.key)
                     .appending(&add.entries)
                     .with_list(add)
@@ -189,7 +189,7 @@ impl Command {
 }
 
 fn appends(feature: Feature, add: &Add) -> Properties<'_> {
-    grows(unless_renamed(feature, add.producer.as_ref()), One(&add.key))
+    grows(feature_with(feature, add.producer.as_ref()), One(&add.key))
         .creating(&add.key)
         .appending(slice::from_ref(&add.fields))
         .with_bytes(fields_bytes(&add.fields) + producer_bytes(add.producer.as_ref()))
@@ -201,9 +201,13 @@ fn joined_bytes(appends: &Appends) -> usize {
     appends.encoded().len() + producers.sum::<usize>()
 }
 
-/// The feature of an append, unless its producer has a former name.
-fn unless_renamed(feature: Feature, producer: Option<&Producer>) -> Feature {
-    if producer.is_some_and(|it| it.former_name.is_some()) { FormerProducers } else { feature }
+/// The feature of an append, unless its producer needs a later one.
+fn feature_with(feature: Feature, producer: Option<&Producer>) -> Feature {
+    match producer {
+        Some(Producer { answered: Some(_), .. }) => Feature::NumberedAppends,
+        Some(Producer { former_name: Some(_), .. }) => FormerProducers,
+        Some(_) | None => feature,
+    }
 }
 
 fn delivers<'a>(feature: Feature, keys: Keys<'a>, consumer: &'a Bytes) -> Properties<'a> {

@@ -1,10 +1,13 @@
-//! Request ids as fingerprints of a fixed size, in two [tiers](Tier).
+//! Request ids as fingerprints of a fixed size, in [tiers](Tier).
 //!
 //! ```text
 //! new id ──> guaranteed ── pushed out by newer ids ──> surplus ── too old, or no room ──> forgotten
 //!                └───────────────────── the window's duration ─────────────────────────────┘
 //! ```
 //! A lack of room drops only surplus ids, so a fast producer takes nothing from a slow one.
+//! [Numbered ids](numbered) have a tier and a bound of their own.
+
+mod numbered;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,11 +16,12 @@ use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::window::{Dropped, Tier, Window};
+use crate::api::command::Producer;
 use crate::api::limits::{GUARANTEED_IDS_MAX, IDEMPOTENCE_BYTES_MAX, REQUEST_ID_BYTES};
 use crate::data::containers::chunks::ChunkMap;
 use crate::data::heap::HeapBytes;
 
-/// The most ids in both tiers.
+/// The most guaranteed and surplus ids together.
 const IDS_MAX: usize = IDEMPOTENCE_BYTES_MAX / REQUEST_ID_BYTES;
 
 /// Ids in a chunk, which a checkpoint writes as a whole.
@@ -45,6 +49,11 @@ impl Fingerprint {
     }
 }
 
+/// See [`Record::producer`].
+fn producer_of(name: &[u8]) -> u64 {
+    Fingerprint::of(name, &[]).first_half()
+}
+
 /// A remembered id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
@@ -59,7 +68,7 @@ pub(crate) struct Record {
 impl Record {
     pub(super) fn new(producer: &[u8], id: &[u8], added_ms: u64, entry: EntryId) -> Self {
         let fingerprint = Fingerprint::of(producer, id);
-        Self { fingerprint, producer: Fingerprint::of(producer, &[]).first_half(), added_ms, entry }
+        Self { fingerprint, producer: producer_of(producer), added_ms, entry }
     }
 
     fn hash(&self, tier: Tier, number: u64) -> u64 {
@@ -71,11 +80,13 @@ impl Record {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FingerprintIds {
-    tiers: [Records; 2],
+    tiers: [Records; 3],
     /// The first half of each id's fingerprint, and its number. This and all below is derived.
     by_fingerprint: BTreeSet<(u64, u64)>,
     /// The producer and the number of each guaranteed id.
     by_producer: BTreeSet<(u64, u64)>,
+    /// The producer and the number of each id in [`Tier::Numbered`].
+    by_numbering_producer: BTreeSet<(u64, u64)>,
     /// How many guaranteed ids each producer has.
     counts: BTreeMap<u64, u64>,
     /// The wrapping sum of the hashes of all ids.
@@ -96,6 +107,10 @@ impl FingerprintIds {
         self.tiers.iter().map(Records::len).sum()
     }
 
+    fn unnumbered_count(&self) -> usize {
+        self.len() - self.tier(Tier::Numbered).len()
+    }
+
     pub(crate) fn hash(&self) -> u64 {
         self.hash
     }
@@ -106,15 +121,19 @@ impl FingerprintIds {
             .flat_map(|tier| self.tier(tier).iter().map(move |(number, it)| (tier, *number, it)))
     }
 
-    /// The entry that was added with an id, unless the id has expired.
-    pub(super) fn find(
-        &self,
-        fingerprint: Fingerprint,
-        window: Window,
-        now_ms: u64,
-    ) -> Option<EntryId> {
+    /// The entry that was added with an id, unless the id has expired. The same request may come once as a
+    /// numbered one and once not, as during an upgrade, so all tiers count.
+    pub(super) fn find(&self, producer: &Producer, window: Window, now_ms: u64) -> Option<EntryId> {
+        let names = producer.names().filter(|_| self.unnumbered_count() > 0);
+        let mut fingerprints = names
+            .map(|name| Fingerprint::of(name, &producer.id))
+            .chain(self.numbered_fingerprint(producer));
+        fingerprints.find_map(|it| self.entry_of(it, window, now_ms))
+    }
+
+    fn entry_of(&self, fingerprint: Fingerprint, window: Window, now_ms: u64) -> Option<EntryId> {
         numbers_under(&self.by_fingerprint, fingerprint.first_half()).find_map(|number| {
-            let (tier, record) = self.numbered(number)?;
+            let (tier, record) = self.record(number)?;
             let is_valid = !window.is_expired(tier, record.added_ms, now_ms);
             (is_valid && record.fingerprint == fingerprint).then_some(record.entry)
         })
@@ -136,7 +155,7 @@ impl FingerprintIds {
         {
             self.push_out(*oldest, window, now_ms, dropped);
         }
-        if self.len() > IDS_MAX
+        if self.unnumbered_count() > IDS_MAX
             && let Some((oldest, _)) = self.tier(Tier::Surplus).first()
         {
             dropped.add(self.remove(Tier::Surplus, *oldest).added_ms);
@@ -208,7 +227,7 @@ impl FingerprintIds {
         dropped: &mut Dropped,
     ) {
         let Record { added_ms, .. } = self.remove(tier, number);
-        if !window.is_expired(Tier::Guaranteed, added_ms, now_ms) {
+        if tier != Tier::Numbered && !window.is_expired(Tier::Guaranteed, added_ms, now_ms) {
             dropped.add(added_ms);
         }
     }
@@ -226,28 +245,33 @@ impl FingerprintIds {
     }
 
     pub(super) fn set_added_ms(&mut self, number: u64, added_ms: u64) {
-        if let Some((tier, _)) = self.numbered(number) {
+        if let Some((tier, _)) = self.record(number) {
             let record = self.take(tier, number);
             self.put(tier, number, Record { added_ms, ..record });
         }
     }
 
     /// Derives the indexes from the loaded tiers. Sorting them at once is faster than inserting each id.
-    /// Returns `false` if both tiers have the same number.
+    /// Returns `false` if two tiers have the same number.
     pub(super) fn link(&mut self) -> bool {
-        let [guaranteed, surplus] = &self.tiers;
+        let [guaranteed, surplus, numbered] = &self.tiers;
         self.hash =
             self.iter().map(|(tier, number, it)| it.hash(tier, number)).fold(0, u64::wrapping_add);
         self.by_fingerprint =
             self.iter().map(|(_, number, it)| (it.fingerprint.first_half(), number)).collect();
         self.by_producer = guaranteed.iter().map(|(number, it)| (it.producer, *number)).collect();
+        self.by_numbering_producer =
+            numbered.iter().map(|(number, it)| (it.producer, *number)).collect();
         for (producer, _) in &self.by_producer {
             *self.counts.entry(*producer).or_default() += 1;
         }
         surplus.iter().all(|(number, _)| guaranteed.get(number).is_none())
+            && numbered
+                .iter()
+                .all(|(number, _)| guaranteed.get(number).or(surplus.get(number)).is_none())
     }
 
-    fn numbered(&self, number: u64) -> Option<(Tier, &Record)> {
+    fn record(&self, number: u64) -> Option<(Tier, &Record)> {
         Tier::ALL.into_iter().find_map(|tier| Some((tier, self.tier(tier).get(&number)?)))
     }
 
@@ -269,6 +293,8 @@ impl FingerprintIds {
         if tier == Tier::Guaranteed {
             self.by_producer.insert((record.producer, number));
             *self.counts.entry(record.producer).or_default() += 1;
+        } else if tier == Tier::Numbered {
+            self.by_numbering_producer.insert((record.producer, number));
         }
     }
 
@@ -281,6 +307,8 @@ impl FingerprintIds {
                 Some(count @ 2..) => *count -= 1,
                 Some(_) | None => drop(self.counts.remove(&record.producer)),
             }
+        } else if tier == Tier::Numbered {
+            self.by_numbering_producer.remove(&(record.producer, number));
         }
         record
     }
@@ -296,6 +324,7 @@ impl HeapBytes for FingerprintIds {
         self.tiers.iter().map(Records::heap_bytes).sum::<usize>()
             + self.by_fingerprint.heap_bytes()
             + self.by_producer.heap_bytes()
+            + self.by_numbering_producer.heap_bytes()
             + self.counts.heap_bytes()
     }
 }

@@ -1,6 +1,6 @@
 //! For how long a stream remembers request ids, and how many.
 
-use crate::api::limits::{IDEMPOTENCE_IDS_MAX, IDEMPOTENCE_MS_MAX, SURPLUS_ID_MS};
+use crate::api::limits::{IDEMPOTENCE_IDS_MAX, IDEMPOTENCE_MS_MAX, NUMBERED_ID_MS, SURPLUS_ID_MS};
 use crate::api::settings::ShardSettings;
 
 /// How long a stream remembers ids, and how many.
@@ -18,10 +18,12 @@ pub(crate) enum Tier {
     Guaranteed,
     /// Newer ids have pushed it out of the window, but it is young enough for a retry to bring it again.
     Surplus,
+    /// Its producer numbers its ids, and may not have the answer to this one.
+    Numbered,
 }
 
 impl Tier {
-    pub(crate) const ALL: [Self; 2] = [Self::Guaranteed, Self::Surplus];
+    pub(crate) const ALL: [Self; 3] = [Self::Guaranteed, Self::Surplus, Self::Numbered];
 }
 
 impl Window {
@@ -39,6 +41,7 @@ impl Window {
             Tier::Guaranteed => self.duration_ms,
             Tier::Surplus if self.ids_max < IDEMPOTENCE_IDS_MAX => 0,
             Tier::Surplus => self.duration_ms.min(SURPLUS_ID_MS),
+            Tier::Numbered => NUMBERED_ID_MS,
         }
     }
 

@@ -26,8 +26,9 @@ const RELEASED_FORMAT: u32 = 14;
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, u8, Feature); 3] = [
+const NEW_IN_REPLIES: [(&str, u8, Feature); 4] = [
     ("refusal", RefusalTag::OutOfMemory as u8, Feature::MemoryLimits),
+    ("refusal", RefusalTag::Overtaken as u8, Feature::NumberedAppends),
     ("refusal", RefusalTag::StringsFull as u8, Feature::ValueLimits),
     ("refusal", RefusalTag::CollectionsFull as u8, Feature::ValueLimits),
 ];

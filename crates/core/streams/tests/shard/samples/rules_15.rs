@@ -1,26 +1,37 @@
 //! Samples of what format 15 adds.
 
 use base::NodeId;
+use streams::command::Appends;
 use streams::command::{Command, Stamp};
 use streams::error::Refusal;
 use streams::reply::Reply;
 use streams::restriction::{Intake, Restriction};
 use streams::{Batch, CommandRun, Rules, State};
 
+use crate::request_ids::numbered;
 use crate::script::command;
 use crate::stored::Stored;
 
 const SET_LIMITS: &str = "set 1 limits 1000 2000";
 
 pub(super) fn commands() -> Vec<Command> {
-    vec![command(SET_LIMITS), Command::ExpireIds { key: "s".into() }]
+    let add = numbered("p", 8, 7);
+    let options = add.options_for_joining().into_iter().collect();
+    let joined = Appends::of([(&add.key, add.fields.iter())].into_iter()).with_options(options);
+    vec![
+        command(SET_LIMITS),
+        Command::ExpireIds { key: "s".into() },
+        Command::Add(add),
+        Command::AddEach(joined),
+    ]
 }
 
-pub(super) fn replies<E>() -> [Reply<E>; 3] {
+pub(super) fn replies<E>() -> [Reply<E>; 4] {
     [
         Refusal::StringsFull { bytes_max: 1000 },
         Refusal::CollectionsFull { bytes_max: 2000 },
         Refusal::OutOfMemory(NodeId(2)),
+        Refusal::Overtaken,
     ]
     .map(Reply::Refused)
 }
