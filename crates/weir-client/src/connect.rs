@@ -312,6 +312,10 @@ impl Client {
 }
 
 impl ChosenNode {
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        self.index == other.index
+    }
+
     pub(crate) fn streams(&self) -> StreamsClient<NodeChannel> {
         StreamsClient::new(self.channel.clone())
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)

@@ -50,6 +50,12 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether another node, or a later attempt, may succeed.
+    pub fn is_temporary(&self) -> bool {
+        matches!(self, Self::Unknown(_) | Self::Unavailable(_))
+            || matches!(self, Self::Exhausted(it) if it.reason == "OVERLOADED")
+    }
+
     /// Whether the node belongs to a fenced cluster, or to another than the required one.
     pub(crate) fn is_wrong_cluster(&self) -> bool {
         matches!(self, Self::Unavailable(it) if matches!(&*it.reason, "FENCED" | "OTHER_CLUSTER"))

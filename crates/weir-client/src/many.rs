@@ -32,7 +32,7 @@ impl Client {
     ///
     /// An append that the server refuses does not stop those after it. If the connection fails
     /// while appends are unanswered, each of them gets [`Error::Unknown`], no more are taken from
-    /// `appends` and the results end.
+    /// `appends` and the results end. A [`Producer`](crate::Producer) goes on instead.
     ///
     /// If the caller stops taking results, the client stops taking appends. Must be called within
     /// a tokio runtime.
@@ -296,14 +296,7 @@ impl Appender {
             Err(status) => return Err(end_of(&status)),
         };
         for result in results {
-            let result = match result.result {
-                Some(AppendOutcome::Appended(appended)) => {
-                    Ok(appended.id.unwrap_or_default().into())
-                }
-                Some(AppendOutcome::Failure(of)) => Err(failure(of)),
-                None => Err(Error::Unexpected(Detail::new("a result is empty"))),
-            };
-            self.answer_next(result).await?;
+            self.answer_next(result_of(result)).await?;
         }
         Ok(())
     }
@@ -320,6 +313,14 @@ impl Appender {
     }
 }
 
+pub(crate) fn result_of(result: v1::AppendResult) -> Result<EntryId, Error> {
+    match result.result {
+        Some(AppendOutcome::Appended(appended)) => Ok(appended.id.unwrap_or_default().into()),
+        Some(AppendOutcome::Failure(of)) => Err(failure(of)),
+        None => Err(Error::Unexpected(Detail::new("a result is empty"))),
+    }
+}
+
 fn end_of(status: &Status) -> CallEnd {
     match next_step(status, Effect::Write) {
         NextStep::Retry { error, leader, .. } => CallEnd::NothingHappened { error, leader },
@@ -330,6 +331,6 @@ fn end_of(status: &Status) -> CallEnd {
     }
 }
 
-fn timed_out() -> Error {
+pub(crate) fn timed_out() -> Error {
     Error::Unknown(Detail::new("no reply before the timeout"))
 }

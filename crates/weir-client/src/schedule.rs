@@ -1,6 +1,5 @@
 //! Scheduled entries: the cluster keeps each outside its stream, and appends it when it is due.
 
-use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
@@ -154,7 +153,7 @@ impl Client {
         let is_repeatable = schedule.is_repeatable(self.0.timeout);
         let replace = matches!(schedule.naming, Naming::Replacing(_));
         let name = match schedule.naming {
-            Naming::Made => random_name(),
+            Naming::Made => crate::random::name().into(),
             // A node would take it for no name, and make another one at each attempt.
             Naming::Given(name) | Naming::Replacing(name) if name.is_empty() => {
                 return Err(Error::Invalid(Detail::new("the entry's name is empty")));
@@ -252,13 +251,6 @@ impl Client {
         self.require_format(FORMAT_QUEUES).await?;
         self.unary(Effect::Read, message, method!(streams, list_scheduled)).await
     }
-}
-
-/// 128 unpredictable bits in hexadecimal. The standard library takes the keys of its hashers from the
-/// operating system, and gives each `RandomState` other ones.
-fn random_name() -> Bytes {
-    let keys = RandomState::new();
-    format!("{:016x}{:016x}", keys.hash_one(0), keys.hash_one(1)).into()
 }
 
 impl From<When> for Due {

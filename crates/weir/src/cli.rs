@@ -262,7 +262,8 @@ pub(crate) struct Append {
     /// The name of the field for a line of text.
     #[arg(long, value_name = "NAME", default_value = "line", conflicts_with = "fields")]
     pub(crate) field: String,
-    /// Keep the ids in the JSON input. Each must be greater than the stream's last id.
+    /// Keep the ids in the JSON input. Each must be greater than the stream's last id, unless the stream has
+    /// that very entry. So a second run goes on where the first has stopped.
     #[arg(long, requires = "json")]
     pub(crate) keep_ids: bool,
     /// Print the id of every entry, in the order of the input.

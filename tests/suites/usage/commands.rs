@@ -38,7 +38,10 @@ fn what_is_appended_from_a_pipe_is_read_into_a_pipe() {
     printed(&cluster, &["append", "-s", "commands:json", "--json", "--keep-ids"], json);
     let read = printed(&cluster, &["read", "-s", "commands:json", "--json"], "");
     assert_eq!(read, json);
-    printed(&cluster, &["append", "-s", "commands:copy", "--json", "--keep-ids"], &read);
+    // A second run goes on where the first has stopped.
+    for input in [read.lines().next().unwrap(), &read] {
+        printed(&cluster, &["append", "-s", "commands:copy", "--json", "--keep-ids"], input);
+    }
     assert_eq!(printed(&cluster, &["read", "-s", "commands:copy", "--json"], ""), json);
     let second = printed(&cluster, &["read", "-s", "commands:copy", "--json", "--from", "5-2"], "");
     assert_eq!(second, json.split_inclusive('\n').nth(1).unwrap());

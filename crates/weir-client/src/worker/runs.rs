@@ -14,7 +14,7 @@ use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::delivery::Receipt;
-use crate::{Delivery, Entry, EntryId, Settled, Verdict, limits};
+use crate::{Delivery, Entry, EntryId, Settled, Verdict, limits, random};
 
 pub(super) struct Runs {
     timeout: Option<Duration>,
@@ -161,9 +161,11 @@ impl Run {
 
     /// The delay of a retry in a group without a backoff.
     fn own_delay(&self) -> Option<Duration> {
-        self.receipt.retry_rules.filter(|rules| !rules.has_backoff)?;
+        let rules = self.receipt.retry_rules.filter(|rules| !rules.has_backoff)?;
         let doublings = self.deliveries.saturating_sub(1).min(20);
-        Some((limits::RETRY_DELAY_FIRST * (1 << doublings)).min(limits::RETRY_DELAY_MAX))
+        let delay = (limits::RETRY_DELAY_FIRST * (1 << doublings)).min(limits::RETRY_DELAY_MAX);
+        let share = random::number() as f64 / u64::MAX as f64;
+        Some(delay + (delay * rules.jitter_percent / 100).mul_f64(share))
     }
 
     /// Whether the group is known to allow a second handler for an entry.
@@ -177,12 +179,38 @@ fn next_extension(receipt: &Receipt) -> Option<Instant> {
     Some(Instant::now() + receipt.ack_wait? / 3)
 }
 
+/// Counts the limit in parts, so that another handler which blocks the runtime costs this one only one part.
 async fn within(limit: Option<Duration>, handler: impl Future<Output = Verdict>) -> Verdict {
+    const PARTS: u32 = 10;
     let Some(limit) = limit else { return handler.await };
-    let too_long = |_| failure(format!("the handler has taken longer than {limit:?}"));
-    timeout(limit, handler).await.unwrap_or_else(too_long)
+    let mut handler = std::pin::pin!(handler);
+    for _ in 0..PARTS {
+        if let Ok(verdict) = timeout(limit / PARTS, &mut handler).await {
+            return verdict;
+        }
+    }
+    failure(format!("the handler has taken longer than {limit:?}"))
 }
 
 fn failure(reason: impl Into<String>) -> Verdict {
     Verdict::RetryBecause { reason: reason.into(), delay: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_blocked_runtime_does_not_use_up_the_time_of_a_handler() {
+        let limit = Duration::from_secs(1);
+        let handler = async {
+            for _ in 0..3 {
+                tokio::time::sleep(limit / 20).await;
+            }
+            Verdict::Ack
+        };
+        let (verdict, ()) =
+            tokio::join!(within(Some(limit), handler), tokio::time::advance(5 * limit));
+        assert_eq!(verdict, Verdict::Ack);
+    }
 }

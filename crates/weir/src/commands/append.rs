@@ -6,8 +6,10 @@ mod decode;
 mod error;
 mod input;
 mod json;
+mod kept_ids;
 mod later;
 mod record;
+mod sending;
 
 use std::io::Write;
 use std::sync::mpsc::Receiver;
@@ -76,7 +78,7 @@ async fn append_input(client: &Client, args: &cli::Append) -> Result<(), Command
         let _ = sent.send(place);
         append
     });
-    let mut results = client.append_many(appends.take_until(stopped));
+    let mut results = sending::results(client, args, appends.take_until(stopped).boxed());
     let mut stop = Some(stop);
     let mut summary = Summary::default();
     let mut progress = Progress::new("appended", None);

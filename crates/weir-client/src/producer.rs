@@ -1,0 +1,92 @@
+//! `Producer`: appends that are stored once and in order, through any failure. `docs/design/producers.md` has
+//! the design, which the libraries for other languages share.
+
+mod attempt;
+mod queue;
+
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep_until};
+
+use crate::cluster::FORMAT_CONDITIONS;
+use crate::{Append, Client, Detail, EntryId, Error};
+use attempt::{Attempted, Way, attempt};
+use queue::{BATCH_APPENDS, Queue, Waiting};
+
+/// The most batches that are sent again at a time. Each has a call of its own.
+const RETRYING_MAX: usize = 32;
+
+/// For how long after a success the next batch uses a call that stays open.
+const LINGER: Duration = Duration::from_millis(100);
+
+/// Appends entries once, and those of one stream in the order of the calls, whichever nodes fail. Concurrent
+/// appends share their messages. Clones share the order.
+#[derive(Clone, Debug)]
+pub struct Producer(mpsc::UnboundedSender<Waiting>);
+
+impl Client {
+    /// Starts a [`Producer`]. Its task ends once all clones are dropped and all appends are answered.
+    ///
+    /// # Errors
+    ///
+    /// No node answers, or with the reason `FORMAT_TOO_OLD`: the cluster would ignore request ids.
+    pub async fn producer(&self) -> Result<Producer, Error> {
+        self.require_format(FORMAT_CONDITIONS).await?;
+        let (sender, appends) = mpsc::unbounded_channel();
+        tokio::spawn(run(self.clone(), appends));
+        Ok(Producer(sender))
+    }
+}
+
+impl Producer {
+    /// Queues an entry at once, and returns the future of its id. Dropping the future withdraws nothing. The
+    /// queue has no limit, so bound the appends that you have not awaited, as `StreamExt::buffered` does.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`]: its stream has made no progress for the client's timeout, and the entry may have been
+    /// appended. After any other error it was not. An append with an id of its own is invalid.
+    pub fn append(
+        &self,
+        append: Append,
+    ) -> impl Future<Output = Result<EntryId, Error>> + Send + use<> {
+        let (answer, answered) = oneshot::channel();
+        drop(self.0.send(Waiting::new(append, answer)));
+        async {
+            let ended = |_| Err(Error::Unknown(Detail::new("the producer's runtime has ended")));
+            answered.await.unwrap_or_else(ended)
+        }
+    }
+}
+
+async fn run(client: Client, mut appends: mpsc::UnboundedReceiver<Waiting>) {
+    let mut queue = Queue::new(client.0.timeout);
+    let mut attempts = FuturesUnordered::new();
+    // `None` while a new batch is in its first attempt.
+    let mut way = Some(Way::OwnCall);
+    let mut idle_at = Instant::now();
+    let mut arrived = Vec::new();
+    loop {
+        if attempts.len() < RETRYING_MAX
+            && let Some(way) = way.take_if(|_| queue.has_ready())
+        {
+            attempts.push(attempt(&client, queue.next_batch(), way));
+        }
+        tokio::select! {
+            biased;
+            1.. = appends.recv_many(&mut arrived, BATCH_APPENDS) => arrived.drain(..).for_each(|it| queue.push(it)),
+            Some(Attempted { batch, results, next_way }) = attempts.next() => {
+                if batch.failures_count == 0 {
+                    way = Some(next_way);
+                    idle_at = Instant::now() + LINGER;
+                }
+                attempts.extend(queue.settle(batch, results).map(|rest| attempt(&client, rest, Way::OwnCall)));
+            }
+            () = sleep_until(idle_at), if matches!(way, Some(Way::OpenCall(_))) => way = Some(Way::OwnCall),
+            else => return,
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! The appends that wait, by stream, and the batches that are made of them. It does no I/O.
+//!
+//! *Invariant:* at most one batch has appends of a stream. So a batch that is sent again keeps its place.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+use weir_proto::v1;
+
+use crate::{Append, Detail, EntryId, Error, random};
+
+/// A tenth of the ids that any server remembers of a producer.
+pub(super) const BATCH_APPENDS: usize = 1000;
+const BATCH_BYTES: usize = 256 << 10;
+
+/// The tags and lengths of a field in a message.
+const FIELD_BYTES: usize = 8;
+
+/// The least time for an attempt. A shard without a leader holds up the other streams of its batch for so long.
+const ATTEMPT_MIN: Duration = Duration::from_secs(1);
+
+/// Half of the time for which a stream remembers numbered ids. With a longer timeout, ids are ordinary ones.
+const NUMBERED_TIMEOUT_MAX: Duration = Duration::from_secs(300);
+
+pub(super) type Outcome = Result<EntryId, Error>;
+
+#[derive(Debug)]
+pub(super) struct Waiting {
+    pub(super) request: v1::AppendRequest,
+    bytes: usize,
+    answer: oneshot::Sender<Outcome>,
+    called_at: Instant,
+    /// Set once its stream has stopped making progress, or it is first sent.
+    deadline: Option<Instant>,
+    may_have_happened: bool,
+}
+
+impl Waiting {
+    pub(super) fn new(append: Append, answer: oneshot::Sender<Outcome>) -> Self {
+        let bytes = append.bytes() + FIELD_BYTES * append.fields.len();
+        Self {
+            request: append.into(),
+            bytes,
+            answer,
+            called_at: Instant::now(),
+            deadline: None,
+            may_have_happened: false,
+        }
+    }
+
+    fn is_late(&self) -> bool {
+        self.deadline.is_some_and(|deadline| deadline <= Instant::now())
+    }
+}
+
+pub(super) struct Batch {
+    pub(super) appends: Vec<Waiting>,
+    pub(super) failures_count: u32,
+    /// The time for the next attempt.
+    limit: Duration,
+    /// When the last attempt began.
+    pub(super) sent_at: Instant,
+}
+
+impl Batch {
+    pub(super) fn limit(&self) -> Duration {
+        let deadline = self.appends.iter().filter_map(|it| it.deadline).min();
+        deadline.map_or(self.limit, |it| self.limit.min((it - Instant::now()).max(ATTEMPT_MIN / 4)))
+    }
+
+    fn streams(&self) -> HashSet<Bytes> {
+        self.appends.iter().map(|it| it.request.stream.clone()).collect()
+    }
+}
+
+pub(super) struct Queue {
+    timeout: Duration,
+    producer: String,
+    last_number: u64,
+    /// The streams with appends that wait or are in a batch.
+    by_stream: HashMap<Bytes, VecDeque<Waiting>>,
+    /// Those of them that no batch has.
+    ready: VecDeque<Bytes>,
+    /// How long the last batch without a failure took.
+    usual_time: Duration,
+}
+
+impl Queue {
+    pub(super) fn new(timeout: Duration) -> Self {
+        Self {
+            timeout,
+            producer: random::name(),
+            last_number: 0,
+            by_stream: HashMap::new(),
+            ready: VecDeque::new(),
+            usual_time: Duration::ZERO,
+        }
+    }
+
+    pub(super) fn push(&mut self, append: Waiting) {
+        let waiting =
+            self.by_stream.entry(append.request.stream.clone()).or_insert_with_key(|stream| {
+                self.ready.push_back(stream.clone());
+                VecDeque::new()
+            });
+        waiting.push_back(append);
+    }
+
+    pub(super) fn has_ready(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
+    /// Takes appends of the ready streams, and numbers them. A large one is alone, since a node refuses a
+    /// message that is too large as a whole.
+    pub(super) fn next_batch(&mut self) -> Batch {
+        let now = Instant::now();
+        let answered = (self.timeout <= NUMBERED_TIMEOUT_MAX).then_some(self.last_number);
+        let mut appends = Vec::new();
+        let mut bytes = 0;
+        while let Some(waiting) = self.ready.front().and_then(|it| self.by_stream.get_mut(it)) {
+            let count_before = appends.len();
+            while let Some(mut append) = waiting.pop_front_if(|it| {
+                appends.is_empty()
+                    || (appends.len() < BATCH_APPENDS && bytes + it.bytes <= BATCH_BYTES)
+            }) {
+                self.last_number += 1;
+                append.request.producer.clone_from(&self.producer);
+                append.request.request_id = self.last_number.to_string();
+                append.request.answered = answered;
+                append.deadline.get_or_insert(now + self.timeout);
+                bytes += append.bytes;
+                appends.push(append);
+            }
+            if appends.len() == count_before {
+                break;
+            }
+            self.ready.pop_front();
+        }
+        let limit = ATTEMPT_MIN.max(3 * self.usual_time) + Duration::from_micros(bytes as u64);
+        Batch { appends, failures_count: 0, limit: limit.min(self.timeout / 2), sent_at: now }
+    }
+
+    /// Takes the results of an attempt. Returns the appends that must be sent again.
+    pub(super) fn settle(&mut self, mut batch: Batch, results: Vec<Outcome>) -> Option<Batch> {
+        let streams = batch.streams();
+        let took = batch.sent_at.elapsed();
+        if results.iter().all(Result::is_ok) {
+            self.usual_time = took;
+        }
+        let mut stuck = HashSet::new();
+        for (mut append, result) in std::mem::take(&mut batch.appends).into_iter().zip(results) {
+            append.may_have_happened |= matches!(result, Err(Error::Unknown(_)));
+            if let Err(error) = &result
+                && error.is_temporary()
+            {
+                if !append.is_late() {
+                    batch.appends.push(append);
+                    continue;
+                }
+                if stuck.insert(append.request.stream.clone()) {
+                    self.time_out(&append.request.stream, error);
+                }
+            }
+            drop(append.answer.send(result.map_err(|error| match error {
+                Error::Unknown(_) => error,
+                _ if append.may_have_happened => Error::Unknown(Detail::new(error.to_string())),
+                _ => error,
+            })));
+        }
+        streams.difference(&batch.streams()).for_each(|stream| self.release(stream));
+        batch.failures_count += 1;
+        batch.limit = batch.limit.max(2 * took);
+        (!batch.appends.is_empty()).then_some(batch)
+    }
+
+    /// The stream has made no progress, so the time that its appends have waited counts against them.
+    fn time_out(&mut self, stream: &Bytes, cause: &Error) {
+        let Some(waiting) = self.by_stream.get_mut(stream) else { return };
+        waiting.iter_mut().for_each(|it| it.deadline = Some(it.called_at + self.timeout));
+        let error = match cause {
+            Error::Unknown(detail) => Error::Unavailable(Detail::new(&detail.message)),
+            certain => certain.clone(),
+        };
+        while let Some(late) = waiting.pop_front_if(|it| it.is_late()) {
+            drop(late.answer.send(Err(error.clone())));
+        }
+    }
+
+    fn release(&mut self, stream: &Bytes) {
+        if self.by_stream.get(stream).is_some_and(VecDeque::is_empty) {
+            self.by_stream.remove(stream);
+        } else {
+            self.ready.push_back(stream.clone());
+        }
+    }
+}
