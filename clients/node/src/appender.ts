@@ -1,84 +1,175 @@
-// Sends the appends of one turn of the event loop in batches.
-//
-// A batch gets one attempt. An append that has no id after it goes on alone, which is safe because it has a request id. So
-// each gets its own retries and its own error.
+// Sends appends in batches, so that they are stored once and in order. `docs/design/producers.md` has the design.
 
+import { setTimeout as sleep } from "node:timers/promises";
+import { status } from "@grpc/grpc-js";
+import { AppendCall } from "./append-call";
+import { type Append, AppendQueue, type Batch, isAll, type Outcome } from "./append-queue";
 import { idOf } from "./entry";
-import type { WeirError } from "./errors";
+import { Failure, UnknownOutcome, WeirError } from "./errors";
+import type { AppendAllRequest } from "./generated/weir/v1/AppendAllRequest";
+import type { AppendAllResponse__Output } from "./generated/weir/v1/AppendAllResponse";
 import type { AppendManyResponse__Output } from "./generated/weir/v1/AppendManyResponse";
-import type { AppendResponse__Output } from "./generated/weir/v1/AppendResponse";
-import type { Attempt, Attempts, Nodes } from "./nodes";
+import type { Field } from "./generated/weir/v1/Field";
+import type { Node } from "./node";
+import { type Attempt, type Nodes, pauseMs } from "./nodes";
 import { v1 } from "./protos";
 
-const BATCH_APPENDS = 512;
-/** A larger append goes alone, since it would gain little and hold up the others. */
-const APPEND_BYTES = 2048;
+/** The most batches under way. All but one are sent again, or are those of `appendAll`. */
+const BATCHES_MAX = 32;
 
-interface Request {
-  stream: Buffer;
-  fields: { name: Uint8Array; value: Uint8Array }[];
-  producer: string;
-  requestId: string;
-}
+/** For how long after a success the next batch uses a call that stays open. */
+const LINGER_MS = 100;
 
-interface Waiting {
-  request: Request;
-  resolve(id: string | Promise<string>): void;
-}
+/** The tags and lengths of a field in a message. */
+const FIELD_BYTES = 8;
 
 export class Appender {
-  #waiting: Waiting[] = [];
+  readonly #queue: AppendQueue;
+  #batchesCount = 0;
+  /** While a batch is in its first attempt, the appends for the next one gather. */
+  #isGathering = false;
+  #isSendingDue = false;
+  /** Set while new batches go by the open call. */
+  #linger?: NodeJS.Timeout;
+  #call?: AppendCall;
+  #closing?: Promise<void>;
+  #onClosed?: () => void;
 
-  constructor(private readonly nodes: Nodes) {}
+  constructor(private readonly nodes: Nodes) {
+    this.#queue = new AppendQueue(nodes.timeoutMs);
+  }
 
-  append(request: Request): Promise<string> {
-    const bytes = request.fields.reduce((sum, { name, value }) => sum + name.length + value.length, 0);
-    if (bytes > APPEND_BYTES) {
-      // Appends are sent in the order of their calls.
-      this.#sendWaiting();
-      return this.#sendAlone(request);
-    }
-    return new Promise((resolve) => {
-      const count = this.#waiting.push({ request, resolve });
-      if (count === 1) setImmediate(this.#sendWaiting);
-      if (count === BATCH_APPENDS) this.#sendWaiting();
+  append(stream: string, request: Append["request"]): Promise<string[]> {
+    if (this.#closing) throw new Error("the client is closed");
+    return new Promise((resolve, reject) => {
+      const answer = (outcome: Outcome) => (outcome instanceof Failure ? reject(this.#errorOf(outcome, request)) : resolve(outcome));
+      this.#queue.push({ stream: String(stream), request, bytes: stream.length + bytesOf(request), answer });
+      this.#sendSoon();
     });
   }
 
-  readonly #sendWaiting = (): void => {
-    const batch = this.#waiting;
-    this.#waiting = [];
-    if (batch.length > 1) void this.#sendBatch(batch);
-    else batch[0]?.resolve(this.#sendAlone(batch[0].request));
+  /** Closes the connections once all appends are answered. */
+  close(): Promise<void> {
+    this.#closing ??= new Promise((resolve) => {
+      this.#onClosed = resolve;
+    });
+    this.#sendReady();
+    return this.#closing;
+  }
+
+  #errorOf(failure: Failure, { producer, requestId }: Append["request"]): WeirError {
+    const error = this.nodes.lastError(failure);
+    if (error instanceof UnknownOutcome) Object.assign(error.metadata, { producer, requestId });
+    return error;
+  }
+
+  /** The appends of this turn of the event loop share a batch. */
+  #sendSoon(): void {
+    if (!this.#isSendingDue) setImmediate(this.#sendReady);
+    this.#isSendingDue = true;
+  }
+
+  readonly #sendReady = (): void => {
+    this.#isSendingDue = false;
+    while (this.#queue.hasReady && !this.#isGathering && this.#batchesCount < BATCHES_MAX) void this.#send(this.#queue.nextBatch());
+    if (this.#onClosed && this.#queue.isEmpty) {
+      this.#endCall();
+      this.nodes.close();
+      this.#onClosed();
+    }
   };
 
-  async #sendBatch(batch: Waiting[]): Promise<void> {
-    const attempts = { mayHaveHappened: false, mayRetry: false };
-    const appends = batch.map((it) => it.request);
-    const response = await this.nodes.call(appendMany(appends), true, attempts).catch((error: Partial<WeirError>) => {
-      // A node that stops may send results before its refusal, which says nothing about them.
-      attempts.mayHaveHappened ||= error.reason === "STOPPING";
-      return undefined;
-    });
-    for (const [at, { request, resolve }] of batch.entries()) {
-      const result = response?.results[at];
-      if (result?.appended) {
-        resolve(idOf(result.appended.id));
-      } else {
-        const mayHaveHappened = result ? result.failure?.metadata.outcome !== "NONE" : attempts.mayHaveHappened;
-        resolve(this.#sendAlone(request, { mayHaveHappened, mayRetry: true }));
-      }
+  async #send(batch: Batch): Promise<void> {
+    this.#batchesCount++;
+    while (batch.waiting.length > 0) {
+      if (batch.failuresCount > 1) await sleep(Math.min(pauseMs(batch.failuresCount - 2), batch.limitMs));
+      const began = performance.now();
+      const outcomes = await this.#attempt(batch).catch((cause) => forAll(batch, unexpected(cause)));
+      this.#queue.settle(batch, outcomes, performance.now() - began);
+      this.#sendSoon();
+    }
+    this.#batchesCount--;
+  }
+
+  async #attempt(batch: Batch): Promise<Outcome[]> {
+    if (this.#queue.isStale(batch)) return forAll(batch, new Failure(new WeirError("this process was frozen"), false));
+    const all = batch.requests.find(isAll);
+    if (all) return [await this.#byAppendAll(all, batch.limitMs)];
+    if (batch.failuresCount > 0) return await this.#byOwnCall(batch);
+    this.#isGathering = true;
+    try {
+      const outcomes = await (this.#linger ? this.#byOpenCall(batch) : this.#byOwnCall(batch));
+      // After a failure, a node may refuse the later appends of the same call.
+      if (outcomes.every(Array.isArray)) this.#linger = this.#linger?.refresh() ?? setTimeout(this.#endIdleCall, LINGER_MS).unref();
+      else this.#endCall();
+      return outcomes;
+    } finally {
+      this.#isGathering = false;
     }
   }
 
-  async #sendAlone(request: Request, attempts?: Attempts): Promise<string> {
-    const attempt: Attempt<AppendResponse__Output> = (node, ...rest) => node.streams.append(request, ...rest);
-    return idOf((await this.nodes.call(attempt, true, attempts)).id);
+  async #byAppendAll(request: AppendAllRequest, limitMs: number): Promise<Outcome> {
+    const response = await this.nodes.once<AppendAllResponse__Output>((node, ...rest) => node.streams.appendAll(request, ...rest), limitMs);
+    return response instanceof Failure ? response : response.ids.map(idOf);
+  }
+
+  /** Such a call has a deadline, before which the node answers for the shards that work. */
+  async #byOwnCall(batch: Batch): Promise<Outcome[]> {
+    const { path, requestSerialize, responseDeserialize } = v1.Streams.service.AppendMany;
+    const attempt: Attempt<AppendManyResponse__Output> = ({ streams }, ...rest) =>
+      streams.makeUnaryRequest(path, requestSerialize, responseDeserialize, { appends: batch.requests }, ...rest);
+    const node = this.nodes.current;
+    return this.#outcomesOf(batch, node, await this.nodes.once(attempt, batch.limitMs));
+  }
+
+  /** It has half the time, since the streams beside a stuck one get their results only from the next attempt. */
+  async #byOpenCall(batch: Batch): Promise<Outcome[]> {
+    if (!this.#call?.isUsable) {
+      this.#call?.cancel();
+      this.#call = new AppendCall(this.nodes);
+    }
+    const node = this.nodes.current;
+    const response = this.#call.exchange({ appends: batch.requests }, batch.limitMs / 2);
+    return this.#outcomesOf(batch, node, await response.catch((cause) => new Failure(this.nodes.noteFailure(node, cause))));
+  }
+
+  #outcomesOf(batch: Batch, node: Node, response: AppendManyResponse__Output | Failure): Outcome[] {
+    if (response instanceof Failure) {
+      // A node that stops or sheds its clients may send results before its refusal, which says nothing about them.
+      const mayHideResults = ["STOPPING", "CUT_OFF"].includes(response.error.reason);
+      return forAll(batch, new Failure(response.error, response.mayHaveHappened || mayHideResults));
+    }
+    return batch.waiting.map((_, at) => {
+      const { appended, failure } = response.results[at] ?? {};
+      if (appended) return [idOf(appended.id)];
+      const message = failure?.message || failure?.reason || "the node has left an append unanswered";
+      return new Failure(this.nodes.noteFailure(node, new WeirError(message, failure ?? {})));
+    });
+  }
+
+  readonly #endIdleCall = (): void => {
+    if (!this.#isGathering) this.#endCall();
+  };
+
+  #endCall(): void {
+    clearTimeout(this.#linger);
+    this.#linger = undefined;
+    this.#call?.cancel();
+    this.#call = undefined;
   }
 }
 
-/** With one request, `AppendMany` has one response, so it can be made as a unary call. */
-function appendMany(appends: Request[]): Attempt<AppendManyResponse__Output> {
-  const { path, requestSerialize, responseDeserialize } = v1.Streams.service.AppendMany;
-  return (node, ...rest) => node.streams.makeUnaryRequest(path, requestSerialize, responseDeserialize, { appends }, ...rest);
+function forAll(batch: Batch, failure: Failure): Outcome[] {
+  return batch.waiting.map(() => failure);
+}
+
+/** For an exception of grpc-js that is no status. The callers must not wait for ever. */
+function unexpected(cause: unknown): Failure {
+  return new Failure(new WeirError(String(cause), { code: status.ABORTED }), true);
+}
+
+function bytesOf(request: Append["request"]): number {
+  const add = (sum: number, { name, value }: Field) => sum + FIELD_BYTES + (name?.length ?? 0) + (value?.length ?? 0);
+  const fields = isAll(request) ? request.entries?.flatMap((entry) => entry.fields ?? []) : request.fields;
+  return fields?.reduce(add, 0) ?? 0;
 }

@@ -1,11 +1,10 @@
 // `Client`: appending, scheduling and reading.
 
-import { randomBytes, randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { randomName } from "./append-queue";
 import { Appender } from "./appender";
-import { Entry, type Fields, fieldMessages, idMessage, idOf, refuseUnknown, whole } from "./entry";
+import { Entry, type Fields, fieldMessages, idMessage, refuseUnknown, whole } from "./entry";
 import { UnknownOutcome } from "./errors";
-import type { AppendAllResponse__Output } from "./generated/weir/v1/AppendAllResponse";
 import type { ScheduleRequest } from "./generated/weir/v1/ScheduleRequest";
 import type { UnscheduleResponse__Output } from "./generated/weir/v1/UnscheduleResponse";
 import { Group } from "./group";
@@ -58,7 +57,6 @@ export interface ReadOptions {
 export class Client {
   readonly #nodes: Nodes;
   readonly #appender: Appender;
-  readonly #producer = randomName();
 
   constructor(options: ClientOptions | string = {}) {
     const stated = typeof options === "string" ? { nodes: options } : options;
@@ -70,37 +68,27 @@ export class Client {
     this.#appender = new Appender(this.#nodes);
   }
 
-  close(): void {
-    this.#nodes.close();
+  /** Appends that were called before are still sent. Await it before `process.exit`. */
+  close(): Promise<void> {
+    return this.#appender.close();
   }
 
   /**
-   * Appends an entry once, at whichever node serves, and returns its id when a majority has it on disk. The metadata of an
-   * `UnknownOutcome` has the `producer` and the `requestId` for another try.
+   * Appends an entry once, at whichever node serves, and returns its id when a majority has it on disk. The entries of one
+   * stream are stored in the order of the calls. The metadata of an `UnknownOutcome` has the `producer` and the `requestId` for another try.
    */
   async append(stream: string, fields: Fields | object, options: AppendOptions = {}): Promise<string> {
-    const once = this.#once(options);
-    const request = { stream: Buffer.from(stream), fields: fieldMessages(fields), ...once };
-    return await this.#appender.append(request).catch(addIfUnknown(once));
+    const request = { stream: Buffer.from(stream), fields: fieldMessages(fields), ...ownId(options) };
+    return (await this.#appender.append(stream, request))[0] as string;
   }
 
   /** As `append`, for up to 1,000 entries: all or none. */
   async appendAll(stream: string, entries: readonly (Fields | object)[], options: AppendOptions = {}): Promise<string[]> {
-    const once = this.#once(options);
+    const id = ownId(options);
     if (!Array.isArray(entries)) throw new TypeError("appendAll takes an array of entries");
     if (entries.length === 0) return [];
-    const request = { stream, entries: entries.map((fields) => ({ fields: fieldMessages(fields) })), ...once };
-    const sent = this.#nodes.call<AppendAllResponse__Output>((node, ...rest) => node.streams.appendAll(request, ...rest), true);
-    return (await sent.catch(addIfUnknown(once))).ids.map(idOf);
-  }
-
-  /** The producer and the request id by which a node knows a repeated append. */
-  #once({ requestId, producer = "app", ...rest }: AppendOptions): { producer: string; requestId: string } {
-    refuseUnknown(rest);
-    if (requestId === undefined) return { producer: this.#producer, requestId: randomUUID() };
-    // The encoder has always made text of a number. Of `null` or an object it would make the same id for all.
-    if (!["string", "number", "bigint"].includes(typeof requestId)) throw new TypeError("requestId must be text or a number");
-    return { producer, requestId: String(requestId) };
+    const request = { stream, entries: entries.map((fields) => ({ fields: fieldMessages(fields) })), ...id };
+    return await this.#appender.append(stream, request);
   }
 
   /** Appends an entry later, and returns its name. The metadata of an `UnknownOutcome` has that, too. */
@@ -180,8 +168,13 @@ function addIfUnknown(metadata: Record<string, string>): (error: unknown) => nev
   };
 }
 
-function randomName(): string {
-  return randomBytes(12).toString("hex");
+/** The producer and the request id by which a node knows a repeated append, if the caller has chosen them. */
+function ownId({ requestId, producer = "app", ...rest }: AppendOptions): { producer?: string; requestId?: string } {
+  refuseUnknown(rest);
+  if (requestId === undefined) return {};
+  // The encoder has always made text of a number. Of `null` or an object it would make the same id for all.
+  if (!["string", "number", "bigint"].includes(typeof requestId)) throw new TypeError("requestId must be text or a number");
+  return { producer, requestId: String(requestId) };
 }
 
 function loginOfEnvironment(): Settings {

@@ -1,5 +1,6 @@
 // Entries, ids and numbers, to and from their messages.
 
+import { types } from "node:util";
 import type { Entry__Output } from "./generated/weir/v1/Entry";
 import type { EntryId__Output } from "./generated/weir/v1/EntryId";
 
@@ -67,19 +68,35 @@ function bytesOf(name: string, value: unknown): Uint8Array {
   if (["string", "number", "bigint", "boolean"].includes(typeof value)) return Buffer.from(String(value));
   try {
     if (value === undefined) throw new TypeError("it is undefined");
-    return Buffer.from(JSON.stringify(value, refuseLoss));
+    return Buffer.from(JSON.stringify(value, withoutLoss));
   } catch (cause) {
     throw new TypeError(`the field "${name}" cannot be stored as JSON: ${(cause as Error).message}`, { cause });
   }
 }
 
-/** Throws for the values that `JSON.stringify` would silently make empty. */
-function refuseLoss(_name: string, value: unknown): unknown {
-  if (value instanceof Map || value instanceof Set || value instanceof Promise || typeof value === "function") {
-    throw new TypeError(`it has a ${value.constructor.name}`);
-  }
+/** Gives the contents of a value that `JSON.stringify` would silently make empty, or throws. */
+function withoutLoss(_name: string, value: unknown): unknown {
   if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`it has the number ${value}`);
+  if (typeof value === "function") throw new TypeError("it has a function");
+  if (typeof value !== "object" || value === null) return value;
+  const kind = Object.prototype.toString.call(value).slice("[object ".length, -1);
+  if (kind === "Error" || value instanceof Error) {
+    const { name, message, stack, cause, errors } = value as AggregateError;
+    return { name, message, stack, cause, errors, ...value };
+  }
+  if (kind === "Headers") return Object.fromEntries([...(value as Headers).keys()].map((name) => [name, (value as Headers).get(name)]));
+  if (kind === "URLSearchParams") return String(value);
+  if (hidesContents(value, kind)) throw new TypeError(`it has a ${value.constructor?.name ?? kind}; store its contents as text, bytes or a plain object`);
   return value;
+}
+
+/** Such as a `Map`, a `Blob`, or an object with only private fields and getters. */
+function hidesContents(value: object, kind: string): boolean {
+  if (kind === "Array" || ArrayBuffer.isView(value) || types.isBoxedPrimitive(value)) return false;
+  if (["Map", "Set", "Promise"].includes(kind)) return true;
+  if (Object.keys(value).length > 0) return false;
+  const members = Object.entries(Object.getOwnPropertyDescriptors(Object.getPrototypeOf(value) ?? {}));
+  return kind !== "Object" || members.some(([name, member]) => member.get && name !== "__proto__");
 }
 
 /** Rounds a count or a time up. The encoder would make 0 of NaN, and a huge number of a negative one. */

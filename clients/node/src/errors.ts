@@ -35,8 +35,19 @@ export class Unavailable extends WeirError {}
 /** The write may have happened, or may still happen. */
 export class UnknownOutcome extends WeirError {}
 
+/** The error of an attempt, and whether its write may have taken effect. */
+export class Failure {
+  readonly mayHaveHappened: boolean;
+
+  constructor(readonly error: WeirError, mayHaveHappened?: boolean) {
+    const { outcome } = error.metadata;
+    this.mayHaveHappened = mayHaveHappened ?? (outcome === undefined ? error.isTemporary : outcome !== "NONE");
+  }
+}
+
 /** Converts the status of a call, and throws anything else. */
 export function errorOf(failure: unknown): WeirError {
+  if (failure instanceof WeirError) return failure;
   const { code, metadata, details: message } = failure as Partial<ServiceError>;
   if (!(metadata instanceof Metadata)) throw failure;
   const [trailer] = metadata.get("grpc-status-details-bin");

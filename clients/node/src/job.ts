@@ -1,6 +1,6 @@
 // What a handler gets, and how its exception settles the delivery.
 
-import { inspect } from "node:util";
+import { inspect, types } from "node:util";
 import { Entry, refuseUnknown, whole } from "./entry";
 import type { Delivery__Output } from "./generated/weir/v1/Delivery";
 import type { RetryRules__Output } from "./generated/weir/v1/RetryRules";
@@ -66,6 +66,12 @@ export class Snooze extends Error {
   }
 }
 
+export const GENERATOR_REFUSAL = "a generator is no handler, since nothing would run it; use a plain or an async function";
+
+export async function callHandler(handler: Handler, job: Job): Promise<void> {
+  if (types.isGeneratorObject(await handler(job))) throw new TypeError(GENERATOR_REFUSAL);
+}
+
 /** Whether a handler has thrown something else than a request for a settlement. */
 export function isFailure(error: unknown): boolean {
   return !(error instanceof Retry || error instanceof Reject || error instanceof Snooze);
@@ -81,7 +87,9 @@ export function settlementOf(error: unknown): Settlement {
 /** Gives a retry a delay if neither its handler nor its group has. */
 export function delayed(settlement: Settlement, deliveries: number, rules: RetryRules): Settlement {
   if (settlement.action !== "RETRY" || rules?.hasBackoff !== false) return settlement;
-  return { ...settlement, delayMs: settlement.delayMs ?? Math.min(RETRY_MS_FIRST * 2 ** (deliveries - 1), RETRY_MS_MAX) };
+  const delayMs = Math.min(RETRY_MS_FIRST * 2 ** (deliveries - 1), RETRY_MS_MAX);
+  const jitterMs = Math.floor((Math.random() * delayMs * rules.jitterPercent) / 100);
+  return { ...settlement, delayMs: settlement.delayMs ?? delayMs + jitterMs };
 }
 
 /** The way through bytes replaces half a surrogate pair, which is no UTF-8. */

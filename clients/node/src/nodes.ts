@@ -3,14 +3,16 @@
 import { EventEmitter } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type CallOptions, Metadata, type requestCallback } from "@grpc/grpc-js";
-import { errorOf, Unavailable, UnknownOutcome, type WeirError } from "./errors";
+import { errorOf, Failure, Unavailable, UnknownOutcome, type WeirError } from "./errors";
 import { connect, type Node, PING_TIMEOUT_MS, proxyHint, type Tls } from "./node";
 
 /** The time doubles after each attempt that has used it up, for a slow line or a busy cluster. */
-const FIRST_ATTEMPT_MS = 2000;
+export const FIRST_ATTEMPT_MS = 2000;
 
 /** How long a client with one address keeps a new connection whose calls fail. */
 const RECONNECT_AFTER_MS = 1000;
+
+const NEVER_REACHED = "no node has answered; check TLS, and that these are gRPC ports (6381, not 6379)";
 
 /** Starts one attempt. It passes all arguments but the first on to a stub. */
 export type Attempt<T> = (node: Node, metadata: Metadata, options: CallOptions, done: requestCallback<T>) => unknown;
@@ -23,12 +25,6 @@ export interface Settings {
   timeoutMs?: number;
   /** Whether nodes other than on loopback are reached through the proxy that `https_proxy` names; true by default. */
   proxy?: boolean;
-}
-
-/** What the attempts of one call share. */
-export interface Attempts {
-  mayHaveHappened: boolean;
-  mayRetry: boolean;
 }
 
 /** All calls go to one node, until it fails. */
@@ -82,34 +78,45 @@ export class Nodes {
   }
 
   /** Sends a request until a node answers it, or it must not be sent again. */
-  async call<T>(attempt: Attempt<T>, repeatable: boolean, attempts: Attempts = { mayHaveHappened: false, mayRetry: true }): Promise<T> {
+  async call<T>(attempt: Attempt<T>, repeatable: boolean): Promise<T> {
     const deadline = performance.now() + this.timeoutMs;
     let limitMs = FIRST_ATTEMPT_MS;
+    let mayHaveHappened = false;
     for (let failures = 0; ; failures++) {
-      const node = this.current;
       const began = performance.now();
-      let isSent = false;
-      let error: WeirError;
-      try {
-        const timeoutMs = Math.min(limitMs, deadline - began);
-        // grpc-js doesn't say whether a failed call was sent, so the node must first show that it is there.
-        if (!repeatable || !this.#hasAnswer) await this.probe(node, timeoutMs);
-        isSent = true;
-        return await this.#send(node, attempt, repeatable ? timeoutMs : deadline - performance.now());
-      } catch (failure) {
-        error = this.noteFailure(node, failure);
-      }
-      const outcome = error.metadata.outcome ?? (error.isTemporary ? "UNKNOWN" : "NONE");
-      attempts.mayHaveHappened ||= isSent && outcome !== "NONE";
-      const mayRepeat = attempts.mayRetry && error.isTemporary && (repeatable || !attempts.mayHaveHappened);
+      const response = await this.once(attempt, Math.min(limitMs, deadline - began), repeatable ? undefined : deadline);
+      if (!(response instanceof Failure)) return response;
+      mayHaveHappened ||= response.mayHaveHappened;
+      const mayRepeat = response.error.isTemporary && (repeatable || !mayHaveHappened);
       const pause = pauseMs(failures);
-      if (!mayRepeat || performance.now() + pause >= deadline) {
-        if (this.#hasAnswer || !error.isTemporary) throw lastError(error, attempts.mayHaveHappened);
-        throw new Unavailable(`no node has answered; check TLS, and that these are gRPC ports (6381, not 6379): ${error.message}`, error);
-      }
+      if (!mayRepeat || performance.now() + pause >= deadline) throw this.lastError(new Failure(response.error, mayHaveHappened));
       if (performance.now() - began > limitMs / 2) limitMs *= 2;
       await sleep(pause);
     }
+  }
+
+  /** One attempt. A request that can't be repeated has a `deadline`, and the limit is then for reaching the node. */
+  async once<T>(attempt: Attempt<T>, limitMs: number, deadline?: number): Promise<T | Failure> {
+    const node = this.current;
+    let isSent = false;
+    try {
+      // grpc-js doesn't say whether a failed call was sent, so the node must first show that it is there.
+      if (deadline !== undefined || !this.#hasAnswer) await this.probe(node, limitMs);
+      isSent = true;
+      return await this.#send(node, attempt, deadline === undefined ? limitMs : deadline - performance.now());
+    } catch (failure) {
+      const error = this.noteFailure(node, failure);
+      return isSent ? new Failure(error) : new Failure(error, false);
+    }
+  }
+
+  /** The error of a whole call, from that of its last attempt. */
+  lastError({ error, mayHaveHappened }: Failure): WeirError {
+    if (mayHaveHappened) {
+      return new UnknownOutcome(`no node has confirmed the call, which may have taken effect: ${error.message}`, error);
+    }
+    const summary = this.#hasAnswer ? "no node has served the call in time" : NEVER_REACHED;
+    return error.isTemporary ? new Unavailable(`${summary}: ${error.message}`, error) : error;
   }
 
   /** Fails unless the node answers. A call without a deadline needs this: grpc-js waits for ever to connect to a frozen node. */
@@ -144,14 +151,6 @@ export class Nodes {
     }
     this.#cluster = cluster;
   }
-}
-
-/** The error of a whole call, from that of its last attempt. */
-export function lastError(error: WeirError, mayHaveHappened: boolean): WeirError {
-  if (mayHaveHappened) {
-    return new UnknownOutcome(`no node has confirmed the call, which may have taken effect: ${error.message}`, error);
-  }
-  return error.isTemporary ? new Unavailable(`no node has served the call in time: ${error.message}`, error) : error;
 }
 
 /** The time before the next attempt. It varies, so that clients don't return together. */

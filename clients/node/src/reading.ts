@@ -2,8 +2,9 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClientReadableStream } from "@grpc/grpc-js";
+import { Failure } from "./errors";
 import type { Node } from "./node";
-import { lastError, type Nodes, pauseMs } from "./nodes";
+import { type Nodes, pauseMs } from "./nodes";
 
 /** The responses of a call. After a failure, `start` must go on behind the last one. An abort ends them. */
 export async function* responses<T>(
@@ -26,7 +27,7 @@ export async function* responses<T>(
       if (signal?.aborted) return;
       const error = nodes.noteFailure(node, failure);
       failingSince ??= performance.now();
-      if (!error.isTemporary || performance.now() - failingSince > nodes.timeoutMs) throw lastError(error, false);
+      if (!error.isTemporary || performance.now() - failingSince > nodes.timeoutMs) throw nodes.lastError(new Failure(error, false));
     }
     await sleep(pauseMs(failures));
   }

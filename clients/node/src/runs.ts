@@ -16,6 +16,12 @@ const UNCONFIRMED_FOR_MS = 600_000;
 /** For how long a newer delivery may still be on its way here after an extension was refused. */
 const NEWER_DELIVERY_WITHIN_MS = 250;
 
+/** A timeout is counted in so many ticks, so that a handler which blocks the event loop costs the others only one. */
+export const TIMEOUT_TICKS = 10;
+
+/** The least time for which a handler that runs on after its timeout keeps its key of `orderBy`. */
+const KEEPS_KEY_MS = 60_000;
+
 export type Warn = (message: string, cause?: unknown) => void;
 
 interface Delivery {
@@ -32,7 +38,8 @@ export interface Run {
   job: Job;
   /** The newest one of its entry. */
   delivery: Delivery;
-  timeoutAt: number;
+  /** Since its handler was called. */
+  ticksCount?: number;
   lost: AbortController;
   isLost: boolean;
 }
@@ -44,15 +51,19 @@ export class Runs {
   readonly ended: Batch = [];
   /** No extension is due before this. */
   extendAt = Infinity;
-  /** No handler times out before this. */
-  timeoutAt = Infinity;
+  /** Those of `running` that have timed out, and keep only their keys. */
+  readonly #overdue = new Map<Run, { outcome: Settlement; until: number }>();
   /** The delivery count and the time of each success, by id, until its acknowledgement is confirmed. */
   readonly #unconfirmed = new Map<string, { count: number; at: number }>();
 
   constructor(private readonly warn: Warn) {}
 
   get placesCount(): number {
-    return this.running.size + this.ended.length;
+    return this.running.size - this.#overdue.size + this.ended.length;
+  }
+
+  get isEmpty(): boolean {
+    return this.running.size + this.ended.length === 0;
   }
 
   /** Returns whether the handler must be called: not if one runs for this entry, or has succeeded. */
@@ -75,14 +86,15 @@ export class Runs {
     }
     this.running.add(run);
     this.extendAt = Math.min(this.extendAt, delivery.extendAt);
-    this.timeoutAt = Math.min(this.timeoutAt, run.timeoutAt);
     return true;
   }
 
   /** Takes the outcome of a handler, unless that was given up before. */
   end(run: Run, outcome: Settlement): void {
     // A handler that was told to stop may have returned early.
-    if (this.running.delete(run)) this.settle(run, run.isLost ? { action: "RELEASE" } : outcome);
+    const own: Settlement = run.isLost ? { action: "RELEASE" } : outcome;
+    if (this.running.delete(run)) this.settle(run, this.#overdue.get(run)?.outcome ?? own);
+    this.#overdue.delete(run);
   }
 
   settle(run: Run, outcome: Settlement): void {
@@ -93,27 +105,29 @@ export class Runs {
     this.#unconfirmed.set(run.job.id, { count, at: performance.now() });
   }
 
-  giveUpLate(now: number, timeoutMs: number): void {
-    if (now < this.timeoutAt) return;
-    this.timeoutAt = Infinity;
+  /** Gives up the handlers that have taken too long. */
+  tick(now: number, timeoutMs: number): void {
+    for (const [run, { outcome, until }] of this.#overdue) if (until <= now) this.end(run, outcome);
     for (const run of this.running) {
-      if (run.timeoutAt <= now) this.#giveUp(run, `the handler has taken longer than ${timeoutMs} ms`, false);
-      else this.timeoutAt = Math.min(this.timeoutAt, run.timeoutAt);
+      // The first tick comes after only a part of its time.
+      if (run.ticksCount === undefined || run.ticksCount++ !== TIMEOUT_TICKS) continue;
+      const error = new Retry(`the handler has taken longer than ${timeoutMs} ms`);
+      const outcome = settlementOf(error);
+      if (run.delivery.rules?.isOrdered && !run.isLost) this.#overdue.set(run, { outcome, until: now + Math.max(timeoutMs, KEEPS_KEY_MS) });
+      else this.end(run, outcome);
+      this.#lose(run, error);
     }
   }
 
   /** For a worker that ends. */
   giveUpAll(): void {
+    const error = new Retry("the worker has stopped before its handler ended");
     for (const run of this.running) {
       const { rules } = run.delivery;
-      this.#giveUp(run, "the worker has stopped before its handler ended", rules !== null && rules.deliveriesMax !== 1);
+      const mayRunAgain = run.ticksCount === undefined || (rules !== null && rules.deliveriesMax !== 1);
+      this.end(run, mayRunAgain ? { action: "RELEASE" } : settlementOf(error));
+      this.#lose(run, error);
     }
-  }
-
-  #giveUp(run: Run, why: string, isReleased: boolean): void {
-    const error = new Retry(why);
-    this.end(run, isReleased ? { action: "RELEASE" } : settlementOf(error));
-    this.#lose(run, error);
   }
 
   #lose(run: Run, error: Error): void {

@@ -7,7 +7,7 @@ import { Client } from "./client";
 import type { FetchResponse__Output } from "./generated/weir/v1/FetchResponse";
 import type { Settlement } from "./generated/weir/v1/Settlement";
 import { type Group, NODES } from "./group";
-import { delayed, type Handler, isFailure, Job, settlementOf } from "./job";
+import { callHandler, delayed, type Handler, isFailure, Job, settlementOf } from "./job";
 
 /** A node with its client. Each address is `HOST:PORT`. */
 export interface Server {
@@ -36,7 +36,7 @@ export async function temporaryServer(test?: { after(hook: () => Promise<void>):
   const { grpc, resp, http } = JSON.parse(line.value).nodes[0];
   const client = new Client(grpc);
   const stop = async () => {
-    client.close();
+    await client.close();
     child.kill();
     await exit;
   };
@@ -57,7 +57,7 @@ export async function workUntilEmpty(group: Group, handler: Handler): Promise<nu
     const job = new Job(delivery, new AbortController());
     let outcome: Settlement = { action: "ACK" };
     try {
-      await handler(job);
+      await callHandler(handler, job);
     } catch (error) {
       if (isFailure(error)) throw error;
       outcome = delayed(settlementOf(error), job.deliveries, fetched.retryRules);

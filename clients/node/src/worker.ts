@@ -1,26 +1,29 @@
 // Runs a handler for each delivery.
 //
-// Deliveries come over `Consume`, with credit only for handlers that are free. Settlements go by `Settle`, which any node takes,
-// and which may be repeated. One batch of them is under way at a time, and its credit is granted as it is sent, so that the node
-// can commit both at once.
+// Deliveries come over `Consume`, with credit only for handlers that are free. One batch of settlements is under way at a
+// time, in the same message as its credit. If that call fails or is slow, the batch goes by `Settle`, which any node takes,
+// and which may be repeated.
 
 import { hostname } from "node:os";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
-import type { ClientDuplexStream } from "@grpc/grpc-js";
+import { types } from "node:util";
+import { Alarm, TIMER_MS_MAX } from "./alarm";
+import { ConsumeCall } from "./consume-call";
 import { refuseUnknown, whole } from "./entry";
 import { WeirError } from "./errors";
-import type { ConsumeRequest } from "./generated/weir/v1/ConsumeRequest";
 import type { ConsumeResponse__Output } from "./generated/weir/v1/ConsumeResponse";
+import type { Settlement } from "./generated/weir/v1/Settlement";
 import type { SettleResponse__Output } from "./generated/weir/v1/SettleResponse";
-import { type Handler, isFailure, Job, settlementOf } from "./job";
+import type { SettleResult__Output } from "./generated/weir/v1/SettleResult";
+import { callHandler, GENERATOR_REFUSAL, type Handler, isFailure, Job, settlementOf } from "./job";
 import { MESSAGE_BYTES_MAX, type Node } from "./node";
 import { type Nodes, pauseMs } from "./nodes";
-import { cancelledAtEnd } from "./reading";
-import { type Batch, type Run, Runs, type Warn } from "./runs";
+import { type Batch, type Run, Runs, TIMEOUT_TICKS, type Warn } from "./runs";
 import { stopAtSignals } from "./signals";
 
-/** `setTimeout` takes a longer time for 1 ms. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
+/** Once handlers have blocked the event loop for so long, the next one waits until the settlements and extensions are done. */
+const BLOCKING_MS = 50;
+const SETTLING_WAIT_MS_MAX = 250;
 
 export interface Names {
   stream: string;
@@ -44,31 +47,6 @@ export interface WorkOptions {
 
 export const warnOnConsole: Warn = (message, ...cause) => console.warn("weir:", message, ...cause);
 
-/** One timer for the earliest of many times. */
-class Alarm {
-  #at = Infinity;
-  #timer?: NodeJS.Timeout;
-
-  constructor(private readonly ring: () => void) {}
-
-  /** It may also ring earlier. */
-  ringBy(at: number): void {
-    if (at >= this.#at) return;
-    this.clear();
-    this.#at = at;
-    const ring = () => {
-      this.clear();
-      this.ring();
-    };
-    this.#timer = setTimeout(ring, Math.min(Math.max(Math.ceil(at - performance.now()), 1), TIMER_MS_MAX));
-  }
-
-  clear(): void {
-    clearTimeout(this.#timer);
-    this.#at = Infinity;
-  }
-}
-
 export class Worker {
   readonly #options: Required<Omit<WorkOptions, "signal">> & WorkOptions;
   readonly #runs: Runs;
@@ -80,13 +58,18 @@ export class Worker {
   #isReceiving = true;
   /** Ends the wait of the loop that settles. */
   #wake = () => {};
-  #call?: ClientDuplexStream<ConsumeRequest, ConsumeResponse__Output>;
+  /** Called when that loop has nothing to send. */
+  #onSettled = () => {};
+  /** Resolves when all handlers so far were called. */
+  #starting = Promise.resolve();
+  #call?: ConsumeCall;
   #failure: unknown;
 
   constructor(private readonly nodes: Nodes, private readonly names: Names, private readonly handler: Handler, options: WorkOptions) {
     const { concurrency = 1, name = hostname(), signal, timeoutMs, drainTimeoutMs = 25_000, warn = warnOnConsole, ...rest } = options;
     refuseUnknown(rest);
     if (typeof handler !== "function") throw new TypeError("the handler must be a function");
+    if (types.isGeneratorFunction(handler)) throw new TypeError(GENERATOR_REFUSAL);
     if (!Number.isInteger(concurrency) || concurrency < 1) throw new RangeError("concurrency must be a whole number of at least 1");
     const times = { timeoutMs: whole("timeoutMs", timeoutMs) || Infinity, drainTimeoutMs: whole("drainTimeoutMs", drainTimeoutMs) };
     this.#options = { concurrency, name, signal, warn, ...times };
@@ -94,7 +77,7 @@ export class Worker {
   }
 
   async run(): Promise<void> {
-    const { signal } = this.#options;
+    const { signal, timeoutMs } = this.#options;
     if (signal?.aborted) return;
     signal?.addEventListener("abort", this.#stop);
     const stopListening = signal ? () => signal.removeEventListener("abort", this.#stop) : stopAtSignals(this.#stop);
@@ -102,8 +85,14 @@ export class Worker {
       this.#isReceiving = false;
       this.#wake();
     };
+    const tick = () => {
+      this.#runs.tick(performance.now(), timeoutMs);
+      this.#wake();
+    };
+    const ticks = setInterval(tick, Math.min(Math.ceil(timeoutMs / TIMEOUT_TICKS), TIMER_MS_MAX));
     await Promise.all([this.#receive().catch(this.#fail).then(received), this.#settleAll()]);
     stopListening();
+    clearInterval(ticks);
     this.#alarm.clear();
     if (this.#failure) throw this.#failure;
   }
@@ -111,7 +100,7 @@ export class Worker {
   readonly #stop = (): void => {
     if (this.#stopping.signal.aborted) return;
     this.#stopping.abort();
-    this.#call?.write({ stop: true });
+    this.#call?.stop();
     this.#overdueAt = performance.now() + this.#options.drainTimeoutMs;
     this.#alarm.ringBy(this.#overdueAt);
   };
@@ -123,14 +112,12 @@ export class Worker {
   };
 
   #checkTimes(): void {
-    const now = performance.now();
-    this.#runs.giveUpLate(now, this.#options.timeoutMs);
-    if (now >= this.#overdueAt) {
+    if (performance.now() >= this.#overdueAt) {
       this.#overdueAt = Infinity;
       this.#runs.giveUpAll();
       this.#overdue.abort();
     }
-    this.#alarm.ringBy(Math.min(this.#runs.timeoutAt, this.#overdueAt));
+    this.#alarm.ringBy(this.#overdueAt);
     this.#wake();
   }
 
@@ -151,15 +138,15 @@ export class Worker {
     }
   }
 
+  get #freeCount(): number {
+    return Math.max(this.#options.concurrency - this.#runs.placesCount, 0);
+  }
+
   async #consumeAt(node: Node): Promise<void> {
-    const creditEntries = this.#options.concurrency - this.#runs.placesCount;
-    this.#call = this.nodes.watch(node.groups.consume(this.nodes.metadata));
-    this.#call.write({ ...this.names, consumer: this.#options.name, creditEntries, messageBytesMax: MESSAGE_BYTES_MAX });
+    const first = { ...this.names, consumer: this.#options.name, creditEntries: this.#freeCount, messageBytesMax: MESSAGE_BYTES_MAX };
+    this.#call = new ConsumeCall(this.nodes.watch(node.groups.consume(this.nodes.metadata)), first);
     try {
-      for await (const response of cancelledAtEnd(this.#call, this.#overdue.signal)) {
-        this.#accept(response);
-        if (response.stopped) return;
-      }
+      await this.#call.receive((response) => this.#accept(response), this.#overdue.signal);
     } finally {
       this.#call = undefined;
     }
@@ -169,28 +156,41 @@ export class Worker {
     const now = performance.now();
     // A third of the time leaves two thirds for a failover.
     const extendEveryMs = Number(ackWaitMs) / 3 || Infinity;
-    const placesBefore = this.#runs.placesCount;
+    const taken: Run[] = [];
     for (const message of deliveries) {
       const lost = new AbortController();
       const job = new Job(message, lost);
       const delivery = { token: message.token, count: job.deliveries, rules, extendEveryMs, extendAt: now + extendEveryMs, wasRefused: false };
-      const run = { job, delivery, timeoutAt: now + this.#options.timeoutMs, lost, isLost: false };
-      if (this.#stopping.signal.aborted) this.#runs.settle(run, { action: "RELEASE" });
-      else if (this.#runs.take(run)) this.#handle(run).catch(this.#fail);
+      const run = { job, delivery, ticksCount: undefined, lost, isLost: false };
+      if (this.#runs.take(run)) taken.push(run);
     }
-    // A delivery for a handler that runs already takes no further place.
-    this.#grant(placesBefore + deliveries.length - this.#runs.placesCount);
-    this.#alarm.ringBy(this.#runs.timeoutAt);
+    this.#starting = this.#starting.then(() => this.#start(taken));
     this.#wake();
   }
 
-  #grant(creditEntries: number): void {
-    if (creditEntries > 0 && !this.#stopping.signal.aborted) this.#call?.write({ creditEntries });
+  async #start(runs: Run[]): Promise<void> {
+    let blockedSince = performance.now();
+    for (const run of runs) {
+      if (run.isLost || this.#stopping.signal.aborted) {
+        this.#runs.end(run, { action: "RELEASE" });
+        this.#wake();
+        continue;
+      }
+      run.ticksCount = 0;
+      this.#handle(run).catch(this.#fail);
+      if (performance.now() - blockedSince < BLOCKING_MS) continue;
+      await new Promise<void>((resolve) => {
+        this.#onSettled = resolve;
+        setTimeout(resolve, SETTLING_WAIT_MS_MAX).unref();
+        this.#wake();
+      });
+      blockedSince = performance.now();
+    }
   }
 
   async #handle(run: Run): Promise<void> {
     try {
-      await this.handler(run.job);
+      await callHandler(this.handler, run.job);
       this.#runs.end(run, { action: "ACK" });
     } catch (error) {
       this.#runs.end(run, settlementOf(error));
@@ -203,14 +203,14 @@ export class Worker {
   /** Ends when no delivery is left, and none can come. */
   async #settleAll(): Promise<void> {
     const runs = this.#runs;
-    while (this.#isReceiving || runs.placesCount > 0) {
-      const placesBefore = runs.placesCount;
+    while (this.#isReceiving || !runs.isEmpty) {
       const batch = runs.nextBatch(performance.now());
-      this.#grant(placesBefore - runs.placesCount);
       if (batch.length > 0) {
         await this.#send(batch).catch(this.#fail);
         continue;
       }
+      this.#call?.offer(this.#freeCount);
+      this.#onSettled();
       this.#alarm.ringBy(runs.extendAt);
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
@@ -221,13 +221,17 @@ export class Worker {
   }
 
   async #send(batch: Batch): Promise<void> {
-    const request = { ...this.names, settlements: batch.map((it) => it.settlement) };
+    const settlements = batch.map((it) => it.settlement);
+    const results = (await this.#call?.settle(this.#freeCount, settlements)) ?? (await this.#settleAnywhere(settlements));
+    const now = performance.now();
+    for (const [at, item] of batch.entries()) this.#runs.noteResult(item, results[at], now);
+  }
+
+  async #settleAnywhere(settlements: Settlement[]): Promise<SettleResult__Output[]> {
+    const request = { ...this.names, settlements };
     for (;;) {
       try {
-        const { results } = await this.nodes.call<SettleResponse__Output>((node, ...rest) => node.groups.settle(request, ...rest), true);
-        const now = performance.now();
-        for (const [at, item] of batch.entries()) this.#runs.noteResult(item, results[at], now);
-        return;
+        return (await this.nodes.call<SettleResponse__Output>((node, ...rest) => node.groups.settle(request, ...rest), true)).results;
       } catch (error) {
         if (this.#stopping.signal.aborted || !(error instanceof WeirError && error.isTemporary)) throw error;
         this.#options.warn(`cannot settle, trying again: ${error.message}`);

@@ -27,6 +27,29 @@ async function takeAway(client, id, action) {
   await client.call((node, ...rest) => node.groups.settle({ ...NAMES, settlements: [{ token: deliveries[0].token, action }] }, ...rest));
 }
 
+/**
+ * A node that answers each append with the id 7-0, unless `onRequest` returns an error. Returns a client of it.
+ * @type {(t: import("node:test").TestContext, onRequest: (call: object, appends: object[]) => unknown) => Promise<Client>}
+ */
+async function fakeNode(t, onRequest) {
+  /** @type {grpc.handleBidiStreamingCall<object, object>} */
+  const answer = (call) => {
+    call.on("end", () => call.end());
+    call.on("data", ({ appends }) => {
+      const error = onRequest(call, appends);
+      if (error) call.emit("error", error);
+      else call.write({ results: appends.map(() => ({ appended: { id: { ms: 7 } } })) });
+    });
+  };
+  const append = v1.Streams.service.AppendMany;
+  const server = new grpc.Server();
+  server.addService({ append, check: { ...append, path: "/grpc.health.v1.Health/Check" } }, { append: answer, check: answer });
+  const port = await new Promise((resolve) => server.bindAsync("127.0.0.1:0", grpc.ServerCredentials.createInsecure(), (_, it) => resolve(it)));
+  const client = new Client({ nodes: `127.0.0.1:${port}`, timeoutMs: 120_000 });
+  t.after(() => client.close().then(() => server.forceShutdown()));
+  return client;
+}
+
 test("entries are appended once, scheduled and read", async (t) => {
   const { client } = await temporaryServer(t);
   const first = await client.append("s", { text: "Köln", bytes: Buffer.of(255) }, { requestId: "7" });
@@ -48,7 +71,10 @@ test("slips are refused with their cause", async (t) => {
   await group.create({ ackWaitMs: 5000, existOk: true });
   await assert.rejects(group.create({ ackWaitMs: 5000 }), /only the request has ack_wait_ms=5000/);
   await assert.rejects(group.create({ ackWait: 5 }), /ackWait/);
-  await assert.rejects(client.append("s", { data: new Set([1]) }), /"data" cannot be stored as JSON/);
+  for (const data of [new Set([1]), new Blob(["a"]), { deep: [/a/] }]) {
+    await assert.rejects(client.append("s", { data }), /"data" cannot be stored as JSON/);
+  }
+  await assert.rejects(group.work(function* () {}), /generator/);
   const misled = new Client({ nodes: resp, timeoutMs: 200 });
   await assert.rejects(misled.append("s", { n: 1 }), /gRPC ports/);
   misled.close();
@@ -91,8 +117,9 @@ test("a handler is told that it has lost its entry", async (t) => {
 test("other values are JSON, and so is a job", async (t) => {
   const { client } = await temporaryServer(t);
   const jobs = [];
-  const [id] = await client.appendAll("jobs", [{ cart: { items: ["Köln", null] }, paid: true }, { n: 2 }]);
+  const [id] = await client.appendAll("jobs", [{ cart: { items: ["Köln", null] }, paid: true }, { error: new RangeError("far"), headers: new Headers({ a: "b" }) }]);
   assert.equal(await workUntilEmpty(await client.group("jobs", "g").declare(), (job) => jobs.push(job)), 2);
+  assert.deepEqual([jobs[1].json("error").message, jobs[1].json("headers")], ["far", { a: "b" }]);
   assert.deepEqual(jobs[0].json("cart"), { items: ["Köln", null] });
   assert.deepEqual(JSON.parse(JSON.stringify(jobs[0])), { id, fields: { cart: '{"items":["Köln",null]}', paid: "true" }, deliveries: 1 });
 });
@@ -174,44 +201,91 @@ test("loopback bypasses a proxy, and an error names it", async (t) => {
 });
 
 test("a client with one address connects anew", async (t) => {
-  const peers = [];
-  const balancer = new grpc.Server();
-  /** @type {grpc.handleUnaryCall<object, object>} */
-  const append = (call, done) => {
-    peers.push(call.getPeer());
-    done(call.getPeer() === peers[0] ? { code: grpc.status.UNAVAILABLE } : null, { id: { ms: 7 } });
-  };
-  const check = { ...v1.Streams.service.Append, path: "/grpc.health.v1.Health/Check" };
-  balancer.addService({ append: v1.Streams.service.Append, check }, { append, check: append });
-  const port = await new Promise((resolve) => balancer.bindAsync("127.0.0.1:0", grpc.ServerCredentials.createInsecure(), (_, it) => resolve(it)));
-  const client = new Client({ nodes: `127.0.0.1:${port}`, timeoutMs: 120_000 });
-  t.after(() => balancer.forceShutdown());
+  let firstPeer;
+  const client = await fakeNode(t, (call) => {
+    firstPeer ??= call.getPeer();
+    return call.getPeer() === firstPeer && { code: grpc.status.UNAVAILABLE };
+  });
   assert.equal(await client.append("s", { n: 1 }), "7-0");
-  client.close();
 });
 
 test("a client repeats the fences that it has learnt, and warns of another cluster", async (t) => {
   let said = { "weir-cluster": "new", "weir-fences": "old:7" };
   const received = [];
-  const server = new grpc.Server();
-  /** @type {grpc.handleUnaryCall<object, object>} */
-  const append = (call, done) => {
+  const client = await fakeNode(t, (call) => {
     received.push(call.metadata.get("weir-fences")[0]);
     call.sendMetadata(grpc.Metadata.fromHttp2Headers(said));
-    done(null, { id: { ms: 7 } });
-  };
-  const check = { ...v1.Streams.service.Append, path: "/grpc.health.v1.Health/Check" };
-  server.addService({ append: v1.Streams.service.Append, check }, { append, check: append });
-  const port = await new Promise((resolve) => server.bindAsync("127.0.0.1:0", grpc.ServerCredentials.createInsecure(), (_, it) => resolve(it)));
-  const client = new Client({ nodes: `127.0.0.1:${port}`, timeoutMs: 120_000 });
-  t.after(() => server.forceShutdown());
+  });
   const warn = t.mock.method(process, "emitWarning", () => {});
   await client.append("s", { n: 1 });
   said = { "weir-cluster": "other" };
   await client.append("s", { n: 2 });
   await client.append("s", { n: 3 });
-  client.close();
   assert.deepEqual([received[0], received.at(-1)], [undefined, "old:7"]);
   const warnings = warn.mock.calls.filter((it) => it.arguments[1] === "WeirWarning").map((it) => it.arguments[0]);
   assert.deepEqual(warnings, ["the client now talks to cluster other, and no longer to new"]);
+});
+
+test("a process that was frozen for an hour repeats nothing, and goes on under another name", async (t) => {
+  const sent = [];
+  const client = await fakeNode(t, (_, appends) => {
+    if (appends.length === 0 || sent.push(...appends) > 1) return undefined;
+    const { now } = Date;
+    t.mock.method(Date, "now", () => now() + 3_600_000);
+    return { code: grpc.status.UNAVAILABLE };
+  });
+  const error = await client.append("s", { n: 1 }).catch((it) => it);
+  assert.deepEqual([error.name, error.metadata.producer, sent.length], ["UnknownOutcome", sent[0].producer, 1]);
+  assert.equal(await client.append("s", { n: 2 }), "7-0");
+  assert.notEqual(sent[1].producer, sent[0].producer);
+});
+
+/** @type {(ms: number) => unknown} */
+const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+
+test("a handler that blocks the event loop makes no other time out", async (t) => {
+  const { client } = await temporaryServer(t);
+  const stop = new AbortController();
+  const group = await client.group("jobs", "g").declare();
+  await client.appendAll("jobs", [{ ms: 0 }, { ms: 0 }, { ms: 400 }]);
+  /** @param {import("weir-client").Job} job */
+  async function handle(job) {
+    await sleep(1);
+    block(job.json("ms"));
+    stop.abort();
+    for (let step = 0; step < 3; step++) await sleep(1);
+  }
+  await group.work(handle, { concurrency: 3, timeoutMs: 200, signal: stop.signal });
+  assert.equal((await group.depth()).pending, 0);
+});
+
+test("the event loop turns between synchronous handlers, and a stop releases those that have not begun", async (t) => {
+  const { client } = await temporaryServer(t);
+  const stop = new AbortController();
+  const group = await client.group("jobs", "g").declare();
+  await client.appendAll("jobs", [{ n: 1 }, { n: 2 }, { n: 3 }]);
+  await group.work(() => setImmediate(() => stop.abort()) && block(60), { concurrency: 3, signal: stop.signal });
+  const counts = [];
+  await workUntilEmpty(group, (job) => counts.push(job.deliveries));
+  assert.deepEqual(counts, [1, 1]);
+});
+
+test("a handler keeps its key after its timeout, but not its place", async (t) => {
+  const { client } = await temporaryServer(t);
+  const stop = new AbortController();
+  const otherKey = new AbortController();
+  const group = await client.group("jobs", "g").declare({ orderBy: "key", maxDeliver: 1 });
+  await client.appendAll("jobs", [{ key: "a", n: "a1" }, { key: "a", n: "a2" }]);
+  const written = [];
+  /** @param {import("weir-client").Job} job */
+  async function handle(job) {
+    if (job.get("n") === "a1") {
+      await once(job.signal, "abort");
+      await Promise.all([once(otherKey.signal, "abort"), client.append("jobs", { key: "b", n: "b1" })]);
+    }
+    written.push(job.get("n"));
+    ({ b1: otherKey, a2: stop })[job.get("n")]?.abort();
+  }
+  await group.work(handle, { timeoutMs: 50, signal: stop.signal });
+  assert.deepEqual(written, ["b1", "a1", "a2"]);
 });

@@ -1,0 +1,49 @@
+// `AppendCall`: an `AppendMany` call that stays open while batches follow each other.
+
+import type { ClientDuplexStream } from "@grpc/grpc-js";
+import { WeirError } from "./errors";
+import type { AppendManyRequest } from "./generated/weir/v1/AppendManyRequest";
+import type { AppendManyResponse__Output } from "./generated/weir/v1/AppendManyResponse";
+import type { Node } from "./node";
+import type { Nodes } from "./nodes";
+
+export class AppendCall {
+  readonly #stub: Node["streams"];
+  readonly #call: ClientDuplexStream<AppendManyRequest, AppendManyResponse__Output>;
+  #hasEnded = false;
+  #waiter?: { resolve(response: AppendManyResponse__Output): void; reject(failure: unknown): void };
+
+  constructor(private readonly nodes: Nodes) {
+    this.#stub = nodes.current.streams;
+    this.#call = nodes.watch(this.#stub.appendMany(nodes.metadata));
+    this.#call.on("data", (response) => this.#waiter?.resolve(response));
+    this.#call.on("error", (failure) => {
+      this.#hasEnded = true;
+      this.#waiter?.reject(failure);
+    });
+  }
+
+  /** Not once the client has left its node. */
+  get isUsable(): boolean {
+    return !this.#hasEnded && this.#stub === this.nodes.current.streams;
+  }
+
+  /** Takes one request at a time. After a failure, cancel the call. */
+  async exchange(request: AppendManyRequest, limitMs: number): Promise<AppendManyResponse__Output> {
+    let timer: NodeJS.Timeout | undefined;
+    try {
+      return await new Promise((resolve, reject) => {
+        this.#waiter = { resolve, reject };
+        // If the event loop was blocked, it first reads the response that has come meanwhile.
+        timer = setTimeout(() => setImmediate(reject, new WeirError("the node has not answered in time")), limitMs);
+        this.#call.write(request);
+      });
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  cancel(): void {
+    this.#call.cancel();
+  }
+}

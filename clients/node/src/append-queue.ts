@@ -1,0 +1,205 @@
+// The appends that wait, by stream, and the batches that are made of them. It does no I/O.
+//
+// At most one batch has appends of a stream. So a batch that is sent again keeps its place.
+
+import { randomBytes } from "node:crypto";
+import { Failure, type WeirError } from "./errors";
+import type { AppendAllRequest } from "./generated/weir/v1/AppendAllRequest";
+import type { AppendRequest } from "./generated/weir/v1/AppendRequest";
+
+/** A tenth of the ids that any server remembers of a producer. */
+const BATCH_APPENDS = 1000;
+const BATCH_BYTES = 256 << 10;
+
+/** The least time for an attempt. A shard without a leader holds up the other streams of its batch for so long. */
+const ATTEMPT_MS_MIN = 1000;
+
+/** Half of the time for which a stream remembers numbered ids. With a longer timeout, ids are ordinary ones. */
+const NUMBERED_TIMEOUT_MS_MAX = 300_000;
+
+export interface Append {
+  stream: string;
+  /** Without a request id, it gets a number when it is first sent. */
+  request: AppendRequest | AppendAllRequest;
+  bytes: number;
+  answer(outcome: Outcome): void;
+}
+
+/** The ids of the entries, or why there are none. */
+export type Outcome = string[] | Failure;
+
+interface Waiting {
+  append: Append;
+  calledAt: number;
+  /** Finite once its stream has stopped making progress, or it is first sent. */
+  deadline: number;
+  mayHaveHappened: boolean;
+}
+
+export class Batch {
+  failuresCount = 0;
+  // The monotonic clock stands still while the machine sleeps, but the cluster goes on forgetting ids.
+  readonly madeOn = Date.now();
+
+  constructor(public waiting: Waiting[], public attemptMs: number) {}
+
+  get requests(): Append["request"][] {
+    return this.waiting.map((it) => it.append.request);
+  }
+
+  /** The time for the next attempt. */
+  get limitMs(): number {
+    const leftMs = Math.min(...this.waiting.map((it) => it.deadline)) - performance.now();
+    return Math.min(this.attemptMs, Math.max(leftMs, ATTEMPT_MS_MIN / 4));
+  }
+}
+
+/** `Array.shift` moves all items of a long array. */
+class Fifo<T> {
+  #newest: T[] = [];
+  #oldestLast: T[] = [];
+
+  get first(): T | undefined {
+    return this.#oldestLast.at(-1) ?? this.#newest[0];
+  }
+
+  get all(): T[] {
+    return this.#oldestLast.concat(this.#newest);
+  }
+
+  push(item: T): void {
+    this.#newest.push(item);
+  }
+
+  dropFirst(): void {
+    if (this.#oldestLast.length === 0) this.#oldestLast = this.#newest.splice(0).reverse();
+    this.#oldestLast.pop();
+  }
+}
+
+export class AppendQueue {
+  #producer = randomName();
+  #lastNumber = 0;
+  /** The streams with appends that wait or are in a batch. */
+  readonly #byStream = new Map<string, Fifo<Waiting>>();
+  /** Those of them that no batch has. */
+  readonly #ready = new Fifo<Fifo<Waiting>>();
+  /** How long the last batch without a failure took. */
+  #usualMs = 0;
+
+  constructor(private readonly timeoutMs: number) {}
+
+  get isEmpty(): boolean {
+    return this.#byStream.size === 0;
+  }
+
+  get hasReady(): boolean {
+    return this.#ready.first !== undefined;
+  }
+
+  push(append: Append): void {
+    let ofStream = this.#byStream.get(append.stream);
+    if (!ofStream) {
+      ofStream = new Fifo();
+      this.#byStream.set(append.stream, ofStream);
+      this.#ready.push(ofStream);
+    }
+    ofStream.push({ append, calledAt: performance.now(), deadline: Infinity, mayHaveHappened: false });
+  }
+
+  /** Takes appends of the ready streams, and numbers them. */
+  nextBatch(): Batch {
+    const waiting = this.#takeReady();
+    const deadline = performance.now() + this.timeoutMs;
+    const answered = this.timeoutMs <= NUMBERED_TIMEOUT_MS_MAX ? this.#lastNumber : undefined;
+    let bytes = 0;
+    for (const it of waiting) {
+      it.deadline = Math.min(it.deadline, deadline);
+      bytes += it.append.bytes;
+      const { request } = it.append;
+      if (request.requestId !== undefined) continue;
+      request.producer = this.#producer;
+      request.requestId = String(++this.#lastNumber);
+      request.answered = answered;
+    }
+    const attemptMs = Math.max(ATTEMPT_MS_MIN, 3 * this.#usualMs) + bytes / 1000;
+    return new Batch(waiting, Math.min(attemptMs, this.timeoutMs / 2));
+  }
+
+  /** A large append is alone, since a node refuses a message that is too large as a whole. So is one of `appendAll`. */
+  #takeReady(): Waiting[] {
+    const taken: Waiting[] = [];
+    let bytes = 0;
+    for (let ofStream = this.#ready.first; ofStream; ofStream = this.#ready.first) {
+      const countBefore = taken.length;
+      for (let it = ofStream.first; it && taken.length < BATCH_APPENDS; it = ofStream.first) {
+        const bytesWithIt = isAll(it.append.request) ? Infinity : bytes + it.append.bytes;
+        if (taken.length > 0 && bytesWithIt > BATCH_BYTES) break;
+        bytes = bytesWithIt;
+        taken.push(it);
+        ofStream.dropFirst();
+      }
+      if (taken.length === countBefore) break;
+      this.#ready.dropFirst();
+    }
+    return taken;
+  }
+
+  /** Takes the outcomes of an attempt. The appends that must be sent again stay in the batch. */
+  settle(batch: Batch, outcomes: Outcome[], tookMs: number): void {
+    const freed = new Set(batch.waiting.map((it) => it.append.stream));
+    const stuck = new Map<string, WeirError>();
+    for (const [at, it] of batch.waiting.splice(0).entries()) {
+      const outcome = outcomes[at] as Outcome;
+      if (!(outcome instanceof Failure)) {
+        it.append.answer(outcome);
+        continue;
+      }
+      it.mayHaveHappened ||= outcome.mayHaveHappened;
+      if (outcome.error.isTemporary && performance.now() < it.deadline && !this.isStale(batch)) {
+        batch.waiting.push(it);
+        freed.delete(it.append.stream);
+        continue;
+      }
+      if (outcome.error.isTemporary) stuck.set(it.append.stream, outcome.error);
+      // The caller may repeat this append, so no later one of its producer may say that it was answered.
+      if (it.mayHaveHappened && it.append.request.producer === this.#producer) this.#producer = randomName();
+      it.append.answer(new Failure(outcome.error, it.mayHaveHappened));
+    }
+    for (const [stream, error] of stuck) this.#timeOut(stream, error);
+    for (const stream of freed) this.#free(stream);
+    if (outcomes.every(Array.isArray)) this.#usualMs = tookMs;
+    batch.failuresCount++;
+    batch.attemptMs = Math.max(batch.attemptMs, 2 * tookMs);
+  }
+
+  /** Whether the cluster may soon forget the ids of a batch, because this process was frozen. */
+  isStale(batch: Batch): boolean {
+    return Date.now() - batch.madeOn > Math.max(this.timeoutMs, NUMBERED_TIMEOUT_MS_MAX);
+  }
+
+  /** The stream has made no progress, so the time that its appends have waited counts against them. */
+  #timeOut(stream: string, cause: WeirError): void {
+    const ofStream = this.#byStream.get(stream);
+    if (!ofStream) return;
+    for (const it of ofStream.all) it.deadline = it.calledAt + this.timeoutMs;
+    for (let it = ofStream.first; it && it.deadline <= performance.now(); it = ofStream.first) {
+      ofStream.dropFirst();
+      it.append.answer(new Failure(cause, false));
+    }
+  }
+
+  #free(stream: string): void {
+    const ofStream = this.#byStream.get(stream);
+    if (ofStream?.first) this.#ready.push(ofStream);
+    else this.#byStream.delete(stream);
+  }
+}
+
+export function isAll(request: Append["request"]): request is AppendAllRequest {
+  return "entries" in request;
+}
+
+export function randomName(): string {
+  return randomBytes(12).toString("hex");
+}

@@ -1,0 +1,72 @@
+// `ConsumeCall`: one `Consume` call, with its credit and the settlements that it has yet to answer.
+
+import type { ClientDuplexStream } from "@grpc/grpc-js";
+import type { ConsumeRequest } from "./generated/weir/v1/ConsumeRequest";
+import type { ConsumeResponse__Output } from "./generated/weir/v1/ConsumeResponse";
+import type { Settlement } from "./generated/weir/v1/Settlement";
+import type { SettleResult__Output } from "./generated/weir/v1/SettleResult";
+import { FIRST_ATTEMPT_MS } from "./nodes";
+import { cancelledAtEnd } from "./reading";
+
+export class ConsumeCall {
+  /** It is open from its first response. */
+  #state: "opening" | "open" | "stopping" = "opening";
+  /** How many more entries the node may deliver. */
+  #credit: number;
+  /** Set while settlements are unanswered. One response has all their results. */
+  #onResults?: (results?: SettleResult__Output[]) => void;
+
+  constructor(private readonly call: ClientDuplexStream<ConsumeRequest, ConsumeResponse__Output>, first: ConsumeRequest) {
+    this.#credit = first.creditEntries ?? 0;
+    call.write(first);
+  }
+
+  /** Ends after `stop`, once the settlements are answered. */
+  async receive(accept: (response: ConsumeResponse__Output) => void, cancel: AbortSignal): Promise<void> {
+    let hasStopped = false;
+    try {
+      for await (const response of cancelledAtEnd(this.call, cancel)) {
+        if (this.#state === "opening") this.#state = "open";
+        this.#credit -= response.deliveries.length;
+        if (response.results.length > 0) this.#answer(response.results);
+        if (response.deliveries.length > 0) accept(response);
+        hasStopped ||= response.stopped;
+        if (hasStopped && !this.#onResults) return;
+      }
+    } finally {
+      this.#state = "stopping";
+      this.#answer();
+    }
+  }
+
+  stop(): void {
+    this.#state = "stopping";
+    this.call.write({ stop: true });
+  }
+
+  /** Raises the credit to the number of free places. */
+  offer(freeCount: number, settlements?: Settlement[]): void {
+    const creditEntries = Math.max(freeCount - this.#credit, 0);
+    this.#credit += creditEntries;
+    if (this.#state !== "stopping" && (creditEntries > 0 || settlements)) this.call.write({ creditEntries, settlements });
+  }
+
+  /** As `offer`, so that one commit finishes jobs and delivers the next. Without results, the settlements must be sent again. */
+  async settle(freeCount: number, settlements: Settlement[]): Promise<SettleResult__Output[] | undefined> {
+    if (this.#state !== "open" || this.#onResults) return void this.offer(freeCount);
+    let timer: NodeJS.Timeout | undefined;
+    const results = await new Promise<SettleResult__Output[] | undefined>((resolve) => {
+      this.#onResults = resolve;
+      // If the event loop was blocked, it first reads the response that has come meanwhile.
+      timer = setTimeout(() => setImmediate(resolve, undefined), FIRST_ATTEMPT_MS);
+      this.offer(freeCount, settlements);
+    });
+    clearTimeout(timer);
+    return results;
+  }
+
+  #answer(results?: SettleResult__Output[]): void {
+    this.#onResults?.(results);
+    this.#onResults = undefined;
+  }
+}
