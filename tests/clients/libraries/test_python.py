@@ -1,6 +1,7 @@
 """The Python library, through its own fixtures."""
 
 import asyncio
+import enum
 import multiprocessing
 import signal
 import socket
@@ -16,6 +17,8 @@ import pytest
 import weir
 from weir.testing import work_until_empty
 from weir.v1 import cluster_pb2, groups_pb2, streams_pb2
+
+APPENDED = streams_pb2.AppendManyResponse(results=[{"appended": {"id": {"ms": 7}}}]).SerializeToString()
 
 
 def take_away(client: weir.Client, then: groups_pb2.Action = groups_pb2.EXTEND) -> None:
@@ -105,7 +108,7 @@ def test_a_handler_is_told_that_it_has_lost_its_entry(weir_client: weir.Client, 
 
 def test_other_values_are_json_and_a_job_is_a_mapping(weir_client: weir.Client) -> None:
     jobs = []
-    weir_client.append_all("jobs", [{"cart": {"items": ["Köln", None]}, "paid": True}, {"n": 2}])
+    weir_client.append_all("jobs", [{"cart": {"items": ["Köln", None]}, "paid": True}, {"n": enum.Enum("N", "ONE TWO", type=int).TWO}])
     assert work_until_empty(weir_client.group("jobs", "g").declare(), jobs.append) == 2
     assert jobs[0].json("cart") == {"items": ["Köln", None]}
     assert list(map(dict, jobs)) == [{"cart": '{"items":["Köln",null]}', "paid": "true"}, {"n": "2"}]
@@ -256,7 +259,7 @@ def test_a_client_with_one_address_connects_anew() -> None:
         peers.append(context.peer())
         if context.peer() == peers[0]:
             context.abort(grpc.StatusCode.UNAVAILABLE, "this connection is to a node without the majority")
-        return streams_pb2.AppendResponse(id={"ms": 7}).SerializeToString()
+        return APPENDED
 
     class Balancer(grpc.GenericRpcHandler):
         def service(self, _details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler:
@@ -276,7 +279,7 @@ def test_a_client_repeats_the_fences_that_it_has_learnt_and_warns_of_another_clu
     def answer(_request: bytes, context: grpc.ServicerContext) -> bytes:
         received.append(dict(context.invocation_metadata()).get("weir-fences"))
         context.send_initial_metadata(said)
-        return streams_pb2.AppendResponse(id={"ms": 7}).SerializeToString()
+        return APPENDED
 
     class Node(grpc.GenericRpcHandler):
         def service(self, _details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler:
@@ -311,3 +314,86 @@ def test_a_worker_stops_whichever_thread_gets_the_signal(weir_client: weir.Clien
     weir_client.append("jobs", {"n": 1})
     weir_client.group("jobs", "g").create().worker(handle_async if is_async else handle).run()
     assert not weir_client.call(lambda node: node.groups.ListPending, groups_pb2.ListPendingRequest(stream="jobs", group="g")).entries
+
+
+def test_a_forked_child_has_an_identity_of_its_own(weir_client: weir.Client, weir_server: weir.testing.Server) -> None:
+    program = f"""
+import os, weir
+client = weir.Client({weir_server.grpc!r})
+if child := os.fork():
+    os.waitpid(child, 0)
+client.append("s", dict(by="parent" if child else "child"))
+os._exit(0)
+"""
+    subprocess.check_call([sys.executable, "-c", program])
+    assert [entry["by"] for entry in weir_client.read("s")] == ["child", "parent"]
+
+
+def test_appends_in_an_outage_fail_without_the_default_executor(weir_server: weir.testing.Server) -> None:
+    async def append_all() -> list[str | BaseException]:
+        await asyncio.get_running_loop().shutdown_default_executor()
+        client = weir.AsyncClient(weir.Client(weir_server.resp, timeout=0.2))
+        return await asyncio.gather(*(client.append("s", {"n": n}) for n in range(2500)), return_exceptions=True)
+
+    assert {type(it) for it in asyncio.run(append_all())} == {weir.Unavailable}
+
+
+def test_a_handler_that_blocks_the_loop_times_out_alone(weir_client: weir.Client) -> None:
+    async def handle(job: weir.Job) -> None:
+        if job["n"] == "2":
+            job.lost.wait()
+            worker.stop()
+        await asyncio.sleep(0)
+
+    group = weir_client.group("jobs", "g").declare()
+    weir_client.append_all("jobs", [{"n": n} for n in range(5)])
+    worker = group.worker(handle, concurrency=5, timeout=1)
+    worker.run()
+    assert group.depth() == (0, 1, 0)
+
+
+def test_a_thread_keeps_its_key_after_its_timeout_but_not_its_place(weir_client: weir.Client) -> None:
+    other_key_is_done = threading.Event()
+    written = []
+
+    def handle(job: weir.Job) -> None:
+        if (job["n"], job.deliveries) == ("a1", 1):
+            job.lost.wait()
+            weir_client.append("jobs", {"key": "b", "n": "b1"})
+            other_key_is_done.wait()
+        written.append(job["n"])
+        if job["n"] == "b1":
+            other_key_is_done.set()
+        if job["n"] == "a2":
+            worker.stop()
+
+    group = weir_client.group("jobs", "g").declare(order_by="key", max_deliver=1)
+    weir_client.append_all("jobs", [{"key": "a", "n": "a1"}, {"key": "a", "n": "a2"}])
+    worker = group.worker(handle, timeout=0.5)
+    worker.run()
+    assert written == ["b1", "a1", "a2"]
+
+
+@pytest.mark.parametrize("is_lifespan", [False, True])
+def test_a_server_still_gets_its_signal_and_its_worker_drains(weir_client: weir.Client, is_lifespan: bool) -> None:
+    must_stop = asyncio.Event()
+
+    async def handle(_: weir.Job) -> None:
+        signal.raise_signal(signal.SIGTERM)
+        await asyncio.sleep(0.01)
+
+    async def serve() -> None:
+        if is_lifespan:
+            async with weir.running(group.worker(handle)):
+                await must_stop.wait()
+        else:
+            await weir.run_async(group.worker(handle))
+
+    group = weir_client.group("jobs", "g").declare()
+    weir_client.append("jobs", {"n": 1})
+    usual = signal.signal(signal.SIGTERM, lambda *_: must_stop.set())
+    try:
+        asyncio.run(serve())
+    finally:
+        signal.signal(signal.SIGTERM, usual)
+    assert (must_stop.is_set(), group.depth()) == (True, (0, 0, 0))

@@ -8,7 +8,7 @@ from ._group import Depth, Group, Redriven
 from ._job import Job, Reject, Retry, Snooze
 from ._nodes import Tls
 from ._reading import Entries
-from ._worker import Worker, run, run_async
+from ._worker import Worker, run, run_async, running
 
 __all__ = [
     "AsyncClient",
@@ -29,4 +29,5 @@ __all__ = [
     "Worker",
     "run",
     "run_async",
+    "running",
 ]

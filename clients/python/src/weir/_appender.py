@@ -1,150 +1,174 @@
-"""Sends concurrent appends in batches.
-
-A batch gets one attempt. An append that has no id after it goes on alone, which is safe because it has a request id. So
-each gets its own retries and its own error.
-"""
+"""Sends appends in batches, so that they are stored once and in order. `docs/design/producers.md` has the design."""
 
 import asyncio
+import itertools
+import os
 import threading
-from collections import deque
-from collections.abc import Callable
-from concurrent.futures import Future
+import time
 from contextlib import suppress
-from dataclasses import dataclass
-from typing import Any
+from queue import SimpleQueue
+from weakref import WeakSet
 
-from ._entry import id_of
-from ._errors import Error, identified_by
-from ._nodes import Attempts, Node, Nodes, log
-from .v1 import streams_pb2
+import grpc
 
-# One batch is prepared while the other one is at the node. More would only make them smaller.
-_SENDERS_MAX = 2
-_BATCH_APPENDS = 512
-# A larger append goes alone, since it would gain little and hold up the others.
-_APPEND_BYTES = 2048
+from ._append_attempt import attempt
+from ._append_queue import Answers, Append, AppendQueue, Batch, Outcome, Request
+from ._errors import Error, Failure, UnknownOutcome
+from ._nodes import Nodes, pauses
+from .v1.streams_pb2 import AppendRequest
+
+# The most batches under way, each on a thread. All but one are sent again, or are those of `append_all`.
+_BATCHES_MAX = 32
+
+_FutureAnswers = list[tuple[asyncio.Future[Outcome], Outcome]]
 
 
-@dataclass(slots=True)
-class _Append:
-    request: streams_pb2.AppendRequest
-    id: str | None = None
-    may_have_happened: bool = False
+class _ThisThread(threading.local):
+    is_appending = False
 
 
 class Appender:
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes
-        # For each event loop, the appends of its current turn. Only that loop's thread uses them.
-        self._turns: dict[asyncio.AbstractEventLoop, list[tuple[_Append, asyncio.Future[None]]]] = {}
+        self._is_closed = False
+        self.begin_anew()
+        _all.add(self)
+
+    def begin_anew(self) -> None:
+        """Also for a forked child, which must send neither its parent's appends nor its parent's numbers."""
+        self._this_thread = _ThisThread()
         # Guards all that follows.
-        self._lock = threading.Lock()
-        self._callers_count = 0
-        self._senders_count = 0
-        self._waiting: deque[tuple[list[_Append], Callable[[], object]]] = deque()
+        self._changed = threading.Condition()
+        self._queue = AppendQueue(self._nodes.timeout)
+        self._batches: set[Batch] = set()
+        # While it is in its first attempt, the appends for the next batch gather.
+        self._newest: Batch | None = None
+        self._due_on: asyncio.AbstractEventLoop | None = None
 
-    def append(self, request: streams_pb2.AppendRequest) -> str:
-        append = _Append(request)
-        with self._lock:
-            self._callers_count += 1
-            is_lone = self._callers_count == 1
+    def append(self, stream: str, request: Request) -> list[str]:
+        if self._this_thread.is_appending:
+            # A handler of signals or of log records has interrupted an append, and can't wait for its end.
+            return Appender(self._nodes).append(stream, request)
+        caller: SimpleQueue[Outcome] = SimpleQueue()
         try:
-            if not is_lone and request.ByteSize() <= _APPEND_BYTES:
-                tried: Future[None] = Future()
-                self._submit([append], lambda: tried.set_result(None))
-                tried.result()
-            return append.id or self._send_alone(append)
-        finally:
-            with self._lock:
-                self._callers_count -= 1
-
-    async def append_async(self, request: streams_pb2.AppendRequest) -> str:
-        append = _Append(request)
-        if request.ByteSize() <= _APPEND_BYTES:
-            loop = asyncio.get_running_loop()
-            turn = self._turns.setdefault(loop, [])
-            if not turn:
-                loop.call_soon(self._end_turn, loop)
-            tried = loop.create_future()
-            turn.append((append, tried))
-            await tried
-        return append.id or await asyncio.to_thread(self._send_alone, append)
-
-    def _end_turn(self, loop: asyncio.AbstractEventLoop) -> None:
-        turn = self._turns.pop(loop)
-
-        def wake() -> None:
-            for _, tried in turn:
-                if not tried.cancelled():
-                    tried.set_result(None)
-
-        def wake_from_thread() -> None:
-            # The loop may have been closed.
-            with suppress(RuntimeError):
-                loop.call_soon_threadsafe(wake)
-
-        self._submit([append for append, _ in turn], wake_from_thread)
-
-    def _submit(self, appends: list[_Append], on_tried: Callable[[], object]) -> None:
-        with self._lock:
-            self._waiting.append((appends, on_tried))
-            if self._senders_count == _SENDERS_MAX:
-                return
-            self._senders_count += 1
-        try:
-            threading.Thread(target=self._send_waiting, name="weir-append", daemon=True).start()
-        except RuntimeError:
-            # No thread can start while the interpreter exits.
-            self._send_waiting()
-
-    def _send_waiting(self) -> None:
-        while True:
-            with self._lock:
-                taken = self._waiting
-                self._waiting = deque()
-                if not taken:
-                    self._senders_count -= 1
-                    return
-            appends = [append for some, _ in taken for append in some]
-            for first in range(0, len(appends), _BATCH_APPENDS):
-                batch = appends[first : first + _BATCH_APPENDS]
-                try:
-                    self._send_batch(batch)
-                except Exception:  # noqa: BLE001
-                    # The callers wait for this thread. Each sends its append again, and gets its own error.
-                    log.exception("a batch of appends has failed unexpectedly")
-                    for append in batch:
-                        append.may_have_happened = True
-            for _, on_tried in taken:
-                on_tried()
-
-    def _send_batch(self, batch: list[_Append]) -> None:
-        request = streams_pb2.AppendManyRequest(appends=[append.request for append in batch])
-        attempts = Attempts(may_retry=False)
-        try:
-            response = self._nodes.call(_append_many, request, repeatable=True, attempts=attempts)
-        except ValueError:
-            # The client is closed, which each append learns by itself.
-            return
-        except Error as error:
-            # A node that stops may send results before its refusal, which says nothing about them.
-            for append in batch:
-                append.may_have_happened = attempts.may_have_happened or error.reason == "STOPPING"
-            return
-        for append, result in zip(batch, response.results, strict=True):
-            if result.HasField("appended"):
-                append.id = id_of(result.appended.id)
+            self._this_thread.is_appending = True
+            with self._changed:
+                is_lone = self._queue.is_empty
+                self._push(Append(stream, request, caller))
+                lone = self._take_batch() if is_lone else None
+            if lone:
+                self._send(lone)
             else:
-                append.may_have_happened = result.failure.metadata.get("outcome") != "NONE"
+                self._send_ready()
+        finally:
+            self._this_thread.is_appending = False
+        return self._ids_of(caller.get(), request)
 
-    def _send_alone(self, append: _Append) -> str:
-        request = append.request
-        attempts = Attempts(may_have_happened=append.may_have_happened)
-        with identified_by(producer=request.producer, request_id=request.request_id):
-            return id_of(self._nodes.call(lambda node: node.streams.Append, request, repeatable=True, attempts=attempts).id)
+    async def append_async(self, stream: str, request: Request) -> list[str]:
+        loop = asyncio.get_running_loop()
+        caller = loop.create_future()
+        with self._changed:
+            self._push(Append(stream, request, caller))
+            # The appends of this turn of the event loop share a batch.
+            if self._due_on is not loop:
+                self._due_on = loop
+                loop.call_soon(self._send_ready)
+        return self._ids_of(await caller, request)
+
+    def close(self) -> None:
+        """Waits until all appends are answered."""
+        self._is_closed = True
+        if not self._this_thread.is_appending:
+            self._send_ready()
+            with self._changed:
+                self._changed.wait_for(lambda: self._queue.is_empty)
+
+    def _push(self, append: Append) -> None:
+        if self._is_closed:
+            raise ValueError("the client is closed")
+        self._queue.push(append)
+
+    def _ids_of(self, outcome: Outcome, request: Request) -> list[str]:
+        if not isinstance(outcome, Failure):
+            return outcome
+        error = self._nodes.last_error(outcome)
+        if isinstance(error, UnknownOutcome):
+            error.metadata.update(producer=request.producer, request_id=request.request_id)
+        raise error
+
+    def _take_batch(self) -> Batch | None:
+        if self._newest or len(self._batches) == _BATCHES_MAX or not self._queue.has_ready:
+            return None
+        batch = self._queue.next_batch()
+        self._batches.add(batch)
+        if isinstance(batch.appends[0].request, AppendRequest):
+            self._newest = batch
+        return batch
+
+    def _send_ready(self) -> None:
+        with self._changed:
+            self._due_on = None
+            batches = list(iter(self._take_batch, None))
+        for batch in batches:
+            try:
+                threading.Thread(target=self._send, args=[batch], name="weir-append", daemon=True).start()
+            except RuntimeError:
+                # No thread can start while the interpreter exits.
+                self._send(batch)
+
+    def _send(self, batch: Batch) -> None:
+        try:
+            self._this_thread.is_appending = True
+            for pause in itertools.chain([0], pauses()):
+                began = time.monotonic()
+                outcomes = attempt(self._nodes, batch)
+                self._settle(batch, outcomes, time.monotonic() - began)
+                if not batch.appends:
+                    return
+                time.sleep(min(pause, batch.limit))
+        except BaseException as cause:
+            # Such as Ctrl-C. Later appends must not wait for this batch.
+            failure = Failure(Error(repr(cause), grpc.StatusCode.ABORTED), may_have_happened=True)
+            self._settle(batch, [failure] * len(batch.appends), 0)
+            raise
+
+    def _settle(self, batch: Batch, outcomes: list[Outcome], took: float) -> None:
+        with self._changed:
+            answers = self._queue.settle(batch, outcomes, took)
+            if batch is self._newest:
+                self._newest = None
+            if not batch.appends:
+                self._batches.discard(batch)
+                self._changed.notify_all()
+        _tell_callers(answers)
+        self._send_ready()
 
 
-def _append_many(node: Node) -> Any:  # noqa: ANN401
-    """With one request it has one response, and grpcio needs no thread for a unary call."""
-    serialize = streams_pb2.AppendManyRequest.SerializeToString
-    return node.channel.unary_unary("/weir.v1.Streams/AppendMany", serialize, streams_pb2.AppendManyResponse.FromString)
+def _tell_callers(answers: Answers) -> None:
+    """Wakes each event loop only once."""
+    by_loop: dict[asyncio.AbstractEventLoop, _FutureAnswers] = {}
+    for append, outcome in answers:
+        if isinstance(append.caller, SimpleQueue):
+            append.caller.put(outcome)
+        else:
+            by_loop.setdefault(append.caller.get_loop(), []).append((append.caller, outcome))
+    for loop, own in by_loop.items():
+        # The loop may have been closed.
+        with suppress(RuntimeError):
+            loop.call_soon_threadsafe(_set_results, own)
+
+
+def _set_results(answers: _FutureAnswers) -> None:
+    for future, outcome in answers:
+        if not future.cancelled():
+            future.set_result(outcome)
+
+
+def _after_fork_in_child() -> None:
+    for appender in _all:
+        appender.begin_anew()
+
+
+_all: WeakSet[Appender] = WeakSet()
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork_in_child)

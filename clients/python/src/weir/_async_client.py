@@ -1,12 +1,20 @@
 """`AsyncClient`: the writes of a `Client`, for asyncio."""
 
 import asyncio
-from collections.abc import Iterable
-from typing import Unpack
+from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from typing import TypeVar, Unpack
+from weakref import WeakKeyDictionary
 
-from ._client import Client
+from ._client import Client, append_all_request, append_request
 from ._entry import Fields
 from ._schedule import When
+
+_T = TypeVar("_T")
+_THREADS_MAX = 32
+
+# In an outage, calls would fill a loop's default executor, which the application needs for its name lookups.
+_executors: WeakKeyDictionary[asyncio.AbstractEventLoop, ThreadPoolExecutor] = WeakKeyDictionary()
 
 
 class AsyncClient:
@@ -20,15 +28,23 @@ class AsyncClient:
         self.close = self._client.close
 
     async def append(self, stream: str, fields: Fields, *, request_id: str | None = None, producer: str = "app") -> str:
-        return await self._client._appender.append_async(self._client._append_request(stream, fields, request_id, producer))
+        return (await self._client._appender.append_async(stream, append_request(stream, fields, request_id, producer)))[0]
 
     async def append_all(
         self, stream: str, entries: Iterable[Fields], *, request_id: str | None = None, producer: str = "app"
     ) -> list[str]:
-        return await asyncio.to_thread(self._client.append_all, stream, entries, request_id=request_id, producer=producer)
+        request = append_all_request(stream, entries, request_id, producer)
+        return await self._client._appender.append_async(stream, request) if request.entries else []
 
     async def schedule(self, stream: str, fields: Fields, **when: Unpack[When]) -> str:
-        return await asyncio.to_thread(self._client.schedule, stream, fields, **when)
+        return await _on_thread(lambda: self._client.schedule(stream, fields, **when))
 
     async def unschedule(self, stream: str, name: str) -> bool:
-        return await asyncio.to_thread(self._client.unschedule, stream, name)
+        return await _on_thread(lambda: self._client.unschedule(stream, name))
+
+
+def _on_thread(call: Callable[[], _T]) -> asyncio.Future[_T]:
+    loop = asyncio.get_running_loop()
+    if loop not in _executors:
+        _executors[loop] = ThreadPoolExecutor(_THREADS_MAX, "weir-call")
+    return loop.run_in_executor(_executors[loop], call)

@@ -1,7 +1,6 @@
 """`Client`: appending, scheduling and reading."""
 
 import os
-import secrets
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any, Self, Unpack
@@ -9,8 +8,8 @@ from typing import Any, Self, Unpack
 from google.protobuf.message import Message
 
 from ._appender import Appender
-from ._entry import Fields, field_messages, id_message, id_of
-from ._errors import UnknownOutcome, identified_by
+from ._entry import Fields, field_messages, id_message
+from ._errors import UnknownOutcome
 from ._group import Group
 from ._nodes import MESSAGE_BYTES_MAX, Method, Node, Nodes, Tls
 from ._reading import Entries
@@ -21,7 +20,7 @@ _DEV_NODES = "127.0.0.1:6381,127.0.0.1:6391,127.0.0.1:6401"
 
 
 class Client:
-    """A client of one cluster. Threads may share it; a forked process needs its own.
+    """A client of one cluster. Threads may share it.
 
     Without `nodes`, it reads `WEIR_NODE`, `WEIR_USER`, `WEIR_PASSWORD` and the paths `WEIR_TLS_CA`, `WEIR_TLS_CERT` and
     `WEIR_TLS_KEY`, and falls back to the nodes of `weir dev`. `timeout` is the seconds for all attempts of a call.
@@ -46,7 +45,6 @@ class Client:
         addresses = nodes.replace(",", " ").split() if isinstance(nodes, str) else nodes
         self._nodes = Nodes(addresses, user, password, tls, timeout, proxy)
         self._appender = Appender(self._nodes)
-        self._producer = secrets.token_urlsafe(9)
 
     def __enter__(self) -> Self:
         return self
@@ -55,6 +53,8 @@ class Client:
         self.close()
 
     def close(self) -> None:
+        """Appends that were called before are still sent."""
+        self._appender.close()
         self._nodes.close()
 
     def append(self, stream: str, fields: Fields, *, request_id: str | None = None, producer: str = "app") -> str:
@@ -63,33 +63,14 @@ class Client:
         With a `request_id` of your own, such as an order's number, a later call of the same `producer` adds nothing
         either. The metadata of an `UnknownOutcome` has both, for another try.
         """
-        return self._appender.append(self._append_request(stream, fields, request_id, producer))
+        return self._appender.append(stream, append_request(stream, fields, request_id, producer))[0]
 
     def append_all(
         self, stream: str, entries: Iterable[Fields], *, request_id: str | None = None, producer: str = "app"
     ) -> list[str]:
         """As `append`, for up to 1,000 entries: all or none."""
-        producer, request_id = self._once(producer, request_id)
-        messages = [streams_pb2.NewEntry(fields=field_messages(fields)) for fields in entries]
-        if not messages:
-            return []
-        request = streams_pb2.AppendAllRequest(stream=stream, entries=messages, producer=producer, request_id=request_id)
-        with identified_by(producer=producer, request_id=request_id):
-            return [id_of(it) for it in self.call(lambda node: node.streams.AppendAll, request, repeatable=True).ids]
-
-    def _append_request(self, stream: str, fields: Fields, request_id: str | None, producer: str) -> streams_pb2.AppendRequest:
-        producer, request_id = self._once(producer, request_id)
-        return streams_pb2.AppendRequest(
-            stream=stream.encode(), fields=field_messages(fields), producer=producer, request_id=request_id
-        )
-
-    def _once(self, producer: str, request_id: str | None) -> tuple[str, str]:
-        """The producer and the request id by which a node knows a repeated append."""
-        if request_id is None:
-            return self._producer, secrets.token_hex(12)
-        if not isinstance(request_id, str | bytes):
-            raise TypeError(f"request_id must be text, not {type(request_id).__name__}: write str({request_id!r})")
-        return producer, request_id
+        request = append_all_request(stream, entries, request_id, producer)
+        return self._appender.append(stream, request) if request.entries else []
 
     def schedule(self, stream: str, fields: Fields, **when: Unpack[When]) -> str:
         """Appends an entry after a `delay`, `at` a time, `every` so often, or by `cron` in a `zone`. Returns its name.
@@ -142,6 +123,24 @@ class Client:
         Only a `repeatable` request is sent again after an attempt that may have taken effect.
         """
         return self._nodes.call(method, request, repeatable=repeatable)
+
+
+def append_request(stream: str, fields: Fields, request_id: str | None, producer: str) -> streams_pb2.AppendRequest:
+    return streams_pb2.AppendRequest(stream=stream.encode(), fields=field_messages(fields), **_own_id(request_id, producer))
+
+
+def append_all_request(stream: str, entries: Iterable[Fields], request_id: str | None, producer: str) -> streams_pb2.AppendAllRequest:
+    messages = [streams_pb2.NewEntry(fields=field_messages(fields)) for fields in entries]
+    return streams_pb2.AppendAllRequest(stream=stream, entries=messages, **_own_id(request_id, producer))
+
+
+def _own_id(request_id: str | None, producer: str) -> dict[str, Any]:
+    """The producer and the request id by which a node knows a repeated append, if the caller has chosen them."""
+    if request_id is None:
+        return {}
+    if not isinstance(request_id, str | bytes):
+        raise TypeError(f"request_id must be text, not {type(request_id).__name__}: write str({request_id!r})")
+    return {"producer": producer, "request_id": request_id}
 
 
 def _tls_of_environment() -> Tls | None:

@@ -1,29 +1,34 @@
 """Receives deliveries, extends them and settles them. It has threads of its own, so no handler holds it up.
 
-Deliveries come over `Consume`, with credit only for handlers that are free. Settlements go by `Settle`, which any
-node takes, and which may be repeated. One batch of them is under way at a time, and its credit is granted as it is sent,
-so that the node can commit both at once.
+Deliveries come over `Consume`, with credit only for handlers that are free. One batch of settlements is under way at a
+time, in the same message as its credit. If that call fails or is slow, the batch goes by `Settle`, which any node takes, and
+which may be repeated.
 """
 
 import math
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from queue import Empty, SimpleQueue
-from typing import Any, Protocol
+from typing import Protocol
 
 import grpc
 
+from ._consume_call import ConsumeCall, Results
 from ._errors import Error, UnknownOutcome
 from ._job import job_of, retry_rules_of
-from ._nodes import MESSAGE_BYTES_MAX, Node, Nodes, log, pauses
+from ._nodes import FIRST_ATTEMPT, MESSAGE_BYTES_MAX, Node, Nodes, log, pauses
+from ._process import RECEIVING_THREAD
 from ._runs import Batch, Delivery, Run, Runs
 from .v1 import groups_pb2
 
 # The longest sleep of a worker's main thread, in seconds. Python runs signal handlers only on that thread, and does not
 # wake it if the kernel has given the signal to another one.
 SIGNAL_CHECK_EVERY = 0.1
+
+# A timeout is counted in at least so many ticks, so that a handler which blocks the others costs them only one or two.
+_TIMEOUT_TICKS = 10
 
 
 class Handlers(Protocol):
@@ -33,6 +38,9 @@ class Handlers(Protocol):
 
     def replace(self, count: int) -> None:
         """Makes up for handlers that were given up, and may never return."""
+
+    def able_to_run(self, runs: Iterable[Run]) -> Iterable[Run]:
+        """Those that no other handler has blocked since the last call."""
 
 
 class Consumer:
@@ -48,8 +56,8 @@ class Consumer:
         self._changed = threading.Condition()
         self._runs = Runs()
         self._batch: Batch = []
-        self._requests: SimpleQueue[groups_pb2.ConsumeRequest | None] = SimpleQueue()
-        self._call: Any = None
+        self._results: Results | None = None
+        self._call: ConsumeCall | None = None
         self._is_receiving = True
         self._is_settling = True
         self._is_stopping = False
@@ -61,19 +69,29 @@ class Consumer:
         """Works until `stop`, or an error that waiting can't mend."""
         if self._is_stopping:
             raise RuntimeError("a worker runs only once")
-        threading.Thread(target=self._receive, args=[handlers], name="weir-receive", daemon=True).start()
+        threading.Thread(target=self._receive, args=[handlers], name=RECEIVING_THREAD, daemon=True).start()
         threading.Thread(target=self._settle, name="weir-settle", daemon=True).start()
+        tick = min(SIGNAL_CHECK_EVERY, (timeout or math.inf) / _TIMEOUT_TICKS)
+        ticked_at = time.monotonic()
 
         def give_up_late() -> None:
+            nonlocal ticked_at
+            if not timeout:
+                return
             with self._changed:
-                if timeout and (count := self._runs.give_up_longer_than(timeout, time.monotonic())):
-                    handlers.replace(count)
+                now = time.monotonic()
+                # A handler that holds the interpreter's lock delays this thread as well as all other handlers.
+                self._runs.charge(handlers.able_to_run(self._runs.running), min(now - ticked_at, 2 * timeout / _TIMEOUT_TICKS), now)
+                ticked_at = now
+                count = self._runs.give_up_longer_than(timeout, now)
+                handlers.replace(count)
+                if count or self._runs.ended:
                     self._changed.notify_all()
 
         try:
-            error = self._wait_for_stop(give_up_late)
+            error = self._wait_for_stop(tick, give_up_late)
         finally:
-            self._drain(drain_timeout, give_up_late)
+            self._drain(drain_timeout, tick, give_up_late)
         if error:
             raise error
         if count := self._unconfirmed_count():
@@ -85,31 +103,35 @@ class Consumer:
             self._changed.notify_all()
             return self._runs.end(run, error)
 
+    def _free_count(self) -> int:
+        return 0 if self._is_stopping else max(self.concurrency - self._runs.places_count, 0)
+
     def _unconfirmed_count(self) -> int:
         return len(self._batch) + len(self._runs.ended)
 
-    def _wait_for_stop(self, on_tick: Callable[[], None]) -> Exception | None:
+    def _wait_for_stop(self, tick: float, on_tick: Callable[[], None]) -> Exception | None:
         while True:
             with suppress(Empty):
-                return self._stops.get(timeout=SIGNAL_CHECK_EVERY)
+                return self._stops.get(timeout=tick)
             on_tick()
 
-    def _drain(self, timeout: float, on_tick: Callable[[], None]) -> None:
+    def _drain(self, timeout: float, tick: float, on_tick: Callable[[], None]) -> None:
         ends_at = time.monotonic() + timeout
         with self._changed:
             self._is_stopping = True
-            self._requests.put(groups_pb2.ConsumeRequest(stop=True))
+            if self._call:
+                self._call.stop()
             self._changed.notify_all()
             while (self._is_receiving or self._runs.running) and (left := ends_at - time.monotonic()) > 0:
-                self._changed.wait(min(left, SIGNAL_CHECK_EVERY))
+                self._changed.wait(min(left, tick))
                 on_tick()
             self._runs.give_up_all()
             self._changed.notify_all()
             self._changed.wait_for(lambda: not (self._unconfirmed_count() and self._is_settling), self._nodes.timeout)
             self._is_settling = False
             self._changed.notify_all()
-            if self._call is not None:
-                self._call.cancel()
+            if self._call:
+                self._call.end()
 
     def _receive(self, handlers: Handlers) -> None:
         try:
@@ -142,20 +164,24 @@ class Consumer:
                 stream=self._stream,
                 group=self._group,
                 consumer=self._name,
-                credit_entries=self.concurrency - self._runs.places_count,
+                credit_entries=self._free_count(),
                 message_bytes_max=MESSAGE_BYTES_MAX,
             )
-            self._requests = SimpleQueue()
-            self._requests.put(first)
-            self._call = node.groups.Consume(iter(self._requests.get, None), metadata=self._nodes.metadata)
+            call = ConsumeCall(node, first, self._nodes.metadata)
+            self._call = call
         try:
-            self._nodes.note_cluster(self._call.initial_metadata())
-            for response in self._call:
-                self._accept(response, handlers)
-                if response.stopped:
-                    return
+            self._nodes.note_cluster(call.responses.initial_metadata())
+            for response in call.responses:
+                with self._changed:
+                    call.note(response)
+                    if response.deliveries:
+                        self._accept(response, handlers)
+                    if call.is_done:
+                        return
         finally:
-            self._requests.put(None)
+            with self._changed:
+                self._call = None
+                call.end()
 
     def _accept(self, response: groups_pb2.ConsumeResponse, handlers: Handlers) -> None:
         now = time.monotonic()
@@ -163,20 +189,12 @@ class Consumer:
         # A third of the time leaves two thirds for a failover.
         every = response.ack_wait_ms / 3000 or math.inf
         runs = [Run(job_of(it), Delivery(it.token, it.deliveries, rules, every, now + every), now) for it in response.deliveries]
-        with self._changed:
-            if self._is_stopping:
-                for run in runs:
-                    self._runs.release(run)
-            else:
-                places_before = self._runs.places_count
-                handlers.begin([run for run in runs if self._runs.take(run)])
-                # A delivery for a handler that runs already takes no further place.
-                self._grant(places_before + len(runs) - self._runs.places_count)
-            self._changed.notify_all()
-
-    def _grant(self, credit: int) -> None:
-        if credit and not self._is_stopping:
-            self._requests.put(groups_pb2.ConsumeRequest(credit_entries=credit))
+        if self._is_stopping:
+            for run in runs:
+                self._runs.release(run)
+        else:
+            handlers.begin([run for run in runs if self._runs.take(run)])
+        self._changed.notify_all()
 
     def _settle(self) -> None:
         try:
@@ -193,18 +211,27 @@ class Consumer:
         with self._changed:
             while self._is_settling and not self._batch:
                 now = time.monotonic()
-                places_before = self._runs.places_count
                 self._batch = self._runs.next_batch(now)
-                self._grant(places_before - self._runs.places_count)
+                self._results = self._call.offer(self._free_count(), self._settlements()) if self._call else None
                 if not self._batch:
                     self._changed.wait(None if self._runs.extend_at == math.inf else self._runs.extend_at - now)
             return self._is_settling
 
+    def _settlements(self) -> list[groups_pb2.Settlement]:
+        return [settlement for _, settlement in self._batch]
+
+    def _wait_for_results(self) -> Sequence[int]:
+        on_call = self._results
+        self._results = None
+        with suppress(Empty):
+            if on_call and (results := on_call.get(timeout=FIRST_ATTEMPT)):
+                return results
+        request = groups_pb2.SettleRequest(stream=self._stream, group=self._group, settlements=self._settlements())
+        return list(self._nodes.call(lambda node: node.groups.Settle, request, repeatable=True).results)
+
     def _send_batch(self) -> None:
-        settlements = [settlement for _, settlement in self._batch]
-        request = groups_pb2.SettleRequest(stream=self._stream, group=self._group, settlements=settlements)
         try:
-            response = self._nodes.call(lambda node: node.groups.Settle, request, repeatable=True)
+            results = self._wait_for_results()
         except Error as error:
             if not error.is_temporary:
                 raise
@@ -212,7 +239,7 @@ class Consumer:
             return
         now = time.monotonic()
         with self._changed:
-            for (run, settlement), result in zip(self._batch, response.results, strict=True):
+            for (run, settlement), result in zip(self._batch, results, strict=True):
                 self._runs.note_result(run, settlement, result, now)
             self._batch = []
             self._changed.notify_all()

@@ -5,6 +5,7 @@ import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
+from enum import Enum
 from typing import Any
 
 from .v1 import types_pb2
@@ -83,6 +84,8 @@ def field_messages(fields: Fields) -> list[types_pb2.Field]:
 
 
 def _bytes_of(name: str, value: object) -> bytes:
+    if isinstance(value, Enum):
+        value = value.value
     if isinstance(value, str):
         return value.encode()
     if isinstance(value, bytes | bytearray | memoryview):

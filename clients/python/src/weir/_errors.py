@@ -1,7 +1,7 @@
 """The errors of a call, and what they say about repeating it."""
 
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Self
 
 import grpc
@@ -48,14 +48,17 @@ class UnknownOutcome(Error):
     """The write may have happened, or may still happen."""
 
 
-@contextmanager
-def identified_by(**identifiers: str) -> Iterator[None]:
-    """Adds to the metadata of an `UnknownOutcome` what the caller needs to repeat the write safely."""
-    try:
-        yield
-    except UnknownOutcome as error:
-        error.metadata.update(identifiers)
-        raise
+@dataclass(frozen=True)
+class Failure:
+    """The error of an attempt, and whether its write may have taken effect."""
+
+    error: Error
+    may_have_happened: bool
+
+    @classmethod
+    def of(cls, error: Error) -> Self:
+        """For a request that was sent."""
+        return cls(error, error.metadata.get("outcome", "UNKNOWN" if error.is_temporary else "NONE") != "NONE")
 
 
 def error_of(failure: grpc.RpcError) -> Error:

@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from queue import SimpleQueue
 from typing import Any
@@ -49,6 +49,9 @@ class Threads:
         for _ in range(count):
             threading.Thread(target=self._handle_all, name="weir-handler", daemon=True).start()
 
+    def able_to_run(self, runs: Iterable[Run]) -> Iterable[Run]:
+        return runs
+
     def close(self) -> None:
         for _ in range(self._consumer.concurrency):
             self._waiting.put(None)
@@ -73,6 +76,8 @@ class Tasks:
         self._loop = loop
         # The loop keeps only weak references to its tasks.
         self._runs: dict[asyncio.Task[None], Run] = {}
+        self._loop_has_turned = threading.Event()
+        loop.call_soon_threadsafe(self._loop_has_turned.set)
 
     def begin(self, runs: list[Run]) -> None:
         self._loop.call_soon_threadsafe(self._create_tasks, runs)
@@ -80,20 +85,29 @@ class Tasks:
     def replace(self, count: int) -> None:
         """A task takes no thread."""
 
+    def able_to_run(self, runs: Iterable[Run]) -> Iterable[Run]:
+        if self._loop_has_turned.is_set():
+            self._loop_has_turned.clear()
+            self._call_soon(self._loop_has_turned.set)
+            return runs
+        task = asyncio.current_task(self._loop)
+        blocking = self._runs.get(task) if task else None
+        return [blocking] if blocking else []
+
+    def _call_soon(self, call: Callable[[], object]) -> None:
+        # The loop may have been closed.
+        with suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(call)
+
     def _create_tasks(self, runs: list[Run]) -> None:
         for run in runs:
             self._create_task(run)
 
     def _create_task(self, run: Run) -> None:
-        def cancel() -> None:
-            # The loop may have been closed.
-            with suppress(RuntimeError):
-                self._loop.call_soon_threadsafe(task.cancel)
-
         task = self._loop.create_task(self._handle(run.job))
         self._runs[task] = run
         task.add_done_callback(self._end)
-        run.cancel = cancel
+        run.cancel = lambda: self._call_soon(task.cancel)
         if run.is_lost:
             task.cancel()
 

@@ -1,5 +1,6 @@
 """What a handler gets, and how its outcome settles the delivery."""
 
+import random
 import threading
 from dataclasses import dataclass, field
 from typing import cast
@@ -88,6 +89,7 @@ def settlement_of(
     delay_ms = error.delay_ms if isinstance(error, Retry) else None
     if delay_ms is None and rules is not None and not rules.has_backoff:
         delay_ms = min(_RETRY_MS_FIRST << min(deliveries - 1, 20), _RETRY_MS_MAX)
+        delay_ms += random.randint(0, delay_ms * rules.jitter_percent // 100)
     return groups_pb2.Settlement(token=token, action=groups_pb2.RETRY, delay_ms=delay_ms, reason=_reason_of(error))
 
 

@@ -2,16 +2,20 @@
 
 import base64
 import logging
+import os
 import random
+import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
 import grpc
 from google.protobuf.message import Message
 
-from ._errors import Error, Unavailable, UnknownOutcome, error_of
+from ._errors import Error, Failure, Unavailable, UnknownOutcome, error_of
+from ._process import prepare_for_grpc
 from ._proxy import may_use_proxy, proxy_hint
 from .v1 import cluster_pb2_grpc, groups_pb2_grpc, streams_pb2_grpc
 
@@ -21,7 +25,7 @@ log = logging.getLogger("weir")
 MESSAGE_BYTES_MAX = 72 << 20
 
 # In seconds. The time doubles after each attempt that has used it up, for a slow line or a busy cluster.
-_FIRST_ATTEMPT = 2.0
+FIRST_ATTEMPT = 2.0
 
 # The seconds for which a client with one address keeps a new connection whose calls fail.
 _RECONNECT_AFTER = 1.0
@@ -79,14 +83,6 @@ Method = Callable[[Node], Any]
 Metadata = tuple[tuple[str, str], ...]
 
 
-@dataclass
-class Attempts:
-    """What the attempts of one call share."""
-
-    may_have_happened: bool = False
-    may_retry: bool = True
-
-
 class Nodes:
     """All calls go to one node, until it fails."""
 
@@ -101,8 +97,12 @@ class Nodes:
     ) -> None:
         if not addresses or any("://" in address or ":" not in address for address in addresses):
             raise ValueError("name the gRPC ports of the nodes, such as '127.0.0.1:6381,127.0.0.1:6391'")
-        self._all = [Node(address, tls, proxy) for address in addresses]
-        self.current = self._all[0]
+        prepare_for_grpc()
+        self._connect = lambda: [Node(address, tls, proxy) for address in addresses]
+        self._all = self._connect()
+        self._current = self._all[0]
+        self._process = os.getpid()
+        self._of_parents: list[Node] = []
         self.timeout = timeout
         self._has_answer = False
         self._is_closed = False
@@ -110,6 +110,17 @@ class Nodes:
         self._login: Metadata = (("authorization", f"Basic {login}"),) if user or password else ()
         self.metadata: Metadata = self._login
         self._cluster: str | None = None
+
+    @property
+    def current(self) -> Node:
+        prepare_for_grpc()
+        if self._process != os.getpid():
+            # The locks of inherited channels may be held by threads that a child lacks, so it must not even free them.
+            self._of_parents += self._all
+            self._all = self._connect()
+            self._current = self._all[0]
+            self._process = os.getpid()
+        return self._current
 
     def note_cluster(self, response_metadata: Metadata | None) -> None:
         """Learns which cluster has answered. The clusters that it has fenced will refuse this client's calls."""
@@ -126,50 +137,61 @@ class Nodes:
         for node in self._all:
             node.channel.close()
 
-    def note_failure(self, node: Node, failure: grpc.RpcError) -> Error:
+    def note_failure(self, node: Node, failure: grpc.RpcError | Error) -> Error:
         """Leaves a node that doesn't serve. Calls that fail there together move on by one node only."""
-        error = error_of(failure)
+        error = failure if isinstance(failure, Error) else error_of(failure)
         if error.is_temporary and not error.reason and node.may_use_proxy:
             error = Error(f"{error}{proxy_hint()}", error.code)
         if error.is_temporary and error.reason != "OVERLOADED" and node is self.current:
-            log.info("leaving the node %s: %s", node.address, error)
-            self.current = self._all[(self._all.index(node) + 1) % len(self._all)]
+            _log_beside(f"leaving the node {node.address}: {error}")
+            self._current = self._all[(self._all.index(node) + 1) % len(self._all)]
             # The only address may be that of a load balancer, which gives a new connection to another node.
             if node is self.current and not self._is_closed and time.monotonic() - node.connected_at >= _RECONNECT_AFTER:
                 node.connect()
         return error
 
-    def call(self, method: Method, request: Message, *, repeatable: bool, attempts: Attempts | None = None) -> Any:  # noqa: ANN401
+    def call(self, method: Method, request: Message, *, repeatable: bool) -> Any:  # noqa: ANN401
         """Sends a request until a node answers it, or it must not be sent again."""
-        attempts = attempts or Attempts()
         deadline = time.monotonic() + self.timeout
-        limit = _FIRST_ATTEMPT
+        limit = FIRST_ATTEMPT
+        may_have_happened = False
         for pause in pauses():
-            node = self.current
             began = time.monotonic()
-            timeout = min(limit, deadline - began)
-            is_sent = False
-            try:
-                if not (repeatable and self._has_answer):
-                    self._probe(node, timeout)
-                if not repeatable:
-                    timeout = deadline - time.monotonic()
-                is_sent = True
-                return self._send(method(node), request, timeout)
-            except grpc.RpcError as failure:
-                error = self.note_failure(node, failure)
-            outcome = error.metadata.get("outcome", "UNKNOWN" if error.is_temporary else "NONE")
-            attempts.may_have_happened |= is_sent and outcome != "NONE"
-            may_repeat = attempts.may_retry and error.is_temporary and (repeatable or not attempts.may_have_happened)
+            response = self.once(method, request, min(limit, deadline - began), None if repeatable else deadline)
+            if not isinstance(response, Failure):
+                return response
+            may_have_happened |= response.may_have_happened
+            may_repeat = response.error.is_temporary and (repeatable or not may_have_happened)
             if not may_repeat or time.monotonic() + pause >= deadline:
                 break
             if time.monotonic() - began > limit / 2:
                 limit *= 2
             time.sleep(pause)
-        if attempts.may_have_happened:
-            raise UnknownOutcome.after(error, "no node has confirmed the call, which may have taken effect")
+        raise self.last_error(Failure(response.error, may_have_happened))
+
+    def once(self, method: Method, request: Message, limit: float, deadline: float | None = None) -> Any:  # noqa: ANN401
+        """One attempt, which returns the response or a `Failure`.
+
+        A request that can't be repeated has a `deadline`, and the limit is then for reaching the node.
+        """
+        node = self.current
+        is_sent = False
+        try:
+            if deadline or not self._has_answer:
+                self._probe(node, limit)
+            is_sent = True
+            return self._send(method(node), request, deadline - time.monotonic() if deadline else limit)
+        except grpc.RpcError as failure:
+            error = self.note_failure(node, failure)
+        return Failure.of(error) if is_sent else Failure(error, may_have_happened=False)
+
+    def last_error(self, failure: Failure) -> Error:
+        """The error of a whole call, from that of its last attempt."""
+        error = failure.error
+        if failure.may_have_happened:
+            return UnknownOutcome.after(error, "no node has confirmed the call, which may have taken effect")
         summary = "no node has served the call in time" if self._has_answer else _NEVER_REACHED
-        raise Unavailable.after(error, summary) if error.is_temporary else error
+        return Unavailable.after(error, summary) if error.is_temporary else error
 
     def _probe(self, node: Node, timeout: float) -> None:
         """grpcio doesn't say whether a failed call was sent, so a node must first show that it is there."""
@@ -184,6 +206,14 @@ class Nodes:
         response, call = stub.with_call(request, timeout=timeout, metadata=self.metadata)
         self.note_cluster(call.initial_metadata())
         return response
+
+
+def _log_beside(message: str) -> None:
+    """A handler that appends log records holds its lock meanwhile, so the thread that sends them must not wait for that."""
+    if log.isEnabledFor(logging.INFO):
+        # No thread can start while the interpreter exits.
+        with suppress(RuntimeError):
+            threading.Thread(target=log.info, args=[message], name="weir-log", daemon=True).start()
 
 
 def pauses() -> Iterator[float]:

@@ -6,7 +6,7 @@ and not lower than before, whereas a redrive or a seek begins at 1.
 
 import math
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from ._job import Job, Retry, Snooze, settlement_of
@@ -21,6 +21,9 @@ _UNCONFIRMED_FOR = 600
 
 # The seconds for which a newer delivery may still be on its way here after an extension was refused.
 _NEWER_DELIVERY_WITHIN = 0.25
+
+# The least seconds for which a handler that runs on after its timeout keeps its key of `order_by`.
+_KEEPS_KEY_FOR = 60
 
 
 @dataclass(slots=True)
@@ -44,6 +47,8 @@ class Run:
     delivery: Delivery
     """The newest one of its entry."""
     began_at: float
+    used_time: float = 0
+    """The seconds that count towards its timeout."""
     is_lost: bool = False
     cancel: Callable[[], object] | None = None
 
@@ -63,12 +68,14 @@ class Runs:
         self.ended: Batch = []
         self.extend_at = math.inf
         """No extension is due before this."""
+        # Those of `running` that have timed out, and keep only their keys: their outcome, and until when.
+        self._overdue: dict[Run, tuple[Retry, float]] = {}
         # The delivery count and the time of each success, by id, until its acknowledgement is confirmed.
         self._unconfirmed: dict[str, tuple[int, float]] = {}
 
     @property
     def places_count(self) -> int:
-        return len(self.running) + len(self.ended)
+        return len(self.running) - len(self._overdue) + len(self.ended)
 
     def take(self, run: Run) -> bool:
         """Returns whether the handler must be called: not if one runs for this entry, or has succeeded."""
@@ -100,16 +107,30 @@ class Runs:
         if run not in self.running:
             return False
         self.running.remove(run)
+        if overdue := self._overdue.pop(run, None):
+            self._settle(run, overdue[0])
+            return False
         # A handler that was told to stop may have returned early.
         self._settle(run, Snooze(0) if run.is_lost else error)
         return True
 
+    def charge(self, runs: Iterable[Run], seconds: float, now: float) -> None:
+        for run in runs:
+            run.used_time += min(seconds, now - run.began_at)
+
     def give_up_longer_than(self, limit: float, now: float) -> int:
         """Returns how many handlers it has given up."""
-        late = [run for run in self.running if now - run.began_at > limit]
+        for run, (outcome, until) in list(self._overdue.items()):
+            if until <= now:
+                self.end(run, outcome)
+        late = [run for run in self.running if run.used_time > limit and run not in self._overdue]
         for run in late:
             log.warning("the handler of entry %s has taken longer than %g s", run.job.id, limit)
-            self.end(run, Retry(f"the handler has taken longer than {limit:g} s"))
+            outcome = Retry(f"the handler has taken longer than {limit:g} s")
+            if run.delivery.rules and run.delivery.rules.is_ordered and not run.is_lost:
+                self._overdue[run] = (outcome, now + max(limit, _KEEPS_KEY_FOR))
+            else:
+                self.end(run, outcome)
             run.lose()
         return len(late)
 

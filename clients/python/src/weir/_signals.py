@@ -27,6 +27,16 @@ def stopping_at_end(stop: Callable[[], None]) -> AbstractContextManager[None]:
     return _calling_at_exit(stop) if thread.daemon else nullcontext()
 
 
+def pass_on_signal() -> None:
+    """Once the last worker has ended, calls the program's own handler for the signal that has stopped them."""
+    if threading.current_thread() is threading.main_thread() and (number := _handling.take_received()):
+        handler = signal.getsignal(number)
+        # Python's and asyncio's own handlers would turn a clean stop into a `KeyboardInterrupt`.
+        module = getattr(getattr(handler, "func", handler), "__module__", None) or ""
+        if callable(handler) and not module.startswith(("_signal", "asyncio.")):
+            handler(number, None)
+
+
 @contextmanager
 def _calling_at_exit(stop: Callable[[], None]) -> Iterator[None]:
     """A server such as gunicorn handles the signals itself, and its exit would kill a daemon thread in the middle of a job."""
@@ -54,12 +64,14 @@ class _Handling:
         self._stops: list[Callable[[], None]] = []
         self._replaced: dict[int, Any] = {}
         self._first_at: float | None = None
+        self._received: int | None = None
         self._forking = threading.local()
 
     @contextmanager
     def calling(self, stop: Callable[[], None]) -> Iterator[None]:
         if not self._replaced:
             self._first_at = None
+            self._received = None
             # `None` stands for a handler that Python has not installed, and can't install again.
             self._replaced = {number: signal.signal(number, self._on_signal) or signal.SIG_DFL for number in _SIGNALS}
         self._stops.append(stop)
@@ -71,12 +83,21 @@ class _Handling:
             if not self._stops:
                 self._restore()
 
+    def take_received(self) -> int | None:
+        if self._stops:
+            return None
+        number = self._received
+        self._received = None
+        return number
+
     def _on_signal(self, number: int, _frame: object) -> None:
+        self._received = number
         self._first_at = self._first_at or time.monotonic()
         for stop in self._stops:
             stop()
         if time.monotonic() - self._first_at > _SAME_SIGNAL_WITHIN:
             self._restore()
+            self._received = None
             signal.raise_signal(number)
 
     def _restore(self) -> None:

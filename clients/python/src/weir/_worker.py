@@ -2,12 +2,14 @@
 
 import asyncio
 import threading
+from collections.abc import AsyncIterator
 from concurrent.futures import Future
-from contextlib import closing
+from contextlib import asynccontextmanager, closing
 
 from ._consumer import SIGNAL_CHECK_EVERY, Consumer
 from ._handlers import Handler, Tasks, Threads, is_async
-from ._signals import stopping_at_end
+from ._nodes import log
+from ._signals import pass_on_signal, stopping_at_end
 
 
 class Worker:
@@ -67,25 +69,57 @@ class Worker:
 
 def run(*workers: Worker) -> None:
     """`Worker.run` for several workers. A signal, or the error of one, drains them all."""
-    asyncio.run(run_async(*workers))
+    with stopping_at_end(lambda: _stop_all(workers)):
+        asyncio.run(_run_all(workers))
 
 
 async def run_async(*workers: Worker) -> None:
-    """As `run`, on your own event loop. Unlike `Worker.run_async`, it handles SIGTERM and Ctrl-C."""
+    """As `run`, on your own event loop. Unlike `Worker.run_async`, it handles SIGTERM and Ctrl-C.
 
-    def stop() -> None:
-        for worker in workers:
-            worker.stop()
+    If the program had a handler for the signal, as a server has, that is called once the workers have drained.
+    """
+    try:
+        with stopping_at_end(lambda: _stop_all(workers)):
+            await _run_all(workers)
+    finally:
+        pass_on_signal()
 
+
+@asynccontextmanager
+async def running(*workers: Worker) -> AsyncIterator[None]:
+    """Runs workers beside a block, such as FastAPI's lifespan, and drains them at its end. It leaves signals alone.
+
+    An error that ends the workers is logged at once, and raised at the end of the block.
+    """
+
+    async def run_and_log() -> None:
+        try:
+            await _run_all(workers)
+        except Exception:
+            log.exception("the workers have stopped")
+            raise
+
+    task = asyncio.create_task(run_and_log())
+    try:
+        yield
+    finally:
+        _stop_all(workers)
+        await task
+
+
+def _stop_all(workers: tuple[Worker, ...]) -> None:
+    for worker in workers:
+        worker.stop()
+
+
+async def _run_all(workers: tuple[Worker, ...]) -> None:
     async def run_one(worker: Worker) -> None:
         try:
             await worker.run_async()
         except Exception:
-            stop()
+            _stop_all(workers)
             raise
 
-    with stopping_at_end(stop):
-        outcomes = await asyncio.gather(*map(run_one, workers), return_exceptions=True)
-    for outcome in outcomes:
+    for outcome in await asyncio.gather(*map(run_one, workers), return_exceptions=True):
         if outcome is not None:
             raise outcome

@@ -1,0 +1,47 @@
+"""Sends one batch of appends once.
+
+Each attempt is a unary call. For a call that stays open, grpcio needs two threads, which cost nearly what it saves, and
+which make `fork` unsafe.
+"""
+
+from typing import Any, cast
+
+import grpc
+
+from ._append_queue import Batch, Outcome
+from ._entry import id_of
+from ._errors import Error, Failure
+from ._nodes import Node, Nodes
+from .v1.streams_pb2 import AppendAllRequest, AppendManyRequest, AppendManyResponse, AppendRequest, AppendResult
+
+_CODES = {code.value[0]: code for code in grpc.StatusCode}
+
+
+def attempt(nodes: Nodes, batch: Batch) -> list[Outcome]:
+    """Returns one outcome for each append."""
+    requests = [append.request for append in batch.appends]
+    if batch.is_stale:
+        return [Failure(Error("this process was frozen"), may_have_happened=False)] * len(requests)
+    node = nodes.current
+    if isinstance(requests[0], AppendAllRequest):
+        response = nodes.once(lambda node: node.streams.AppendAll, requests[0], batch.limit)
+        return [response if isinstance(response, Failure) else [id_of(it) for it in response.ids]]
+    response = nodes.once(_append_many, AppendManyRequest(appends=cast("list[AppendRequest]", requests)), batch.limit)
+    if isinstance(response, Failure):
+        # A node that stops or sheds its clients may send results before its refusal, which says nothing about them.
+        may_hide_results = response.error.reason in ("STOPPING", "CUT_OFF")
+        return [Failure(response.error, response.may_have_happened or may_hide_results)] * len(requests)
+    return [_outcome_of(nodes, node, response.results[at]) for at in range(len(requests))]
+
+
+def _outcome_of(nodes: Nodes, node: Node, result: AppendResult) -> Outcome:
+    if result.HasField("appended"):
+        return [id_of(result.appended.id)]
+    failure = result.failure
+    error = Error(failure.message or failure.reason, _CODES[failure.code], failure.reason, failure.metadata)
+    return Failure.of(nodes.note_failure(node, error))
+
+
+def _append_many(node: Node) -> Any:  # noqa: ANN401
+    """With one request, it has one response."""
+    return node.channel.unary_unary("/weir.v1.Streams/AppendMany", AppendManyRequest.SerializeToString, AppendManyResponse.FromString)
