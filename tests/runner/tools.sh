@@ -34,7 +34,6 @@ install_from_conda() { installing "conda-forge's ${*:2} into $1" conda_install "
 # The systems that benchmarks compare Weir with.
 install_compared() {
     PATH=$PATH:/usr/sbin
-    install_programs nats-server:nats-server etcd:etcd-server
     [ -x "$WEIR_TEST_NEWEST_REDIS" ] || install_from_conda "$cache/redis" redis-server
 }
 # In the version that .config/nextest.toml asks for. Compiling it would take many minutes.

@@ -1,6 +1,4 @@
-//! The systems that Weir is compared with, from Debian's packages: three processes each, on loopback.
+//! The systems that Weir is compared with: three processes each, on loopback.
 
-pub mod etcd;
-pub mod nats;
-mod processes;
+pub(crate) mod processes;
 pub mod redis;

@@ -3,6 +3,7 @@
 
 pub mod appends;
 pub mod backlog;
+pub mod brokers;
 pub mod chart;
 pub mod commands;
 pub mod comparison;

@@ -10,13 +10,13 @@ use tempfile::TempDir;
 use crate::cluster::Ports;
 
 /// How long the processes may take to form their cluster.
-pub(super) const READY_WAIT: Duration = Duration::from_secs(30);
+pub(crate) const READY_WAIT: Duration = Duration::from_secs(30);
 
 /// The ids of the processes.
-pub(super) const IDS: [u64; 3] = [1, 2, 3];
+pub(crate) const IDS: [u64; 3] = [1, 2, 3];
 
 /// Running processes, which end when this is dropped.
-pub(super) struct Processes {
+pub(crate) struct Processes {
     children: Vec<Child>,
     ports: Ports,
     dir: TempDir,
@@ -25,10 +25,11 @@ pub(super) struct Processes {
 impl Processes {
     /// Starts `program` three times. `configure` adds the arguments of the process with an id and a data
     /// directory.
-    pub(super) fn start(
-        program: &str,
+    pub(crate) fn start(
+        program: impl AsRef<Path>,
         configure: impl Fn(&mut Command, u64, &Ports, &Path),
     ) -> anyhow::Result<Self> {
+        let program = program.as_ref();
         let dir = tempfile::Builder::new().prefix("weir-compared-").tempdir()?;
         let mut all = Self { children: Vec::new(), ports: Ports::take(3)?, dir };
         for id in IDS {
@@ -38,18 +39,19 @@ impl Processes {
             configure(&mut command, id, &all.ports, &data);
             let child =
                 command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-            let missing = || format!("{program} cannot be started; scripts/bench installs it");
+            let missing =
+                || format!("{} cannot be started; scripts/bench installs it", program.display());
             all.children.push(child.with_context(missing)?);
         }
         Ok(all)
     }
 
     /// `HOST:PORT` of each process, for clients.
-    pub(super) fn addresses(&self) -> Vec<String> {
+    pub(crate) fn addresses(&self) -> Vec<String> {
         IDS.iter().map(|id| format!("127.0.0.1:{}", self.ports.first_of(*id))).collect()
     }
 
-    pub(super) fn pids(&self) -> Vec<u32> {
+    pub(crate) fn pids(&self) -> Vec<u32> {
         self.children.iter().map(Child::id).collect()
     }
 }

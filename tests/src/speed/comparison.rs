@@ -1,7 +1,7 @@
-//! The table in which Weir stands beside all other systems.
+//! The table in which Weir stands beside Redis.
 
 use super::appends::Appends;
-use super::side::{Protocol, Wait};
+use super::side::Wait;
 use super::table::{ms, rate, ratio};
 use super::{Measured, Plan, Side, Table, cycle, range};
 
@@ -67,7 +67,6 @@ impl Case {
         };
         match self.work {
             Work::Appends { pipeline, payload_bytes } => append(pipeline, payload_bytes, "*"),
-            _ if side.protocol != Protocol::Resp => Ok(None),
             Work::TrimmingAppends => append(16, 100, "MAXLEN ~ 10000 *"),
             Work::Cycle => cycle::measure(plan, side, connections, 1),
             // A read waits for no replica, so one row of Redis is enough.

@@ -33,7 +33,7 @@ struct Runner {
 /// # Errors
 /// A library can't be installed, or its program has failed.
 pub fn run(plan: &Plan<'_>, cluster: &Cluster, redis: Option<&Redis>) -> anyhow::Result<Table> {
-    output_of(Command::new(source("install-race")).arg(clients_dir()))?;
+    install()?;
     let node = &cluster.nodes[cluster.leader_of_most().context("the cluster has no leader")?];
     let runner = |language, client, address| Runner { language, client, address };
     let mut runners = vec![
@@ -82,30 +82,44 @@ impl Runner {
 
     /// The rates of appending and of working.
     fn race(&self, queue: &str, jobs: usize) -> anyhow::Result<[f64; 2]> {
-        let installed = clients_dir().join("race");
-        let (program, file) = match self.language {
-            Language::Node => (PathBuf::from("node"), "race.cjs"),
-            Language::Python => (installed.join("bin/python"), "race.py"),
+        let mut command = match self.language {
+            Language::Node => node_program("race.cjs"),
+            Language::Python => python_program("race.py"),
         };
-        let mut command = Command::new(program);
-        command.arg(source(file)).args([self.client, &self.address, queue, &jobs.to_string()]);
-        let printed = output_of(command.env("NODE_PATH", installed.join("node_modules")))?;
+        let printed =
+            output_of(command.args([self.client, &self.address, queue, &jobs.to_string()]))?;
         let (appending, working) = printed.trim().split_once(' ').context("it printed no rates")?;
         Ok([appending.parse()?, working.parse()?])
     }
 }
 
-fn source(name: &str) -> PathBuf {
+pub(super) fn install() -> anyhow::Result<()> {
+    output_of(Command::new(source("install-race")).arg(clients_dir())).map(drop)
+}
+
+pub(super) fn node_program(file: &str) -> Command {
+    let mut command = Command::new("node");
+    command.arg(source(file)).env("NODE_PATH", clients_dir().join("race/node_modules"));
+    command
+}
+
+fn python_program(file: &str) -> Command {
+    let mut command = Command::new(clients_dir().join("race/bin/python"));
+    command.arg(source(file));
+    command
+}
+
+pub(super) fn source(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/libraries").join(name)
 }
 
-fn output_of(command: &mut Command) -> anyhow::Result<String> {
+pub(super) fn output_of(command: &mut Command) -> anyhow::Result<String> {
     let output = command.output().with_context(|| format!("cannot run {command:?}"))?;
     ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?)
 }
 
-fn median(mut rates: Vec<f64>) -> Option<f64> {
+pub(super) fn median(mut rates: Vec<f64>) -> Option<f64> {
     rates.sort_by(f64::total_cmp);
     rates.get(rates.len() / 2).copied()
 }

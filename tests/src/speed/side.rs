@@ -1,4 +1,4 @@
-//! The servers that are compared: Weir's nodes, a Redis primary whose clients wait for a replica, NATS or etcd.
+//! The servers that are compared: Weir's nodes, or a Redis primary whose clients wait for a replica.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,20 +9,10 @@ use resp::Value;
 use resp_load::Load;
 
 use crate::cluster::{Cluster, Node, resident_bytes};
-use crate::compared::etcd::Etcd;
-use crate::compared::nats::Nats;
 use crate::compared::redis::Redis;
 
 const WEIR: &str = "weir";
 const SYNCED: &str = "synced on 2 of 3";
-
-/// How a side gets its requests. Only appends can be measured with other protocols than RESP.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
-    Resp,
-    Nats,
-    Etcd,
-}
 
 /// How a client of Redis waits for a replica. It does so once for all appends that it sends together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +42,6 @@ pub struct Side {
     pub name: &'static str,
     /// Where a write is when it is acknowledged.
     pub promise: &'static str,
-    pub protocol: Protocol,
     /// Connections use these addresses in turn.
     pub addresses: Vec<String>,
     /// Address of the leader or the primary.
@@ -72,7 +61,6 @@ impl Side {
         Self {
             name: WEIR,
             promise: SYNCED,
-            protocol: Protocol::Resp,
             addresses: cluster.nodes.iter().map(Node::resp).collect(),
             leader: leader.or(cluster.nodes.first()).map(Node::resp).unwrap_or_default(),
             wait: None,
@@ -90,47 +78,11 @@ impl Side {
         Self {
             name,
             promise,
-            protocol: Protocol::Resp,
             addresses: vec![redis.primary()],
             leader: redis.primary(),
             wait: Some(wait),
             pid: redis.pids().first().copied(),
             pids: redis.pids(),
-        }
-    }
-
-    /// NATS JetStream. Debian's version has no option to sync each write.
-    pub fn nats(nats: &Nats) -> Self {
-        Self::other(
-            "nats",
-            "written on 2 of 3, not synced",
-            Protocol::Nats,
-            nats.addresses(),
-            nats.pids(),
-        )
-    }
-
-    /// An etcd cluster.
-    pub fn etcd(etcd: &Etcd) -> Self {
-        Self::other("etcd", SYNCED, Protocol::Etcd, etcd.addresses(), etcd.pids())
-    }
-
-    fn other(
-        name: &'static str,
-        promise: &'static str,
-        protocol: Protocol,
-        addresses: Vec<String>,
-        pids: Vec<u32>,
-    ) -> Self {
-        Self {
-            name,
-            promise,
-            protocol,
-            addresses,
-            leader: String::new(),
-            wait: None,
-            pid: None,
-            pids,
         }
     }
 

@@ -7,24 +7,22 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::ValueEnum;
 use tests::cluster::{Cluster, Options};
-use tests::compared::etcd::Etcd;
-use tests::compared::nats::Nats;
 use tests::compared::redis::Redis;
 use tests::speed::history::{self, History, Kind};
 use tests::speed::side::Wait;
 use tests::speed::{
-    Plan, Side, Table, backlog, chart, commands, comparison, conditions, cycle, groups, libraries,
-    long_stream, production, queue, range, scale, tell, volume, wake,
+    Plan, Side, Table, backlog, brokers, chart, commands, comparison, conditions, cycle, groups,
+    libraries, long_stream, production, queue, range, scale, tell, volume, wake,
 };
 
 /// Compare Weir with Redis: appends, queue cycles, wake-ups, ranges, many groups, and every stream command
 ///
 /// Redis runs as one primary and two replicas with `appendfsync always`. Its clients send one `WAIT 1`
-/// behind each batch of appends, and none behind other commands. Weir runs as three nodes. So do NATS
-/// JetStream and etcd, which take part in the comparison of appends, as does Redis with `WAITAOF`. Progress goes to stderr, tables to stdout.
+/// behind each batch of appends, and none behind other commands. Weir runs as three nodes.
+/// Redis with `WAITAOF` takes part in the comparison of appends. Progress goes to stderr, tables to stdout.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// What to measure, separated by commas [default: all but backlog, history, volume, scale and libraries]
+    /// What to measure, separated by commas [default: all but backlog, history, volume, scale, libraries and brokers]
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<What>,
     /// Measure only commands with these prefixes, such as XINFO, separated by commas
@@ -75,9 +73,15 @@ pub(crate) struct Arguments {
     /// Measure Weir alone
     #[arg(long)]
     alone: bool,
-    /// Leave out NATS and etcd
-    #[arg(long)]
-    only_redis: bool,
+    /// Has no effect, and is accepted for older command lines
+    #[arg(long = "only-redis", hide = true)]
+    _only_redis: bool,
+    /// The program rabbitmq-server, 4.0 or later, for `--only brokers`. Its `erl` must be on the path
+    #[arg(long, value_name = "PATH")]
+    rabbitmq: Option<PathBuf>,
+    /// The program nats-server, 2.10 or later, for `--only brokers`
+    #[arg(long, value_name = "PATH")]
+    nats: Option<PathBuf>,
     /// Print one line of JSON per table
     #[arg(long)]
     json: bool,
@@ -88,7 +92,7 @@ pub(crate) struct Arguments {
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum What {
-    /// Appends beside Redis, NATS and etcd; a cycle and a range beside Redis.
+    /// Appends, a cycle and a range beside Redis.
     #[value(alias = "appends")]
     Comparison,
     /// Appends at a fixed rate, with clients that leave, a slow follower, a busy machine.
@@ -101,6 +105,8 @@ enum What {
     Queue,
     /// The libraries for Python and Node.js beside Redis clients and BullMQ, with 100 jobs for each of --turns.
     Libraries,
+    /// The library for Node.js beside those of --rabbitmq and --nats.
+    Brokers,
     /// Time until a blocked reader has a new entry.
     Wake,
     /// Ranges of 100 entries.
@@ -131,10 +137,20 @@ impl Arguments {
             // They take gigabytes of disk, start clusters of their own, or need Python and Node.js.
             [] => !matches!(
                 what,
-                What::Backlog | What::History | What::Volume | What::Scale | What::Libraries
+                What::Backlog
+                    | What::History
+                    | What::Volume
+                    | What::Scale
+                    | What::Libraries
+                    | What::Brokers
             ),
             only => only.contains(&what),
         }
+    }
+
+    fn brokers(&self) -> Vec<(&'static str, &Path)> {
+        let all = [("rabbitmq", &self.rabbitmq), ("nats", &self.nats)];
+        all.into_iter().filter_map(|(name, program)| Some((name, program.as_deref()?))).collect()
     }
 
     fn bytes_or(&self, gigabytes: f64) -> u64 {
@@ -188,6 +204,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             What::Cycle => cycle::run(&plan)?,
             What::Queue => queue::run(&plan, &cluster)?,
             What::Libraries => libraries::run(&plan, &cluster, redis.as_ref())?,
+            What::Brokers => brokers::run(&plan, &cluster, &arguments.brokers())?,
             What::Tls => production::tls(&plan)?,
             What::Backup => production::backup(&plan)?,
             What::Wake => wake::run(&plan)?,
@@ -241,16 +258,11 @@ fn measure_scale(arguments: &Arguments) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs the comparison, with further systems between Redis and Weir.
+/// Runs the comparison, in which Redis also takes part with `WAITAOF`.
 fn compare(plan: &Plan<'_>, redis: Option<&Redis>, arguments: &Arguments) -> anyhow::Result<Table> {
     let Some(redis) = redis else { return comparison::run(plan, &arguments.load) };
-    let others = if arguments.only_redis { None } else { Some((Nats::start()?, Etcd::start()?)) };
-    let mut further = vec![Side::redis(redis, Wait::Synced)];
-    if let Some((nats, etcd)) = &others {
-        further.extend([Side::nats(nats), Side::etcd(etcd)]);
-    }
     let mut sides = plan.sides.to_vec();
-    sides.splice(1..1, further);
+    sides.insert(1, Side::redis(redis, Wait::Synced));
     comparison::run(&Plan { sides: &sides, ..*plan }, &arguments.load)
 }
 

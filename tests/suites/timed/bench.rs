@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use resp_load::{Load, Step, Turn};
 use tests::cluster::{self, Cluster, Options};
-use tests::compared::etcd::Etcd;
-use tests::compared::nats::Nats;
 use tests::compared::redis::Redis;
 use tests::speed::history::{self, History, Kind};
 use tests::speed::side::Wait;
@@ -100,14 +98,7 @@ fn the_volume_is_measured_for_each_kind_of_request() {
 fn every_system_takes_part_in_the_comparison() {
     let cluster = Cluster::start(&Options::one_shard()).unwrap();
     let redis = Redis::start().unwrap();
-    let nats = Nats::start().unwrap();
-    let etcd = Etcd::start().unwrap();
-    let sides = [
-        Side::redis(&redis, Wait::Synced),
-        Side::nats(&nats),
-        Side::etcd(&etcd),
-        Side::weir(&cluster),
-    ];
+    let sides = [Side::redis(&redis, Wait::Synced), Side::weir(&cluster)];
     let plan = Plan {
         sides: &sides,
         rounds: 1,
@@ -119,12 +110,9 @@ fn every_system_takes_part_in_the_comparison() {
     };
     let table =
         comparison::run(&plan, &["x 16, 100 B".to_owned(), "2 x 1, cycle".to_owned()]).unwrap();
-    assert_eq!(
-        measured(&table, "system"),
-        ["redis WAITAOF", "nats", "etcd", "weir", "redis WAITAOF", "weir"]
-    );
+    assert_eq!(measured(&table, "system"), ["redis WAITAOF", "weir", "redis WAITAOF", "weir"]);
     assert_figures(&table, "per second");
-    assert_figures(&conditions::run(&Plan { sides: &sides[3..], ..plan }).unwrap(), "appends/s");
+    assert_figures(&conditions::run(&Plan { sides: &sides[1..], ..plan }).unwrap(), "appends/s");
 }
 
 #[test]
