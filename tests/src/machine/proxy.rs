@@ -4,8 +4,10 @@ use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
+
+use base::{Entropy, SeededEntropy};
 
 use crate::wait;
 
@@ -39,6 +41,26 @@ pub struct Rule {
     pub shut: bool,
 }
 
+/// Faults at random bytes: a connection is cut there, is delayed for a moment, or stalls for seconds.
+pub struct Accidents {
+    pub entropy: SeededEntropy,
+    /// The mean number of bytes between two of them, in each direction.
+    pub to_node_bytes: u64,
+    pub from_node_bytes: u64,
+}
+
+impl Accidents {
+    /// The place of an accident in a chunk, and how long it holds the rest; `None` for a cut.
+    fn draw(&self, way: Direction, length: usize) -> Option<(usize, Option<Duration>)> {
+        let every =
+            if way == Direction::ToNode { self.to_node_bytes } else { self.from_node_bytes };
+        let at = self.entropy.below(every) as usize;
+        let longest_ms = [None, None, Some(100), Some(2500)][self.entropy.below(4) as usize];
+        (at < length)
+            .then(|| (at, longest_ms.map(|ms| Duration::from_millis(self.entropy.below(ms)))))
+    }
+}
+
 /// A listener with its connections, which are closed when it is dropped.
 pub struct Proxy {
     address: SocketAddr,
@@ -51,6 +73,7 @@ struct Shared {
     changed: Condvar,
     open: Mutex<Vec<TcpStream>>,
     ended: AtomicBool,
+    accidents: OnceLock<Accidents>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -71,6 +94,7 @@ impl Proxy {
             changed: Condvar::new(),
             open: Mutex::default(),
             ended: AtomicBool::new(false),
+            accidents: OnceLock::new(),
         };
         let shared = Arc::new(shared);
         let accepting = shared.clone();
@@ -90,6 +114,11 @@ impl Proxy {
         if rule.shut {
             self.cut();
         }
+    }
+
+    /// Lets accidents happen from now on.
+    pub fn set_accidents(&self, accidents: Accidents) {
+        self.shared.accidents.get_or_init(|| accidents);
     }
 
     /// Closes every open connection, whatever is in flight.
@@ -150,7 +179,15 @@ impl Shared {
         for chunk in chunks {
             let rule = self.wait_through(way);
             wait::pause((chunk.read_at + rule.latency).saturating_sub(wait::now()));
-            if write_slowly(&mut to, &chunk.bytes, rule.pause).is_err() {
+            let mut rest = &chunk.bytes[..];
+            if let Some((at, held_for)) =
+                self.accidents.get().and_then(|it| it.draw(way, rest.len()))
+            {
+                let (Ok(()), Some(held_for)) = (to.write_all(&rest[..at]), held_for) else { break };
+                wait::pause(held_for);
+                rest = &rest[at..];
+            }
+            if write_slowly(&mut to, rest, rule.pause).is_err() {
                 break;
             }
         }

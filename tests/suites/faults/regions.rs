@@ -132,8 +132,10 @@ fn a_drill_stops_nothing_and_no_command_chooses_between_the_two_clusters() {
     for node in &deployment.nodes {
         deployment.run(&format!("backup {repository} --node {}", node.grpc())).unwrap();
     }
-    deployment
-        .assert_refused(&format!("restore {repository} --data-dir restored"), "since the promotion");
+    deployment.assert_refused(
+        &format!("restore {repository} --data-dir restored"),
+        "since the promotion",
+    );
 
     deployment.assert_refused("append --stream jobs f v", "lead to different clusters");
     let said = deployment.run(&format!("node remove 2 --node {}", deployment.nodes[0].grpc()));

@@ -2,6 +2,7 @@
 //! group. Also runs the tests and the READMEs of the first two. See `tests/clients/libraries`.
 
 mod defaults;
+mod producers;
 
 use std::fs;
 use std::path::PathBuf;

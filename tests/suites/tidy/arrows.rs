@@ -71,7 +71,7 @@ const FENCED: &[(&str, &[&str])] = &[
             "tests",
         ],
     ),
-    ("prost", &["peer-proto", "weir-proto", "tests"]),
+    ("prost", &["peer-proto", "weir-proto"]),
     ("rustls", &["tls", "weir-client"]),
     (
         "tokio",

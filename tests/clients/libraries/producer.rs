@@ -1,0 +1,30 @@
+//! The producer that follows a plan: see README.md.
+#![expect(clippy::unwrap_used, reason = "a test ends at what it did not expect")]
+#![expect(clippy::print_stdout, reason = "the test reads it")]
+
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use weir_client::{Append, Client, Error};
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), Error> {
+    let [_, name, plan] = Vec::from_iter(std::env::args()).try_into().unwrap();
+    let nodes = std::env::var("WEIR_NODE").unwrap();
+    let client = Client::builder(nodes.split(',')).timeout(Duration::from_secs(120)).build()?;
+    let producer = client.producer().await?;
+    let mut appends = JoinSet::new();
+    for (n, line) in std::fs::read_to_string(plan).unwrap().lines().enumerate() {
+        let [stream, bytes, then] = Vec::from_iter(line.split(' ')).try_into().unwrap();
+        let append = Append::to(format!("{name}:{stream}")).field("n", n.to_string());
+        let appended = producer.append(append.field("padding", "x".repeat(bytes.parse().unwrap())));
+        let printed = async move { println!("{n} {}", appended.await.unwrap()) };
+        match then {
+            "cancel" => drop(printed),
+            "wait" => printed.await,
+            _ => drop(appends.spawn(printed)),
+        }
+    }
+    appends.join_all().await;
+    Ok(())
+}
