@@ -347,10 +347,15 @@ impl Gateway {
                 commands.push(Command::Void);
                 continue;
             }
+            // It must not overtake an earlier write of its pipeline that was withdrawn.
+            if write.turn.refusal().is_some() {
+                write.expire();
+            }
             write.uncertain_sends += 1;
             write.attempt = self.attempt;
             let is_withdrawn = !write.send_state.begin_send();
             if is_withdrawn {
+                write.turn.note_failed(&ProposeError::Expired);
                 // A leader may know its number all the same.
                 write.command = Command::Void;
             }
@@ -506,6 +511,18 @@ impl Gateway {
     }
 }
 
+impl PendingWrite {
+    /// Fails a write that has no answer yet, and leaves only its number to be sent.
+    fn expire(&mut self) {
+        let Some(waiter) = self.waiter.take() else { return };
+        let error =
+            if self.uncertain_sends > 0 { ProposeError::Unknown } else { ProposeError::Expired };
+        self.turn.note_failed(&error);
+        drop(waiter.send(Err(error)));
+        self.command = Command::Void;
+    }
+}
+
 /// Answers writes whose deadline has passed and returns the bytes freed, so that a shard without a
 /// leader doesn't use up the memory of other shards. A leader may know the first `numbered` writes:
 /// they keep their numbers, with [`Command::Void`] in place of the command, so that a command
@@ -523,17 +540,15 @@ fn expire_writes(writes: &mut VecDeque<PendingWrite>, numbered: usize, now: Inst
         if write.deadline > now && write.turn.refusal().is_none() {
             continue;
         }
-        let Some(waiter) = write.waiter.take() else { continue };
-        let error =
-            if write.uncertain_sends > 0 { ProposeError::Unknown } else { ProposeError::Expired };
-        write.turn.note_failed(&error);
+        if write.waiter.is_none() {
+            continue;
+        }
+        write.expire();
         is_pipeline_hit |= write.turn.is_in_pipeline();
-        drop(waiter.send(Err(error)));
         let kept = if at < numbered { void_bytes } else { 0 };
         freed += write.charged_bytes - kept;
         write.bytes = kept;
         write.charged_bytes = kept;
-        write.command = Command::Void;
     }
     if freed > 0 {
         let mut positions = 0..;

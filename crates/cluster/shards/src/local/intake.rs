@@ -67,6 +67,10 @@ impl Intake {
             return Pending::ready(Err(error));
         }
         if let Err(error) = self.fit_format(&mut command, Command::feature, legacy::fit_command) {
+            // A format that is too old is no refusal for the moment.
+            if !matches!(error, ProposeError::NeedsFormat { .. }) {
+                turn.note_failed(&error);
+            }
             return Pending::ready(Err(error));
         }
         if command.needs_disk_space()

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use base::{EntryId, NodeId, ShardId};
 use bytes::Bytes;
-use shard_api::{ClusterView, Shards};
+use shard_api::{ClusterView, Pipeline, ProposeError, Shards};
 use streams::Texts;
 use streams::command::{Add, AddId, Command, Producer};
 use streams::reply::Reply;
 use tokio::time::Instant;
 
-use super::{little_journal, scenario_with};
+use super::{little_journal, options, run, scenario_with};
 use crate::cluster::Cluster;
 
 const IDS: u64 = 40;
@@ -80,5 +80,24 @@ fn a_producer_that_retries_gets_the_same_ids_from_every_later_leader() {
         cluster.ready().await;
         assert_eq!(produce(cluster, NodeId(1)).await, first, "seed {seed}: all started again");
         cluster.agree().await;
+    });
+}
+
+#[test]
+fn an_append_that_is_refused_while_the_cluster_forms_is_not_overtaken_by_its_pipeline() {
+    run(options(1), async |mut cluster| {
+        cluster.start_all().await;
+        let node = cluster.node(NodeId(1));
+        let pipeline = Pipeline::default();
+        let append = |id: &'static str| {
+            // It needs a format, which the node has yet to learn.
+            let producer =
+                Some(Producer { answered: Some(0), ..Producer::new("p".into(), id.into()) });
+            let add = Add { key: STREAM, fields: Texts::of(["f", id]), producer, ..Add::default() };
+            node.write_next(&pipeline, node.shard_of(&STREAM), Command::Add(add))
+        };
+        assert_eq!(append("1").await, Err(ProposeError::Expired));
+        cluster.ready().await;
+        assert_eq!(append("2").await, Err(ProposeError::Expired));
     });
 }

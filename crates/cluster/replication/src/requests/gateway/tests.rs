@@ -109,6 +109,29 @@ async fn pending_commands_are_charged_with_their_overhead_and_refused_beyond_the
     assert!((0..room_for).all(|_| work.try_recv().is_ok()));
 }
 
+#[tokio::test]
+async fn no_append_overtakes_a_withdrawn_one_of_its_pipeline() {
+    let mut gateway = router_without_peers();
+    let pipeline = Pipeline::default();
+    let [_earlier, mut withdrawn, later] = [(); 3].map(|()| {
+        let (answer, pending) = Pending::new();
+        let send_state = SendState::default();
+        gateway.accept_queued(Some(GatewayRequest::Write {
+            command: write(0, Instant::now()).0.command,
+            answer,
+            bytes: 1000,
+            turn: pipeline.add(1, ShardId(0), true),
+            send_state: send_state.clone(),
+        }));
+        pending.withdrawable(send_state)
+    });
+    assert!(withdrawn.withdraw());
+    gateway.send_run(NodeId(2));
+    let are_sent = Vec::from_iter(gateway.writes.iter().map(|it| it.command != Command::Void));
+    assert_eq!(are_sent, [true, false, false]);
+    assert_eq!(later.await, Err(ProposeError::Expired));
+}
+
 /// A caller that gives up can then report that its write certainly did not happen.
 #[tokio::test]
 async fn a_command_can_be_withdrawn_unless_a_leader_may_have_proposed_it() {
