@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::ShardId;
 
-use super::SAMPLE_EVERY;
+use super::vitals::SAMPLE_EVERY;
 
 /// A voter must be healthier in so many samples in a row. Nodes notice the same fault up to two samples apart.
 const SAMPLES_MIN: u32 = 4;

@@ -9,11 +9,15 @@ use base::{NodeId, ShardId, TimeoutScale, majority_of};
 
 use super::processor::Processor;
 use super::shedding::{Outages, Shedding};
-use super::{Bulletin, DiskFault, Health, LinkFault, SAMPLE_EVERY, Service, Vitals};
+use super::view::Health;
+use super::vitals::{Bulletin, DiskFault, LinkFault, SAMPLE_EVERY, Service, Vitals};
 
 /// A connection that delivers no byte for this long is faulty. The peer sends something with each sample,
 /// and TCP sends a lost packet again three times meanwhile.
 const LINK_LIMIT: Duration = Duration::from_millis(2500);
+
+/// A link that has worked may be closed for this long before it is faulty, as while a proxy restarts.
+const RECONNECT_TIME: Duration = Duration::from_millis(1500);
 
 /// A peer's vitals are forgotten at this age.
 const VITALS_KEPT: Duration = Duration::from_secs(4);
@@ -232,13 +236,20 @@ struct LinkState {
     connections: [Standstill; 2],
     /// Set until a large beat arrives: over the same path, a new connection would stall again.
     has_stalled: bool,
+    /// What is left of [`RECONNECT_TIME`] since bytes last arrived.
+    time_to_reconnect: Duration,
 }
 
 impl LinkState {
     fn judge(&mut self, sample: Option<&LinkSample>, limit: Duration) -> Option<LinkFault> {
         let received = sample.and_then(|it| it.received);
         let [one, other] = [0, 1].map(|at| self.connections[at].observe(received.map(|it| it[at])));
-        let Some(sample) = sample else { return Some(LinkFault::Silent) };
+        let Some(sample) = sample else {
+            let may_return = !self.has_stalled && !self.time_to_reconnect.is_zero();
+            self.time_to_reconnect = self.time_to_reconnect.saturating_sub(SAMPLE_EVERY);
+            return (!may_return).then_some(LinkFault::Silent);
+        };
+        self.time_to_reconnect = RECONNECT_TIME.saturating_sub(one.max(other));
         if one.max(other) < limit {
             self.has_stalled &= !sample.has_large_beat;
         } else if one.min(other) <= SAMPLE_EVERY {

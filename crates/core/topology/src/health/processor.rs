@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base::TimeoutScale;
 
-use super::SAMPLE_EVERY;
+use super::vitals::SAMPLE_EVERY;
 
 /// So many samples count. A single pause doesn't move their median.
 const SAMPLES_COUNT: usize = 9;

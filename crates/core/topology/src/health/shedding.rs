@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use base::{ShardId, TimeoutScale};
 
-use super::{Health, Service, Vitals};
+use super::view::Health;
+use super::vitals::{Service, Vitals};
 
 /// An election or a transfer of the leadership ends most outages within this time.
 const SHED_AFTER: Duration = Duration::from_secs(5);

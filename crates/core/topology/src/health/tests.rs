@@ -1,4 +1,9 @@
-use base::TimeoutScale;
+//! The view of health, for clusters of observers with faults in their samples.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use base::{NodeId, ShardId, TimeoutScale};
 
 use super::*;
 

@@ -7,10 +7,15 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use base::{Fields, NodeId, ShardId};
 
 use crate::SHARDS_MAX;
+
+/// The time between two samples. All times here are counted in samples, so a node that stood still itself
+/// blames nobody for that time.
+pub const SAMPLE_EVERY: Duration = Duration::from_millis(500);
 
 /// One node's account of its own health.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
