@@ -160,11 +160,15 @@ fn run_case(case: &Case, has_users: bool) -> Result<Duration> {
     cluster.client(1).ask("XADD awaited * field value");
     for (mut reader, node) in readers.into_iter().zip(&cluster.nodes) {
         let mut has_ended = || match reader.reply() {
-            Ok(reply) => reply.as_items().is_some(),
+            Ok(reply) => reply.as_items().is_some() || reader.send_line(&read_at(node)).is_err(),
             Err(error) => error.kind() != std::io::ErrorKind::WouldBlock,
         };
-        // An error may come before the end of the connection.
-        ensure!(has_ended() || has_ended(), "a blocked reader is left waiting at node {}", node.id);
+        // The read ends when the node's lease on the users does. Its repeat gets an error, and then the connection ends.
+        ensure!(
+            (0..3).any(|_| has_ended()),
+            "a blocked reader is left waiting at node {}",
+            node.id
+        );
     }
     Ok(pauses.into_iter().max().unwrap_or_default())
 }
@@ -188,8 +192,12 @@ fn start(case: &Case, network: &Namespaces) -> Result<Cluster> {
 fn blocked_reader(node: &Node) -> Result<Client> {
     let mut client = node.client()?;
     client.ask(&format!("XGROUP CREATE awaited {} $ MKSTREAM", node.id));
-    client.send_line(&format!("XREADGROUP GROUP {} reader BLOCK 0 STREAMS awaited >", node.id))?;
+    client.send_line(&read_at(node))?;
     Ok(client)
+}
+
+fn read_at(node: &Node) -> String {
+    format!("XREADGROUP GROUP {} reader BLOCK 0 STREAMS awaited >", node.id)
 }
 
 /// Appends to all streams in turn. Returns the longest time that one turn has taken.

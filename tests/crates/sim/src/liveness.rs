@@ -17,10 +17,7 @@ use crate::cluster::Cluster;
 use crate::options::Options;
 use crate::simulation::Report;
 use crate::trace::Trace;
-use clients::Clients;
-
-/// How long a fault may interrupt the service.
-const OUTAGE_MAX: Duration = Duration::from_secs(10);
+use clients::{Clients, OUTAGE_MAX};
 
 /// The most changes of one shard's leader: past each of two sick nodes, to a healthy one, and for balance.
 const CHANGES_MAX: usize = 4;
@@ -67,7 +64,7 @@ pub(crate) async fn run(drawn: Options, entropy: Arc<SeededEntropy>, trace: Trac
 /// With users, every node needs a lease from the meta group's leader.
 async fn add_users(cluster: &Cluster) {
     let process = cluster.process(NodeId(1));
-    let changes = [(b"default".to_vec(), Some(b"on nopass ~* &* +@all".to_vec()))].into();
+    let changes = [(b"default".to_vec(), Some(b"on\nnopass\n~*\n&*\n+@all".to_vec()))].into();
     assert_eq!(process.gate.run(process.node.change_users(0, changes)).await, Ok(true));
 }
 

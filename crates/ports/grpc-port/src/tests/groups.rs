@@ -95,18 +95,21 @@ async fn lose_the_majority(server: &TestServer) {
 #[tokio::test]
 async fn a_node_without_the_majority_tells_its_clients_to_connect_anew() {
     const PREFACE_AND_SETTINGS: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
-    const PING: &[u8] = b"\0\0\x08\x06\0\0\0\0\x0012345678";
+    /// A HEADERS frame that ends its stream, before and behind the stream's id.
+    const CALL: [&[u8]; 2] = [b"\0\0\x1b\x01\x05", b"\x83\x86\x04\x17/weir.v1.Streams/Append"];
     const GO_AWAY: u8 = 7;
     let server = TestServer::start().await;
     let mut socket = TcpStream::connect(&server.address).await.unwrap();
     socket.write_all(PREFACE_AND_SETTINGS).await.unwrap();
     lose_the_majority(&server).await;
     let go_away = async {
+        let mut stream_id = 1_u32;
         loop {
-            socket.write_all(PING).await.unwrap();
+            socket.write_all(&CALL.join(&stream_id.to_be_bytes()[..])).await.unwrap();
+            stream_id += 2;
             let mut head = [0; 9];
             socket.read_exact(&mut head).await.unwrap();
-            let mut payload = vec![0; head[2].into()];
+            let mut payload = vec![0; u16::from_be_bytes([head[1], head[2]]).into()];
             socket.read_exact(&mut payload).await.unwrap();
             if head[3] == GO_AWAY {
                 return payload;

@@ -194,6 +194,7 @@ impl SimNet {
 
     /// Removes all partitions.
     pub(crate) fn heal(&self) {
+        self.0.narrow.lock().clear();
         self.0.blocked.send_modify(BTreeSet::clear);
     }
 

@@ -10,11 +10,13 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::OUTAGE_MAX;
 use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::machine::Process;
 use crate::pipe::{self, Delay};
+
+/// How long a fault may interrupt the service.
+pub(super) const OUTAGE_MAX: Duration = Duration::from_secs(10);
 
 /// The pauses between a writer's appends. In a quiet cluster, the first comes long after the faults.
 const BUSY_PAUSE: Duration = Duration::from_millis(250);

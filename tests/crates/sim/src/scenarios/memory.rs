@@ -65,6 +65,7 @@ fn a_full_voter_stops_growth_for_as_long_as_it_is_connected() {
 fn a_full_standby_is_named_and_stops_nothing() {
     scenario_with(with_small(NodeId(4)), async |cluster| {
         let standby = cluster.far_standby().await;
+        cluster.set_clocks();
         assert_eq!(cluster.create_queues().await, None);
         cluster.lists(&[standby], &["memory_full 4"]).await;
     });

@@ -128,9 +128,8 @@ fn a_move_shows_its_bytes_and_rate_and_waits_for_a_node_that_is_full_or_down() {
 fn a_move_without_progress_is_listed_by_its_node() {
     scenario_with(one_shard, async |cluster| {
         let new = cluster.begin_slow_move().await;
-        let leader = cluster.leader(SHARD);
-        cluster.net.block(leader, new);
-        cluster.net.block(new, leader);
+        // If any voter could send the copy, that one would become the leader.
+        cluster.all_but(new).into_iter().for_each(|node| cluster.net.narrow(node, new));
         let is_stuck = |it: &Cluster| it.problems(new).contains(&format!("move_stuck {new}"));
         sleep(Duration::from_secs(20)).await;
         assert!(!is_stuck(cluster));
