@@ -62,6 +62,8 @@ export class ConsumeCall {
       this.offer(freeCount, settlements);
     });
     clearTimeout(timer);
+    // Another node may be faster.
+    if (!results && this.#state === "open") this.stop();
     return results;
   }
 

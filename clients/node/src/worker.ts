@@ -128,6 +128,7 @@ export class Worker {
       try {
         await this.nodes.probe(node);
         if (!stopping.aborted) await this.#consumeAt(node);
+        if (!stopping.aborted) throw new WeirError("it is slow to settle");
       } catch (failure) {
         if (stopping.aborted) return;
         const error = this.nodes.noteFailure(node, failure);

@@ -139,7 +139,8 @@ class Consumer:
                 node = self._nodes.current
                 try:
                     self._consume_at(node, handlers)
-                except grpc.RpcError as failure:
+                    raise Error("it is slow to settle")
+                except (grpc.RpcError, Error) as failure:
                     if self._is_stopping:
                         return
                     error = self._nodes.note_failure(node, failure)
@@ -223,9 +224,13 @@ class Consumer:
     def _wait_for_results(self) -> Sequence[int]:
         on_call = self._results
         self._results = None
-        with suppress(Empty):
+        try:
             if on_call and (results := on_call.get(timeout=FIRST_ATTEMPT)):
                 return results
+        except Empty:
+            # Another node may be faster.
+            if call := self._call:
+                call.stop()
         request = groups_pb2.SettleRequest(stream=self._stream, group=self._group, settlements=self._settlements())
         return list(self._nodes.call(lambda node: node.groups.Settle, request, repeatable=True).results)
 
