@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Context;
+use anyhow::ensure;
 
 use super::libraries::{install, median, node_program, output_of, source};
 use super::table::{rate, ratio};
@@ -75,8 +75,8 @@ pub fn run(
 
 impl System {
     fn start(name: &'static str, program: &Path) -> anyhow::Result<Self> {
-        let program =
-            program.canonicalize().with_context(|| format!("cannot find {}", program.display()))?;
+        ensure!(program.is_file(), "there is no program {}", program.display());
+        let program = std::path::absolute(program)?;
         let processes =
             Processes::start(source("start-broker"), |command: &mut Command, id, ports, dir| {
                 command.arg(name).arg(&program).arg(dir).arg(id.to_string());
