@@ -4,6 +4,7 @@
 
 mod answer;
 mod backup;
+pub mod board;
 mod bus;
 pub mod defaults;
 pub mod format;

@@ -4,11 +4,9 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use parking_lot::Mutex;
 use streams::controls::Obstacle;
 use streams::limits::{ELEMENT_BYTES_MAX, STRING_BYTES_MAX};
 use topology::Zone;
@@ -130,10 +128,12 @@ pub enum ProblemKind {
     BlockedLimit,
     /// A stream forgets request ids so soon that a retry may be stored twice.
     RequestIdsDropped,
+    /// A client has lately sent a command or a script, or selected a database, that only Redis has.
+    Unsupported,
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 37] = [
         Self::Fenced,
         Self::OtherCluster,
         Self::Unreachable,
@@ -170,6 +170,7 @@ impl ProblemKind {
         Self::RetentionHeld,
         Self::BlockedLimit,
         Self::RequestIdsDropped,
+        Self::Unsupported,
     ];
 
     /// The name in the gRPC API and in JSON.
@@ -211,6 +212,7 @@ impl ProblemKind {
             Self::RetentionHeld => "retention_held",
             Self::BlockedLimit => "blocked_limit",
             Self::RequestIdsDropped => "request_ids_dropped",
+            Self::Unsupported => "unsupported",
         }
     }
 
@@ -223,41 +225,6 @@ impl ProblemKind {
         next_step: impl Into<String>,
     ) -> Problem {
         Problem { kind: self, node: node.into(), cause: cause.into(), next_step: next_step.into() }
-    }
-}
-
-/// Problems of this node that are found outside its shards, such as a refused file. Clones share
-/// them.
-#[derive(Clone, Debug, Default)]
-pub struct ProblemBoard {
-    /// Each problem, and whether this node is at fault.
-    by_key: Arc<Mutex<BTreeMap<String, (Problem, bool)>>>,
-}
-
-impl ProblemBoard {
-    /// Lists a problem until [`ProblemBoard::clear`]. It replaces the one with the same key.
-    pub fn set(&self, key: &str, kind: ProblemKind, cause: String, next_step: String) {
-        self.by_key.lock().insert(key.to_owned(), (kind.at(None, cause, next_step), true));
-    }
-
-    /// As [`ProblemBoard::set`], for a problem at which no member is at fault.
-    pub fn set_for_cluster(&self, key: &str, kind: ProblemKind, cause: String, next_step: String) {
-        self.by_key.lock().insert(key.to_owned(), (kind.at(None, cause, next_step), false));
-    }
-
-    /// Removes the problem with this key, if there is one.
-    pub fn clear(&self, key: &str) {
-        self.by_key.lock().remove(key);
-    }
-
-    /// Returns the listed problems. `node` is this node's id; it is set on the problems for which this
-    /// node is at fault.
-    pub fn of(&self, node: NodeId) -> Vec<Problem> {
-        let blamed = |(problem, is_own): &(Problem, bool)| Problem {
-            node: is_own.then_some(node),
-            ..problem.clone()
-        };
-        self.by_key.lock().values().map(blamed).collect()
     }
 }
 

@@ -288,6 +288,8 @@ pub struct ShardStatus {
     pub idle_deleted_count: u64,
     /// Transactions and scripts that a limit has ended after a lasting change.
     pub interrupted_count: u64,
+    /// See [`streams::State::cross_slot_uses`].
+    pub cross_slot_uses: u64,
     /// The entries that EVERY and CRON have appended since this replica was loaded.
     pub repeated_count: u64,
     /// Scheduled entries whose keys have expired since this replica loaded its state.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::{NodeId, TimeoutScale};
 use replication::requests::barrier::Reads;
 use shard_api::Member;
-use shard_api::problem::ProblemBoard;
+use shard_api::board::ProblemBoard;
 use topology::Zone;
 
 /// The shortest and the longest election timeout by default.

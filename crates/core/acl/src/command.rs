@@ -56,7 +56,7 @@ const TABLE: &[(&str, Permission, &str)] = &[
     ("read list slow", Permission::READ, "lindex lrange"),
     ("read set fast", Permission::ANY, "scard sismember"),
     ("read set fast", Permission::READ, "smismember"),
-    ("read set slow", Permission::READ, "smembers srandmember sscan"),
+    ("read set slow", Permission::READ, "sdiff sinter smembers srandmember sscan sunion"),
     ("read slow", Permission::ANY, "memory|usage"),
     ("read sortedset fast", Permission::ANY, "zcard"),
     ("read sortedset fast", Permission::READ, "zcount zlexcount zmscore zrank zrevrank zscore"),
@@ -102,7 +102,8 @@ const TABLE: &[(&str, Permission, &str)] = &[
     ("write slow scripting", Permission::ANY, "function|flush"),
     ("write sortedset fast", Permission::BOTH, "zincrby zpopmax zpopmin"),
     ("write sortedset fast", Permission::WRITE, "zadd zrem"),
-    ("write sortedset slow", Permission::WRITE, "zremrangebylex zremrangebyrank zremrangebyscore"),
+    ("write sortedset slow", Permission::WRITE,
+        "zrangestore zremrangebylex zremrangebyrank zremrangebyscore"),
     ("write stream fast", Permission::WRITE,
         "xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex xextend xnack xschedule xsetid \
          xunschedule"),

@@ -145,6 +145,8 @@ pub enum Feature {
     Health,
     /// An append says up to which of its numbered request ids the producer has its answers.
     NumberedAppends,
+    /// The fifth edition of scripts, SDIFF, SINTER, SUNION and ZRANGESTORE.
+    FifthEdition,
 }
 
 impl Feature {
@@ -209,7 +211,8 @@ impl Feature {
             | Self::ValueLimits
             | Self::MemoryLimits
             | Self::Health
-            | Self::NumberedAppends => const { Format::supported(15) },
+            | Self::NumberedAppends
+            | Self::FifthEdition => const { Format::supported(15) },
         }
     }
 }

@@ -60,6 +60,8 @@ pub enum Version {
     Second = 2,
     /// Adds calls of commands whose names are computed at run time instead of being string literals.
     Third = 3,
+    /// Adds `next`.
+    Fourth = 4,
 }
 
 /// A place in a script that calls a command.
@@ -163,6 +165,7 @@ impl Op {
             | Self::Unary(Unary::Receiver)
             | Self::Builtin(Find | Gsub | Match | Decode | Encode) => Version::Second,
             Self::ComputedCommand(_) => Version::Third,
+            Self::Builtin(Builtin::Next) => Version::Fourth,
             _ => Version::First,
         }
     }
@@ -255,6 +258,7 @@ numbered! {
         ToString = 3,
         Type = 4,
         Unpack = 5,
+        Next = 6,
         Abs = 10,
         Ceil = 11,
         Floor = 12,
@@ -291,6 +295,7 @@ impl Builtin {
             Self::ToString => "tostring",
             Self::Type => "type",
             Self::Unpack => "unpack",
+            Self::Next => "next",
             Self::Abs => "math.abs",
             Self::Ceil => "math.ceil",
             Self::Floor => "math.floor",

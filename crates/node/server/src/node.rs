@@ -21,7 +21,7 @@ use port_common::access::Access;
 use port_common::descriptors;
 use port_common::threads::{self, BLOCKING, Threads};
 use shard_api::ClusterView;
-use shard_api::problem::ProblemBoard;
+use shard_api::board::ProblemBoard;
 use tokio::runtime::Runtime;
 use transport::GrpcLink;
 use web_port::Pages;
@@ -113,7 +113,7 @@ async fn serve(
         Enroller::new(config, &*world.disk, &*world.entropy, &link, &problems, &pages.obstacle);
     let world_of_shards = options::world(world, link, config.node.limits.memory, &threads);
     let (config, node) = &tokio::select! {
-        opened = open(config, enroller.as_ref(), &listeners, world_of_shards, problems) => opened?,
+        opened = open(config, enroller.as_ref(), &listeners, world_of_shards, problems.clone()) => opened?,
         name = signals.next() => {
             tracing::info!(signal = name, "stopping before the data is open");
             return Ok(());
@@ -126,7 +126,8 @@ async fn serve(
     pages.open(node.clone());
     let _watchdog =
         Watchdog::start(&[threads.workers(), threads.for_links()].concat()).map_err(no_thread)?;
-    let mut client_ports = ClientPorts::open(config, world, node, pages, listeners, &threads)?;
+    let mut client_ports =
+        ClientPorts::open(config, world, node, pages, listeners, &threads, &problems)?;
     if cfg!(debug_assertions) {
         tracing::info!("this is not a release build, and several times slower");
     }

@@ -440,6 +440,7 @@ fn shard_message(shard: ShardStatus) -> v1::Shard {
         lags: lags.map(|(node, entries)| v1::Lag { node_id: node.0, entries }).collect(),
         state_hash: shard.state_hash,
         keys: Some(shard.keys),
+        cross_slot_uses: shard.cross_slot_uses,
         leaderless_ms: shard
             .leaderless
             .map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX)),

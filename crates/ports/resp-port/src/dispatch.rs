@@ -111,6 +111,7 @@ impl PendingAnswer {
             | Query::GroupPage { .. }
             | Query::String { .. }
             | Query::Collection { .. }
+            | Query::CombinedSets { .. }
             | Query::Type { .. }
             | Query::LastIds { .. }
             | Query::Lifetime { .. }

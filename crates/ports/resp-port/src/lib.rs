@@ -33,3 +33,4 @@ pub use connection::socket::Socket;
 pub use manual::manual;
 pub use shared::counters::Stats;
 pub use shared::options::{Options, PortMode};
+pub use table::why_unsupported;

@@ -54,6 +54,8 @@ pub(crate) struct ClientState {
     pub(crate) is_quitting: bool,
     pub(crate) reply_mode: ReplyMode,
     pub(crate) tracking: Tracking,
+    /// The client has asked for a database other than 0. Many ignore the error, and believe that they use it.
+    pub(crate) wants_other_database: bool,
     /// READONLY: this node may answer reads from its own replica, which can lag behind the leader.
     pub(crate) reads_local_replica: bool,
     /// The shards that this client wrote to, for WAIT.
@@ -79,6 +81,7 @@ impl ClientState {
             is_quitting: false,
             reply_mode: ReplyMode::On,
             tracking: Tracking::Off,
+            wants_other_database: false,
             reads_local_replica: false,
             written_shards: Vec::new(),
             is_subscriber: false,
@@ -154,6 +157,21 @@ impl ClientState {
         }
     }
 
+    /// Refuses a FLUSHDB that is meant for another database. This method must be called for every request, even
+    /// a SELECT that the user may not send, or that waits for EXEC.
+    pub(crate) fn refuse_if_other_database(
+        &mut self,
+        spec: &Spec,
+        args: Args<'_>,
+    ) -> Result<(), SyntaxError> {
+        match spec.name {
+            "SELECT" => self.wants_other_database |= args[1] != "0",
+            "FLUSHDB" if self.wants_other_database => return Err(SyntaxError::FlushOfOther),
+            _ => {}
+        }
+        Ok(())
+    }
+
     pub(crate) fn set_login(&mut self, port: &PortState, login: Option<Login>) {
         port.clients.set_authenticated(&self.client, login.is_some());
         // A closing connection keeps its name, for the audit log of its last requests.
@@ -183,6 +201,7 @@ impl HandlerContext<'_> {
     /// Writes and counts a handler's error, if it has one, and returns its text.
     pub(crate) fn write_error(&mut self, done: Result<(), SyntaxError>) -> Option<String> {
         let Err(error) = done else { return None };
+        self.port.note_if_unsupported(&self.session.client, &error);
         let text = error.to_string();
         self.out.error(&text);
         self.port.record_error(&text);

@@ -12,6 +12,7 @@ pub(crate) mod options;
 pub(crate) mod pause;
 pub(crate) mod port;
 pub(crate) mod redact;
+pub(crate) mod refusals;
 pub(crate) mod scripts;
 pub(crate) mod sentinel;
 pub(crate) mod settings;

@@ -380,6 +380,12 @@ pub(crate) fn find(args: &[Bytes]) -> Result<&'static Row, SyntaxError> {
     if row.spec.accepts(args.len()) { Ok(row) } else { Err(SyntaxError::Arity(row.spec.path())) }
 }
 
+/// Why Weir refuses a command of Redis, such as `blpop` or `function|load`; `None` if it has the command.
+pub fn why_unsupported(path: &str) -> Option<&'static str> {
+    let reason = unsupported::reason_of_path(path);
+    reason.or_else(|| by_path(path.as_bytes()).is_none().then_some("Weir has no such command"))
+}
+
 fn unknown_subcommand(container: &'static str, name: &[u8]) -> SyntaxError {
     let reason = unsupported::reason_of_subcommand(container, name);
     let name = Echo::new(name);

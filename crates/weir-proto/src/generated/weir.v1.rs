@@ -362,6 +362,10 @@ pub struct Shard {
     /// The number of keys in this replica. Unset by nodes that cannot split shards.
     #[prost(uint64, optional, tag = "14")]
     pub keys: ::core::option::Option<u64>,
+    /// How often scripts have used a key outside the slots of their declared keys, since this replica
+    /// was loaded. Such scripts work only while the cluster has one shard.
+    #[prost(uint64, tag = "15")]
+    pub cross_slot_uses: u64,
 }
 /// How many log entries a follower is behind its leader.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -147,6 +147,7 @@ impl Machine {
             memory_bytes,
             output_bytes_max: 64 << 20,
             sentinel_names: Vec::new(),
+            unsupported: Default::default(),
         };
         let resp = resp_port::Handle::open(options, address(), shards.clone(), self.clock.clone());
         let stop = CancellationToken::new();

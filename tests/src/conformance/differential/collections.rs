@@ -33,6 +33,7 @@ const FORMS: &[&str] = &[
     "SADD|SADD|SREM|SMISMEMBER set name name name",
     "SISMEMBER set name",
     "SMEMBERS|SCARD set",
+    "SDIFF|SINTER|SUNION set set set",
     "SPOP|SRANDMEMBER set 0|100|x",
     "SSCAN set 0 COUNT 100 MATCH *|[a-c]",
     "ZADD sorted score name",

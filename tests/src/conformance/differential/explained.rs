@@ -177,10 +177,13 @@ fn unordered(request: &Request, reply: Value) -> Value {
         elements.concat()
     };
     match (request.name().as_str(), reply) {
-        ("SMEMBERS" | "SPOP" | "SRANDMEMBER", Value::Array(items)) => {
-            Value::Array(sorted(&items, 1))
+        (
+            "SDIFF" | "SINTER" | "SUNION" | "SMEMBERS" | "SPOP" | "SRANDMEMBER",
+            Value::Array(items),
+        ) => Value::Array(sorted(&items, 1)),
+        ("SDIFF" | "SINTER" | "SUNION" | "SMEMBERS" | "SPOP", Value::Set(items)) => {
+            Value::Set(sorted(&items, 1))
         }
-        ("SMEMBERS" | "SPOP", Value::Set(items)) => Value::Set(sorted(&items, 1)),
         (name @ ("SSCAN" | "ZSCAN"), Value::Array(mut step)) => {
             if let [_, Value::Array(items)] = step.as_mut_slice() {
                 *items = sorted(items, if name == "ZSCAN" { 2 } else { 1 });

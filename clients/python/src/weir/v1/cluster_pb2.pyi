@@ -222,7 +222,7 @@ class Node(_message.Message):
     def __init__(self, id: _Optional[int] = ..., resp: _Optional[str] = ..., resp_cluster: _Optional[str] = ..., grpc: _Optional[str] = ..., peer: _Optional[str] = ..., connected: bool = ..., clock_offset_ms: _Optional[int] = ...) -> None: ...
 
 class Shard(_message.Message):
-    __slots__ = ("id", "meta", "leader", "term", "last_index", "committed_index", "applied_index", "synced_index", "checkpoint_index", "voters", "lags", "state_hash", "leaderless_ms", "keys")
+    __slots__ = ("id", "meta", "leader", "term", "last_index", "committed_index", "applied_index", "synced_index", "checkpoint_index", "voters", "lags", "state_hash", "leaderless_ms", "keys", "cross_slot_uses")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
@@ -237,6 +237,7 @@ class Shard(_message.Message):
     STATE_HASH_FIELD_NUMBER: _ClassVar[int]
     LEADERLESS_MS_FIELD_NUMBER: _ClassVar[int]
     KEYS_FIELD_NUMBER: _ClassVar[int]
+    CROSS_SLOT_USES_FIELD_NUMBER: _ClassVar[int]
     id: int
     meta: bool
     leader: int
@@ -251,7 +252,8 @@ class Shard(_message.Message):
     state_hash: int
     leaderless_ms: int
     keys: int
-    def __init__(self, id: _Optional[int] = ..., meta: bool = ..., leader: _Optional[int] = ..., term: _Optional[int] = ..., last_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., synced_index: _Optional[int] = ..., checkpoint_index: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., lags: _Optional[_Iterable[_Union[Lag, _Mapping]]] = ..., state_hash: _Optional[int] = ..., leaderless_ms: _Optional[int] = ..., keys: _Optional[int] = ...) -> None: ...
+    cross_slot_uses: int
+    def __init__(self, id: _Optional[int] = ..., meta: bool = ..., leader: _Optional[int] = ..., term: _Optional[int] = ..., last_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., synced_index: _Optional[int] = ..., checkpoint_index: _Optional[int] = ..., voters: _Optional[_Iterable[int]] = ..., lags: _Optional[_Iterable[_Union[Lag, _Mapping]]] = ..., state_hash: _Optional[int] = ..., leaderless_ms: _Optional[int] = ..., keys: _Optional[int] = ..., cross_slot_uses: _Optional[int] = ...) -> None: ...
 
 class Lag(_message.Message):
     __slots__ = ("node_id", "entries")

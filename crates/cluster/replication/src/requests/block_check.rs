@@ -67,6 +67,13 @@ impl BlockCheck {
             let Some(damaged) = is_needed.then(|| self.damaged_streams()).flatten() else {
                 return self.in_flight.push_back(Unapplied::default());
             };
+            if !damaged.is_empty() {
+                batch
+                    .runs
+                    .iter_mut()
+                    .flat_map(|run| &mut run.commands)
+                    .for_each(Command::confine_scripts);
+            }
             let (refused, own) = self.check(batch, damaged);
             if refused.is_empty() || !self.may_wait() {
                 refused.into_iter().for_each(|place| place.refuse(batch));

@@ -123,6 +123,7 @@ impl StatusReader {
             early_drops: data.state().early_drops(now).cloned().collect(),
             idle_deleted_count: data.state().idle_deleted_count(),
             interrupted_count: data.state().interrupted_count(),
+            cross_slot_uses: data.state().cross_slot_uses(),
             repeated_count: data.state().repeated_count(),
             scheduled_expired_count: data.state().expired_scheduled().count,
             scheduled_count: data.state().scheduled_count(),

@@ -1,7 +1,7 @@
 //! Commands on sets. `set.rs` has SET, which is about strings.
 
 use streams::collection::CollectionType::Set;
-use streams::collection::{Change, ElementAttribute, Reading, Shown};
+use streams::collection::{Change, ElementAttribute, Reading, SetOperation, Shown};
 use streams::command::Command;
 use streams::query::Query;
 
@@ -22,6 +22,27 @@ pub static SCARD: Doc = Doc {
     group: DocGroup::Set,
     since: "1.0.0",
     complexity: "O(1)",
+};
+
+pub static SDIFF: Doc = Doc {
+    summary: "Returns the members of the first set that no other has.",
+    group: DocGroup::Set,
+    since: "1.0.0",
+    complexity: "O(N log N) for N members in all sets",
+};
+
+pub static SINTER: Doc = Doc {
+    summary: "Returns the members that all sets have.",
+    group: DocGroup::Set,
+    since: "1.0.0",
+    complexity: "O(N log N) for N members in all sets",
+};
+
+pub static SUNION: Doc = Doc {
+    summary: "Returns the members that any of the sets has.",
+    group: DocGroup::Set,
+    since: "1.0.0",
+    complexity: "O(N log N) for N members in all sets",
 };
 
 pub static SISMEMBER: Doc = Doc {
@@ -107,4 +128,16 @@ pub fn scan(args: Args<'_>) -> Result<Query, SyntaxError> {
 
 pub fn sample(args: Args<'_>) -> Result<Query, SyntaxError> {
     sample_of(args, Set, None)
+}
+
+pub(crate) fn difference(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(Query::CombinedSets { keys: args[1..].to_vec(), operation: SetOperation::Difference })
+}
+
+pub(crate) fn common(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(Query::CombinedSets { keys: args[1..].to_vec(), operation: SetOperation::Intersection })
+}
+
+pub(crate) fn union(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(Query::CombinedSets { keys: args[1..].to_vec(), operation: SetOperation::Union })
 }

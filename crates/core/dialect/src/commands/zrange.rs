@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use streams::collection::CollectionType::SortedSet;
-use streams::collection::{Change, Edge, End, MemberRange, Reading, Score, Shown};
+use streams::collection::{Change, Edge, End, MemberRange, Reading, Score, Shown, StoreRange};
 use streams::command::Command;
 use streams::query::Query;
 
@@ -44,6 +44,13 @@ pub(crate) static ZRANGEBYSCORE: Doc = Doc {
     group: DocGroup::SortedSet,
     since: "1.0.5",
     complexity: "O(log N + M) for M members",
+};
+
+pub(crate) static ZRANGESTORE: Doc = Doc {
+    summary: "Replaces a sorted set by a range of another, and returns its size.",
+    group: DocGroup::SortedSet,
+    since: "6.2.0",
+    complexity: "O(log N) for each member",
 };
 
 pub(crate) static ZREMRANGEBYLEX: Doc = Doc {
@@ -98,6 +105,18 @@ enum By {
 
 pub(crate) fn any(args: Args<'_>) -> Result<Query, SyntaxError> {
     read(args, None, None)
+}
+
+/// Behind its target, ZRANGESTORE has the arguments of ZRANGE, except for WITHSCORES.
+pub(crate) fn store(args: Args<'_>) -> Result<Command, SyntaxError> {
+    let Query::Collection { key: source, reading, .. } = any(&args[1..])? else {
+        return Err(SyntaxError::Syntax);
+    };
+    let Reading::Range { range, from, skipped, count, shown: Shown::Names } = reading else {
+        return Err(SyntaxError::Syntax);
+    };
+    let target = args[1].clone();
+    Ok(Command::StoreRange(Box::new(StoreRange { source, target, range, from, skipped, count })))
 }
 
 pub(crate) fn by_score(args: Args<'_>) -> Result<Query, SyntaxError> {

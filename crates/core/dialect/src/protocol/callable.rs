@@ -54,6 +54,8 @@ const TABLE: &[(Edition, Effect, &str)] = &[
     (Edition::Fourth, Effect::Reads, "lindex llen lrange"),
     (Edition::Fourth, Effect::Changes, "lpop lrem ltrim rpop"),
     (Edition::Fourth, Effect::Grows, "hincrbyfloat lmove lpush lpushx lset rpoplpush rpush rpushx"),
+    (Edition::Fifth, Effect::Reads, "sdiff sinter sunion"),
+    (Edition::Fifth, Effect::Grows, "zrangestore"),
 ];
 
 /// The commands whose first argument is a subcommand.
@@ -108,7 +110,8 @@ pub fn named_by(program: &Program) -> Result<Named, SyntaxError> {
         let since = match CALLABLE.get_key_value(path.as_str()) {
             Some((path, callable)) => {
                 named.commands.insert(path, *callable);
-                callable.since
+                // The fourth edition runs a script that only names a later command.
+                callable.since.min(Edition::Fourth)
             }
             None if !is_command_of_weir(&path) => Edition::Fourth,
             None => return Err(SyntaxError::NotCallable { line, command: shown(&path) }),

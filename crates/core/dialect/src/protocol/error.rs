@@ -106,6 +106,8 @@ pub enum SyntaxError {
     NotInMulti,
     #[error("EXECABORT Transaction discarded because of previous errors.")]
     ExecAbort,
+    #[error("EXECABORT Transaction discarded because a WATCH before it has failed.")]
+    WatchFailed,
     #[error("ERR the watched keys exceed 1 MiB; send EXEC or UNWATCH first")]
     WatchedTooMuch,
     #[error("ERR the transaction is too large: at most {mib} MiB and 65536 commands")]
@@ -253,6 +255,11 @@ pub enum SyntaxError {
          reading and writing there"
     )]
     SelectOther,
+    #[error(
+        "ERR FLUSHDB would delete database 0, since this connection could not select another; send \
+         SELECT 0 first if you mean that"
+    )]
+    FlushOfOther,
     #[error("ERR No such master with that name: use one of {known}, or set cluster.sentinel_names")]
     UnknownMaster { known: String },
     #[error("CLUSTERDOWN this node knows no node that can serve; ask another node")]

@@ -9,6 +9,9 @@ use streams::scripting::ScriptRefusal;
 
 use super::error::{DECIMAL_TOO_LARGE, Echo, READ_ONLY};
 
+/// The end of the error for an undeclared key. A script passes that error on as text.
+pub const NOT_DECLARED: &str = "which is not in its KEYS";
+
 /// The error reply for a command that a shard refused.
 #[deny(clippy::wildcard_enum_match_arm)]
 #[expect(clippy::too_many_lines, reason = "a table with one arm for each refusal")]
@@ -143,7 +146,7 @@ fn script_refusal_text(refusal: &ScriptRefusal) -> Cow<'static, str> {
     Cow::Borrowed(match refusal {
         ScriptRefusal::UndeclaredKey(key) => {
             let key = Echo::new(key);
-            return format!("ERR the script uses the key '{key}', which is not in its KEYS").into();
+            return format!("ERR the script uses the key '{key}', {NOT_DECLARED}").into();
         }
         ScriptRefusal::OverLimit(error) => {
             return String::from_utf8_lossy(error).into_owned().into();

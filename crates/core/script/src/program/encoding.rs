@@ -102,7 +102,7 @@ impl Program {
         }
         let mut reader = ProgramDecoder { bytes, fields: Fields::new(bytes, Damaged::Length) };
         let version = reader.fields.u8()?;
-        if !(Version::First as u8..=Version::Third as u8).contains(&version) {
+        if !(Version::First as u8..=Version::Fourth as u8).contains(&version) {
             return Err(Damaged::Version(version));
         }
         let access = reader.tag(Access::of_number)?;

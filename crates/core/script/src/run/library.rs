@@ -27,6 +27,7 @@ pub(super) fn call(
         Builtin::Assert => return assert(args, line),
         Builtin::Error => return Err(Failure::Raised(error_value(args, line)?)),
         Builtin::Unpack => return unpack(args),
+        Builtin::Next => return next(args),
         Builtin::Insert => return insert(args).map(|()| Vec::new()),
         Builtin::Remove => return remove(args).map(Vec::from_iter),
         Builtin::Find => return search::find(args),
@@ -64,6 +65,17 @@ fn assert(args: &mut Arguments, line: u16) -> Outcome<Vec<Item>> {
     }
     let message = args.text_or(2, "assertion failed!")?;
     Err(Failure::Raised(with_line(&message, line, args.heap)?))
+}
+
+fn next(args: &mut Arguments) -> Outcome<Vec<Item>> {
+    let table = args.table(1)?;
+    let last = Key::of(args.get(2));
+    if let Some(last) = &last {
+        args.heap.charge_search(last)?;
+    }
+    let (pair, nils_count) = args.heap.table(table).pair_after(last.as_ref());
+    args.heap.budget.steps(nils_count)?;
+    Ok(pair.map_or(vec![Item::Nil], |(key, item)| vec![key.into_item(), item]))
 }
 
 fn error_value(args: &mut Arguments, line: u16) -> Outcome<Item> {

@@ -142,6 +142,21 @@ impl Table {
         listed.chain(self.fields.iter().map(|(key, item)| (key.clone(), item)))
     }
 
+    /// The pair with the next greater key, and how many nils of the list were passed in search of it. `key` need
+    /// not be in the table, so a script may clear the fields that it has visited.
+    pub(super) fn pair_after(&self, key: Option<&Key>) -> (Option<(Key, Item)>, usize) {
+        let start = match key {
+            None | Some(Key::Integer(..=0)) => 0,
+            Some(key) => key.index().map_or(usize::MAX, |index| index + 1),
+        };
+        let rest = self.list.get(start..).unwrap_or_default();
+        let nils_count = rest.iter().take_while(|item| item.is_nil()).count();
+        let listed = rest.get(nils_count).map(|item| (Key::of_index(start + nils_count), item));
+        let field = self.field_after(key).map(|(key, item)| (key.clone(), item));
+        let first = listed.into_iter().chain(field).min_by(|(one, _), (other, _)| one.cmp(other));
+        (first.map(|(key, item)| (key, item.clone())), nils_count)
+    }
+
     /// The first field outside the table's list part whose key comes after `key`; with `None`, the very
     /// first such field.
     pub(super) fn field_after(&self, key: Option<&Key>) -> Option<(&Key, &Item)> {

@@ -44,6 +44,7 @@ fn a_program_has_the_first_version_that_has_its_instructions() {
         assert_eq!(Program::decode(&disguised), Err(Damaged::Version(1)), "{source}");
     }
     assert_eq!(version("redis.call(ARGV[1])"), 3);
+    assert_eq!(version("return next(ARGV)"), 4);
 }
 
 #[test]
@@ -54,7 +55,7 @@ fn operators_and_functions_keep_their_numbers() {
     names.extend(Builtin::ALL.iter().map(|it| format!("{}{it:?}", *it as u8)));
     let expected = "0Not 1Minus 2Length 3Receiver 0Add 1Subtract 2Multiply 3Divide 4Modulo 5Power 6Concat \
         7Equal 8NotEqual 9Less 10LessOrEqual 11Greater 12GreaterOrEqual 0Assert 1Error 2ToNumber \
-        3ToString 4Type 5Unpack 10Abs 11Ceil 12Floor 13Max 14Min 15Pow 20Format 21Len 22Lower \
+        3ToString 4Type 5Unpack 6Next 10Abs 11Ceil 12Floor 13Max 14Min 15Pow 20Format 21Len 22Lower \
         23Sub 24Upper 25Find 26Gsub 27Match 30Concat 31GetN 32Insert 33Remove 40ErrorReply \
         41ReplicateCommands 42StatusReply 50Decode 51Encode";
     assert_eq!(names.join(" "), expected);
@@ -95,7 +96,7 @@ fn a_program_that_is_cut_or_has_more_bytes_is_damaged() {
         assert_eq!(Program::decode(&golden.slice(..length)), Err(Damaged::Length));
     }
     assert_eq!(Program::decode(&[&golden[..], &[0]].concat().into()), Err(Damaged::Length));
-    assert_eq!(Program::decode(&Bytes::from_static(&[4])), Err(Damaged::Version(4)));
+    assert_eq!(Program::decode(&Bytes::from_static(&[5])), Err(Damaged::Version(5)));
 }
 
 fn program_of(ops: &[Op]) -> Program {

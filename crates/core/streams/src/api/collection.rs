@@ -155,6 +155,25 @@ impl Change {
     }
 }
 
+/// ZRANGESTORE: replaces one sorted set by a range of another, which is chosen as in [`Reading::Range`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoreRange {
+    pub source: Bytes,
+    pub target: Bytes,
+    pub range: MemberRange,
+    pub from: End,
+    pub skipped: u64,
+    pub count: u64,
+}
+
+/// SDIFF, SINTER and SUNION.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SetOperation {
+    Difference,
+    Intersection,
+    Union,
+}
+
 /// Which fields [`Change::SetFields`] sets, and what it returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FieldMode {
@@ -227,7 +246,7 @@ pub enum MemberRange {
 }
 
 impl MemberRange {
-    fn texts(&self) -> Vec<&Bytes> {
+    pub(crate) fn texts(&self) -> Vec<&Bytes> {
         match self {
             Self::Ranks { .. } | Self::Scores { .. } => Vec::new(),
             Self::Names { min, max } => min.value().into_iter().chain(max.value()).collect(),
@@ -386,6 +405,7 @@ pub enum CollectionEvent {
     ItemsPushed(End),
     ItemsPopped(End),
     ListTrimmed,
+    RangeStored,
 }
 
 /// Why a request on a collection was refused.

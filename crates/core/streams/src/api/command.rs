@@ -4,6 +4,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use super::collection::Change;
+use super::collection::StoreRange;
 use super::controls::Pause;
 use super::defaults::Defaults;
 use super::delivery::{Action, Fetch, Token};
@@ -126,6 +127,8 @@ pub enum Command {
     Collection { key: Bytes, change: Change },
     /// LMOVE and RPOPLPUSH. Both keys belong to this shard.
     MoveItem(MoveItem),
+    /// Both keys belong to this shard.
+    StoreRange(Box<StoreRange>),
     /// DEL and UNLINK. All keys belong to this shard.
     DeleteKeys { keys: Vec<Bytes> },
     /// EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT.

@@ -3,7 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use super::collection::{CollectionType, Reading};
+use super::collection::{CollectionType, Reading, SetOperation};
 use super::key::KeyType;
 use super::long_range::RangeRest;
 use super::read::{ReadGroup, ReadLimits};
@@ -66,6 +66,8 @@ pub enum Query {
     Strings { keys: Vec<Bytes> },
     /// A read of a hash, a set, a sorted set or a list.
     Collection { key: Bytes, of_type: CollectionType, reading: Reading },
+    /// SDIFF, SINTER and SUNION. All keys belong to this shard.
+    CombinedSets { keys: Vec<Bytes>, operation: SetOperation },
     /// EXISTS: how many of these keys exist. A key that is named twice counts twice.
     Exists { keys: Vec<Bytes> },
     /// XGROUP HOLDS: what holds back a group's deliveries, with at most `keys_max` blocking keys

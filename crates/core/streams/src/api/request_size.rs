@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::collection::{Change, Reading};
+use super::collection::{Change, MemberRange, Reading};
 use super::command::{AddAll, Producer, Step};
 use super::defaults::Defaults;
 use super::delivery::{Action, Token};
@@ -42,6 +42,12 @@ impl List for Vec<(Token, Action)> {
 impl List for Script {
     fn list_bytes(&self) -> usize {
         self.program.len() + slices_bytes(self.args.iter().chain(self.channels.iter().flatten()))
+    }
+}
+
+impl List for MemberRange {
+    fn list_bytes(&self) -> usize {
+        slices_bytes(self.texts())
     }
 }
 

@@ -4,14 +4,15 @@ use base::{Feature, Format};
 use bytes::Bytes;
 use script::{Program, Version};
 
-/// EVAL and its relatives: a program that calls commands on its declared keys, with no other command in
+/// EVAL and its relatives: a program that calls commands on keys of one shard, with no other command in
 /// between. The client's node fills in every value here that depends on that node's configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script {
     /// The encoded program.
     pub program: Bytes,
-    /// `KEYS`: the only keys that the script's calls may name. All belong to this shard.
+    /// `KEYS`. All belong to this shard.
     pub keys: Vec<Bytes>,
+    pub scope: KeyScope,
     /// `ARGV`.
     pub args: Vec<Bytes>,
     /// The strongest effect that any call of the script may have.
@@ -22,6 +23,17 @@ pub struct Script {
     /// The patterns of the channels to which the script's user may publish; `None` if no call
     /// publishes. Used only from `Edition::Second` on.
     pub channels: Option<Vec<Bytes>>,
+}
+
+/// The keys that the calls of a script may name. Replicas know no users, so the client's node chooses it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyScope {
+    /// The only scope before the fifth edition.
+    Declared,
+    /// All keys in the slots of the declared ones, which no split separates.
+    Slots,
+    /// All keys of the shard, while it is the only one.
+    Shard,
 }
 
 /// A message that a script publishes. The message is part of the script's reply, so only the client's
@@ -48,15 +60,19 @@ pub enum Edition {
     /// From format 14 on: lists, HINCRBYFLOAT, NOOVERLAP, LARGEST, and DEADLETTER without MAXDELIVER. A
     /// variable may name PUBLISH or SPUBLISH, and a call of an unknown command ends the run.
     Fourth,
+    /// From format 15 on: undeclared keys, `next`, SDIFF, SINTER, SUNION and ZRANGESTORE.
+    Fifth,
 }
 
 impl Edition {
     /// The edition in which clients send commands.
-    pub const NEWEST: Self = Self::Fourth;
+    pub const NEWEST: Self = Self::Fifth;
 
     /// The newest edition that a cluster with this format allows.
     pub fn of(format: Format) -> Self {
-        if format.has(Feature::FourthEdition) {
+        if format.has(Feature::FifthEdition) {
+            Self::Fifth
+        } else if format.has(Feature::FourthEdition) {
             Self::Fourth
         } else if format.has(Feature::ThirdEdition) {
             Self::Third
@@ -73,6 +89,7 @@ impl Edition {
             Version::First => Self::First,
             Version::Second => Self::Second,
             Version::Third => Self::Fourth,
+            Version::Fourth => Self::Fifth,
         }
     }
 
@@ -87,6 +104,7 @@ impl Edition {
             Self::Second => Feature::SecondEdition,
             Self::Third => Feature::ThirdEdition,
             Self::Fourth => Feature::FourthEdition,
+            Self::Fifth => Feature::FifthEdition,
         }
     }
 }

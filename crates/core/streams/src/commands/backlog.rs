@@ -49,13 +49,16 @@ impl State {
 
     /// The keys to which a command's scripts may append, and in whose streams a group has reached
     /// MAXBACKLOG. Only running the scripts tells whether they do append.
-    pub(crate) fn full_script_keys<'a>(&self, command: &'a Command) -> BTreeSet<&'a Bytes> {
+    pub(crate) fn full_script_keys(&self, command: &Command) -> BTreeSet<Bytes> {
         let keys = command.with_steps().flat_map(|command| match command {
             Command::Script(script) if script.effect == Effect::Grows => &script.keys[..],
             _ => &[],
         });
-        keys.filter(|key| self.loaded(key).is_some_and(|it| it.full_groups().next().is_some()))
-            .collect()
+        keys.filter(|key| self.has_full_backlog(key)).cloned().collect()
+    }
+
+    pub(crate) fn has_full_backlog(&self, key: &[u8]) -> bool {
+        self.loaded(key).is_some_and(|it| it.full_groups().next().is_some())
     }
 
     pub(crate) fn acknowledged_by<'a>(&self, command: &'a Command) -> Acknowledged<'a> {

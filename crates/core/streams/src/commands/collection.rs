@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::api::collection::{
     Change, CollectionEvent, CollectionRefusal, CollectionType, End, FieldMode, MemberRange, Score,
-    ScoreCondition, Shape, Shown, Updates, Value,
+    ScoreCondition, Shape, Shown, StoreRange, Updates, Value,
 };
 use crate::api::decimal::{BadDecimal, Decimal};
 use crate::api::error::{Refusal, Stop};
@@ -88,6 +88,34 @@ impl ApplyContext<'_> {
             Edit::Put(_) | Edit::Remove(_) => {}
         }
         Ok(reply)
+    }
+
+    pub(super) fn store_range(&mut self, request: &StoreRange) -> Outcome {
+        let StoreRange { source, target, range, from, skipped, count } = request;
+        let of_type = CollectionType::SortedSet;
+        let empty = Collection::new(of_type);
+        let view = self.state.at(self.now_ms);
+        let set = view.collection(source, of_type)?.unwrap_or(&empty);
+        view.collection(target, of_type)?;
+        // The copies of one transaction or script share a limit, as with COPY.
+        if self.state.copied_bytes >= self.state.budgets.copy_bytes {
+            return Err(Refusal::TooBigToCopy.into());
+        }
+        let mut puts = Puts::default();
+        for (score, name) in set.ranked(*from, set.page_of(*from, range, *skipped, *count)) {
+            puts.add(name, Content::Score(*score));
+        }
+        let stored_count = puts.names.len() as u64;
+        if stored_count == 0 {
+            return self.delete_keys(std::slice::from_ref(target)).map(|_| Reply::Count(0));
+        }
+        self.check_puts(target, &empty, &puts)?;
+        self.state.drop_stream(target);
+        self.put_elements(target, of_type, puts);
+        self.state.copied_bytes += self.charges_of(target).total() as u64;
+        self.events
+            .push(Event::Collection { key: target.clone(), event: CollectionEvent::RangeStored });
+        Ok(Reply::Count(stored_count))
     }
 
     fn check_puts(&self, key: &Bytes, collection: &Collection, puts: &Puts) -> Result<(), Stop> {

@@ -78,7 +78,7 @@ impl ApplyContext<'_> {
     }
 
     /// Removes a key if it has expired.
-    pub(super) fn expire_key(&mut self, key: &Bytes) {
+    pub(crate) fn expire_key(&mut self, key: &Bytes) {
         if self.state.listed(key).is_some_and(|listed| listed.is_expired(self.now_ms)) {
             self.remove_expired(key);
         }

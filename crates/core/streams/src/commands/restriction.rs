@@ -6,13 +6,37 @@ use bytes::Bytes;
 use crate::api::command::demands::{Demand, Member};
 use crate::api::command::{Command, ReadFrom, ReadGroup, Stamp};
 use crate::api::error::{Fault, Refusal};
-use crate::api::restriction::Restriction;
+use crate::api::restriction::{Intake, Restriction};
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::prospect::Next;
 use crate::shard::state::State;
 use crate::shard::view::View;
 
+/// While memory is short, a script reads from an undeclared stream until a group has so many unfinished entries.
+const UNDECLARED_UNFINISHED_MAX: u64 = 1000;
+
+/// So many of its groups are examined for that.
+const UNDECLARED_GROUPS_MAX: usize = 100;
+
 impl State {
+    /// The leader could not judge a key that a script has not declared. So from the first level of shortage on, at
+    /// which it admits no groups, such a key counts as one of the largest.
+    pub(crate) fn restrict_undeclared(&mut self, key: &Bytes) {
+        let Some(mut restriction) = self.restriction.take_if(|it| !it.admits_groups) else {
+            return;
+        };
+        let groups = self
+            .loaded(key)
+            .into_iter()
+            .flat_map(|it| it.groups.values())
+            .take(UNDECLARED_GROUPS_MAX);
+        let unfinished = groups.map(|it| it.pending.len() as u64 + it.blocked_count()).max();
+        let room = UNDECLARED_UNFINISHED_MAX.saturating_sub(unfinished.unwrap_or(0));
+        restriction.closed_keys.insert(key.clone());
+        restriction.intakes.entry(key.clone()).or_insert(Intake { pending: room, blocked: room });
+        self.restriction = Some(restriction);
+    }
+
     /// The refusal of a command, or of a transaction with a step, that the restriction doesn't allow.
     pub(crate) fn check_restriction(
         &mut self,

@@ -80,6 +80,7 @@ impl ApplyContext<'_> {
             Command::String(command) => self.run_on_strings(command),
             Command::Collection { key, change } => self.change_collection(key, change),
             Command::MoveItem(request) => self.move_item(request),
+            Command::StoreRange(request) => self.store_range(request),
             Command::DeleteKeys { keys } => self.delete_keys(keys),
             Command::Rename { key, to, only_new } => self.rename(key, to, *only_new),
             Command::Copy { key, to, replace } => self.copy(key, to, *replace),

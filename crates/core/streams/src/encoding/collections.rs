@@ -3,7 +3,8 @@
 
 use crate::api::collection::{
     Change, CollectionRefusal, CollectionType, Edge, ElementAttribute, End, FieldMode, Listing,
-    MemberRange, Reading, Score, ScoreCondition, Shape, Shown, Updates, Value,
+    MemberRange, Reading, Score, ScoreCondition, SetOperation, Shape, Shown, StoreRange, Updates,
+    Value,
 };
 use crate::api::decimal::Decimal;
 use crate::api::error::Fault;
@@ -58,6 +59,7 @@ tagged! {
 records! {
     MoveItem { source, source_end, target, target_end }
     ScoreCondition { adds, updates }
+    StoreRange { source, target, range, from, skipped, count }
 }
 
 numbered! {
@@ -101,6 +103,11 @@ numbered! {
         0 => Ranks { first, last },
         1 => Scores { min, max },
         2 => Names { min, max },
+    }
+    SetOperation, "unknown SetOperation" {
+        0 => Difference,
+        1 => Intersection,
+        2 => Union,
     }
     Shape, "unknown shape" {
         0 => One,

@@ -44,6 +44,7 @@ tagged! {
     Query by Tag {
         Blocker { key, group, id },
         Collection { key, of_type, reading },
+        CombinedSets { keys, operation },
         Consumers { key, group },
         Exists { keys },
         GroupPage { key, from, count },

@@ -1,7 +1,7 @@
 //! Scripts, their replies and their refusals as bytes.
 
 use crate::api::error::Fault;
-use crate::api::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
+use crate::api::scripting::{Edition, Effect, Item, KeyScope, Message, Script, ScriptRefusal};
 
 use super::encoded::{Encoded, numbered, records};
 use super::primitives::{Decoder, Put};
@@ -16,6 +16,11 @@ numbered! {
         0 => Reads,
         1 => Changes,
         2 => Grows,
+    }
+    KeyScope, "unknown KeyScope" {
+        0 => Declared,
+        1 => Slots,
+        2 => Shard,
     }
     Item, "unknown item of a script's reply" {
         1 => Nil,
@@ -41,6 +46,7 @@ pub(super) fn put_script(to: &mut impl Put, script: &Script) {
         Edition::Second => Tag::ScriptSecondEdition,
         Edition::Third => Tag::ScriptThirdEdition,
         Edition::Fourth => Tag::ScriptFourthEdition,
+        Edition::Fifth => Tag::ScriptFifthEdition,
     });
     to.put_bytes(&script.program);
     to.put_list(&script.keys, |to, key| to.put_bytes(key));
@@ -49,6 +55,9 @@ pub(super) fn put_script(to: &mut impl Put, script: &Script) {
     to.put_number(script.entry_bytes_max);
     if script.edition >= Edition::Second {
         script.channels.put(to);
+    }
+    if script.edition >= Edition::Fifth {
+        script.scope.put(to);
     }
 }
 
@@ -62,10 +71,11 @@ pub(super) fn read_script(from: &mut Decoder, edition: Edition) -> Result<Script
         edition,
         channels: match edition {
             Edition::First => None,
-            Edition::Second | Edition::Third | Edition::Fourth => {
+            Edition::Second | Edition::Third | Edition::Fourth | Edition::Fifth => {
                 from.option(|from| from.list(Decoder::bytes))?
             }
         },
+        scope: if edition >= Edition::Fifth { KeyScope::read(from)? } else { KeyScope::Declared },
     })
 }
 

@@ -113,6 +113,8 @@ tags! {
         AddEachWithOptions = 214,
         SetSettingsWithLimits = 220,
         ExpireIds = 221,
+        ScriptFifthEdition = 222,
+        StoreRange = 223,
     }
 }
 
@@ -159,6 +161,7 @@ tags! {
         Blocker = 204,
         WouldDeliverInCall = 210,
         HoldsWithLargest = 211,
+        CombinedSets = 220,
     }
 }
 

@@ -37,6 +37,8 @@ const INDEX_STEPS: usize = 2;
 const SEEK_STEPS: usize = 60;
 /// A scheduled entry, whose pages are written anew.
 const SCHEDULE_STEPS: usize = 250;
+/// The first use of an undeclared key, which some replicas may have to load.
+pub(super) const UNDECLARED_KEY_STEPS: usize = 100;
 /// The bytes of a string that are hashed or copied in one step.
 const STRING_BYTES_PER_STEP: usize = 1024;
 
@@ -48,6 +50,13 @@ impl State {
         match step {
             Step::Command(Command::Collection { key, change }) => self.steps_of_change(key, change),
             Step::Command(Command::MoveItem(_)) => PUT_STEPS + CHANGE_STEPS,
+            Step::Command(Command::StoreRange(request)) => {
+                PUT_STEPS * self.stored_size(request).count
+            }
+            Step::Query(Query::CombinedSets { keys, .. }) => {
+                let sets = keys.iter().filter_map(|key| self.loaded(key)?.collection());
+                sets.map(|set| RETURN_STEPS * set.len()).sum()
+            }
             Step::Command(Command::Schedule(_) | Command::Unschedule { .. }) => SCHEDULE_STEPS,
             Step::Command(Command::ReadGroup(read)) => read
                 .streams

@@ -16,6 +16,7 @@ use crate::api::id::StreamNumber;
 use crate::api::limits::{
     AUTO_CLAIM_SCAN_FACTOR, COPY_BYTES_MAX, ORDER_SCAN_MAX, REDRIVE_ENTRIES_MAX,
 };
+use crate::api::scripting::KeyScope;
 use crate::commands::delivery_preview::{history, scans_max};
 use crate::commands::story::ReadStory;
 use crate::data::blocks::block::Blocks;
@@ -80,6 +81,21 @@ impl Command {
             | Self::Transaction(_)
             | Self::Script(_) => true,
             _ => false,
+        }
+    }
+
+    /// Limits the command's scripts to their declared keys. Another key might have lost blocks.
+    pub fn confine_scripts(&mut self) {
+        match self {
+            Self::Script(script) => script.scope = KeyScope::Declared,
+            Self::Transaction(transaction) => {
+                for step in &mut transaction.steps {
+                    if let Step::Command(command) = step {
+                        command.confine_scripts();
+                    }
+                }
+            }
+            _ => {}
         }
     }
 

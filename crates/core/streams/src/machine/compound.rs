@@ -20,6 +20,7 @@ use crate::api::id::StreamNumber;
 use crate::api::limits::{SAVED_ITEMS_FEW, SAVED_ITEMS_MAX};
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::Behaviour;
+use crate::commands::context::ApplyContext;
 use crate::data::blocks::block::Blocks;
 use crate::data::values::key_value::Charges;
 use crate::shard::state::State;
@@ -47,7 +48,7 @@ pub(super) struct Compound<'a> {
     /// Whether a restricted script has read, claimed or acknowledged entries of a group.
     is_worker: bool,
     /// The streams of scripts that were full at the start, and have not taken an append since.
-    full: BTreeSet<&'a Bytes>,
+    full: BTreeSet<Bytes>,
 }
 
 #[derive(Clone, Copy)]
@@ -77,7 +78,7 @@ impl<'a> Compound<'a> {
         dialect: Option<&'a dyn Dialect>,
         blocks: &'a dyn Blocks,
         stamp: Stamp,
-        command: &'a Command,
+        command: &Command,
         events: Vec<Event>,
     ) -> Self {
         Self {
@@ -95,6 +96,27 @@ impl<'a> Compound<'a> {
             mark: None,
             is_worker: false,
         }
+    }
+
+    /// Does for an undeclared key what was done for the declared ones before the command began. It loads the key
+    /// first, so that nothing depends on whether this replica has evicted it.
+    pub(super) fn admit(&mut self, key: &Bytes) -> Result<(), Fault> {
+        self.state.load_key(self.blocks, key)?;
+        let now_ms = self.state.clock.now_ms;
+        let mut context = ApplyContext {
+            state: self.state,
+            blocks: self.blocks,
+            now_ms,
+            stamp: self.stamp,
+            events: Vec::new(),
+        };
+        context.expire_key(key);
+        self.events.extend(context.events);
+        if self.state.has_full_backlog(key) {
+            self.full.insert(key.clone());
+        }
+        self.state.restrict_undeclared(key);
+        Ok(())
     }
 
     /// Applies a step that is no script.
@@ -156,7 +178,7 @@ impl<'a> Compound<'a> {
 
     /// Applies a command while MAXBACKLOG may yet refuse the whole.
     fn command_within_backlog(&mut self, command: &Command) -> Result<Reply<EntryRef>, Fault> {
-        let target = command.appends().map(|(key, _)| key).filter(|key| self.full.contains(key));
+        let target = command.appends().map(|(key, _)| key).filter(|key| self.full.contains(*key));
         if target.is_some()
             && !self.has_lasting_change()
             && let Err(full) = self.state.check_backlog(self.stamp, command)

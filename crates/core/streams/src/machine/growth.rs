@@ -31,6 +31,7 @@ impl State {
                 .into_iter()
                 .map(|text| (ELEMENT_OVERHEAD_BYTES + text.len()) as u64)
                 .sum(),
+            Command::StoreRange(request) => self.stored_charges(request).total() as u64,
             Command::Copy { key, .. } => {
                 self.listed(key).map_or(0, |it| it.outline().memory_bytes as u64)
             }

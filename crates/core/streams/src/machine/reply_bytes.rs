@@ -61,6 +61,9 @@ impl State {
                 }),
                 _,
             ) => ELEMENT_SCAN_BYTES as u64,
+            (Step::Query(Query::CombinedSets { keys, .. }), _) => {
+                keys.iter().map(|key| self.searched_bytes(key)).sum()
+            }
             (
                 Step::Command(Command::Collection {
                     key,

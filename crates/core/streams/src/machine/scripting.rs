@@ -1,8 +1,10 @@
 //! Runs scripts. Each call is a step, as in a transaction, and every replica runs all of them. A
 //! script with an error of its own keeps what its earlier calls have changed, as in Redis.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
+use base::{SlotId, slot_of};
 use bytes::Bytes;
 use script::{Cost, Ending, Host, Program, Run, Value};
 
@@ -15,10 +17,11 @@ use crate::api::limits::{
 };
 use crate::api::reply::{Entry, EntryRef, Reply};
 use crate::api::rules::Behaviour;
-use crate::api::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
+use crate::api::scripting::{Edition, Effect, Item, KeyScope, Message, Script, ScriptRefusal};
 use crate::data::values::collection::size;
 use crate::shard::state::State;
 
+use super::call_steps::UNDECLARED_KEY_STEPS;
 use super::compound::{Compound, Halt};
 use super::step::Applied;
 
@@ -48,9 +51,15 @@ impl Compound<'_> {
             self.save(SAVED_ITEMS_MAX);
         }
         self.note_handled(script.input_bytes());
-        let declared = script.keys.iter().collect();
-        let mut running =
-            RunningScript { compound: self, dialect, script, declared, messages: Vec::new() };
+        let admitted = script.keys.iter().cloned().collect();
+        let mut running = RunningScript {
+            compound: self,
+            dialect,
+            script,
+            admitted,
+            slots: OnceCell::new(),
+            messages: Vec::new(),
+        };
         let items = items_of(&running.run(&program)?);
         let messages = running.messages;
         Ok(if messages.is_empty() {
@@ -118,7 +127,10 @@ struct RunningScript<'a, 'state> {
     compound: &'a mut Compound<'state>,
     dialect: &'a dyn Dialect,
     script: &'a Script,
-    declared: BTreeSet<&'a Bytes>,
+    /// The declared keys, and the others that the script has used.
+    admitted: BTreeSet<Bytes>,
+    /// The slots of the declared keys.
+    slots: OnceCell<BTreeSet<SlotId>>,
     messages: Vec<Message>,
 }
 
@@ -173,11 +185,11 @@ impl RunningScript<'_, '_> {
         })
     }
 
-    /// The client's node has checked permissions, placement and disk space for what the script
-    /// declares. No step may go beyond that.
-    fn check(&self, step: &Step) -> Result<(), ScriptRefusal> {
+    /// The client's node has checked permissions, placement and disk space for the script's scope and
+    /// effect. No step may go beyond those.
+    fn step(&mut self, step: &Step, steps_left: &mut usize) -> Result<Reply<Entry>, Halt> {
         if step.effect() > self.script.effect {
-            return Err(ScriptRefusal::ReadOnly);
+            return Ok(refused(ScriptRefusal::ReadOnly));
         }
         let dead_letter_key = match step {
             Step::Command(Command::SetPolicy { policy: Some(policy), .. }) => {
@@ -185,11 +197,27 @@ impl RunningScript<'_, '_> {
             }
             _ => None,
         };
-        let mut named = step.keys().into_iter().chain(dead_letter_key);
-        match named.find(|key| !self.declared.contains(key)) {
-            Some(key) => Err(ScriptRefusal::UndeclaredKey(key.clone())),
-            None => Ok(()),
+        for key in step.keys().into_iter().chain(dead_letter_key) {
+            if self.admitted.contains(key) {
+                continue;
+            }
+            let slots =
+                self.slots.get_or_init(|| self.script.keys.iter().map(|it| slot_of(it)).collect());
+            match self.script.scope {
+                KeyScope::Slots | KeyScope::Shard if slots.contains(&slot_of(key)) => {}
+                // The shard may have been split since the script was sent.
+                KeyScope::Shard if self.compound.state.owns([key].into_iter()) => {
+                    self.compound.state.cross_slot_uses += 1
+                }
+                KeyScope::Declared | KeyScope::Slots | KeyScope::Shard => {
+                    return Ok(refused(ScriptRefusal::UndeclaredKey(key.clone())));
+                }
+            }
+            self.compound.charge(steps_left, |_| UNDECLARED_KEY_STEPS)?;
+            self.compound.admit(key)?;
+            self.admitted.insert(key.clone());
         }
+        self.compound.call(step, steps_left)
     }
 }
 
@@ -203,10 +231,7 @@ impl Host for RunningScript<'_, '_> {
         let reply = match self.dialect.parse(&words, self.script, self.compound.state.clock) {
             Call::Answered(value) => return Ok(value),
             Call::OverLimit(error) => return self.meet(error),
-            Call::Step(step) => match self.check(&step) {
-                Ok(()) => self.compound.call(&step, steps_left)?,
-                Err(refusal) => refused(refusal),
-            },
+            Call::Step(step) => self.step(&step, steps_left)?,
             Call::Publish(message) => self.publish(&message),
         };
         let reply_bytes = reply.approximate_bytes();
@@ -222,7 +247,7 @@ impl Host for RunningScript<'_, '_> {
 fn removes_elements(step: &Step) -> bool {
     match step {
         Step::Command(Command::Collection { change, .. }) => !change.adds(),
-        Step::Command(command) => matches!(command, Command::MoveItem(_)),
+        Step::Command(command) => matches!(command, Command::MoveItem(_) | Command::StoreRange(_)),
         Step::Query(_) => false,
     }
 }

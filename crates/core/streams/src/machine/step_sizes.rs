@@ -5,7 +5,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::collection::{Change, Reading};
+use crate::api::collection::{Change, Reading, StoreRange};
 use crate::api::command::{Command, ReadFrom, ReadGroup, Step};
 use crate::api::error::Fault;
 use crate::api::limits::{
@@ -82,6 +82,7 @@ impl State {
             Step::Command(Command::MoveItem(request)) => {
                 Charges::of_added(&request.target, Size::default(), self.rules)
             }
+            Step::Command(Command::StoreRange(request)) => self.stored_charges(request),
             Step::Command(Command::Copy { key, to, .. }) => {
                 self.loaded(key).map(|source| source.charges_as(to, self.rules)).unwrap_or_default()
             }
@@ -115,6 +116,7 @@ impl State {
                 self.searched_bytes(key)
             }
             Command::MoveItem(request) => self.elements_bytes(&request.source, |_| 1),
+            Command::StoreRange(request) => self.stored_charges(request).total() as u64,
             Command::String(command) if command.returns_value() => {
                 command.keys().into_iter().map(|key| self.string_bytes(key)).sum()
             }
@@ -126,6 +128,20 @@ impl State {
             Command::Script(script) => SCRIPT_BYTES + script.input_bytes(),
             _ => 0,
         }
+    }
+
+    /// The members that ZRANGESTORE copies, taken to be of mean size.
+    pub(super) fn stored_size(&self, request: &StoreRange) -> Size {
+        let StoreRange { source, range, from, skipped, count, .. } = request;
+        let Some(set) = self.loaded(source).and_then(Stream::collection) else {
+            return Size::default();
+        };
+        let count = set.page_of(*from, range, *skipped, *count).len();
+        Size { count, bytes: count * set.size().bytes.div_ceil(set.len().max(1)) }
+    }
+
+    pub(super) fn stored_charges(&self, request: &StoreRange) -> Charges {
+        Charges::of_collection(&request.target, self.stored_size(request), self.rules)
     }
 
     fn group_read_bytes(&self, read: &ReadGroup, key: &[u8], from: ReadFrom) -> u64 {
@@ -174,6 +190,9 @@ impl State {
                 query.keys().map(|key| self.string_bytes(key)).sum()
             }
             Query::Collection { key, reading, .. } => self.reading_bytes(key, reading),
+            Query::CombinedSets { keys, .. } => {
+                keys.iter().map(|key| self.searched_bytes(key)).sum()
+            }
             Query::Keys { .. } => ITEM * self.keys_count(),
             _ => ITEM,
         })
@@ -223,7 +242,7 @@ impl State {
         times_mean(count(collection), all_bytes as u64, collection.len() as u64)
     }
 
-    /// The bytes that a search through all items of the list under `key` is charged as having read.
+    /// The bytes that a search through all elements under `key` is charged as having read.
     pub(super) fn searched_bytes(&self, key: &[u8]) -> u64 {
         let size =
             self.loaded(key).and_then(Stream::collection).map(Collection::size).unwrap_or_default();

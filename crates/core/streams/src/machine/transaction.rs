@@ -170,6 +170,7 @@ fn removes_entries(step: &Step) -> bool {
                 | Command::String(_)
                 | Command::Collection { .. }
                 | Command::MoveItem(_)
+                | Command::StoreRange(_)
         ),
     }
 }

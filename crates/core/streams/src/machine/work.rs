@@ -35,6 +35,7 @@ impl State {
             | Command::Redrive { ids, .. } => ids.len(),
             Command::Nack(nack) | Command::NackFor { nack, .. } => nack.ids.len(),
             Command::Claim(claim) => claim.ids.len(),
+            Command::StoreRange(request) => self.stored_size(request).count,
             Command::Settle { settlements, .. } => settlements.len(),
             Command::Collection { key, change } => self.steps_of_change(key, change) / CHANGE_STEPS,
             Command::SetPolicy { key, group, .. }

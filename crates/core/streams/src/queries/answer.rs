@@ -84,6 +84,7 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
         Query::Type { key } => Reply::Type(view.listed(key).map(Listed::key_type)),
         Query::String { key, attribute } => string::one(view, key, *attribute)?,
         Query::Strings { keys } => string::many(view, keys),
+        Query::CombinedSets { keys, operation } => collection::combine(view, keys, *operation)?,
         Query::Collection { key, of_type, reading } => {
             collection::read(view, key, *of_type, reading)?
         }

@@ -1,9 +1,12 @@
 //! Reads of hashes, sets, sorted sets and lists.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use crate::api::collection::{
-    CollectionRefusal, CollectionType, ElementAttribute, End, Reading, Shape, Shown, Value,
+    CollectionRefusal, CollectionType, ElementAttribute, End, Reading, SetOperation, Shape, Shown,
+    Value,
 };
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::Rules;
@@ -26,6 +29,34 @@ pub(super) fn read(
     answer(view.collection(key, of_type)?.unwrap_or(&empty), view.rules(), reading)
 }
 
+/// Takes a time in proportion to the members of the distinct sets. The reply is in the order of the names.
+pub(super) fn combine(view: View<'_>, keys: &[Bytes], operation: SetOperation) -> Outcome {
+    fn names_of(set: &Collection) -> impl Iterator<Item = &Bytes> {
+        set.in_order(0..set.len()).map(|(name, _)| name)
+    }
+    let empty = Collection::new(CollectionType::Set);
+    let mut sets = Vec::new();
+    for key in keys.first().into_iter().chain(BTreeSet::from_iter(keys.iter().skip(1))) {
+        sets.push(view.collection(key, CollectionType::Set)?.unwrap_or(&empty));
+    }
+    if operation == SetOperation::Intersection {
+        sets.sort_by_key(|set| set.len());
+    }
+    let mut sets = sets.into_iter();
+    let mut members = BTreeSet::from_iter(names_of(sets.next().unwrap_or(&empty)));
+    for set in sets {
+        match operation {
+            SetOperation::Union => members.extend(names_of(set)),
+            SetOperation::Intersection => members.retain(|name| set.get(name).is_some()),
+            SetOperation::Difference if members.len() < set.len() => {
+                members.retain(|name| set.get(name).is_none())
+            }
+            SetOperation::Difference => names_of(set).for_each(|name| _ = members.remove(name)),
+        }
+    }
+    Ok(listing(Shape::Set, members.into_iter().cloned().map(Value::Text))?)
+}
+
 fn answer(collection: &Collection, rules: Rules, reading: &Reading) -> Outcome {
     let answer = match reading {
         Reading::Length => Ok(Reply::Count(collection.len() as u64)),
@@ -44,10 +75,8 @@ fn answer(collection: &Collection, rules: Rules, reading: &Reading) -> Outcome {
             list(shape, *shown, collection.in_order(0..collection.len()))
         }
         Reading::Range { range, from, skipped, count, shown } => {
-            let ranks = collection.ranks_of(*from, range);
-            let start = ranks.start.saturating_add(size(*skipped)).min(ranks.end);
-            let end = start.saturating_add(size(*count)).min(ranks.end);
-            let members = collection.ranked(*from, start..end);
+            let members =
+                collection.ranked(*from, collection.page_of(*from, range, *skipped, *count));
             let values = members.flat_map(|(score, name)| shown.of(name, Value::Score(*score)));
             listing(shown.shape(), values)
         }

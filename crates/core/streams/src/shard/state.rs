@@ -92,6 +92,8 @@ pub struct State {
     /// The number of transactions and scripts that a limit has ended after a change that could not be
     /// undone, since the state was loaded.
     pub(crate) interrupted_count: u64,
+    /// See [`State::cross_slot_uses`].
+    pub(crate) cross_slot_uses: u64,
     /// The number of entries that EVERY and CRON have appended since the state was loaded.
     pub(crate) repeated_count: u64,
     pub(crate) sessions: Sessions,
@@ -145,6 +147,12 @@ impl State {
     /// undone, since the state was loaded.
     pub fn interrupted_count(&self) -> u64 {
         self.interrupted_count
+    }
+
+    /// How often scripts have used a key outside the slots of their declared keys, since the state was loaded.
+    /// After a split, they would fail.
+    pub fn cross_slot_uses(&self) -> u64 {
+        self.cross_slot_uses
     }
 
     /// The entries that EVERY and CRON have appended since the state was loaded.

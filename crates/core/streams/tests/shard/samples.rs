@@ -287,6 +287,7 @@ pub(crate) fn queries() -> Vec<Query> {
         quotas::queries(),
         rules_14::queries(),
         lists::queries(),
+        rules_15::queries(),
     ]
     .concat()
 }

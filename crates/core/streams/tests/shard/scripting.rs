@@ -1,12 +1,14 @@
 //! Scripts in the state machine, with the syntax of the text scripts as their dialect.
 
 use ::script::Value;
+use base::{Entropy, NodeId, SeededEntropy};
 use bytes::Bytes;
 use streams::command::{Command, Stamp, Step};
 use streams::error::{Fault, Refusal};
 use streams::reply::{Entry, Reply};
-use streams::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
-use streams::{Applied, Call, Dialect, NoBlocks};
+use streams::restriction::Restriction;
+use streams::scripting::{Edition, Effect, Item, KeyScope, Message, Script, ScriptRefusal};
+use streams::{Applied, Call, Dialect, NoBlocks, Rules};
 
 use crate::script::{Request, Words, command, shown};
 use crate::stored::{Stored, new_state};
@@ -43,6 +45,7 @@ pub(crate) fn script(text: &str) -> Script {
         effect: Effect::Grows,
         entry_bytes_max: u64::MAX,
         edition: Edition::Second,
+        scope: KeyScope::Declared,
         channels: None,
     }
 }
@@ -133,4 +136,61 @@ fn a_script_of_the_first_edition_does_not_run_a_newer_program() {
     let newer = Script { edition: Edition::First, ..script("return cjson.encode(1)") };
     let reply = run(&mut Stored::default(), newer).reply;
     assert_eq!(reply, Reply::Refused(Refusal::Script(ScriptRefusal::Undecodable)));
+}
+
+/// A script without declared keys that calls each line, and returns their replies.
+fn undeclared(lines: &[impl AsRef<str>]) -> Script {
+    let calls =
+        Vec::from_iter(lines.iter().map(|it| format!("redis.call('line', '{}')", it.as_ref())));
+    let text = format!("return {{{}}}", calls.join(", "));
+    Script { keys: Vec::new(), scope: KeyScope::Shard, edition: Edition::Fifth, ..script(&text) }
+}
+
+#[test]
+fn replicas_that_have_evicted_different_undeclared_keys_agree() {
+    let forms =
+        ["xadd K * f v", "xrange K - +", "xlen K", "del K", "xtrim K maxlen 1", "xadd full * f v"];
+    let keys = ["a", "b", "c", "expired"];
+    let mut loaded = Stored::under(Rules::V15);
+    let lines = keys.map(|key| format!("xadd {key} * f v"));
+    for line in lines.iter().map(String::as_str).chain([
+        "pexpireat expired 900",
+        "ensure full g 0 maxbacklog 1",
+        "xadd full * f v",
+    ]) {
+        loaded.apply(Stamp { now_ms: 5 }, &command(line));
+    }
+    for seed in 0..200 {
+        let entropy = SeededEntropy::new(seed);
+        let one_of = |all: &[&'static str]| all[entropy.below(all.len() as u64) as usize];
+        let mut evicted = loaded.clone();
+        evicted.evict_streams();
+        assert!(evicted.state.evicted_count() >= 3);
+        // The first call sets a savepoint, so that a full backlog undoes the others.
+        let mut lines = vec!["xlen full".to_owned()];
+        lines.extend((0..5).map(|_| one_of(&forms).replace('K', one_of(&keys))));
+        let [one, other] = [loaded.clone(), evicted].map(|mut shard| {
+            let applied = run(&mut shard, undeclared(&lines));
+            (
+                applied,
+                shard.state.take_cost_bytes(),
+                shard.state.take_work_bytes(),
+                shard.state.hash(),
+            )
+        });
+        assert_eq!(one, other, "{lines:?}");
+        let is_refused = matches!(one.0.reply, Reply::Refused(Refusal::BacklogFull { .. }));
+        assert_eq!(is_refused, lines.iter().any(|it| it.starts_with("xadd full")), "{lines:?}");
+    }
+}
+
+#[test]
+fn an_undeclared_key_does_not_grow_while_memory_is_short() {
+    let mut shard = Stored::under(Rules::V15);
+    shard
+        .state
+        .restrict_next(Some(Restriction { admits_groups: false, ..Restriction::none(NodeId(2)) }));
+    let reply = run(&mut shard, undeclared(&["xadd a * f v"])).reply;
+    assert_eq!(reply, Reply::Refused(Refusal::OutOfMemory(NodeId(2))));
+    assert_eq!((shard.state.keys_count(), shard.state.cross_slot_uses()), (0, 1));
 }

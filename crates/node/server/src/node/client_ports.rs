@@ -11,6 +11,7 @@ use port_common::access::Access;
 use port_common::threads::Threads;
 use resp_port::PortMode;
 use shard_api::Shards;
+use shard_api::board::ProblemBoard;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -37,6 +38,7 @@ impl ClientPorts {
         pages: &Pages,
         listeners: ClientListeners,
         threads: &Threads,
+        problems: &ProblemBoard,
     ) -> Result<Self, ServerFailure> {
         let stopping = pages.stopping.clone();
         let shards = pages.shards().expect("the caller has opened them");
@@ -57,13 +59,13 @@ impl ClientPorts {
                 serving.await.map_err(|error| MachineError::GrpcEnded(error.into()).into())
             }));
         }
-        let options = resp_options(config, &pages.access, PortMode::Standalone);
+        let options = resp_options(config, &pages.access, problems, PortMode::Standalone);
         let clock = Arc::clone(&world.clock);
         let any =
             resp_port::Service::new(listeners.resp, options, shards, clock).map_err(cannot)?;
         let resp = any.handle();
         let beside = |listener, mode| {
-            let options = resp_options(config, &pages.access, mode);
+            let options = resp_options(config, &pages.access, problems, mode);
             resp_port::Service::beside(&resp, listener, options).map_err(cannot)
         };
         let mut services = vec![any, beside(listeners.resp_cluster, PortMode::Cluster)?];
@@ -114,7 +116,12 @@ fn cannot(error: std::io::Error) -> ServerFailure {
     ServerFailure::cannot("listen", error)
 }
 
-fn resp_options(config: &Config, access: &Arc<Access>, mode: PortMode) -> resp_port::Options {
+fn resp_options(
+    config: &Config,
+    access: &Arc<Access>,
+    problems: &ProblemBoard,
+    mode: PortMode,
+) -> resp_port::Options {
     let limits = &config.node.limits;
     let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
     resp_port::Options {
@@ -126,6 +133,7 @@ fn resp_options(config: &Config, access: &Arc<Access>, mode: PortMode) -> resp_p
         connections_max: limits.connections_max,
         memory_bytes: limits.memory,
         output_bytes_max: size(limits.output_bytes_max),
+        unsupported: problems.unsupported.clone(),
         sentinel_names: [
             &config.cluster.sentinel_names[..],
             std::slice::from_ref(&config.cluster.name),

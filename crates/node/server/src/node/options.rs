@@ -7,7 +7,7 @@ use node_config::Config;
 use port_common::metrics::TimedDisk;
 use port_common::threads::Threads;
 use shard_api::Member;
-use shard_api::problem::ProblemBoard;
+use shard_api::board::ProblemBoard;
 use shards::{ArchiveOptions, Driver, Options, Reads, Unset};
 use transport::Link;
 

@@ -13,7 +13,8 @@ use node_config::files::SecurityFileError;
 use node_config::{Password, PasswordFile, Security, Tls, TlsFiles};
 use port_common::access::Access;
 use port_common::metrics::CERTIFICATE_EXPIRY;
-use shard_api::problem::{ProblemBoard, ProblemKind};
+use shard_api::board::ProblemBoard;
+use shard_api::problem::ProblemKind;
 use tls::{Credentials, Flaw};
 use tokio::signal::unix::Signal;
 

@@ -77,6 +77,7 @@ pub(crate) fn echo(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(
 
 pub(crate) fn select(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
     let database = integer(&args[1])?;
+    context.session.wants_other_database = database != 0;
     if database != 0 {
         // ioredis reports the error as an event, and then uses the connection all the same.
         if context.port.counters.other_databases.add_and_should_log() {
@@ -103,6 +104,7 @@ pub(crate) fn reset(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(),
     context.session.protocol = Protocol::Resp2;
     context.session.reply_mode = ReplyMode::On;
     context.session.tracking = Tracking::Off;
+    context.session.wants_other_database = false;
     context.session.reads_local_replica = false;
     context.session.is_subscriber = false;
     context.port.clients.set_monitor(&context.session.client, false);

@@ -8,7 +8,7 @@ use dialect::protocol::error::SyntaxError;
 use dialect::protocol::lock_script::{LockAction, LockScript};
 use dialect::spec::{Doc, DocGroup};
 use streams::command::Command;
-use streams::scripting::{Edition, Effect, Script};
+use streams::scripting::{Edition, Effect, KeyScope, Script};
 use streams::string::{Condition, Expiry, Extension, SetReply, StringCommand};
 
 use super::help::write_help;
@@ -120,7 +120,8 @@ fn command(
             entry_bytes_max: port.options.entry_bytes_max as u64,
             // The shards refuse an edition that the cluster's format lacks.
             edition: Edition::of(port.shards.format()).max(since),
-            // The connection adds those of its user.
+            // The connection widens these two by its user's rights.
+            scope: KeyScope::Declared,
             channels: publishes.then(Vec::new),
         })),
     }

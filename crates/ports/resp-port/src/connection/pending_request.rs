@@ -78,6 +78,7 @@ impl PendingRequest {
                 Some(UNBLOCKED.into())
             }
             Some(Ok(reply)) => {
+                port.note_unsupported_calls(client, &reply);
                 if !self.has_local {
                     publishing::publish(&*port.shards, &reply);
                 }

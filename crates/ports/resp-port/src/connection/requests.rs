@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use super::Connection;
 use super::pending_request::{PendingRequest, memory_of};
-use super::route::{Route, check_command, route};
+use super::route::{Route, check_command, check_query, route};
 use super::socket::Socket;
 use super::states::NextRequest;
 use crate::dispatch::blocking_read::StreamRead;
@@ -124,7 +124,8 @@ impl<S: Socket> Connection<S> {
 
             self.session.client.update_info(|info| info.last_command = Some(&row.spec));
             let uncached = self.session.refuse_if_cached(&row.spec, &self.args);
-            match self.authorize(&row.spec).and(uncached) {
+            let in_database = self.session.refuse_if_other_database(&row.spec, &self.args);
+            match self.authorize(&row.spec).and(uncached).and(in_database) {
                 Ok(()) => {
                     started += 1;
                     self.start(row);
@@ -137,6 +138,7 @@ impl<S: Socket> Connection<S> {
                     if matches!(row.handler, Handler::Transaction(Control::Exec)) {
                         self.end_transaction();
                     }
+                    self.port.note_if_unsupported(&self.session.client, &error);
                     self.reply_error(&error.to_string());
                 }
             }
@@ -240,6 +242,7 @@ impl<S: Socket> Connection<S> {
                         self.record_rejected(&row.spec);
                     }
                     self.session.transaction.abort();
+                    self.port.note_if_unsupported(&self.session.client, &error);
                     self.reply_error(&error.to_string());
                 }
             }
@@ -290,7 +293,7 @@ impl<S: Socket> Connection<S> {
         let shards = &self.port.shards;
         let args = &self.args;
         Ok(Some(match &row.handler {
-            Handler::Read(parse) => self.read(parse(args)?, route),
+            Handler::Read(parse) => self.read(check_query(parse(args)?, &self.port)?, route),
             Handler::Write(parse) => self.propose(parse(args)?)?,
             Handler::Script(parse) => self.propose_script(row, parse(&self.port, args)?)?,
             Handler::ReadStreams(parse) => match parse(args)? {
@@ -361,7 +364,7 @@ impl<S: Socket> Connection<S> {
 
     fn propose_script(&self, row: &Row, mut command: Command) -> Result<ShardRequest, SyntaxError> {
         self.authorize_calls(&row.spec, &self.args, &command)?;
-        self.grant_channels(&mut command);
+        self.grant_rights(&mut command);
         Ok(ShardRequest { counts_as_change: row.writes(), ..self.propose(command)? })
     }
 
@@ -432,6 +435,7 @@ impl<S: Socket> Connection<S> {
 
     /// Replies with an error to a request that no shard got.
     pub(super) fn reject(&mut self, spec: &'static Spec, error: &SyntaxError) {
+        self.port.note_if_unsupported(&self.session.client, error);
         let text = self.port.error_text(error);
         let audited = if redact::may_have_password(error) { audit::INVALID } else { &text };
         self.record(spec, &self.args, Duration::ZERO, RequestResult::Failed(audited));

@@ -11,6 +11,7 @@ use dialect::protocol::error::SyntaxError;
 use dialect::spec::DocGroup;
 use streams::Routing;
 use streams::command::Command;
+use streams::query::Query;
 use topology::slot_of;
 
 use crate::address::host_and_port;
@@ -89,4 +90,12 @@ pub(super) fn check_command(command: Command, port: &PortState) -> Result<Comman
         common_placement(command.keys(), None, |key| placement_of(port, key))?;
     }
     Ok(command)
+}
+
+/// Refuses to combine sets of several shards.
+pub(super) fn check_query(query: Query, port: &PortState) -> Result<Query, SyntaxError> {
+    if let Query::CombinedSets { keys, .. } = &query {
+        common_placement(keys.iter(), None, |key| placement_of(port, key))?;
+    }
+    Ok(query)
 }

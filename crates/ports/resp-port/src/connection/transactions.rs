@@ -13,7 +13,7 @@ use streams::command::{Command, Step};
 use streams::reply::{Entry, Reply};
 
 use super::requests::ShardRequest;
-use super::route::{check_command, route};
+use super::route::{check_command, check_query, route};
 use super::socket::Socket;
 use super::{Connection, publishing};
 use crate::dispatch::PendingAnswer;
@@ -129,7 +129,9 @@ impl<S: Socket> Connection<S> {
                 publish::message_of(args, self.port.options.entry_bytes_max).map(|_| local())
             }
             Handler::Local(_) | Handler::Configure(_) => Ok(local()),
-            Handler::Read(parse) => parse(args).map(read),
+            Handler::Read(parse) => {
+                parse(args).and_then(|it| check_query(it, &self.port)).map(read)
+            }
             Handler::ReadStreams(parse) => parse(args).map(|(query, _)| read(query)),
             Handler::ReadGroup(parse) => parse(args).map(|(it, _)| write(Command::ReadGroup(it))),
             Handler::Write(parse) => {
@@ -151,6 +153,7 @@ impl<S: Socket> Connection<S> {
         };
         match request {
             Err(error) if !error.is_limit() => {
+                self.port.note_if_unsupported(&self.session.client, &error);
                 Ok(QueuedRequest::Replied(written_error(&error, protocol)))
             }
             request => request,
@@ -189,7 +192,7 @@ impl<S: Socket> Connection<S> {
             Ok(taken) => taken,
             Err(error) => return self.reject(spec, &error),
         };
-        plan.commands_mut().for_each(|command| self.grant_channels(command));
+        plan.commands_mut().for_each(|command| self.grant_rights(command));
         if !self.run_descriptions(&mut parts) {
             return self.session.client.inbox.close(CloseReason::Overflow);
         }

@@ -7,6 +7,7 @@ use dialect::protocol::error::SyntaxError;
 use dialect::spec::Spec;
 use port_common::access::audit;
 use streams::command::Command;
+use streams::scripting::{Edition, KeyScope};
 
 use super::Connection;
 use super::socket::Socket;
@@ -106,13 +107,17 @@ impl<S: Socket> Connection<S> {
             .map_err(|denial| self.no_permission(&denial))
     }
 
-    /// Lets a script publish to the channels of the connection's user.
-    pub(super) fn grant_channels(&self, command: &mut Command) {
-        if let Command::Script(script) = command
-            && script.channels.is_some()
-            && let Some(login) = self.session.login()
-        {
+    /// Tells the replicas what the connection's user lets a script use: channels, and undeclared keys.
+    pub(super) fn grant_rights(&self, command: &mut Command) {
+        let (Command::Script(script), Some(login)) = (command, self.session.login()) else {
+            return;
+        };
+        if script.channels.is_some() {
             script.channels = Some(permissions::channels_of(&login.user, script));
+        }
+        if script.edition >= Edition::Fifth && permissions::allows_any_key(&login.user, script) {
+            script.scope =
+                if self.port.shards.map().len() == 1 { KeyScope::Shard } else { KeyScope::Slots };
         }
     }
 

@@ -41,6 +41,8 @@ pub(crate) struct TransactionQueue {
     /// The names of the watched keys, those without a revision yet included.
     watched_names: BTreeSet<Bytes>,
     watched_placement: Option<Placement>,
+    /// A WATCH was refused before it reached a shard.
+    is_watch_refused: bool,
 }
 
 /// One request between MULTI and EXEC.
@@ -163,10 +165,12 @@ impl TransactionQueue {
         }
         let bytes: usize = keys.iter().map(Bytes::len).sum();
         if self.watched.bytes() + bytes > limits::WATCHED_BYTES_MAX {
+            self.is_watch_refused = true;
             return Err(SyntaxError::WatchedTooMuch);
         }
         self.watched_placement =
-            common_placement(keys.iter(), self.watched_placement, placement_of)?;
+            common_placement(keys.iter(), self.watched_placement, placement_of)
+                .inspect_err(|_| self.is_watch_refused = true)?;
         self.watched_names.extend(keys.iter().cloned());
         Ok(self.watched.clone())
     }
@@ -176,6 +180,7 @@ impl TransactionQueue {
     pub(crate) fn unwatch(&mut self) {
         self.watched = WatchedKeys::default();
         self.watched_names.clear();
+        self.is_watch_refused = false;
         self.watched_placement = None;
     }
 
@@ -187,7 +192,12 @@ impl TransactionQueue {
         if queue.is_aborted {
             return Err(SyntaxError::ExecAbort);
         }
-        Ok((requests, queue.watched.take()))
+        let watched = queue.watched.take();
+        // A client that has ignored the error would overwrite the changes that it wanted to notice.
+        if queue.is_watch_refused || watched.len() < queue.watched_names.len() {
+            return Err(SyntaxError::WatchFailed);
+        }
+        Ok((requests, watched))
     }
 }
 

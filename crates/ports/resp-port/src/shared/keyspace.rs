@@ -140,6 +140,7 @@ fn of_collection(event: CollectionEvent) -> (u8, &'static str) {
         CollectionEvent::ItemsPopped(End::Highest) => (b'l', "rpop"),
         CollectionEvent::Put(CollectionType::List) => (b'l', "lset"),
         CollectionEvent::Removed(CollectionType::List) => (b'l', "lrem"),
+        CollectionEvent::RangeStored => (b'z', "zrangestore"),
         CollectionEvent::ListTrimmed => (b'l', "ltrim"),
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use base::NodeId;
 use port_common::access::Access;
+use shard_api::board::UnsupportedRequests;
 
 /// How a port treats keys that other nodes lead. A node has one port of each mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,4 +41,5 @@ pub struct Options {
     pub output_bytes_max: usize,
     /// The names by which Sentinel's clients find the cluster, beside `mymaster`.
     pub sentinel_names: Vec<String>,
+    pub unsupported: UnsupportedRequests,
 }

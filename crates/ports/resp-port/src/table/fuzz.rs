@@ -66,6 +66,7 @@ impl<'a> Checker<'a> {
             memory_bytes: 1 << 30,
             output_bytes_max: 1 << 20,
             sentinel_names: Vec::new(),
+            unsupported: Default::default(),
         };
         let shards: Arc<dyn Shards> = sample::shard();
         let clock = Arc::new(ManualClock::at(NOW.now_ms));

@@ -28,6 +28,7 @@ pub(crate) fn check(user: &User, spec: &Spec, args: Args<'_>) -> Result<(), Deni
     }
     let command = spec.for_acl().ok_or(Denial::Command(spec.name))?;
     let permission = |at| match command.name {
+        "zrangestore" if at > 0 => Permission::READ,
         _ if at > 0 && matches!(spec.keys, Keys::Both(_)) => Permission::WRITE,
         "set" if args[3..].iter().any(|option| is_word(option, "GET")) => Permission::BOTH,
         _ => command.keys,
@@ -51,6 +52,21 @@ pub(crate) fn check(user: &User, spec: &Spec, args: Args<'_>) -> Result<(), Deni
 
 /// Checks whether a user may call each command that a script names, on each of its keys.
 pub(crate) fn check_calls(user: &User, script: &Script) -> Result<(), Denial> {
+    check_calls_on(user, script, |permission| {
+        script.keys.iter().map(|key| Object::Key(key, permission)).collect()
+    })
+}
+
+/// Whether a user may call each command that a script names, on all keys.
+pub(crate) fn allows_any_key(user: &User, script: &Script) -> bool {
+    check_calls_on(user, script, |permission| vec![Object::AllKeys(permission)]).is_ok()
+}
+
+fn check_calls_on<'a>(
+    user: &User,
+    script: &Script,
+    keys: impl Fn(Permission) -> Vec<Object<'a>>,
+) -> Result<(), Denial> {
     if user.may_do_everything() {
         return Ok(());
     }
@@ -61,11 +77,10 @@ pub(crate) fn check_calls(user: &User, script: &Script) -> Result<(), Denial> {
         }
         let permission = match command.name {
             // Their use of a key depends on arguments that only a run knows.
-            "copy" | "set" | "xgroup|setpolicy" => Permission::BOTH,
+            "copy" | "set" | "xgroup|setpolicy" | "zrangestore" => Permission::BOTH,
             _ => command.keys,
         };
-        let objects = script.keys.iter().map(|key| Object::Key(key, permission)).collect();
-        user.check(&Request { command, first_argument: None, objects })?;
+        user.check(&Request { command, first_argument: None, objects: keys(permission) })?;
     }
     Ok(())
 }
@@ -106,13 +121,7 @@ fn policy(spec: &Spec, args: Args<'_>) -> Option<Box<Policy>> {
 
 pub(super) fn set_user(port: &PortState, args: Args<'_>) -> Result<Change, SyntaxError> {
     // Rules that were written for Redis may name commands that Weir does not have.
-    let is_of_redis = |name: &str| match name.split_once('|') {
-        Some((container, name)) => {
-            unsupported::reason_of_subcommand(&container.to_ascii_uppercase(), name.as_bytes())
-                .is_some()
-        }
-        None => unsupported::reason(name.as_bytes()).is_some(),
-    };
+    let is_of_redis = |name: &str| unsupported::reason_of_path(name).is_some();
     let args = args.to_vec();
     change(port, move |access| access.edit(&args[2], &args[3..], is_of_redis), |_| Reply::Ok)
 }

@@ -32,7 +32,9 @@ impl Reason {
                 "Weir blocks only on streams; wait with XREADGROUP and BLOCK, or poll with a pop that does not block"
             }
             Self::FieldExpiry => "in Weir only whole keys expire",
-            Self::SeveralSets => "Weir has no commands across several sets",
+            Self::SeveralSets => {
+                "across several sets, Weir has only SDIFF, SINTER, SUNION and ZRANGESTORE"
+            }
             Self::Scripts => {
                 "Weir has no functions, and cannot debug or kill scripts; send scripts with EVAL"
             }
@@ -75,9 +77,8 @@ static COMMANDS: &[(Reason, &[&str])] = &[
         "HPEXPIRETIME", "HPTTL", "HSETEX", "HTTL",
     ]),
     (Reason::SeveralSets, &[
-        "SDIFF", "SDIFFSTORE", "SINTER", "SINTERCARD", "SINTERSTORE", "SMOVE", "SUNION",
-        "SUNIONSTORE", "ZDIFF", "ZDIFFSTORE", "ZINTER", "ZINTERCARD", "ZINTERSTORE", "ZMPOP",
-        "ZRANGESTORE", "ZUNION", "ZUNIONSTORE",
+        "SDIFFSTORE", "SINTERCARD", "SINTERSTORE", "SMOVE", "SUNIONSTORE", "ZDIFF", "ZDIFFSTORE",
+        "ZINTER", "ZINTERCARD", "ZINTERSTORE", "ZMPOP", "ZUNION", "ZUNIONSTORE",
     ]),
     (Reason::Scripts, &["FCALL", "FCALL_RO"]),
     (Reason::OneDatabase, &["MOVE", "SWAPDB"]),
@@ -142,6 +143,16 @@ pub(crate) fn reason(name: &[u8]) -> Option<&'static str> {
 pub(crate) fn reason_of_subcommand(container: &str, name: &[u8]) -> Option<&'static str> {
     let found = SUBCOMMANDS.iter().find(|(of, _, names)| *of == container && has(names, name));
     found.map(|(_, reason, _)| reason.text())
+}
+
+/// As [`reason`], for a path such as `blpop` or `function|load`.
+pub(crate) fn reason_of_path(path: &str) -> Option<&'static str> {
+    match path.split_once('|') {
+        Some((container, name)) => {
+            reason_of_subcommand(&container.to_ascii_uppercase(), name.as_bytes())
+        }
+        None => reason(path.as_bytes()),
+    }
 }
 
 #[cfg(test)]

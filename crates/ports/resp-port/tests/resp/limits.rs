@@ -130,11 +130,10 @@ async fn watched_keys_are_bounded_and_each_counts_once() {
         }
     }
     assert_eq!(watched, (1 << 20) / (KEY_BYTES + 3 + 64));
-    // The refused WATCH doesn't end the others.
+    // Without all its watches, the transaction doesn't run.
     assert_eq!(client.call("MULTI").await, "+OK");
     assert_eq!(client.call("XLEN {a}").await, "+QUEUED");
-    server.client().await.call(&format!("XADD {{a}}1{} * f v", "x".repeat(KEY_BYTES))).await;
-    assert_eq!(client.call("EXEC").await, "nil-array");
+    assert!(client.call("EXEC").await.starts_with("-EXECABORT"));
     assert_eq!(client.call(&format!("WATCH b{}", "x".repeat(KEY_BYTES))).await, "+OK");
     assert_eq!(client.call("UNWATCH").await, "+OK");
     assert_eq!(client.call("WATCH {a}1").await, "+OK");

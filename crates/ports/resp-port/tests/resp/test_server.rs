@@ -121,6 +121,7 @@ fn options(change: impl FnOnce(&mut Options)) -> Options {
         memory_bytes: 1 << 30,
         output_bytes_max: 64 << 20,
         sentinel_names: Vec::new(),
+        unsupported: Default::default(),
     };
     change(&mut options);
     options

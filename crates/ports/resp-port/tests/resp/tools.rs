@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use base::NodeId;
+use shard_api::board::UnsupportedRequests;
+
 use crate::client::{Client, request};
 use crate::test_server::{START_MS, TestServer};
 
@@ -89,7 +92,10 @@ async fn unsupported_commands_get_an_error_with_the_reason() {
             "'BLPOP': Weir blocks only on streams; wait with XREADGROUP and BLOCK, or poll with a pop that does not block",
         ),
         ("HEXPIRE k 1", "'HEXPIRE': in Weir only whole keys expire"),
-        ("SUNION a b", "'SUNION': Weir has no commands across several sets"),
+        (
+            "SMOVE a b c",
+            "'SMOVE': across several sets, Weir has only SDIFF, SINTER, SUNION and ZRANGESTORE",
+        ),
         (
             "FCALL x 0",
             "'FCALL': Weir has no functions, and cannot debug or kill scripts; send scripts with EVAL",
@@ -167,4 +173,34 @@ async fn redisinsight_can_show_a_stream() {
     // RedisInsight continues without modules.
     assert!(client.call("FT._LIST").await.starts_with("-ERR unknown command 'FT._LIST'"));
     assert_eq!(client.call("PING").await, "+PONG");
+}
+
+#[tokio::test]
+async fn refusals_that_redis_would_not_make_are_problems_but_probes_and_typos_are_not() {
+    let unsupported = UnsupportedRequests::default();
+    let server = TestServer::open_with(|options| options.unsupported = unsupported.clone());
+    let mut client = server.client().await;
+    for harmless in [
+        "CLIENT SETNAME mailer",
+        "CLIENT MAINT_NOTIFICATIONS ON",
+        "CLIENT TRACKING ON",
+        "FT._LIST",
+        "XAD s",
+        "SELECT 0",
+    ] {
+        client.call(harmless).await;
+    }
+    assert_eq!(unsupported.problems(NodeId(1)), []);
+    for (request, what) in [
+        ("BRPOP jobs 1", "the command BRPOP once, last for mailer at 127.0.0.1:"),
+        ("brpop jobs 1", "the command BRPOP 2 times"),
+        ("SELECT 1", "a database other than 0"),
+        ("EVAL struct.pack() 0", "'struct"),
+        ("EVAL redis.call('lpos') 0", "cannot call LPOS"),
+        ("EVAL redis.call('get','other') 0", "undeclared key"),
+    ] {
+        client.call(request).await;
+        let problems = unsupported.problems(NodeId(1));
+        assert!(problems.iter().any(|it| it.cause.contains(what)), "{request}: {problems:?}");
+    }
 }

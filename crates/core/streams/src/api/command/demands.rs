@@ -69,6 +69,7 @@ impl Command {
             | Self::Pause { key, .. }
             | Self::SetRetention { key, .. } => visit(Demand::Data(key)),
             Self::Copy { to, .. } => visit(Demand::Data(to)),
+            Self::StoreRange(request) => visit(Demand::Data(&request.target)),
             // A moved item is in memory already, and a dead letter takes the place of a pending entry.
             Self::MoveItem(_) | Self::GroupDue { .. } => {}
             Self::Transaction(_) | Self::Script(_) | Self::AddEach(_) => {}

@@ -132,6 +132,10 @@ impl Command {
                 .returning_data()
                 .on_any_type()
                 .routed(Routing::KeysTogether),
+            Self::StoreRange(it) => grows(Feature::FifthEdition, Two(&it.target, &it.source))
+                .on_any_type()
+                .routed(Routing::KeysTogether)
+                .with_list(&it.range),
             Self::DeleteKeys { keys } => changes(Streams, Many(keys))
                 .on_any_type()
                 .routed(Routing::ByKey(|keys| Self::DeleteKeys { keys })),

@@ -60,6 +60,9 @@ impl Query {
                     .on_followers()
                     .with_list(reading)
             }
+            Self::CombinedSets { keys, .. } => {
+                reads(Feature::FifthEdition, Many(keys)).on_any_type().on_followers()
+            }
             Self::Exists { keys } => {
                 reads(Streams, Many(keys)).on_any_type().on_followers().in_stub().short()
             }

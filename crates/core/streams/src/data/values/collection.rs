@@ -357,6 +357,19 @@ impl Collection {
         self.turned(from, ascending)
     }
 
+    /// The ranks of up to `count` members of a range, behind the first `skipped` ones.
+    pub(crate) fn page_of(
+        &self,
+        from: End,
+        range: &MemberRange,
+        skipped: u64,
+        count: u64,
+    ) -> Range<usize> {
+        let ranks = self.ranks_of(from, range);
+        let start = ranks.start.saturating_add(size(skipped)).min(ranks.end);
+        start..start.saturating_add(size(count)).min(ranks.end)
+    }
+
     /// The ranks from `first` to `last`, both included. A negative one counts from the other end.
     pub(crate) fn ranks_between(&self, first: i64, last: i64) -> Range<usize> {
         let len = self.len() as i64;

@@ -9,7 +9,7 @@ use streams::command::{Command, Stamp};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::Reply;
-use streams::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
+use streams::scripting::{Edition, Effect, Item, KeyScope, Message, Script, ScriptRefusal};
 use streams::{KeyType, NoBlocks, State};
 
 use super::b;
@@ -71,6 +71,7 @@ pub(crate) fn commands() -> Vec<Command> {
         effect: Effect::Changes,
         entry_bytes_max: 1000,
         edition: Edition::Second,
+        scope: KeyScope::Declared,
         channels: Some(vec![b("news:*")]),
     });
     let changes = changes().into_iter().map(|change| Command::Collection { key: b("c"), change });

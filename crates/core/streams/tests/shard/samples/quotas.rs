@@ -9,7 +9,7 @@ use streams::query::Query;
 use streams::quotas::QuotaUsage;
 use streams::reply::Reply;
 use streams::schedule::{Cron, Repeat, Scheduled, ScheduledPage};
-use streams::scripting::{Edition, Effect, Script};
+use streams::scripting::{Edition, Effect, KeyScope, Script};
 use streams::{NoBlocks, Rules, State, Texts};
 
 use crate::script::command;
@@ -41,6 +41,7 @@ pub(super) fn commands() -> Vec<Command> {
         effect: Effect::Grows,
         entry_bytes_max: 100,
         edition: Edition::Third,
+        scope: KeyScope::Declared,
         channels: None,
     };
     let others = [keeping(Feature::Controls), keeping(Feature::Quotas), Command::Script(script)];

@@ -9,7 +9,7 @@ use streams::policy::PolicyOption;
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::schedule::{Repeat, Scheduled, ScheduledPage};
-use streams::scripting::{Edition, Effect, Script};
+use streams::scripting::{Edition, Effect, KeyScope, Script};
 use streams::{NoBlocks, Rules, State, Texts};
 
 use crate::script::command;
@@ -36,6 +36,7 @@ pub(super) fn commands() -> Vec<Command> {
         effect: Effect::Grows,
         entry_bytes_max: 100,
         edition: Edition::Fourth,
+        scope: KeyScope::Declared,
         channels: None,
     };
     lines

@@ -1,15 +1,19 @@
 //! Samples of what format 15 adds.
 
 use base::NodeId;
+use streams::collection::{End, MemberRange, SetOperation, StoreRange};
 use streams::command::Appends;
 use streams::command::{Command, Stamp};
 use streams::error::Refusal;
+use streams::query::Query;
 use streams::reply::Reply;
 use streams::restriction::{Intake, Restriction};
+use streams::scripting::{Edition, KeyScope, Script};
 use streams::{Batch, CommandRun, Rules, State};
 
 use crate::request_ids::numbered;
 use crate::script::command;
+use crate::scripting::script;
 use crate::stored::Stored;
 
 const SET_LIMITS: &str = "set 1 limits 1000 2000";
@@ -23,7 +27,28 @@ pub(super) fn commands() -> Vec<Command> {
         Command::ExpireIds { key: "s".into() },
         Command::Add(add),
         Command::AddEach(joined),
+        script_with(KeyScope::Slots),
+        script_with(KeyScope::Shard),
+        Command::StoreRange(Box::new(StoreRange {
+            source: "a".into(),
+            target: "b".into(),
+            range: MemberRange::Ranks { first: 1, last: -2 },
+            from: End::Highest,
+            skipped: 3,
+            count: 4,
+        })),
     ]
+}
+
+fn script_with(scope: KeyScope) -> Command {
+    Command::Script(Script { edition: Edition::Fifth, scope, ..script("return 1") })
+}
+
+pub(super) fn queries() -> Vec<Query> {
+    let operations = [SetOperation::Difference, SetOperation::Intersection, SetOperation::Union];
+    operations
+        .map(|operation| Query::CombinedSets { keys: vec!["a".into(), "b".into()], operation })
+        .into()
 }
 
 pub(super) fn replies<E>() -> [Reply<E>; 4] {

@@ -3,7 +3,7 @@
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::reply::Reply;
-use streams::scripting::{Edition, Effect, Item, Script, ScriptRefusal};
+use streams::scripting::{Edition, Effect, Item, KeyScope, Script, ScriptRefusal};
 
 use super::b;
 
@@ -16,6 +16,7 @@ pub(crate) fn commands() -> Vec<Command> {
             effect,
             entry_bytes_max: 1000,
             edition,
+            scope: KeyScope::Declared,
             channels: None,
         })
     };

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use streams::command::{Command, Stamp, Step, Transaction};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
-use streams::scripting::{Edition, Effect, Script};
+use streams::scripting::{Edition, Effect, KeyScope, Script};
 use streams::string::StringCommand;
 use streams::{Call, Dialect};
 
@@ -121,6 +121,7 @@ impl Requests {
             effect: Effect::Grows,
             entry_bytes_max: u64::MAX,
             edition: Edition::Second,
+            scope: KeyScope::Declared,
             channels: None,
         })))
     }

@@ -13,7 +13,7 @@ use dialect::protocol::callable::{CALLABLE, Callable, Commands};
 use dialect::protocol::lock_script::hash;
 use script::Value;
 use streams::command::{Stamp, Step};
-use streams::scripting::{Edition, Effect, Script};
+use streams::scripting::{Edition, Effect, KeyScope, Script};
 use streams::{Call, Dialect, NoBlocks, Rules, State};
 
 use crate::manual;
@@ -33,6 +33,7 @@ fn call(edition: Edition, state: &mut State, words: &[Bytes]) -> (Option<Step>, 
         effect: Effect::Grows,
         entry_bytes_max: ENTRY_BYTES_MAX,
         edition,
+        scope: KeyScope::Declared,
         channels: None,
     };
     let step = match RedisDialect.parse(words, &script, NOW) {
@@ -124,6 +125,11 @@ fn the_calls_that_the_third_edition_adds_keep_their_meaning() {
 #[test]
 fn the_calls_that_the_fourth_edition_adds_keep_their_meaning() {
     check(Edition::Fourth, "calls_fourth.txt");
+}
+
+#[test]
+fn the_calls_that_the_fifth_edition_adds_keep_their_meaning() {
+    check(Edition::Fifth, "calls_fifth.txt");
 }
 
 fn check(edition: Edition, name: &str) {

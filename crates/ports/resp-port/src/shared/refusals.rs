@@ -1,0 +1,95 @@
+//! Recognises the errors for commands, scripts and databases that Redis has and Weir lacks, and reports them to
+//! the node's status.
+
+use dialect::protocol::error::{Echo, SyntaxError};
+use dialect::protocol::refusal::NOT_DECLARED;
+use streams::error::Refusal;
+use streams::reply::{Entry, Reply};
+use streams::scripting::{Item, ScriptRefusal};
+
+use super::clients::Client;
+use super::port::PortState;
+
+/// Clients send these to learn what a server has.
+const PROBES: [&str; 1] = ["FT._LIST"];
+
+const FOR_DATABASES: &str = "give the client database 0 and a prefix for its keys. If it ignores the \
+                             error, it reads and writes database 0";
+const FOR_SCRIPTS: &str = "change the script: scripts.md says what Weir runs";
+const FOR_KEYS: &str = "declare the key in KEYS, or see \"Undeclared keys\" in scripts.md";
+
+impl PortState {
+    /// Of the subcommands that Weir lacks, only those of FUNCTION serve applications. The others are probes, or
+    /// come from an operator, who sees the error.
+    pub(crate) fn note_if_unsupported(&self, client: &Client, error: &SyntaxError) {
+        match error {
+            SyntaxError::UnsupportedCommand { name, reason } => {
+                let name = name.to_string().to_ascii_uppercase();
+                if !PROBES.contains(&name.as_str()) {
+                    self.note_unsupported(client, &format!("the command {name}"), reason);
+                }
+            }
+            SyntaxError::UnsupportedSubcommand { container: "FUNCTION", reason, .. } => {
+                self.note_unsupported(client, "the command FUNCTION", reason)
+            }
+            SyntaxError::SelectOther | SyntaxError::DbIndex => {
+                self.note_unsupported(client, "a database other than 0", FOR_DATABASES)
+            }
+            SyntaxError::FlushOfOther => {
+                self.note_unsupported(client, "FLUSHDB of another database", FOR_DATABASES)
+            }
+            SyntaxError::Compile(_)
+            | SyntaxError::NotCallable { .. }
+            | SyntaxError::SubcommandNotLiteral { .. } => {
+                self.note_script(client, &error.to_string())
+            }
+            _ => {}
+        }
+    }
+
+    /// As [`PortState::note_if_unsupported`], for what only the run of a script shows.
+    pub(crate) fn note_unsupported_calls(&self, client: &Client, reply: &Reply<Entry>) {
+        match reply {
+            Reply::Transaction(steps) => {
+                steps.iter().for_each(|step| self.note_unsupported_calls(client, step))
+            }
+            Reply::Refused(refusal) => self.note_limit(client, refusal),
+            Reply::Script(items) | Reply::Publishing { items, .. } => {
+                if let [Item::Error(text)] = &items[..]
+                    && String::from_utf8_lossy(text).contains(NOT_DECLARED)
+                {
+                    self.note_unsupported(client, "a script's use of an undeclared key", FOR_KEYS);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn note_limit(&self, client: &Client, refusal: &Refusal) {
+        match refusal {
+            Refusal::Interrupted(limit) => self.note_limit(client, limit),
+            Refusal::Script(ScriptRefusal::OverLimit(error)) => {
+                self.note_script(client, &Echo::new(error).to_string())
+            }
+            _ => {}
+        }
+    }
+
+    fn note_script(&self, client: &Client, error: &str) {
+        let what = format!("a script ({})", error.trim_start_matches("ERR "));
+        self.note_unsupported(client, &what, FOR_SCRIPTS);
+    }
+
+    /// A client that has not logged in can raise no alert.
+    fn note_unsupported(&self, client: &Client, what: &str, advice: &'static str) {
+        let info = client.info();
+        if info.user.is_none() {
+            return;
+        }
+        let who = match [&info.name, &info.library_name].into_iter().find(|it| !it.is_empty()) {
+            Some(name) => format!("{} at {}", Echo::new(name.as_bytes()), client.address),
+            None => format!("the client at {}", client.address),
+        };
+        self.options.unsupported.note(what.replace(char::is_control, " "), who, advice);
+    }
+}
