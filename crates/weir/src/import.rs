@@ -5,6 +5,7 @@
 //! target's last entry. Memory holds the names of the keys and a page of each side, never a whole
 //! stream.
 
+mod check;
 mod collections;
 mod compare;
 mod copy;
@@ -20,6 +21,7 @@ mod values;
 
 use bytes::Bytes;
 
+pub(crate) use check::check;
 pub(crate) use compare::Summary;
 pub(crate) use error::{Cause, ImportError, Side};
 pub(crate) use progress::{Numbered, Observer, Omission, REPORTED_ENTRIES, Step, ValueKind};

@@ -514,3 +514,25 @@ fn a_self_signed_certificate_with_only_a_common_name_can_be_pinned() {
             .assert_equal("1 streams, 1 entries, 0 groups, 0 pending");
     }
 }
+
+#[test]
+fn a_check_names_what_weir_would_refuse_and_what_it_cannot_see() {
+    let (source, mut client) = redis();
+    let check = || Ended::of(run(&["import", &source.address(), "--check"]).unwrap());
+    ask(&mut client, &["XADD s * a 1", "RPUSH jobs a b", "EVAL return 0"]);
+    let clean = check();
+    assert!(
+        clean.code == 0 && clean.stdout.contains("not checked: the texts of scripts"),
+        "{clean:?}"
+    );
+
+    ask(&mut client, &["BRPOP jobs 1", "SETRANGE big 2000000 x", "SELECT 3", "SET a 1"]);
+    let ended = check();
+    for refused in [
+        "the command BRPOP (calls: 1): Weir blocks only",
+        "database 3 (keys: 1)",
+        "strings above 1 MiB (keys: 1), such as big",
+    ] {
+        assert!(ended.code == 1 && ended.stdout.contains(refused), "{ended:?}");
+    }
+}

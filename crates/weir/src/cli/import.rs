@@ -26,6 +26,10 @@ pub(crate) struct Import {
     /// The Redis port of a node of the cluster to copy to.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
     pub(crate) to: String,
+    /// Copy nothing, and list what the Redis's clients use that Weir would refuse: commands,
+    /// databases, types and sizes. Needs no cluster. The exit code is 1 if there is any.
+    #[arg(long)]
+    pub(crate) check: bool,
     /// Also copy the strings whose keys match this pattern, such as 'session:*'. May be repeated.
     #[arg(long, value_name = "PATTERN")]
     pub(crate) strings: Vec<String>,

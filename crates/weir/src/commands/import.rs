@@ -5,6 +5,7 @@ mod display;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use indicatif::ProgressBar;
 
 use super::cluster;
 use crate::cli::{Import, Login, SourceLogin, Tls};
@@ -24,6 +25,9 @@ pub(crate) fn run(args: &Import) -> Result<(), CommandError> {
     if let Some(path) = &args.source.from_tls_pin {
         source.tls = Some(login.tls.pinned_connector(path)?);
     }
+    if args.check {
+        return block_on(check(&source));
+    }
     let target = endpoint(Side::Target, &args.to, &args.login)?;
     let result = block_on(async {
         let Err(error) = copy(args, &source, &target).await else { return Ok(()) };
@@ -36,6 +40,25 @@ pub(crate) fn run(args: &Import) -> Result<(), CommandError> {
         Err(error) if args.as_script => Err(CommandError::request(error.to_string())),
         result => result,
     }
+}
+
+async fn check(source: &Endpoint) -> Result<(), CommandError> {
+    let mut source = Server::open(Side::Source, source).await.map_err(|it| explain(&it))?;
+    let bar = ProgressBar::new_spinner();
+    let show = |count| {
+        bar.inc(count);
+        bar.set_message(format!("{} keys examined", bar.position()));
+    };
+    let findings = import::check(&mut source, show).await;
+    bar.finish_and_clear();
+    let findings = findings.map_err(|it| explain(&it))?;
+    findings.refused.iter().for_each(|line| out::print(format!("refused: {line}")));
+    findings.unchecked.iter().for_each(|line| out::print(format!("not checked: {line}")));
+    if !findings.refused.is_empty() {
+        return Err(CommandError::request("this Redis is used in ways that Weir would refuse"));
+    }
+    out::print("found nothing that Weir would refuse");
+    Ok(())
 }
 
 async fn copy(args: &Import, source: &Endpoint, target: &Endpoint) -> Result<(), ImportError> {

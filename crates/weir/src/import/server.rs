@@ -19,7 +19,7 @@ use super::reply::{self, Entry, Groups, Item, Malformed, Stream};
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The keys that a server looks at for one page of a scan, which takes it about a millisecond.
-const SCAN_COUNT: &[u8] = b"1000";
+pub(super) const SCAN_COUNT: &[u8] = b"1000";
 
 /// The words of a request.
 pub(super) type Request = Vec<Bytes>;
@@ -113,6 +113,19 @@ impl Server {
             self.check(request, &reply)?;
         }
         Ok(())
+    }
+
+    /// Sends requests together, and returns their replies, which may be errors.
+    pub(super) async fn replies_to(
+        &mut self,
+        requests: &[Request],
+    ) -> Result<Vec<Value>, ImportError> {
+        requests.iter().for_each(|request| self.connection.queue(request));
+        let mut replies = Vec::new();
+        for _ in requests {
+            replies.push(self.reply().await?);
+        }
+        Ok(replies)
     }
 
     /// Runs requests as one transaction, once the server has queued each of them. All must succeed,

@@ -16,19 +16,19 @@ use super::server::{Key, Server};
 const CONFLICTS_LISTED_MAX: usize = 20;
 
 /// The reply to `INFO`. It is empty if the user lacks the right to it.
-struct Info(String);
+pub(super) struct Info(pub(super) String);
 
 impl Info {
-    async fn of(server: &mut Server) -> Result<Self, ImportError> {
+    pub(super) async fn of(server: &mut Server) -> Result<Self, ImportError> {
         let reply = server.try_call(&[b"INFO"]).await?;
         Ok(Self(reply.as_ref().and_then(Value::as_text).unwrap_or_default().to_owned()))
     }
 
-    fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub(super) fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.lines().filter_map(|line| line.split_once(':'))
     }
 
-    fn get(&self, name: &str) -> Option<&str> {
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.fields().find(|(found, _)| *found == name).map(|(_, value)| value)
     }
 }

@@ -82,7 +82,7 @@ impl Loader {
         {
             if !std::mem::replace(&mut self.has_skipped, true) {
                 out::note(format!(
-                    "the stream already has the entries from {first} on; going on behind them"
+                    "the stream already has the entries from {first} on; they count as appended"
                 ));
             }
             results.splice(new_count.., stored.into_iter().map(Ok));

@@ -20,6 +20,9 @@ const MISSING_MAX: u32 = 6;
 const REMINDER: &str = "MULTI, RENAME and COPY need their keys in one shard: give such keys the \
                         same hash tag, as in {orders}:new";
 
+const SCRIPTS_WARNING: &str = "warning: scripts have used keys that they don't declare. With several \
+                               shards they fail, unless all their keys have the same hash tag";
+
 pub(super) fn run(args: &Split) -> Result<(), CommandError> {
     let target = &args.common.cluster;
     block_on(async {
@@ -42,7 +45,11 @@ struct Splitter<'a> {
 
 impl Splitter<'_> {
     async fn split(&mut self, args: &Split) -> Result<(), CommandError> {
-        let whole = chosen(&self.status().await?, args.shard)?;
+        let status = self.status().await?;
+        if status.slots.len() == 1 && status.shards.iter().any(|it| it.cross_slot_uses > 0) {
+            out::note(SCRIPTS_WARNING);
+        }
+        let whole = chosen(&status, args.shard)?;
         let cuts = cuts(whole, args.into, args.at)?;
         let shard = whole.shard;
         let mut parts = vec![shard];
