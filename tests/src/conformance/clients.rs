@@ -50,6 +50,9 @@ pub const PROGRAMS: &[Program] = &[
     program("redis-rb", "ruby", "ruby/redis_rb.rb"),
     Program { pauses: true, ..program("Symfony Messenger", "php", "php/symfony_messenger.php") },
     Program { pauses: true, needs_one_shard: true, ..program("prefect-redis", "prefect", "python/prefect_events.py") },
+    Program { pauses: true, needs_one_shard: true, ..program("Docket", "docket", "python/task_queues.py") },
+    Program { pauses: true, needs_one_shard: true, ..program("arq", "arq", "python/task_queues.py") },
+    Program { pauses: true, needs_one_shard: true, ..program("Laravel", "laravel", "php/laravel_queue.php") },
 ];
 
 /// Programs of cluster-aware clients, which use the nodes' `resp_cluster` ports.
@@ -81,6 +84,7 @@ impl Program {
         match self.environment {
             "rust" => Command::new(dir.join("rust/debug").join(self.file)),
             "ruby" | "php" => run(self.environment.into()),
+            "laravel" => run("php".into()),
             "node" => {
                 let mut command = run("node".into());
                 command.env("NODE_PATH", dir.join("node/node_modules"));
@@ -105,6 +109,14 @@ impl Program {
         command.args([port, &stream, seconds]);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
+    }
+
+    /// Runs it against any server, and returns the last line of output.
+    ///
+    /// # Errors
+    /// It failed; contains its output.
+    pub fn against(&self, address: &str, dir: &Path) -> anyhow::Result<String> {
+        finish(self.start(dir, address, SECONDS.0)?)
     }
 
     /// Runs one instance against each node, all at the same time. Returns the last line of output.

@@ -1,18 +1,22 @@
-//! Frameworks that keep collections beside their streams. Two of them run, through a killed leader.
+//! Frameworks that keep collections beside their streams. Some of them run, through a killed leader.
 //! For the others, the requests that their sources send must get the replies of a real Redis.
 
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
-use tests::conformance::clients::PROGRAMS;
+use tests::conformance::clients::{PROGRAMS, Program};
 use tests::conformance::{Kind, Server};
 use tests::shell;
 
-fn run_through_a_kill(name: &str) {
+fn installed(name: &str) -> &'static Program {
     let libraries = shell::clients_dir();
     let program = PROGRAMS.iter().find(|program| program.name == name).unwrap();
     assert!(program.is_installed(&libraries), "{name} is missing: scripts/test tools");
+    program
+}
+
+fn run_through_a_kill(name: &str) {
     let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
-    program.through_a_kill(&mut cluster, &libraries).unwrap();
+    installed(name).through_a_kill(&mut cluster, &shell::clients_dir()).unwrap();
 }
 
 #[test]
@@ -22,10 +26,22 @@ fn symfony_messenger_sends_delays_retries_and_fails_messages() {
 }
 
 mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs Docket, arq and Laravel"]
+    fn task_queues_delay_and_retry_jobs_as_on_redis() {
+        let redis = Server::start(Kind::Redis).unwrap();
+        for name in ["Docket", "arq", "Laravel"] {
+            installed(name).against(&redis.address(), &shell::clients_dir()).unwrap();
+            run_through_a_kill(name);
+        }
+    }
+
     #[test]
     #[ignore = "needs Prefect, which takes minutes to install"]
     fn prefect_gives_up_an_event() {
-        super::run_through_a_kill("prefect-redis");
+        run_through_a_kill("prefect-redis");
     }
 }
 
