@@ -152,6 +152,16 @@ fn a_disk_that_hangs_is_known_to_all_and_one_sync_does_not_clear_it() {
 }
 
 #[test]
+fn a_node_that_still_follows_a_replaced_leader_with_a_hung_disk_sheds_its_clients() {
+    let mut cluster = Cluster::new(5);
+    cluster.run(20, |node, sample| {
+        sample.journal = (node == 1).then_some(0);
+        sample.shards[0].leader = Some(NodeId(if matches!(node, 1 | 5) { 1 } else { 2 }));
+    });
+    assert_eq!(cluster.out_of_service(), [[1, 5], [1, 5]]);
+}
+
+#[test]
 fn a_stalled_link_is_trusted_again_only_after_a_large_beat() {
     let mut cluster = Cluster::new(3);
     let mut fault_after = |change: fn(&mut LinkSample)| {

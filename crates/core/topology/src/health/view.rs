@@ -79,9 +79,10 @@ impl Health {
         voters.iter().filter(syncs).count() >= majority_of(voters.len())
     }
 
-    /// Whether this node's requests to a leader would be answered.
+    /// Whether this node's requests to a leader would be answered. One whose disk hangs can't save its
+    /// successor's term, and so may go on calling itself the leader.
     pub fn is_served_by(&self, leader: NodeId, voters: &[NodeId]) -> bool {
-        self.reaches(self.me, leader) && self.can_commit(leader, voters)
+        self.reaches(self.me, leader) && self.can_lead(leader, voters)
     }
 
     pub fn can_lead(&self, node: NodeId, voters: &[NodeId]) -> bool {
