@@ -12,7 +12,13 @@ from ._append_queue import Batch, Outcome
 from ._entry import id_of
 from ._errors import Error, Failure
 from ._nodes import Node, Nodes
-from .v1.streams_pb2 import AppendAllRequest, AppendManyRequest, AppendManyResponse, AppendRequest, AppendResult
+from .v1.streams_pb2 import (
+    AppendAllRequest,
+    AppendManyRequest,
+    AppendManyResponse,
+    AppendRequest,
+    AppendResult,
+)
 
 _CODES = {code.value[0]: code for code in grpc.StatusCode}
 

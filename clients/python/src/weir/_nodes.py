@@ -98,7 +98,7 @@ class Nodes:
         if not addresses or any("://" in address or ":" not in address for address in addresses):
             raise ValueError("name the gRPC ports of the nodes, such as '127.0.0.1:6381,127.0.0.1:6391'")
         prepare_for_grpc()
-        self._connect = lambda: [Node(address, tls, proxy) for address in addresses]
+        self._connect: Callable[[], list[Node]] = lambda: [Node(address, tls, proxy) for address in addresses]
         self._all = self._connect()
         self._current = self._all[0]
         self._process = os.getpid()
