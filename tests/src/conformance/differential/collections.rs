@@ -33,7 +33,7 @@ const FORMS: &[&str] = &[
     "SADD|SADD|SREM|SMISMEMBER set name name name",
     "SISMEMBER set name",
     "SMEMBERS|SCARD set",
-    "SDIFF|SINTER|SUNION set set set",
+    "SDIFF|SINTER|SUNION near near near",
     "SPOP|SRANDMEMBER set 0|100|x",
     "SSCAN set 0 COUNT 100 MATCH *|[a-c]",
     "ZADD sorted score name",
@@ -99,7 +99,9 @@ pub(super) fn sequence(seed: u64, commands: usize) -> Vec<Request> {
     forms.sequence(all, commands, |word| match word {
         "hash" | "set" | "sorted" | "list" if forms.one_in(40) => Arg::Key("a"),
         "hash" | "set" | "sorted" if forms.one_in(20) => Arg::Key(forms.pick(KEYS)),
-        "key" | "list" => Arg::Key(forms.pick(KEYS)),
+        // Weir combines only sets of one shard.
+        "near" if !forms.one_in(4) => Arg::Key(KEYS[1]),
+        "key" | "list" | "near" => Arg::Key(forms.pick(KEYS)),
         "hash" => Arg::Key(KEYS[0]),
         "set" => Arg::Key(KEYS[1]),
         "sorted" => Arg::Key(KEYS[2]),
