@@ -15,9 +15,7 @@ use shard_api::{ClusterView, Management, Member, Outcome, ProposeError, Shards};
 use shards::{Driver, Environment, Options, ShardService};
 use store::Memory;
 use streams::Texts;
-use streams::command::{
-    Add, Command, ExpireCondition, ExpireTime, GroupStart, ReadFrom, ReadGroup, Step, Transaction,
-};
+use streams::command::{Add, Command, ExpireCondition, ExpireTime, Step, Transaction};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::Reply;
@@ -310,39 +308,6 @@ async fn expired_keys_are_removed_without_being_read() {
     for id in &ids {
         cluster.stop(*id).await;
     }
-}
-
-/// A group read of a key's new entries.
-fn reading(number: u64) -> ReadGroup {
-    let streams = vec![(key(number), ReadFrom::New)];
-    ReadGroup { group: "g".into(), consumer: "c".into(), streams, ..ReadGroup::default() }
-}
-
-#[tokio::test]
-async fn a_group_read_that_finds_entries_is_proposed_without_confirming_the_leader() {
-    let mut cluster = Cluster::new().await;
-    cluster.ready().await;
-    let ids: Vec<NodeId> = cluster.nodes.keys().copied().collect();
-    let shard = cluster.nodes[&ids[0]].shard_of(&key(0));
-    let leader = cluster.nodes[&ids[0]].leader(shard).unwrap();
-    let node = cluster.nodes[&leader].clone();
-    assert!(matches!(write(&node, 0, 1).await, Ok(Reply::Added(_))));
-    let group = "g".into();
-    let start = GroupStart::After(EntryId::MIN);
-    let entries_read = None;
-    let create =
-        Command::GroupCreate { key: key(0), group, start, make_stream: false, entries_read };
-    assert_eq!(node.write(shard, create).await, Ok(Reply::Ok));
-    let would = || node.read(shard, Query::WouldDeliver(reading(0)));
-    assert_eq!(would().await, Ok(Reply::Count(1)));
-
-    for id in ids.iter().filter(|id| **id != leader) {
-        cluster.stop(*id).await;
-    }
-    // No majority is left to confirm the leader.
-    assert_eq!(would().await, Ok(Reply::Count(1)));
-    let confirmed = tokio::time::timeout(Duration::from_secs(1), length(&node, 0)).await;
-    assert!(!matches!(confirmed, Ok(Ok(_))), "{confirmed:?}");
 }
 
 /// Makes the reads of blocks on every node wait until it is opened.

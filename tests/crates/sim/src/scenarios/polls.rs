@@ -7,8 +7,9 @@ use base::{EntryId, Feature, NodeId, ShardId};
 use bytes::Bytes;
 use shard_api::{ClusterView, Shards};
 use streams::command::{Command, GroupStart, ReadFrom, ReadGroup};
+use streams::query::Query;
 use streams::reply::{Entry, Reply};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{add, scenario};
 use crate::cluster::Cluster;
@@ -202,5 +203,22 @@ fn a_late_reply_of_an_old_leader_loses_no_entry() {
             }
             assert_eq!(received, added, "seed {}", cluster.seed());
         }
+    });
+}
+
+#[test]
+fn a_group_read_that_finds_entries_is_proposed_without_confirming_the_leader() {
+    scenario(async |cluster| {
+        let shard = with_group(cluster).await;
+        let leader = cluster.leader(shard);
+        let node = cluster.node(leader);
+        assert!(matches!(node.write(shard, add_number(1)).await, Ok(Reply::Added(_))));
+        let Command::ReadGroup(group_read) = read("1") else { unreachable!() };
+        // The followers stay connected, since a leader without a connected majority gets no request at all.
+        cluster.all_but(leader).into_iter().for_each(|id| cluster.process(id).gate.close());
+        let ask = |query| timeout(Duration::from_millis(100), node.read(shard, query));
+        assert_eq!(ask(Query::WouldDeliver(group_read)).await, Ok(Ok(Reply::Count(1))));
+        assert!(ask(Query::Length { key: STREAM }).await.is_err());
+        cluster.processes().for_each(|process| process.gate.open());
     });
 }
