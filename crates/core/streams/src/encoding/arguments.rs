@@ -68,6 +68,7 @@ const ALL_WITHOUT_PRODUCER: u8 = 0;
 /// The bits of a producer's form, which say what follows its name and its id.
 const HAS_FORMER_NAME: u8 = 1;
 const HAS_ANSWERED: u8 = 2;
+const FORM_MAX: u8 = HAS_FORMER_NAME | HAS_ANSWERED;
 
 impl Producer {
     fn form(&self) -> u8 {
@@ -81,9 +82,6 @@ impl Producer {
     }
 
     fn read_rest(self, from: &mut Decoder, form: u8) -> Result<Self, Fault> {
-        if form > HAS_FORMER_NAME | HAS_ANSWERED {
-            return Err(from.damaged("unknown form of producer"));
-        }
         Ok(Self {
             former_name: (form & HAS_FORMER_NAME != 0).then(|| from.bytes()).transpose()?,
             answered: (form & HAS_ANSWERED != 0).then(|| from.number()).transpose()?,
@@ -104,6 +102,9 @@ impl Encoded for Producer {
     fn read(from: &mut Decoder) -> Result<Self, Fault> {
         let producer = Self::new(from.bytes()?, from.bytes()?);
         let form = from.u8()?;
+        if form > FORM_MAX {
+            return Err(from.damaged("unknown form of joined producer"));
+        }
         producer.read_rest(from, form)
     }
 }
@@ -145,7 +146,7 @@ impl Encoded for Add {
         let mut producer = None;
         let id = match from.u8()? {
             1 => AddId::Auto,
-            form @ ADD_WITH_PRODUCER.. => {
+            form @ ADD_WITH_PRODUCER.. if form - ADD_WITH_PRODUCER <= FORM_MAX => {
                 producer = Some(read_producer(from, form - ADD_WITH_PRODUCER)?);
                 AddId::Auto
             }
@@ -186,7 +187,10 @@ impl Encoded for AddAll {
             last_id: from.option(Decoder::id)?,
             producer: match from.u8()? {
                 ALL_WITHOUT_PRODUCER => None,
-                form => Some(read_producer(from, form - ALL_WITH_PRODUCER)?),
+                form if form - ALL_WITH_PRODUCER <= FORM_MAX => {
+                    Some(read_producer(from, form - ALL_WITH_PRODUCER)?)
+                }
+                _ => return Err(from.damaged("unknown form of producer")),
             },
             entries: from.list(read_fields)?,
         })

@@ -2,7 +2,7 @@
 
 use base::NodeId;
 use streams::collection::{End, MemberRange, SetOperation, StoreRange};
-use streams::command::Appends;
+use streams::command::{AddAll, Appends};
 use streams::command::{Command, Stamp};
 use streams::error::Refusal;
 use streams::query::Query;
@@ -19,14 +19,10 @@ use crate::stored::Stored;
 const SET_LIMITS: &str = "set 1 limits 1000 2000";
 
 pub(super) fn commands() -> Vec<Command> {
-    let add = numbered("p", 8, 7);
-    let options = add.options_for_joining().into_iter().collect();
-    let joined = Appends::of([(&add.key, add.fields.iter())].into_iter()).with_options(options);
-    vec![
+    let mut all = vec![
         command(SET_LIMITS),
         Command::ExpireIds { key: "s".into() },
-        Command::Add(add),
-        Command::AddEach(joined),
+        script_with(KeyScope::Declared),
         script_with(KeyScope::Slots),
         script_with(KeyScope::Shard),
         Command::StoreRange(Box::new(StoreRange {
@@ -37,7 +33,23 @@ pub(super) fn commands() -> Vec<Command> {
             skipped: 3,
             count: 4,
         })),
-    ]
+    ];
+    all.extend([None, Some("o")].into_iter().flat_map(numbered_appends));
+    all
+}
+
+fn numbered_appends(former_name: Option<&'static str>) -> [Command; 3] {
+    let mut add = numbered("p", 8, 7);
+    add.producer.as_mut().unwrap().former_name = former_name.map(Into::into);
+    let options = add.options_for_joining().into_iter().collect();
+    let joined = Appends::of([(&add.key, add.fields.iter())].into_iter()).with_options(options);
+    let atomic = AddAll {
+        key: add.key.clone(),
+        last_id: None,
+        producer: add.producer.clone(),
+        entries: vec![add.fields.clone()],
+    };
+    [Command::Add(add), Command::AddEach(joined), Command::AddAll(atomic)]
 }
 
 fn script_with(scope: KeyScope) -> Command {
