@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::cluster::FORMAT_CONDITIONS;
 use crate::{Append, Client, Detail, EntryId, Error};
-use attempt::{Attempted, Way, attempt};
+use attempt::{Attempted, CallKind, attempt};
 use queue::{BATCH_APPENDS, Queue, Waiting};
 
 /// The most batches that are sent again at a time. Each has a call of its own.
@@ -66,26 +66,26 @@ async fn run(client: Client, mut appends: mpsc::UnboundedReceiver<Waiting>) {
     let mut queue = Queue::new(client.0.timeout);
     let mut attempts = FuturesUnordered::new();
     // `None` while a new batch is in its first attempt.
-    let mut way = Some(Way::OwnCall);
+    let mut kind = Some(CallKind::Own);
     let mut idle_at = Instant::now();
     let mut arrived = Vec::new();
     loop {
         if attempts.len() < RETRYING_MAX
-            && let Some(way) = way.take_if(|_| queue.has_ready())
+            && let Some(kind) = kind.take_if(|_| queue.has_ready())
         {
-            attempts.push(attempt(&client, queue.next_batch(), way));
+            attempts.push(attempt(&client, queue.next_batch(), kind));
         }
         tokio::select! {
             biased;
             1.. = appends.recv_many(&mut arrived, BATCH_APPENDS) => arrived.drain(..).for_each(|it| queue.push(it)),
-            Some(Attempted { batch, results, next_way }) = attempts.next() => {
+            Some(Attempted { batch, results, next_kind }) = attempts.next() => {
                 if batch.failures_count == 0 {
-                    way = Some(next_way);
+                    kind = Some(next_kind);
                     idle_at = Instant::now() + LINGER;
                 }
-                attempts.extend(queue.settle(batch, results).map(|rest| attempt(&client, rest, Way::OwnCall)));
+                attempts.extend(queue.take_results(batch, results).map(|rest| attempt(&client, rest, CallKind::Own)));
             }
-            () = sleep_until(idle_at), if matches!(way, Some(Way::OpenCall(_))) => way = Some(Way::OwnCall),
+            () = sleep_until(idle_at), if matches!(kind, Some(CallKind::Open(_))) => kind = Some(CallKind::Own),
             else => return,
         }
     }

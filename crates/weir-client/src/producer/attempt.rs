@@ -12,14 +12,14 @@ use super::queue::{Batch, Outcome};
 use crate::connect::ChosenNode;
 use crate::error::{Effect, NextStep, next_step};
 use crate::many::{result_of, timed_out};
-use crate::{Client, Error, limits};
+use crate::{Client, Detail, Error, limits};
 
 /// How a batch is sent.
-pub(super) enum Way {
+pub(super) enum CallKind {
     /// By a call with a deadline, before which the node answers for the shards that work.
-    OwnCall,
+    Own,
     /// By the call that stays open, which is cheaper. It begins with this batch if it is `None`.
-    OpenCall(Option<Box<Call>>),
+    Open(Option<Box<Call>>),
 }
 
 pub(super) struct Call {
@@ -32,22 +32,26 @@ pub(super) struct Attempted {
     pub(super) batch: Batch,
     /// One for each append.
     pub(super) results: Vec<Outcome>,
-    pub(super) next_way: Way,
+    pub(super) next_kind: CallKind,
 }
 
-pub(super) async fn attempt(client: &Client, mut batch: Batch, way: Way) -> Attempted {
+pub(super) async fn attempt(client: &Client, mut batch: Batch, kind: CallKind) -> Attempted {
     if batch.failures_count > 1 {
         sleep((limits::PAUSE_FIRST * batch.failures_count).min(limits::PAUSE_MAX)).await;
     }
     batch.sent_at = Instant::now();
-    let (open, deadline, limit) = match way {
-        Way::OwnCall => (None, Some(batch.limit()), batch.limit()),
+    let for_all = |error: Error| vec![Err(error); batch.appends.len()];
+    if batch.is_stale() {
+        let results = for_all(Error::Unavailable(Detail::new("this process was frozen")));
+        return Attempted { batch, results, next_kind: CallKind::Own };
+    }
+    let (open, deadline, limit) = match kind {
+        CallKind::Own => (None, Some(batch.limit()), batch.limit()),
         // The other streams of the batch get their results only from the next attempt.
-        Way::OpenCall(open) => (open, None, batch.limit() / 2),
+        CallKind::Open(open) => (open, None, batch.limit() / 2),
     };
     let node = client.chosen_node();
     let open = open.filter(|call| call.node.is_same(&node));
-    let for_all = |error: Error| vec![Err(error); batch.appends.len()];
     let (results, call) =
         match timeout(limit, exchange(client, &node, open, &batch, deadline)).await {
             Ok(Ok((results, call))) => (results, deadline.is_none().then_some(call)),
@@ -63,8 +67,8 @@ pub(super) async fn attempt(client: &Client, mut batch: Batch, way: Way) -> Atte
         client.leave(&node, None);
     }
     // After a failure, a node may refuse the later appends of the same call.
-    let next_way = if errors().next().is_some() { Way::OwnCall } else { Way::OpenCall(call) };
-    Attempted { batch, results, next_way }
+    let next_kind = if errors().next().is_some() { CallKind::Own } else { CallKind::Open(call) };
+    Attempted { batch, results, next_kind }
 }
 
 async fn exchange(

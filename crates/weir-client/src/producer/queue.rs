@@ -3,7 +3,7 @@
 //! *Invariant:* at most one batch has appends of a stream. So a batch that is sent again keeps its place.
 
 use std::collections::{HashMap, HashSet, VecDeque};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -19,7 +19,7 @@ const BATCH_BYTES: usize = 256 << 10;
 /// The tags and lengths of a field in a message.
 const FIELD_BYTES: usize = 8;
 
-/// The least time for an attempt. A shard without a leader holds up the other streams of its batch for so long.
+/// The least time for an attempt. A shard without a leader holds up the other streams of its batch for this time.
 const ATTEMPT_MIN: Duration = Duration::from_secs(1);
 
 /// Half of the time for which a stream remembers numbered ids. With a longer timeout, ids are ordinary ones.
@@ -63,9 +63,16 @@ pub(super) struct Batch {
     limit: Duration,
     /// When the last attempt began.
     pub(super) sent_at: Instant,
+    /// By the wall clock, since the monotonic one stands still while the machine sleeps.
+    stale_on: SystemTime,
 }
 
 impl Batch {
+    /// Whether the cluster may soon forget the batch's ids, because this process was frozen.
+    pub(super) fn is_stale(&self) -> bool {
+        wall_time() > self.stale_on
+    }
+
     pub(super) fn limit(&self) -> Duration {
         let deadline = self.appends.iter().filter_map(|it| it.deadline).min();
         deadline.map_or(self.limit, |it| self.limit.min((it - Instant::now()).max(ATTEMPT_MIN / 4)))
@@ -140,11 +147,22 @@ impl Queue {
             self.ready.pop_front();
         }
         let limit = ATTEMPT_MIN.max(3 * self.usual_time) + Duration::from_micros(bytes as u64);
-        Batch { appends, failures_count: 0, limit: limit.min(self.timeout / 2), sent_at: now }
+        let stale_on = wall_time() + self.timeout.max(NUMBERED_TIMEOUT_MAX);
+        Batch {
+            appends,
+            stale_on,
+            failures_count: 0,
+            limit: limit.min(self.timeout / 2),
+            sent_at: now,
+        }
     }
 
     /// Takes the results of an attempt. Returns the appends that must be sent again.
-    pub(super) fn settle(&mut self, mut batch: Batch, results: Vec<Outcome>) -> Option<Batch> {
+    pub(super) fn take_results(
+        &mut self,
+        mut batch: Batch,
+        results: Vec<Outcome>,
+    ) -> Option<Batch> {
         let streams = batch.streams();
         let took = batch.sent_at.elapsed();
         if results.iter().all(Result::is_ok) {
@@ -156,7 +174,7 @@ impl Queue {
             if let Err(error) = &result
                 && error.is_temporary()
             {
-                if !append.is_late() {
+                if !append.is_late() && !batch.is_stale() {
                     batch.appends.push(append);
                     continue;
                 }
@@ -195,5 +213,28 @@ impl Queue {
         } else {
             self.ready.push_back(stream.clone());
         }
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "the client has no `base::Clock`")]
+fn wall_time() -> SystemTime {
+    SystemTime::now()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_batch_is_not_sent_again_after_the_machine_has_slept() {
+        let lost = || vec![Err(Error::Unknown(Detail::new("no answer")))];
+        let mut queue = Queue::new(NUMBERED_TIMEOUT_MAX);
+        let (answer, mut answered) = oneshot::channel();
+        queue.push(Waiting::new(Append::new("s"), answer));
+        let batch = queue.next_batch();
+        let mut again = queue.take_results(batch, lost()).expect("the batch is fresh");
+        again.stale_on -= Duration::from_secs(3600);
+        assert!(queue.take_results(again, lost()).is_none());
+        assert!(matches!(answered.try_recv(), Ok(Err(Error::Unknown(_)))));
     }
 }
