@@ -23,7 +23,7 @@ export class AppendCall {
     });
   }
 
-  /** Not once the client has left its node. */
+  /** False once the call has ended, or the client has moved to another node. */
   get isUsable(): boolean {
     return !this.#hasEnded && this.#stub === this.nodes.current.streams;
   }

@@ -146,7 +146,7 @@ export class AppendQueue {
   }
 
   /** Takes the outcomes of an attempt. The appends that must be sent again stay in the batch. */
-  settle(batch: Batch, outcomes: Outcome[], tookMs: number): void {
+  takeResults(batch: Batch, outcomes: Outcome[], tookMs: number): void {
     const freed = new Set(batch.waiting.map((it) => it.append.stream));
     const stuck = new Map<string, WeirError>();
     for (const [at, it] of batch.waiting.splice(0).entries()) {

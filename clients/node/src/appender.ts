@@ -85,7 +85,7 @@ export class Appender {
       if (batch.failuresCount > 1) await sleep(Math.min(pauseMs(batch.failuresCount - 2), batch.limitMs));
       const began = performance.now();
       const outcomes = await this.#attempt(batch).catch((cause) => forAll(batch, unexpected(cause)));
-      this.#queue.settle(batch, outcomes, performance.now() - began);
+      this.#queue.takeResults(batch, outcomes, performance.now() - began);
       this.#sendSoon();
     }
     this.#batchesCount--;
@@ -135,8 +135,8 @@ export class Appender {
 
   #outcomesOf(batch: Batch, node: Node, response: AppendManyResponse__Output | Failure): Outcome[] {
     if (response instanceof Failure) {
-      // A node that stops or sheds its clients may send results before its refusal, which says nothing about them.
-      const mayHideResults = ["STOPPING", "CUT_OFF"].includes(response.error.reason);
+      // A node that stops may send results before its refusal, which says nothing about them.
+      const mayHideResults = response.error.reason === "STOPPING";
       return forAll(batch, new Failure(response.error, response.mayHaveHappened || mayHideResults));
     }
     return batch.waiting.map((_, at) => {

@@ -21,7 +21,7 @@ import { type Nodes, pauseMs } from "./nodes";
 import { type Batch, type Run, Runs, TIMEOUT_TICKS, type Warn } from "./runs";
 import { stopAtSignals } from "./signals";
 
-/** Once handlers have blocked the event loop for so long, the next one waits until the settlements and extensions are done. */
+/** Once handlers have blocked the event loop for this time, the next one waits until the settlements and extensions are done. */
 const BLOCKING_MS = 50;
 const SETTLING_WAIT_MS_MAX = 250;
 
@@ -52,9 +52,9 @@ export class Worker {
   readonly #runs: Runs;
   readonly #stopping = new AbortController();
   /** Aborted when a stopping worker waits no longer. */
-  readonly #overdue = new AbortController();
+  readonly #drainEnded = new AbortController();
   readonly #alarm = new Alarm(() => this.#checkTimes());
-  #overdueAt = Infinity;
+  #drainEndsAt = Infinity;
   #isReceiving = true;
   /** Ends the wait of the loop that settles. */
   #wake = () => {};
@@ -62,6 +62,8 @@ export class Worker {
   #onSettled = () => {};
   /** Resolves when all handlers so far were called. */
   #starting = Promise.resolve();
+  /** For how long handlers have blocked the event loop since all settlements were last answered. */
+  #blockedMs = 0;
   #call?: ConsumeCall;
   #failure: unknown;
 
@@ -101,8 +103,8 @@ export class Worker {
     if (this.#stopping.signal.aborted) return;
     this.#stopping.abort();
     this.#call?.stop();
-    this.#overdueAt = performance.now() + this.#options.drainTimeoutMs;
-    this.#alarm.ringBy(this.#overdueAt);
+    this.#drainEndsAt = performance.now() + this.#options.drainTimeoutMs;
+    this.#alarm.ringBy(this.#drainEndsAt);
   };
 
   /** Stops for an error that waiting can't mend. */
@@ -112,12 +114,12 @@ export class Worker {
   };
 
   #checkTimes(): void {
-    if (performance.now() >= this.#overdueAt) {
-      this.#overdueAt = Infinity;
+    if (performance.now() >= this.#drainEndsAt) {
+      this.#drainEndsAt = Infinity;
       this.#runs.giveUpAll();
-      this.#overdue.abort();
+      this.#drainEnded.abort();
     }
-    this.#alarm.ringBy(this.#overdueAt);
+    this.#alarm.ringBy(this.#drainEndsAt);
     this.#wake();
   }
 
@@ -128,7 +130,7 @@ export class Worker {
       try {
         await this.nodes.probe(node);
         if (!stopping.aborted) await this.#consumeAt(node);
-        if (!stopping.aborted) throw new WeirError("it is slow to settle");
+        if (!stopping.aborted) throw new WeirError("the node has not answered settlements in time");
       } catch (failure) {
         if (stopping.aborted) return;
         const error = this.nodes.noteFailure(node, failure);
@@ -147,7 +149,7 @@ export class Worker {
     const first = { ...this.names, consumer: this.#options.name, creditEntries: this.#freeCount, messageBytesMax: MESSAGE_BYTES_MAX };
     this.#call = new ConsumeCall(this.nodes.watch(node.groups.consume(this.nodes.metadata)), first);
     try {
-      await this.#call.receive((response) => this.#accept(response), this.#overdue.signal);
+      await this.#call.receive((response) => this.#accept(response), this.#drainEnded.signal);
     } finally {
       this.#call = undefined;
     }
@@ -170,7 +172,6 @@ export class Worker {
   }
 
   async #start(runs: Run[]): Promise<void> {
-    let blockedSince = performance.now();
     for (const run of runs) {
       if (run.isLost || this.#stopping.signal.aborted) {
         this.#runs.end(run, { action: "RELEASE" });
@@ -178,14 +179,16 @@ export class Worker {
         continue;
       }
       run.ticksCount = 0;
+      const calledAt = performance.now();
       this.#handle(run).catch(this.#fail);
-      if (performance.now() - blockedSince < BLOCKING_MS) continue;
+      this.#blockedMs += performance.now() - calledAt;
+      if (this.#blockedMs < BLOCKING_MS) continue;
       await new Promise<void>((resolve) => {
         this.#onSettled = resolve;
         setTimeout(resolve, SETTLING_WAIT_MS_MAX).unref();
         this.#wake();
       });
-      blockedSince = performance.now();
+      this.#blockedMs = 0;
     }
   }
 
@@ -211,6 +214,7 @@ export class Worker {
         continue;
       }
       this.#call?.offer(this.#freeCount);
+      this.#blockedMs = 0;
       this.#onSettled();
       this.#alarm.ringBy(runs.extendAt);
       await new Promise<void>((resolve) => {

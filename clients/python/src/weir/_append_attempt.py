@@ -34,8 +34,8 @@ def attempt(nodes: Nodes, batch: Batch) -> list[Outcome]:
         return [response if isinstance(response, Failure) else [id_of(it) for it in response.ids]]
     response = nodes.once(_append_many, AppendManyRequest(appends=cast("list[AppendRequest]", requests)), batch.limit)
     if isinstance(response, Failure):
-        # A node that stops or sheds its clients may send results before its refusal, which says nothing about them.
-        may_hide_results = response.error.reason in ("STOPPING", "CUT_OFF")
+        # A node that stops may send results before its refusal, which says nothing about them.
+        may_hide_results = response.error.reason == "STOPPING"
         return [Failure(response.error, response.may_have_happened or may_hide_results)] * len(requests)
     return [_outcome_of(nodes, node, response.results[at]) for at in range(len(requests))]
 

@@ -126,7 +126,7 @@ class AppendQueue:
             self._ready.popleft()
         return taken, size
 
-    def settle(self, batch: Batch, outcomes: list[Outcome], took: float) -> Answers:
+    def take_results(self, batch: Batch, outcomes: list[Outcome], took: float) -> Answers:
         """Takes the outcomes of an attempt. The appends that must be sent again stay in the batch."""
         answers: Answers = []
         kept = []

@@ -134,7 +134,7 @@ class Appender:
 
     def _settle(self, batch: Batch, outcomes: list[Outcome], took: float) -> None:
         with self._changed:
-            answers = self._queue.settle(batch, outcomes, took)
+            answers = self._queue.take_results(batch, outcomes, took)
             if batch is self._newest:
                 self._newest = None
             if not batch.appends:

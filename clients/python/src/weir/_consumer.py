@@ -139,7 +139,7 @@ class Consumer:
                 node = self._nodes.current
                 try:
                     self._consume_at(node, handlers)
-                    raise Error("it is slow to settle")
+                    raise Error("the node has not answered settlements in time")
                 except (grpc.RpcError, Error) as failure:
                     if self._is_stopping:
                         return

@@ -11,11 +11,11 @@ RECEIVING_THREAD = "weir-receive"
 
 
 def prepare_for_grpc() -> None:
-    """Call it before each call."""
+    """Adapts grpcio to gevent, and refuses a process in which grpcio would hang."""
     monkey = sys.modules.get("gevent.monkey")
     if monkey and monkey.is_module_patched("threading"):
         _cooperate_with_gevent()
-    if _first_user() != os.getpid() and not _handles_forks():
+    if _pid_of_first_call() != os.getpid() and not _handles_forks():
         raise RuntimeError("with GRPC_ENABLE_FORK_SUPPORT=0, grpcio hangs in a forked child; start it by `spawn` or `forkserver`")
 
 
@@ -38,7 +38,7 @@ def _warn_of_fork() -> None:
 
 
 @functools.cache
-def _first_user() -> int:
+def _pid_of_first_call() -> int:
     return os.getpid()
 
 
