@@ -171,10 +171,9 @@ impl Observer {
     }
 
     fn judge_links(&mut self, sample: &Sample) -> BTreeMap<NodeId, LinkFault> {
-        let limit = self.scale.apply(LINK_LIMIT);
         self.links.retain(|peer, _| sample.links.contains_key(peer));
         let judge = |(peer, link): (&NodeId, &Option<LinkSample>)| {
-            Some((*peer, self.links.entry(*peer).or_default().judge(link.as_ref(), limit)?))
+            Some((*peer, self.links.entry(*peer).or_default().judge(link.as_ref(), self.scale)?))
         };
         sample.links.iter().filter_map(judge).collect()
     }
@@ -241,7 +240,7 @@ struct LinkState {
 }
 
 impl LinkState {
-    fn judge(&mut self, sample: Option<&LinkSample>, limit: Duration) -> Option<LinkFault> {
+    fn judge(&mut self, sample: Option<&LinkSample>, scale: TimeoutScale) -> Option<LinkFault> {
         let received = sample.and_then(|it| it.received);
         let [one, other] = [0, 1].map(|at| self.connections[at].observe(received.map(|it| it[at])));
         let Some(sample) = sample else {
@@ -249,8 +248,8 @@ impl LinkState {
             self.time_to_reconnect = self.time_to_reconnect.saturating_sub(SAMPLE_EVERY);
             return (!may_return).then_some(LinkFault::Silent);
         };
-        self.time_to_reconnect = RECONNECT_TIME.saturating_sub(one.max(other));
-        if one.max(other) < limit {
+        self.time_to_reconnect = scale.apply(RECONNECT_TIME).saturating_sub(one.max(other));
+        if one.max(other) < scale.apply(LINK_LIMIT) {
             self.has_stalled &= !sample.has_large_beat;
         } else if one.min(other) <= SAMPLE_EVERY {
             self.has_stalled = !is_planted(Bug::StallUnseen);
