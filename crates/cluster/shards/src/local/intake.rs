@@ -67,7 +67,7 @@ impl Intake {
             return Pending::ready(Err(error));
         }
         if let Err(error) = self.fit_format(&mut command, Command::feature, legacy::fit_command) {
-            // A format that is too old is no refusal for the moment.
+            // No client repeats a command that the format lacks, so later commands may pass it.
             if !matches!(error, ProposeError::NeedsFormat { .. }) {
                 turn.note_failed(&error);
             }

@@ -12,11 +12,12 @@ use crate::data::groups::prospect::Next;
 use crate::shard::state::State;
 use crate::shard::view::View;
 
-/// While memory is short, a script reads from an undeclared stream until a group has so many unfinished entries.
-const UNDECLARED_UNFINISHED_MAX: u64 = 1000;
+/// In one of the largest keys, a consumer gets new entries until it holds so many. A worker that
+/// acknowledges stays below that, and a reader that doesn't is stopped.
+pub(crate) const WINDOW_ENTRIES: u64 = 1000;
 
-/// So many of its groups are examined for that.
-const UNDECLARED_GROUPS_MAX: usize = 100;
+/// The groups of a stream that are examined for a script, which doesn't say which one it reads.
+pub(crate) const SCRIPT_GROUPS_MAX: usize = 100;
 
 impl State {
     /// The leader could not judge a key that a script has not declared. So from the first level of shortage on, at
@@ -25,13 +26,10 @@ impl State {
         let Some(mut restriction) = self.restriction.take_if(|it| !it.admits_groups) else {
             return;
         };
-        let groups = self
-            .loaded(key)
-            .into_iter()
-            .flat_map(|it| it.groups.values())
-            .take(UNDECLARED_GROUPS_MAX);
+        let groups =
+            self.loaded(key).into_iter().flat_map(|it| it.groups.values()).take(SCRIPT_GROUPS_MAX);
         let unfinished = groups.map(|it| it.pending.len() as u64 + it.blocked_count()).max();
-        let room = UNDECLARED_UNFINISHED_MAX.saturating_sub(unfinished.unwrap_or(0));
+        let room = WINDOW_ENTRIES.saturating_sub(unfinished.unwrap_or(0));
         restriction.closed_keys.insert(key.clone());
         restriction.intakes.entry(key.clone()).or_insert(Intake { pending: room, blocked: room });
         self.restriction = Some(restriction);

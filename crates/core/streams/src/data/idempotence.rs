@@ -142,7 +142,7 @@ impl Idempotence {
             return Some(IdTimer { after: None, ms: 0 });
         }
         let ids = self.fingerprints()?;
-        // The first two are gone within minutes, and each visit looks at all tiers.
+        // Surplus and numbered ids expire within minutes. One timer is enough, since upkeep then examines all tiers.
         let tier = [Tier::Surplus, Tier::Numbered, Tier::Guaranteed]
             .into_iter()
             .find(|it| ids.tier(*it).len() > 0)?;

@@ -58,10 +58,10 @@ numbered! {
     }
 }
 
-/// The first of the forms of an automatic id with a producer's id (IDMP): one for each form of producer.
+/// An automatic id with a request id (IDMP) is encoded as this number plus the form of its producer.
 const ADD_WITH_PRODUCER: u8 = 40;
 
-/// The first of the forms of an atomic append with a producer, and its form without one.
+/// An atomic append with a request id is encoded as this number plus the form of its producer.
 const ALL_WITH_PRODUCER: u8 = 1;
 const ALL_WITHOUT_PRODUCER: u8 = 0;
 

@@ -18,13 +18,10 @@ use crate::api::memory::MemoryLevel::{self, Full, HalfReserve, Overdrawn, Short}
 use crate::api::memory::{MemoryKind, NodeMemory};
 use crate::api::restriction::{Intake, Restriction};
 use crate::api::scripting::{Effect, Script};
+use crate::commands::restriction::{SCRIPT_GROUPS_MAX, WINDOW_ENTRIES};
 use crate::data::groups::group::Group;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
-
-/// In one of the largest keys, a consumer gets new entries until it holds so many. A worker that
-/// acknowledges stays below that, and a reader that doesn't is stopped.
-const WINDOW_ENTRIES: u64 = 1000;
 
 /// A group may have so many pending entries at any level, so that no queue stands still.
 const TRICKLE_ENTRIES: u64 = 16;
@@ -32,9 +29,6 @@ const TRICKLE_ENTRIES: u64 = 16;
 /// A consumer may join at any level while its group has more pending entries than this for each consumer.
 /// Workers that restart under new names can then claim them.
 const PENDING_PER_CONSUMER: usize = 8;
-
-/// The groups of a stream that are examined for a script, which doesn't say which one it reads.
-const SCRIPT_GROUPS_MAX: usize = 100;
 
 /// A read with ORDERBY blocks only entries whose keys are taken. The estimate is that it blocks one entry
 /// for this number of entries that it scans.
