@@ -28,7 +28,7 @@ mod redrive;
 mod references;
 mod request_ids;
 mod restore;
-mod restriction;
+pub(crate) mod restriction;
 mod retention;
 mod room;
 mod run;

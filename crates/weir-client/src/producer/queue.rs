@@ -230,7 +230,7 @@ mod tests {
         let lost = || vec![Err(Error::Unknown(Detail::new("no answer")))];
         let mut queue = Queue::new(NUMBERED_TIMEOUT_MAX);
         let (answer, mut answered) = oneshot::channel();
-        queue.push(Waiting::new(Append::new("s"), answer));
+        queue.push(Waiting::new(Append::to("s"), answer));
         let batch = queue.next_batch();
         let mut again = queue.take_results(batch, lost()).expect("the batch is fresh");
         again.stale_on -= Duration::from_secs(3600);
