@@ -27,6 +27,9 @@ const LAYERS: &[&[&str]] = &[
     &["tests"],
 ];
 
+/// The folders below `crates`, lowest first.
+const FOLDERS: &[&str] = &["core", "storage", "cluster", "ports", "node"];
+
 /// The crates that `cargo package` makes. They use no other crate of the workspace, so nothing of
 /// the protocol between nodes reaches an application.
 const PUBLISHED: &[&str] = &["weir-proto", "weir-client"];
@@ -109,6 +112,8 @@ pub(crate) struct Crate {
     libraries: Vec<String>,
     /// Crates under `tests/`, and test doubles, that it uses although it is part of the product.
     test_crates: Vec<String>,
+    /// The crates that it uses from a higher folder than its own.
+    of_higher_folders: Vec<String>,
 }
 
 impl Crate {
@@ -119,6 +124,7 @@ impl Crate {
             uses: owned(uses),
             libraries: owned(libraries),
             test_crates: Vec::new(),
+            of_higher_folders: Vec::new(),
         }
     }
 }
@@ -140,12 +146,18 @@ pub(crate) fn of_workspace(root: &Path) -> Vec<Crate> {
 pub(crate) fn of_metadata(metadata: &serde_json::Value) -> Vec<Crate> {
     let root = Path::new(metadata["workspace_root"].as_str().expect("a path"));
     let packages = metadata["packages"].as_array().expect("a list of packages");
-    packages.iter().map(|package| of_package(package, &root.join("tests"))).collect()
+    packages.iter().map(|package| of_package(package, root)).collect()
 }
 
-fn of_package(package: &serde_json::Value, tests: &Path) -> Crate {
-    let is_in_tests =
-        |path: &serde_json::Value| path.as_str().is_some_and(|it| Path::new(it).starts_with(tests));
+fn of_package(package: &serde_json::Value, root: &Path) -> Crate {
+    let rank_of = |path: &serde_json::Value| {
+        let path = Path::new(path.as_str()?);
+        FOLDERS.iter().position(|folder| path.starts_with(root.join("crates").join(folder)))
+    };
+    let own_rank = rank_of(&package["manifest_path"]);
+    let is_in_tests = |path: &serde_json::Value| {
+        path.as_str().is_some_and(|it| Path::new(it).starts_with(root.join("tests")))
+    };
     let is_product = !is_in_tests(&package["manifest_path"]);
     let text = |value: &serde_json::Value| value.as_str().expect("a string").to_owned();
     let mut found = Crate::new(&text(&package["name"]), &[], &[]);
@@ -156,6 +168,9 @@ fn of_package(package: &serde_json::Value, tests: &Path) -> Crate {
         }
         if is_product && is_in_tests(&dependency["path"]) {
             found.test_crates.push(name.clone());
+        }
+        if own_rank.is_some() && rank_of(&dependency["path"]) > own_rank {
+            found.of_higher_folders.push(name.clone());
         }
         let mut features = dependency["features"].as_array().into_iter().flatten();
         if is_product && features.any(|feature| feature == "doubles") {
@@ -193,6 +208,11 @@ fn broken_by(it: &Crate) -> Vec<String> {
     upward
         .map(|used| format!("{name} must not use {used}"))
         .chain(fenced.map(|library| format!("{name} must not use the library {library}")))
+        .chain(
+            it.of_higher_folders
+                .iter()
+                .map(|used| format!("{name} must not use {used}, which is in a higher folder")),
+        )
         .chain(it.test_crates.iter().map(|used| format!("{name} may use {used} only in its tests")))
         .collect()
 }
