@@ -326,14 +326,14 @@ tests:
               summary: 'Messages between a and node 2 do not arrive.'
               runbook: docs/recovery.md#a-node-or-a-link-is-sick
   - input_series:
-      - {series: 'weir_problems_count{job="weir",instance="a",kind="unsupported"}', values: '0 0 1x10'}
+      - {series: 'weir_unsupported_requests_count{job="weir",instance="a",request="the command BLPOP"}', values: '0 0 1x10'}
     interval: 1m
     alert_rule_test:
       - {alertname: WeirUnsupportedRequests, eval_time: 1m}
       - alertname: WeirUnsupportedRequests
         eval_time: 3m
         exp_alerts:
-          - exp_labels: {severity: "warning", job: "weir", instance: "a", kind: "unsupported"}
+          - exp_labels: {severity: "warning", job: "weir", instance: "a", request: "the command BLPOP"}
             exp_annotations:
-              summary: 'a refuses commands, scripts or databases that Redis has. `weir status` names them and their clients.'
+              summary: 'a has refused the command BLPOP.'
               runbook: docs/recovery.md#a-client-needs-what-weir-lacks

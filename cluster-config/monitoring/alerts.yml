@@ -106,10 +106,10 @@ groups:
           summary: "The archive of {{ $labels.instance }} has a damaged file."
           runbook: docs/recovery.md#a-file-of-the-archive-is-damaged
       - alert: WeirUnsupportedRequests
-        expr: weir_problems_count{kind="unsupported"} > 0
+        expr: weir_unsupported_requests_count > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses commands, scripts or databases that Redis has. `weir status` names them and their clients."
+          summary: "{{ $labels.instance }} has refused {{ $labels.request }}."
           runbook: docs/recovery.md#a-client-needs-what-weir-lacks
       - alert: WeirProblem
         expr: weir_problems_count{kind!~"unreachable|link_stalled|disk_hung|node_slow|no_leader|disk_full|appends_refused|memory_low|memory_full|archive_damage|shard_clock|standby_behind|fenced|other_cluster|retention_held|unsupported"} > 0

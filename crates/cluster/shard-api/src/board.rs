@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::NodeId;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::problem::{Problem, ProblemKind};
 
-/// An unsupported request is a problem for so long.
+/// An unsupported request is a problem for this time.
 const RECENT: Duration = Duration::from_mins(15);
 
 /// With more kinds of them, the one that was not seen for longest is forgotten.
@@ -61,6 +61,7 @@ pub struct UnsupportedRequests(Arc<Mutex<BTreeMap<String, Refusals>>>);
 struct Refusals {
     count: u64,
     last_at: Instant,
+    first_client: String,
     last_client: String,
     advice: &'static str,
 }
@@ -69,24 +70,41 @@ impl UnsupportedRequests {
     /// `what` names the kind of request, such as `the command BLPOP`.
     pub fn note(&self, what: String, last_client: String, advice: &'static str) {
         let mut all = self.0.lock();
-        let count = 1 + all.remove(&what).map_or(0, |it| it.count);
+        let earlier = all.remove(&what);
+        let count = 1 + earlier.as_ref().map_or(0, |it| it.count);
+        let first_client = earlier.map_or_else(|| last_client.clone(), |it| it.first_client);
         let oldest = all.iter().min_by_key(|(_, it)| it.last_at).filter(|_| all.len() == KINDS_MAX);
         if let Some(oldest) = oldest.map(|(what, _)| what.clone()) {
             all.remove(&oldest);
         }
-        all.insert(what, Refusals { count, last_at: Instant::now(), last_client, advice });
+        all.insert(
+            what,
+            Refusals { count, last_at: Instant::now(), first_client, last_client, advice },
+        );
+    }
+
+    fn recent(&self) -> MutexGuard<'_, BTreeMap<String, Refusals>> {
+        let mut all = self.0.lock();
+        all.retain(|_, it| it.last_at.elapsed() < RECENT);
+        all
+    }
+
+    /// The count of each recent kind, by a description that stays the same, as the label of a metric must.
+    pub fn counts(&self) -> Vec<(String, u64)> {
+        let count = |(what, it): (&String, &Refusals)| {
+            (format!("{what}, first for {}: {}", it.first_client, it.advice), it.count)
+        };
+        self.recent().iter().map(count).collect()
     }
 
     pub fn problems(&self, node: NodeId) -> Vec<Problem> {
-        let mut all = self.0.lock();
-        all.retain(|_, it| it.last_at.elapsed() < RECENT);
         let problem = |(what, it): (&String, &Refusals)| {
             let times =
                 if it.count == 1 { "once".to_owned() } else { format!("{} times", it.count) };
             let cause = format!("it has refused {what} {times}, last for {}", it.last_client);
             ProblemKind::Unsupported.at(node, cause, it.advice)
         };
-        all.iter().map(problem).collect()
+        self.recent().iter().map(problem).collect()
     }
 }
 

@@ -34,6 +34,8 @@ pub struct Diagnosis {
     pub problems: Vec<Problem>,
     /// The entries that hold others back, by kind. `problems` names only the first of each kind.
     pub obstacles: Vec<Obstacle>,
+    /// The result of [`crate::board::UnsupportedRequests::counts`].
+    pub unsupported: Vec<(String, u64)>,
     pub copies: Vec<CopyStatus>,
     pub archive: crate::status::ArchiveStatus,
     /// The zones of the nodes that have one.

@@ -132,6 +132,7 @@ fn every_query_of_the_rules_and_the_dashboard_has_a_result() {
     };
     block_on(create_group).unwrap();
     hold_back_retention(&deployment);
+    deployment.client(&deployment.nodes[0].resp()).unwrap().call(&["BLPOP", "jobs", "1"]).unwrap();
     deployment.run("backup backup").unwrap();
     deployment.start_nodes(1, "add").unwrap();
     deployment.run("node add --standby --config node-4/node.toml").unwrap();

@@ -133,6 +133,7 @@ impl Diagnoser {
         problems.sort();
         let copies = self.keeper.copies();
         Diagnosis {
+            unsupported: self.board.unsupported.counts(),
             node: self.me,
             problems,
             obstacles,

@@ -13,6 +13,13 @@ pub struct CompileError {
     cause: Cause,
 }
 
+impl CompileError {
+    /// Whether the text is no Lua at all, rather than outside the supported subset.
+    pub fn is_invalid_lua(&self) -> bool {
+        matches!(self.cause, Cause::Syntax(_) | Cause::BreakOutsideLoop)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Cause {
     #[error("syntax error: {0}")]

@@ -50,6 +50,15 @@ pub(super) fn problems(facts: &Facts) -> Series {
     ProblemKind::ALL.map(|kind| (kind.name().to_owned(), count(kind) as i128)).into()
 }
 
+pub(super) fn unsupported(facts: &Facts) -> Series {
+    facts
+        .diagnosis
+        .unsupported
+        .iter()
+        .map(|(what, count)| (what.clone(), (*count).into()))
+        .collect()
+}
+
 pub(super) fn peers(facts: &Facts, value: fn(&PeerStatus) -> Option<i128>) -> Series {
     let peers = facts.status.peers.iter().filter(|peer| peer.node != facts.status.node);
     peers.filter_map(|peer| Some((peer.node.to_string(), value(peer)?))).collect()

@@ -312,6 +312,11 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Gauges("kind", series::problems),
     },
     Metric {
+        name: "weir_unsupported_requests_count",
+        help: "Requests that this node has refused and Redis would not have, for up to 16 kinds of the last 15 minutes.",
+        source: Source::Gauges("request", series::unsupported),
+    },
+    Metric {
         name: "weir_version_info",
         help: "1, with the program's version.",
         source: Source::Gauges("version", series::version),

@@ -3,7 +3,8 @@
 
 use dialect::protocol::error::{Echo, SyntaxError};
 use dialect::protocol::refusal::NOT_DECLARED;
-use streams::error::Refusal;
+use streams::collection::CollectionRefusal;
+use streams::error::{Refusal, StringRefusal};
 use streams::reply::{Entry, Reply};
 use streams::scripting::{Item, ScriptRefusal};
 
@@ -16,7 +17,9 @@ const PROBES: [&str; 1] = ["FT._LIST"];
 const FOR_DATABASES: &str = "give the client database 0 and a prefix for its keys. If it ignores the \
                              error, it reads and writes database 0";
 const FOR_SCRIPTS: &str = "change the script: scripts.md says what Weir runs";
-const FOR_KEYS: &str = "declare the key in KEYS, or see \"Undeclared keys\" in scripts.md";
+const FOR_SIZES: &str = "send smaller values, or see limits.md for the limits that you can raise";
+const FOR_KEYS: &str = "declare the key in KEYS. Other keys need a user with rights to all keys, and \
+                        one shard or a common hash tag: see scripts.md";
 
 impl PortState {
     /// Of the subcommands that Weir lacks, only those of FUNCTION serve applications. The others are probes, or
@@ -38,6 +41,12 @@ impl PortState {
             SyntaxError::FlushOfOther => {
                 self.note_unsupported(client, "FLUSHDB of another database", FOR_DATABASES)
             }
+            SyntaxError::EntryTooBig { .. }
+            | SyntaxError::MessageTooBig
+            | SyntaxError::RequestTooBig { .. }
+            | SyntaxError::StringsTooBig { .. }
+            | SyntaxError::TransactionTooBig { .. } => self.note_too_large(client),
+            SyntaxError::Compile(error) if error.is_invalid_lua() => {}
             SyntaxError::Compile(_)
             | SyntaxError::NotCallable { .. }
             | SyntaxError::SubcommandNotLiteral { .. } => {
@@ -68,11 +77,20 @@ impl PortState {
     fn note_limit(&self, client: &Client, refusal: &Refusal) {
         match refusal {
             Refusal::Interrupted(limit) => self.note_limit(client, limit),
+            Refusal::String(StringRefusal::TooLong)
+            | Refusal::Collection(CollectionRefusal::TooLong) => self.note_too_large(client),
+            Refusal::Script(ScriptRefusal::OverBudget) => {
+                self.note_script(client, "over its budget")
+            }
             Refusal::Script(ScriptRefusal::OverLimit(error)) => {
                 self.note_script(client, &Echo::new(error).to_string())
             }
             _ => {}
         }
+    }
+
+    fn note_too_large(&self, client: &Client) {
+        self.note_unsupported(client, "a request that is too large", FOR_SIZES);
     }
 
     fn note_script(&self, client: &Client, error: &str) {

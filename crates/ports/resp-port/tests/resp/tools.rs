@@ -186,6 +186,7 @@ async fn refusals_that_redis_would_not_make_are_problems_but_probes_and_typos_ar
         "CLIENT TRACKING ON",
         "FT._LIST",
         "XAD s",
+        "EVAL retur 0",
         "SELECT 0",
     ] {
         client.call(harmless).await;
