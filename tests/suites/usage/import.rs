@@ -531,6 +531,7 @@ fn a_check_names_what_weir_would_refuse_and_what_it_cannot_see() {
     for refused in [
         "the command BRPOP (calls: 1): Weir blocks only",
         "database 3 (keys: 1)",
+        "clients of database 3",
         "strings above 1 MiB (keys: 1), such as big",
     ] {
         assert!(ended.code == 1 && ended.stdout.contains(refused), "{ended:?}");

@@ -1,7 +1,7 @@
 //! `weir import --check`: finds what a Redis's clients use and Weir would refuse. It only reads the Redis, a
 //! page of keys at a time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use bytesize::ByteSize;
@@ -36,6 +36,9 @@ pub(crate) async fn check(
     let mut findings = Findings::default();
     findings.add_commands(&Info(statistics.as_text().unwrap_or_default().to_owned()));
     findings.add_server(&Info::of(source).await?);
+    // Hosted services may refuse this command.
+    let clients = source.replies_to(&[request(&[b"CLIENT", b"LIST"])]).await?;
+    findings.add_clients(clients[0].as_text().unwrap_or_default());
     let mut keys = Keys::default();
     let mut cursor = word(0);
     loop {
@@ -61,6 +64,15 @@ impl Findings {
                 continue;
             };
             scripts_count += if path.starts_with("eval") { calls } else { 0 };
+            match path {
+                "select" => self.unchecked.push(format!(
+                    "the databases that former clients have selected (calls: {calls}): Weir has only database 0"
+                )),
+                "client|tracking" => self.unchecked.push(format!(
+                    "the options of CLIENT TRACKING (calls: {calls}): Weir has no client-side caching, and accepts only OPTIN"
+                )),
+                _ => {}
+            }
             if let Some(why) = resp_port::why_unsupported(path)
                 && !BETWEEN_SERVERS.contains(&path)
             {
@@ -89,6 +101,14 @@ impl Findings {
         if info.get("cluster_enabled") == Some("1") || info.get("role") == Some("slave") {
             self.unchecked
                 .push("what clients send to other servers: check each primary".to_owned());
+        }
+    }
+
+    /// A drained queue has no keys, so only its clients show which database it uses.
+    fn add_clients(&mut self, list: &str) {
+        let databases = list.split_whitespace().filter_map(|field| field.strip_prefix("db="));
+        for number in BTreeSet::from_iter(databases.filter(|it| *it != "0")) {
+            self.refused.push(format!("clients of database {number}: Weir has only database 0"));
         }
     }
 
