@@ -157,15 +157,20 @@ impl ClientState {
         }
     }
 
-    /// Refuses a FLUSHDB that is meant for another database. This method must be called for every request, even
-    /// a SELECT that the user may not send, or that waits for EXEC.
+    /// Refuses a FLUSHDB or a transaction that is meant for another database. This method must be called for
+    /// every request, even a SELECT that the user may not send.
     pub(crate) fn refuse_if_other_database(
         &mut self,
         spec: &Spec,
         args: Args<'_>,
     ) -> Result<(), SyntaxError> {
         match spec.name {
-            "SELECT" => self.wants_other_database |= args[1] != "0",
+            "SELECT" if args[1] != "0" => {
+                self.wants_other_database = true;
+                if self.transaction.is_open() {
+                    return Err(SyntaxError::SelectOther);
+                }
+            }
             "FLUSHDB" if self.wants_other_database => return Err(SyntaxError::FlushOfOther),
             _ => {}
         }
