@@ -270,3 +270,24 @@ fn a_script_runs_once_and_whole_while_its_leader_is_killed() {
     assert!((known.len()..=numbers.len()).contains(&count), "{count} runs for {numbers:?}");
     assert_eq!(client.text("XLEN log"), format!(":{count}"));
 }
+
+#[test]
+fn only_a_user_of_all_keys_may_use_undeclared_ones_and_a_denied_watch_guards_its_exec() {
+    const READ: &str = "return redis.call('GET', ARGV[1])";
+    let cluster = Cluster::start(&Options::one_node()).unwrap();
+    let mut admin = cluster.client(0);
+    admin.ask("SET {a}secret 7");
+    let mut user = cluster.client(0);
+    for (keys, may_read) in
+        [("~*", true), ("~a %W~*", false), ("~a (+set ~*)", false), ("~a", false)]
+    {
+        admin.ask(&format!("ACL SETUSER u reset on >secret +@all {keys}"));
+        user.ask("AUTH u secret");
+        let reply = eval(&mut user, READ, "1 a {a}secret").to_string();
+        assert_eq!(reply == "'7'", may_read, "{keys}: {reply}");
+    }
+    assert!(user.text("WATCH b").starts_with("-NOPERM"));
+    user.ask("MULTI");
+    user.ask("SET a 1");
+    assert!(user.text("EXEC").starts_with("-EXECABORT"));
+}

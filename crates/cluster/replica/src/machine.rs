@@ -24,6 +24,9 @@ pub trait Machine: Send + 'static {
     /// trusted.
     fn apply(&mut self, proposal: &Bytes, answer: bool) -> Result<Outcomes, Broken>;
 
+    /// Publishes the Pub/Sub messages of the log entry that was applied last, which has this index.
+    fn publish(&mut self, _index: u64, _is_proposer: bool) {}
+
     /// A generous estimate of how long the rare commands in these log entries take to apply.
     fn rare_time(&self, _proposals: &mut dyn Iterator<Item = Bytes>) -> Duration {
         Duration::ZERO

@@ -409,6 +409,7 @@ impl Replica {
             }
             EntryPayload::Normal(proposal) => {
                 let outcomes = state.change(|machine| machine.apply(&proposal.0, answer))?;
+                state.machine.publish(entry.log_id.index, answer);
                 proposed = Some(proposal.0);
                 Applied(Arc::new(outcomes))
             }

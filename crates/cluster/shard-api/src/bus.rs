@@ -3,13 +3,22 @@
 //! unreachable or stalled misses what is sent meanwhile. Events are neither stored nor written to
 //! the log.
 
+mod message;
+mod sequencer;
+
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
-use bytes::Bytes;
+use base::{NodeId, ShardId};
 use parking_lot::{Mutex, MutexGuard};
 use streams::event::Event;
+use streams::scripting::Message;
 use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until};
+
+pub use message::{BusMessage, MessagePosition, Notice};
+use sequencer::Sequencer;
 
 /// A listener on this node. Calls must not block.
 pub trait BusListener: Send + Sync {
@@ -28,12 +37,33 @@ pub trait BusListener: Send + Sync {
     }
 }
 
-type SendToPeers = Box<dyn Fn(&Notice) + Send + Sync>;
+/// The links of a bus to the other nodes. Calls must not block.
+pub trait BusPeers: Send + Sync {
+    fn own_id(&self) -> NodeId;
+
+    /// Sends a message to every connected peer. Each gets the messages of this node in order.
+    fn broadcast(&self, message: &BusMessage);
+
+    /// Sends a message to a peer, so that it arrives before any later reply to that peer's commands.
+    fn send_before_replies(&self, peer: NodeId, message: &BusMessage);
+}
+
+/// What the scripts of one log entry have published.
+#[derive(Debug, Default)]
+pub struct Publication {
+    pub messages: Vec<Message>,
+    /// The nodes that have sent those scripts, or have asked again for the reply to an earlier one.
+    pub client_nodes: BTreeSet<NodeId>,
+}
 
 /// The event bus of one node.
 pub struct Bus {
-    /// Sends a notice to every other connected node; `None` in tests without peers.
-    send_to_peers: Option<SendToPeers>,
+    /// `None` in tests without peers.
+    peers: Option<Arc<dyn BusPeers>>,
+    /// Locked while notices are delivered and sent, so that they keep the order that it has chosen.
+    sequencer: Mutex<Sequencer>,
+    /// Notified when the sequencer holds notices back.
+    held: Notify,
     listeners: Mutex<Vec<Weak<dyn BusListener>>>,
     /// Set while any listener wants key events.
     events_wanted: Arc<AtomicBool>,
@@ -45,15 +75,16 @@ pub struct Bus {
 }
 
 impl Bus {
-    /// `send_to_peers` sends a notice to every other connected node.
-    pub fn new(send_to_peers: impl Fn(&Notice) + Send + Sync + 'static) -> Arc<Self> {
-        Arc::new(Self { send_to_peers: Some(Box::new(send_to_peers)), ..Self::alone() })
+    pub fn new(peers: Arc<dyn BusPeers>) -> Arc<Self> {
+        Arc::new(Self { peers: Some(peers), ..Self::alone() })
     }
 
     /// A bus that reaches only the listeners of this node. For tests of the client ports.
     pub fn alone() -> Self {
         Self {
-            send_to_peers: None,
+            peers: None,
+            sequencer: Mutex::default(),
+            held: Notify::new(),
             listeners: Mutex::default(),
             events_wanted: Arc::default(),
             peers_want_events: Mutex::new(false),
@@ -91,17 +122,78 @@ impl Bus {
         self.live_listeners().iter().flat_map(|listener| listener.notices_of(events)).collect()
     }
 
-    /// Delivers a notice to the listeners on every connected node.
+    /// Delivers a notice to the listeners on every connected node, behind the messages of the scripts that
+    /// this node has answered.
     pub fn publish(&self, notice: &Notice) {
-        self.deliver_notice(notice);
-        if let Some(send) = &self.send_to_peers {
-            send(notice);
+        let mut sequencer = self.sequencer.lock();
+        for message in sequencer.outgoing(notice.clone()) {
+            self.broadcast(&mut sequencer, message);
         }
     }
 
-    /// Delivers a notice to the listeners of this node.
-    pub fn deliver_notice(&self, notice: &Notice) {
-        self.live_listeners().iter().for_each(|listener| listener.on_notice(notice));
+    /// Takes the messages of a log entry from this node's replica. The node that has proposed the entry
+    /// sends them to all others, and must call this before it replies.
+    pub fn publish_applied(
+        &self,
+        shard: ShardId,
+        index: u64,
+        publication: Publication,
+        is_proposer: bool,
+    ) {
+        let mut sequencer = self.sequencer.lock();
+        for (ordinal, message) in (0..).zip(publication.messages) {
+            let position = MessagePosition { shard, index, ordinal };
+            if is_proposer {
+                self.broadcast(&mut sequencer, BusMessage::OfScript(position, message.into()));
+            } else {
+                self.deliver(sequencer.applied(position, message.into()));
+            }
+        }
+        if is_proposer && let (Some(peers), Some(last)) = (&self.peers, sequencer.passed(shard)) {
+            for node in publication.client_nodes {
+                if node == peers.own_id() {
+                    self.accept(&mut sequencer, node, BusMessage::Answered(last));
+                } else {
+                    peers.send_before_replies(node, &BusMessage::Answered(last));
+                }
+            }
+        }
+    }
+
+    pub fn receive(&self, from: NodeId, message: BusMessage) {
+        self.accept(&mut self.sequencer.lock(), from, message);
+    }
+
+    /// Delivers the notices that have waited too long for a script's message. Never returns.
+    pub async fn end_overdue_waits(self: Arc<Self>) {
+        loop {
+            let deadline = self.sequencer.lock().next_deadline();
+            match deadline {
+                Some(deadline) => sleep_until(deadline).await,
+                None => self.held.notified().await,
+            }
+            let mut sequencer = self.sequencer.lock();
+            self.deliver(sequencer.expire(Instant::now()));
+        }
+    }
+
+    fn broadcast(&self, sequencer: &mut Sequencer, message: BusMessage) {
+        self.peers.iter().for_each(|peers| peers.broadcast(&message));
+        let own_id = self.peers.as_ref().map(|peers| peers.own_id());
+        self.accept(sequencer, own_id.unwrap_or_default(), message);
+    }
+
+    fn accept(&self, sequencer: &mut Sequencer, from: NodeId, message: BusMessage) {
+        self.deliver(sequencer.receive(from, message, Instant::now()));
+        if sequencer.next_deadline().is_some() {
+            self.held.notify_one();
+        }
+    }
+
+    fn deliver(&self, notices: Vec<Notice>) {
+        for listener in self.live_listeners() {
+            notices.iter().for_each(|notice| listener.on_notice(notice));
+        }
     }
 
     /// Delivers key events to the listeners of this node.
@@ -120,15 +212,6 @@ impl Bus {
         listeners.retain(|listener| listener.strong_count() > 0);
         listeners.iter().filter_map(Weak::upgrade).collect()
     }
-}
-
-/// A message that a client published.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Notice {
-    /// Kind of channel. The client ports define the numbers.
-    pub class: u8,
-    pub channel: Bytes,
-    pub payload: Bytes,
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ mod users;
 
 pub use answer::{AdminError, Observer, Outcome, Pending, ProposeError};
 pub use backup::{BackupError, ShardBackup};
-pub use bus::{Bus, BusListener, Notice};
+pub use bus::{Bus, BusListener, BusMessage, BusPeers, MessagePosition, Notice, Publication};
 pub use management::Management;
 pub use member::Member;
 pub use node_error::NodeError;

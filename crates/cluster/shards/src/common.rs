@@ -73,7 +73,7 @@ impl CommonParts {
             )),
             memory: Arc::new(MemoryGauge::new(options.node, router.clone(), state_memory)),
             clock: LeaderClock::new(environment.clock.clone(), router.clone()),
-            bus: new_bus(router.clone()),
+            bus: Bus::new(router.clone()),
             routing: Arc::new(Routing::new(first_map.clone())),
             budget: Budget::new(pending_bytes_max(&options)),
             first_map,
@@ -100,11 +100,6 @@ fn new_router(
     router.related_checksums.get_or_init(|| options.related_checksums.clone());
     router.disk_free_min.get_or_init(|| options.disk_free_min);
     router
-}
-
-/// Creates the node's bus. The router sends its notices to the other nodes.
-fn new_bus(router: Arc<Router>) -> Arc<Bus> {
-    Bus::new(move |notice| router.broadcast(notice))
 }
 
 /// Maximum size in bytes of all pending commands on a node.

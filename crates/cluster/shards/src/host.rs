@@ -23,7 +23,7 @@ use replication::requests::waits::message::decode_message;
 use replication::requests::waits::server::{ReplyTo, WaitRequest};
 use replication::requests::{barrier, newcomer, replica_acks};
 use shard_api::tasks::Thread;
-use shard_api::{Bus, Notice};
+use shard_api::{Bus, BusMessage};
 use streams::Batch;
 use tokio::sync::oneshot;
 
@@ -103,8 +103,8 @@ impl Host for PeerRequests {
         self.sessions.forget(peer);
     }
 
-    fn deliver_notice(&self, notice: &Notice) {
-        self.bus.deliver_notice(notice);
+    fn deliver_to_bus(&self, from: NodeId, message: BusMessage) {
+        self.bus.receive(from, message);
     }
 
     fn connected(&self, peer: NodeId, up: bool) {

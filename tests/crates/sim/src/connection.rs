@@ -46,21 +46,30 @@ impl Connection {
         let mut output = BytesMut::new();
         requests.iter().for_each(|args| write_request(&mut output, args));
         let mut replies = Vec::new();
+        let limit = self.timeout;
         let asking = async {
             if !self.end.send(&output).await {
                 return;
             }
-            while replies.len() < requests.len() {
-                match self.parser.next(&mut self.input).expect("a node speaks RESP") {
-                    Some(reply) => replies.push(reply),
-                    None if self.end.receive(&mut self.input).await => {}
-                    None => return,
-                }
+            while replies.len() < requests.len()
+                && let Some(reply) = self.receive().await
+            {
+                replies.push(reply);
             }
         };
         // After the timeout, replies received so far count.
-        drop(timeout(self.timeout, asking).await);
+        drop(timeout(limit, asking).await);
         replies
+    }
+
+    /// The next reply or published message; `None` if the connection is lost.
+    pub(crate) async fn receive(&mut self) -> Option<Value> {
+        loop {
+            let value = self.parser.next(&mut self.input).expect("a node speaks RESP");
+            if value.is_some() || !self.end.receive(&mut self.input).await {
+                return value;
+            }
+        }
     }
 }
 

@@ -26,6 +26,7 @@ mod own_process;
 mod polls;
 mod pressure;
 mod problems;
+mod publishing;
 mod reads;
 mod replacement;
 mod scale;

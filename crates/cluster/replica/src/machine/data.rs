@@ -9,6 +9,7 @@ use std::time::Duration;
 use base::planted::{Bug, is_planted};
 use base::{Clock, ShardId};
 use bytes::Bytes;
+use shard_api::{Bus, Publication};
 use store::{Store, Unwanted};
 use streams::PromotedSlots;
 use streams::command::{Command, ReadGroup, Stamp};
@@ -53,6 +54,10 @@ pub struct Data {
     cursors: Cursors,
     memory: MachineMemory,
     event_senders: Vec<EventSender>,
+    /// `None` until the replica serves clients.
+    bus: Option<Arc<Bus>>,
+    /// What the scripts of the last log entry have published.
+    publication: Publication,
     /// `None` only in tests without scripts.
     dialect: Option<&'static dyn Dialect>,
     next_due_changed: Arc<Notify>,
@@ -98,6 +103,8 @@ impl Data {
             cursors: Cursors::default(),
             memory: MachineMemory::new(memory),
             event_senders: Vec::new(),
+            bus: None,
+            publication: Publication::default(),
             dialect: None,
             next_due_changed: Arc::default(),
             expired: 0,
@@ -128,6 +135,11 @@ impl Data {
         let (events, receiver) = mpsc::unbounded_channel();
         self.event_senders.push(EventSender { wanted, events });
         EventReceiver { events: receiver }
+    }
+
+    /// Passes the messages of scripts to `bus` from now on.
+    pub fn publish_to(&mut self, bus: Arc<Bus>) {
+        self.bus = Some(bus);
     }
 
     /// A signal that is notified whenever the due time of the next scheduled entry changes.
@@ -323,7 +335,8 @@ impl Data {
                 {
                     Reply::Nil
                 }
-                Admit::Duplicate(reply) => {
+                Admit::Duplicate(mut reply) => {
+                    self.collect_messages(&run.origin, &mut reply);
                     self.blocks.open(|blocks| self.state.load_for_reply(blocks, &reply))?;
                     reply
                 }
@@ -348,12 +361,13 @@ impl Data {
         events: &mut Option<Vec<Event>>,
     ) -> Result<Reply<EntryRef>, Broken> {
         let Self { state, blocks, dialect, .. } = self;
-        let applied = if run.splits < state.splits() {
+        let mut applied = if run.splits < state.splits() {
             Applied { reply: Reply::Refused(Refusal::ShardSplit), events: Vec::new() }
         } else {
             state.restrict_next(run.restriction_of(sequence).cloned());
             blocks.open(|blocks| state.apply_with(*dialect, blocks, stamp, command))?
         };
+        self.collect_messages(&run.origin, &mut applied.reply);
         self.state.keep(&run.origin, sequence, &applied.reply);
         let has_expired = |event: &&Event| matches!(event, Event::Expired { .. });
         self.expired += applied.events.iter().filter(has_expired).count() as u64;
@@ -361,6 +375,13 @@ impl Data {
             events.extend(applied.events);
         }
         Ok(applied.reply)
+    }
+
+    fn collect_messages(&mut self, origin: &Origin, reply: &mut Reply<EntryRef>) {
+        if let Some(messages) = self.state.take_messages(reply) {
+            self.publication.messages.extend(messages);
+            self.publication.client_nodes.insert(origin.node);
+        }
     }
 
     fn warn_of_expired_scheduled(&self, count_before: u64) {
@@ -441,6 +462,7 @@ impl Machine for Data {
         let wants_events = self.wanting_events().next().is_some();
         let mut events = wants_events.then(Vec::new);
         let mut budget = LogEntryBudget::default();
+        self.publication = Publication::default();
         for run in &batch.runs {
             let replies = self.apply_run(run, batch.stamp, &mut events, &mut budget, answer)?;
             outcomes.runs.push(replies);
@@ -455,6 +477,13 @@ impl Machine for Data {
         self.cursors.applied(&self.state, &self.blocks);
         self.shrink();
         Ok(outcomes)
+    }
+
+    fn publish(&mut self, index: u64, is_proposer: bool) {
+        let publication = std::mem::take(&mut self.publication);
+        if let Some(bus) = self.bus.as_ref().filter(|_| !publication.client_nodes.is_empty()) {
+            bus.publish_applied(self.blocks.source.shard, index, publication, is_proposer);
+        }
     }
 
     fn dirty(&self) -> Dirty {

@@ -23,7 +23,6 @@ use std::time::Duration;
 use base::{Clock, ClusterId, Feature, Format, Incarnation, NodeId, ShardId, majority_of};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
-use shard_api::Notice;
 use shard_api::format::{InUse, UnsupportedFormat};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use topology::{Meta, Nodes};
@@ -255,17 +254,6 @@ impl Router {
             Ok(answered) => answered.unwrap_or(Err(CallError::Down)),
             Err(_) => Err(CallError::TimedOut),
         }
-    }
-
-    /// Sends a notice to every connected peer. It uses the lane of snapshots, so that no vote and
-    /// no log entry waits behind notices. A peer whose lane is full misses the notice.
-    pub fn broadcast(&self, notice: &Notice) {
-        self.connected_peers().into_iter().for_each(|peer| self.notify(peer, notice));
-    }
-
-    /// Sends a notice to one peer, as [`Router::broadcast`] does.
-    pub fn notify(&self, peer: NodeId, notice: &Notice) {
-        drop(self.link.send(peer, Lane::Bulk, notice::to_message(notice)));
     }
 
     pub fn connected_peers(&self) -> Nodes {

@@ -31,7 +31,7 @@ use replication::requests::shard::Shard;
 use replication::requests::waits::server::WaitServer;
 use replication::requests::waits::subscriptions::{Subscriptions, SubscriptionsSetup};
 use replication::requests::{read, scheduled, upkeep};
-use shard_api::{Bus, NodeError, Subscriber};
+use shard_api::{Bus, BusMessage, NodeError, Subscriber};
 use streams::Origin;
 use tokio::sync::{mpsc, watch};
 use topology::ShardMap;
@@ -209,6 +209,7 @@ impl GroupStarter {
     ) {
         let Self { router, routing, clock, bus, .. } = self;
         tasks.spawn(read_ahead::run(Arc::downgrade(&shard.group.replica)));
+        shard.group.replica.with(|data| data.publish_to(bus.clone()));
         let wanted = bus.events_wanted();
         let events = shard.group.replica.with(|data| data.events_while(wanted));
         let shard = Arc::downgrade(shard);
@@ -246,7 +247,9 @@ async fn forward_events(
         let Some(led) = shard.upgrade().filter(|shard| shard.group.leads()) else { continue };
         let lacking = peers_wanting_events(&router, led.group.shard);
         for peer in lacking {
-            bus.notices_of(&events).iter().for_each(|notice| router.notify(peer, notice));
+            for notice in bus.notices_of(&events) {
+                router.notify(peer, &BusMessage::Plain(notice));
+            }
         }
     }
 }

@@ -194,6 +194,7 @@ impl NodeParts {
             bus.clone(),
             lag.clone(),
         ));
+        self.tasks.spawn(bus.clone().end_overdue_waits());
         self.tasks.spawn(lag.run());
         self.tasks.spawn(self.lineage.clone().run());
         self.spawn_vital(Supervisor::new(&self.common, self.groups.clone(), checked).run());

@@ -117,7 +117,8 @@ pub enum Reply<E> {
     Transaction(Vec<Reply<E>>),
     /// EVAL: the items of the one value that the script returned, or of the error that ended it.
     Script(Vec<Item>),
-    /// As `Script`, with the messages that the client's node is to publish.
+    /// As `Script`, for one that has published. The client's node publishes the messages that the replica
+    /// has not taken.
     Publishing { items: Vec<Item>, messages: Vec<Message> },
     /// A reply that already contains the fields of its entries. Range reads produce this form directly.
     /// Other replies are resolved early if a shard split, or a later step of their transaction, may

@@ -104,6 +104,8 @@ pub enum Behaviour {
     WaitingJobsYield,
     /// Between two deliveries that must be alone, a reader gets new entries.
     RoundBetweenIsolated,
+    /// Replicas publish the messages of scripts, in the order of the log. Replies no longer carry them.
+    ReplicasPublish,
 }
 
 impl Behaviour {
@@ -148,7 +150,8 @@ impl Behaviour {
             | Self::TrimSkipsUnfinished
             | Self::AllCommandsCount
             | Self::WaitingJobsYield
-            | Self::RoundBetweenIsolated => Rules::V15,
+            | Self::RoundBetweenIsolated
+            | Self::ReplicasPublish => Rules::V15,
         }
     }
 }

@@ -36,8 +36,7 @@ pub enum KeyScope {
     Shard,
 }
 
-/// A message that a script publishes. The message is part of the script's reply, so only the client's
-/// node sends it, and only once the script is committed.
+/// A message that a script publishes, once it is committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
     /// SPUBLISH.

@@ -27,6 +27,26 @@ use super::step::Applied;
 
 const OVER_BUDGET: Refusal = Refusal::Script(ScriptRefusal::OverBudget);
 
+impl State {
+    /// Takes the messages that the replica is to publish out of the reply to a script or a transaction.
+    /// `None` if the command has published none, or if the client's node publishes them. The list is empty
+    /// for a reply whose messages were taken before.
+    pub fn take_messages(&self, reply: &mut Reply<EntryRef>) -> Option<Vec<Message>> {
+        let steps = match reply {
+            _ if !self.rules.has(Behaviour::ReplicasPublish) => return None,
+            Reply::Transaction(steps) => steps,
+            alone => std::slice::from_mut(alone),
+        };
+        let mut taken = None;
+        for step in steps {
+            if let Reply::Publishing { messages, .. } = step {
+                taken.get_or_insert_with(Vec::new).extend(std::mem::take(messages));
+            }
+        }
+        taken
+    }
+}
+
 impl Compound<'_> {
     /// Runs a script that is not in a transaction.
     pub(super) fn run_alone(mut self, script: &Script) -> Result<Applied, Fault> {

@@ -11,7 +11,7 @@ use streams::scripting::Message;
 
 use crate::commands::help::write_help;
 use crate::session::HandlerContext;
-use crate::shared::channels::Channels;
+use crate::shared::port::PortState;
 use crate::shared::subscriptions::ChannelKind;
 
 pub(crate) static SUBSCRIBE: Doc = Doc {
@@ -241,14 +241,16 @@ pub(super) fn reply_to_ping(context: &mut HandlerContext<'_>, message: &[u8]) ->
 pub(crate) fn publish(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
     let message = publish::message_of(args, context.port.options.entry_bytes_max)?;
     let bus = context.port.shards.bus().ok_or(SyntaxError::NoBus)?;
-    let reached = context.port.channels.count_reached(kind_of(&message), &message.channel);
-    bus.publish(&Channels::notice(&message));
+    let reached = count_reached(context.port, &message);
+    bus.publish(&message.into());
     context.out.unsigned(reached as u64);
     Ok(())
 }
 
-fn kind_of(message: &Message) -> ChannelKind {
-    if message.is_sharded { ChannelKind::Sharded } else { ChannelKind::Channel }
+/// The reply to PUBLISH: the number of the subscribers at this node that a message reaches.
+pub(crate) fn count_reached(port: &PortState, message: &Message) -> usize {
+    let kind = if message.is_sharded { ChannelKind::Sharded } else { ChannelKind::Channel };
+    port.channels.count_reached(kind, &message.channel)
 }
 
 pub(crate) fn channels(

@@ -1,16 +1,53 @@
-//! Publishes the Pub/Sub messages of scripts. The messages arrive in the script's reply, which only the
-//! client's node gets, once and after the commit. So a replay of the log publishes nothing.
+//! The part of the client's node in publishing for scripts and transactions. Before format 15, the messages
+//! of a script arrive in its reply. From then on the replicas publish them, and replies have none.
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use dialect::commands::publish;
+use dialect::protocol::error::SyntaxError;
+use dialect::protocol::reply::ReplyForm;
 use dialect::spec::DocGroup;
 use shard_api::Shards;
+use streams::command::{Command, Step};
 use streams::reply::{Entry, Reply};
+use streams::scripting::Edition;
 
 use super::pending_request::PendingRequest;
-use crate::session::transaction::{ExecReply, Remainder};
-use crate::shared::channels::Channels;
+use crate::commands::{pubsub, script};
+use crate::session::transaction::{ExecReply, QueuedRequest, Remainder};
+use crate::shared::port::PortState;
+
+/// Replaces each PUBLISH that a publishing script follows in a transaction by a script. Otherwise the
+/// replicas would send the script's messages first.
+pub(super) fn keep_order(
+    port: &PortState,
+    requests: &mut [QueuedRequest],
+) -> Result<(), SyntaxError> {
+    let replicas_publish = |request: &QueuedRequest| matches!(request.command(), Some(Command::Script(it)) if it.channels.is_some() && it.edition >= Edition::Fifth);
+    let last_script = requests.iter().rposition(replicas_publish).unwrap_or(0);
+    for request in &mut requests[..last_script] {
+        if let QueuedRequest::Local(spec, args) = request
+            && spec.publishes()
+        {
+            let reached = pubsub::count_reached(port, &publish::message_of(args, usize::MAX)?);
+            let text =
+                format!("redis.call('{}', ARGV[1], ARGV[2]) return tonumber(ARGV[3])", spec.name);
+            let words: [Bytes; 6] = [
+                "EVAL".into(),
+                text.into(),
+                "0".into(),
+                args[1].clone(),
+                args[2].clone(),
+                reached.to_string().into(),
+            ];
+            let command = script::eval(port, &words)?;
+            let form = ReplyForm::of(&command);
+            *request = QueuedRequest::Step(Box::new(Step::Command(command)), form);
+        }
+    }
+    Ok(())
+}
 
 /// Publishes the messages in the reply to a script or a transaction.
 pub(super) fn publish(shards: &dyn Shards, reply: &Reply<Entry>) {
@@ -20,7 +57,7 @@ pub(super) fn publish(shards: &dyn Shards, reply: &Reply<Entry>) {
     if let Reply::Publishing { messages, .. } = reply
         && let Some(bus) = shards.bus()
     {
-        messages.iter().for_each(|message| bus.publish(&Channels::notice(message)));
+        messages.iter().for_each(|message| bus.publish(&message.clone().into()));
     }
 }
 
@@ -62,7 +99,7 @@ fn publish_remainders(shards: &dyn Shards, exec: &ExecReply, reply: &Reply<Entry
                     && let Ok(message) = publish::message_of(args, usize::MAX)
                     && let Some(bus) = shards.bus()
                 {
-                    bus.publish(&Channels::notice(&message));
+                    bus.publish(&message.into());
                 }
             }
         }

@@ -132,14 +132,8 @@ impl<S: Socket> Connection<S> {
                 }
                 Err(error) => {
                     self.record_rejected(&row.spec);
-                    self.session.transaction.abort();
-                    // For the client, the transaction is over. Its next requests must not be
-                    // queued.
-                    if matches!(row.handler, Handler::Transaction(Control::Exec)) {
-                        self.end_transaction();
-                    }
-                    self.port.note_if_unsupported(&self.session.client, &error);
-                    self.reply_error(&error.to_string());
+                    self.abort_transaction(row);
+                    self.refuse(&error);
                 }
             }
             self.args.clear();
@@ -242,8 +236,7 @@ impl<S: Socket> Connection<S> {
                         self.record_rejected(&row.spec);
                     }
                     self.session.transaction.abort();
-                    self.port.note_if_unsupported(&self.session.client, &error);
-                    self.reply_error(&error.to_string());
+                    self.refuse(&error);
                 }
             }
         }
@@ -263,6 +256,12 @@ impl<S: Socket> Connection<S> {
             },
         };
         self.session.transaction.abort();
+        self.refuse(&error);
+    }
+
+    /// Replies with an error to a request that has not started.
+    fn refuse(&mut self, error: &SyntaxError) {
+        self.port.note_if_unsupported(&self.session.client, error);
         self.reply_error(&error.to_string());
     }
 

@@ -71,8 +71,16 @@ impl<S: Socket> Connection<S> {
         self.show_transaction();
     }
 
-    pub(super) fn end_transaction(&mut self) {
-        self.session.transaction = Default::default();
+    /// Keeps a client that ignores the refusal of a request from executing its transaction without it.
+    pub(super) fn abort_transaction(&mut self, refused: &Row) {
+        let transaction = &mut self.session.transaction;
+        transaction.abort();
+        match refused.handler {
+            Handler::Transaction(Control::Watch) => transaction.note_watch_refused(),
+            // For the client, the transaction is over. Its next requests must not be queued.
+            Handler::Transaction(Control::Exec) => *transaction = Default::default(),
+            _ => {}
+        }
         self.show_transaction();
     }
 
@@ -170,7 +178,10 @@ impl<S: Socket> Connection<S> {
                 let answer = PendingAnswer::watch(&self.port.shards, keys, watched);
                 self.send(&row.spec, ShardRequest::write(answer, ReplyForm::NullString, false));
             }
-            Err(error) => self.reject(&row.spec, &error),
+            Err(error) => {
+                transaction.note_watch_refused();
+                self.reject(&row.spec, &error);
+            }
         }
     }
 
@@ -182,7 +193,8 @@ impl<S: Socket> Connection<S> {
             .filter(|(it, _)| it.flags.audited && it.name.starts_with("FLUSH"))
             .cloned()
             .collect();
-        let taken = self.session.transaction.take().and_then(|(requests, watched)| {
+        let taken = self.session.transaction.take().and_then(|(mut requests, watched)| {
+            publishing::keep_order(&self.port, &mut requests)?;
             let (steps, parts) = split(requests);
             let has_one_shard = self.port.shards.shards().len() == 1;
             let placement_of = |key: &[u8]| placement_of(&self.port, key);

@@ -85,7 +85,8 @@ impl<S: Socket> Connection<S> {
 
     /// Checks whether the request in `args` may start.
     pub(super) fn authorize(&self, spec: &Spec) -> Result<(), SyntaxError> {
-        if !self.users.are_current() && !matches!(spec.name, "QUIT" | "DISCARD") {
+        // MULTI grants nothing. If it were refused, the commands behind it might run one by one.
+        if !self.users.are_current() && !matches!(spec.name, "QUIT" | "MULTI" | "DISCARD") {
             return Err(SyntaxError::UsersNotCurrent);
         }
         if !self.session.is_authenticated() && !spec.flags.no_auth {

@@ -165,14 +165,17 @@ impl TransactionQueue {
         }
         let bytes: usize = keys.iter().map(Bytes::len).sum();
         if self.watched.bytes() + bytes > limits::WATCHED_BYTES_MAX {
-            self.is_watch_refused = true;
             return Err(SyntaxError::WatchedTooMuch);
         }
         self.watched_placement =
-            common_placement(keys.iter(), self.watched_placement, placement_of)
-                .inspect_err(|_| self.is_watch_refused = true)?;
+            common_placement(keys.iter(), self.watched_placement, placement_of)?;
         self.watched_names.extend(keys.iter().cloned());
         Ok(self.watched.clone())
+    }
+
+    /// Makes the next EXEC fail. As in Redis, a WATCH inside MULTI has no effect on the transaction.
+    pub(crate) fn note_watch_refused(&mut self) {
+        self.is_watch_refused |= !self.is_open();
     }
 
     /// UNWATCH. It also covers WATCH requests without a reply yet: they add to a set that nobody

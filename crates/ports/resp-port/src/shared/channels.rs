@@ -11,18 +11,11 @@ use port_common::number::Number;
 use shard_api::{BusListener, Notice};
 use streams::event::Event;
 use streams::glob::{self, Case};
-use streams::scripting::Message;
 
 use super::clients::Client;
 use super::inbox::{Published, PushMessage};
 use super::keyspace::{self, Classes};
 use super::subscriptions::ChannelKind;
-
-/// Classes of notices between nodes, on the wire.
-const CLASS_CHANNEL: u8 = 1;
-const CLASS_SHARDED: u8 = 2;
-/// A keyspace event; the notice's channel is the key.
-const CLASS_EVENT: u8 = 3;
 
 /// The connected subscribers by subscription, then by the client's id.
 type Subscribers = BTreeMap<(ChannelKind, Bytes), BTreeMap<u64, Arc<Client>>>;
@@ -131,13 +124,6 @@ impl Channels {
         };
         direct + by_pattern
     }
-
-    /// A published message as it is sent to every node.
-    pub(crate) fn notice(message: &Message) -> Notice {
-        let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
-        let class = if message.is_sharded { CLASS_SHARDED } else { CLASS_CHANNEL };
-        Notice { class, channel: copy(&message.channel), payload: copy(&message.payload) }
-    }
 }
 
 /// The patterns that match a channel, with their subscribers.
@@ -173,14 +159,14 @@ fn remove(subscribers: &mut Subscribers, client_id: u64, subscription: &(Channel
 impl BusListener for Channels {
     fn on_notice(&self, notice: &Notice) {
         match notice.class {
-            CLASS_CHANNEL => self.deliver(false, &notice.channel, &notice.payload),
-            CLASS_EVENT => keyspace::messages_of_encoded(
+            Notice::CHANNEL => self.deliver(false, &notice.channel, &notice.payload),
+            Notice::EVENT => keyspace::messages_of_encoded(
                 Classes::from_bits(self.events.get()),
                 &notice.channel,
                 &notice.payload,
             )
             .for_each(|(channel, payload)| self.deliver(false, &channel, &payload)),
-            CLASS_SHARDED => self.deliver(true, &notice.channel, &notice.payload),
+            Notice::SHARDED => self.deliver(true, &notice.channel, &notice.payload),
             // Sent by a newer version of Weir.
             _ => {}
         }
@@ -197,7 +183,7 @@ impl BusListener for Channels {
     fn notices_of(&self, events: &[Event]) -> Vec<Notice> {
         let notice = |event: &Event| {
             Some(Notice {
-                class: CLASS_EVENT,
+                class: Notice::EVENT,
                 payload: keyspace::encode(event)?,
                 channel: Bytes::copy_from_slice(event.key()),
             })

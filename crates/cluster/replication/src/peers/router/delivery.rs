@@ -36,7 +36,9 @@ impl Router {
                 self.deliver_beat(from, &message.head);
                 Ok(())
             }
-            kind::NOTICE => self.deliver_notice(envelope, message),
+            kind::NOTICE | kind::SCRIPT_NOTICE | kind::SCRIPTS_ANSWERED | kind::NOTICE_BARRIER => {
+                self.deliver_notice(envelope, message)
+            }
             kind::APPENDED => self.deliver_appended(from, &message),
             kind::APPEND_LOST => {
                 self.close_session(message.session);
@@ -92,9 +94,9 @@ impl Router {
             ClusterId(0) => return Ok(()),
             _ => return Err(Violation::ForeignNotice),
         }
-        let notice = notice::of_message(message)?;
+        let message = notice::decode(message)?;
         if let Some(host) = self.host() {
-            host.deliver_notice(&notice);
+            host.deliver_to_bus(envelope.from, message);
         }
         Ok(())
     }

@@ -77,6 +77,9 @@ fn corpus() -> Vec<Vec<u8>> {
         of(kind::ANSWER, 0, Bytes::from_static(b"head"), &[b"one", b"two"]),
         of(kind::REFUSAL, 0, Bytes::from_static(b"why"), &[]),
         of(kind::NOTICE, 1, Bytes::from_static(b"channel"), &[b"payload"]),
+        of(kind::SCRIPT_NOTICE, (3 << 32) + 1, Bytes::from_static(b"channel"), &[b"payload"]),
+        of(kind::SCRIPTS_ANSWERED, 3 << 32, Bytes::new(), &[]),
+        of(kind::NOTICE_BARRIER, 3 << 32, Bytes::new(), &[]),
         of(kind::APPEND_LOST, 9, Bytes::new(), &[]),
         of(kind::APPEND_END, 9, Bytes::new(), &[]),
     ];

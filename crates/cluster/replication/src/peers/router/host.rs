@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use base::{NodeId, ShardId};
-use shard_api::Notice;
+use shard_api::BusMessage;
 
 use crate::peers::router::call::IncomingCall;
 use crate::peers::wire::Append;
@@ -23,8 +23,8 @@ pub trait Host: Send + Sync + 'static {
     /// Ends a peer's append sessions: its connection closed, or its frames are refused from now on.
     fn forget_appends(&self, peer: NodeId);
 
-    /// Delivers another node's notice to the listeners of this node.
-    fn deliver_notice(&self, _notice: &Notice) {}
+    /// Takes a message from the bus of another node.
+    fn deliver_to_bus(&self, _from: NodeId, _message: BusMessage) {}
 
     /// A peer's connection opened or closed.
     fn connected(&self, peer: NodeId, up: bool);

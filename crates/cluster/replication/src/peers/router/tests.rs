@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use replica::rig::SHARD;
+use shard_api::{BusMessage, BusPeers, Notice};
 
 use super::call::{FULL_LANE_RETRY, LARGE_BYTES};
 use super::call::{IncomingCall, Responder};
@@ -93,7 +94,7 @@ async fn a_large_reply_delays_neither_heartbeats_nor_entries() {
 
 /// Records the notices that a router delivers to its node.
 #[derive(Default)]
-struct NoticeRecorder(Mutex<Vec<Notice>>);
+struct NoticeRecorder(Mutex<Vec<BusMessage>>);
 
 impl Host for NoticeRecorder {
     fn call(self: Arc<Self>, _: IncomingCall) {}
@@ -106,8 +107,8 @@ impl Host for NoticeRecorder {
 
     fn forget_appends(&self, _: NodeId) {}
 
-    fn deliver_notice(&self, notice: &Notice) {
-        self.0.lock().push(notice.clone());
+    fn deliver_to_bus(&self, _: NodeId, message: BusMessage) {
+        self.0.lock().push(message);
     }
 
     fn connected(&self, _: NodeId, _: bool) {}
@@ -116,7 +117,7 @@ impl Host for NoticeRecorder {
 #[tokio::test]
 async fn a_notice_arrives_as_it_was_sent_and_a_malformed_one_ends_the_connection() {
     let (router, link) = router_with_peer(1);
-    let notice = Notice { class: 2, channel: "c".into(), payload: "p".into() };
+    let notice = BusMessage::Plain(Notice { class: 2, channel: "c".into(), payload: "p".into() });
     router.broadcast(&notice);
     let message = link.sent.lock().pop().expect("the peer is connected");
     let recorder = Arc::new(NoticeRecorder::default());
