@@ -7,7 +7,7 @@ use crate::call::method;
 use crate::error::Effect;
 use crate::{Client, Error};
 
-/// The format that both methods need.
+/// The cluster format version that `lower_clock` and `keys_ahead` need.
 const FORMAT_LOWERING: u32 = 13;
 
 impl Client {

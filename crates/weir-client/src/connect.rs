@@ -288,7 +288,8 @@ impl Client {
         nodes.current = leader.filter(|index| *index != node.index).unwrap_or(next);
     }
 
-    /// Calls that are under way keep the old connection.
+    /// Gives `node` a new connection, unless its connection is younger than `RECONNECT_AFTER`. Calls that are
+    /// under way keep the old connection.
     fn reconnect(&self, node: &mut Node) {
         if node.opened.elapsed() < limits::RECONNECT_AFTER {
             return;

@@ -10,7 +10,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::keys::{Allowed, Fallback, FileSpec, KeySpec, SectionSpec, home};
 
-/// Characters that an error shows of a place, and of what is wrong there.
+/// The most characters that an error shows of its location, and of its message.
 const SHOWN_CHARS_MAX: usize = 1024;
 /// Longer names are compared with no known one: the cost is quadratic, and no known name is as long.
 const COMPARED_BYTES_MAX: usize = 64;

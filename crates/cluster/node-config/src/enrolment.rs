@@ -14,7 +14,7 @@ use super::{Config, Listen, Member, Outside};
 /// The longest name that DNS allows.
 const NAME_BYTES_MAX: usize = 253;
 
-/// As `former_domain`: the nodes were reached at their names alone.
+/// The value of `former_domain` which says that the nodes were reached by their names, without a domain.
 const NO_DOMAIN: &str = ".";
 
 /// A node's data is from a cluster in another domain. It may be a copy, which must not join that one.

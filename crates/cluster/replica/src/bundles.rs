@@ -117,7 +117,8 @@ fn unbundle(stored: Vec<Bytes>) -> impl Iterator<Item = Bytes> {
 }
 
 impl RecentBundles {
-    /// A key has the same value in every checkpoint of its shard, so none gets out of date.
+    /// Returns a cached bundle, or reads and caches it. A key has the same value in every checkpoint of its
+    /// shard, so no cached bundle gets out of date.
     fn get_or_read(
         &self,
         shard: ShardId,

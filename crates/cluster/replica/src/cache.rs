@@ -31,8 +31,8 @@ use reservation::Reservations;
 pub(crate) use windows::WindowNumber;
 use windows::Windows;
 
-/// Most dirty bytes, however much memory there is. Writes stop until the checkpoint with all dirty
-/// data is written, and clients wait only so long. The store writes some 40 MB/s.
+/// Most dirty bytes, however much memory there is. Writes stop until the checkpoint with all dirty data is
+/// written, and clients wait only for a limited time. The store writes some 40 MB/s.
 const DIRTY_BYTES_MAX: usize = 128 << 20;
 
 /// The divisors of the budget for values that were never read, that were read ahead, and that are
@@ -44,9 +44,9 @@ const PROBATION_PART: usize = 8;
 /// Readers may hold the budget divided by this outside the cache, while they are answered.
 const RESERVED_PART: usize = 4;
 
-/// A use of a value ends its probation if it comes this long after the first. A replay uses each
-/// block several times in a row. One that stays with a block for longer promotes one block in this
-/// time at most.
+/// A use of a value ends its probation only if it comes at least this long after the first use, because a
+/// replay uses each block several times in a row. A replay that stays with a block for longer promotes at
+/// most one block per interval.
 const LATER: Duration = Duration::from_secs(1);
 
 /// The least size that a value counts with once it has left probation unpromoted. It keeps the

@@ -22,8 +22,8 @@ use crate::state::Replica;
 /// it might never end on a stream that is trimmed faster than it is fetched.
 const FETCHES_MAX: usize = 12;
 
-/// A reader waits this often and this long for a peer's copy of what the archive has lost. Remedy
-/// takes less than a second, and other reads of the same client wait meanwhile.
+/// How many times, and how long each time, a reader waits for a peer's copy of a part that the archive has
+/// lost. A repair takes less than a second, and other reads of the same client wait meanwhile.
 const REPAIRING_WAITS_MAX: u32 = 6;
 const REPAIRING_WAIT: Duration = Duration::from_millis(500);
 

@@ -31,12 +31,14 @@ use crate::state::Replica;
 /// A step ends after this many bytes, so that it delays a checkpoint by little.
 const STEP_BYTES: usize = 1 << 20;
 
-/// With less unsaved than this, the last checkpoint and its copy take some ten milliseconds.
+/// The fork is ready once the old shard has fewer unsaved bytes and parts than these limits. The last
+/// checkpoint and its copy then take some ten milliseconds.
 const READY_BYTES: usize = 512 << 10;
 const READY_PARTS: usize = 256;
 
-/// If the load leaves more unsaved, the fork is ready after this many checkpoints. Each is smaller
-/// than the last, since less arrives while it is written.
+/// If the load keeps the unsaved changes above `READY_BYTES` or `READY_PARTS`, the fork is ready after this
+/// many checkpoints. Each checkpoint is smaller than the last, since fewer changes arrive while it is
+/// written.
 const READY_CHECKPOINTS: u32 = 3;
 
 /// A running copy of the parts that a split's new shard needs. Dropping it fails the receiver that

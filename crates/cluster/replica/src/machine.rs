@@ -27,7 +27,7 @@ pub trait Machine: Send + 'static {
     /// Publishes the Pub/Sub messages of the log entry that was applied last, which has this index.
     fn publish(&mut self, _index: u64, _is_proposer: bool) {}
 
-    /// A generous estimate of how long the rare commands in these log entries take to apply.
+    /// A generous estimate of how long the longest rare command in these log entries takes to apply.
     fn rare_time(&self, _proposals: &mut dyn Iterator<Item = Bytes>) -> Duration {
         Duration::ZERO
     }

@@ -71,7 +71,7 @@ pub struct Replica<M: ?Sized = dyn ReplicaMachine> {
     pub writing: Mutex<Writing>,
     /// The status of the fork in `writing`, which can be read without waiting for the disk.
     fork_status: Mutex<Option<ForkStatus>>,
-    /// Changed under the lock of `state`. It has its own, so that no heartbeat waits for that one.
+    /// Changed under the lock of `state`, but locked separately, so that no heartbeat waits for `state`.
     term_history: Mutex<TermHistory>,
     format: InUse,
     fatal: OnBroken,

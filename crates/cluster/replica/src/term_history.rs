@@ -13,14 +13,16 @@ use bytes::{BufMut, BytesMut};
 
 use crate::runtime::types::{DecodeError, FieldReader, LogId, encode_log_id, log_id};
 
-/// Each checkpoint has them. A history that has ended more elections ago is not recognised.
+/// The most terms that a history keeps; each checkpoint stores them. A history that ended more than this many
+/// elections ago is not recognised.
 const TERMS_MAX: u8 = 32;
 
 /// What a replica knows of the log that it has applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TermHistory {
     last: Option<LogId>,
-    /// In order, without a gap, up to that of `last`. Empty if the beginning of that term is unknown.
+    /// The latest terms, in order and without a gap, up to the term of `last`. Empty if the beginning of that
+    /// term is unknown.
     terms: VecDeque<Term>,
 }
 

@@ -13,7 +13,8 @@ use crate::problem::{Problem, ProblemKind};
 /// An unsupported request is a problem for this time.
 const RECENT: Duration = Duration::from_mins(15);
 
-/// With more kinds of them, the one that was not seen for longest is forgotten.
+/// The most kinds of unsupported requests that are remembered. Beyond that, the kind that was least recently
+/// seen is forgotten.
 const KINDS_MAX: usize = 16;
 
 /// Problems of this node that are found outside its shards, such as a refused file. Clones share

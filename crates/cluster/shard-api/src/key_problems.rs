@@ -5,7 +5,7 @@ use streams::limits::ORDER_BLOCKED_MAX;
 
 use crate::problem::{Problem, ProblemKind};
 
-/// A text has this much of the name of a stream or group.
+/// A problem's text shows at most this many bytes of the name of a stream or group.
 const NAME_BYTES_SHOWN: usize = 100;
 
 /// The kinds whose causes name keys and groups, each between single quotes.

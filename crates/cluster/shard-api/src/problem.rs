@@ -93,7 +93,7 @@ pub enum ProblemKind {
     DiskShort,
     /// The states of a node's shards have reached the first threshold of their memory.
     MemoryFull,
-    /// They are on their way there.
+    /// The states of a node's shards are approaching the first threshold of their memory.
     MemoryLow,
     Clock,
     /// The clocks of a majority have jumped far ahead, and the stamps don't follow them yet.
@@ -119,7 +119,7 @@ pub enum ProblemKind {
     /// One node has the only copy of the data, as after a promotion.
     OnlyCopy,
     FewReplicas,
-    /// A shard would stop with one zone, a node lacks the zone that others have, or no node votes in
+    /// A shard would stop if one zone failed, a node has no zone while others have one, or no node votes in
     /// the zone that leaders prefer.
     Zone,
     /// A rejected entry holds back others of its group.
@@ -358,7 +358,7 @@ pub fn of_replicas(wanted: usize, nodes: usize, shards: &[(ShardId, Vec<NodeId>)
 #[derive(Clone, Copy, Debug)]
 pub enum Remedy {
     Replacement,
-    /// The nodes that remain are no majority, so they cannot replace it.
+    /// The nodes that remain are no majority, so they cannot replace the lost node.
     Promotion,
     /// The cluster is fenced: a promotion has happened already.
     Successor,

@@ -47,7 +47,7 @@ pub struct ReadAnswer {
 #[derive(Debug)]
 struct Reservation {
     memory: ReplyMemory,
-    /// The pending reply has it, too, and frees it when it is dropped.
+    /// The memory that the reply is charged. The pending reply holds this share, too, and frees it on drop.
     share: Arc<Mutex<MemoryShare>>,
     /// Whether the query was made to end early, so that a large reply lacks entries.
     is_cut: bool,

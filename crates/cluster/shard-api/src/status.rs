@@ -275,7 +275,7 @@ pub struct ShardStatus {
     pub footprint: Footprint,
     /// For how long the shard's settings let streams remember request ids.
     pub request_id_ms: u64,
-    /// The streams that have lately forgotten request ids before that, the worst first.
+    /// The streams that have lately forgotten request ids sooner than `request_id_ms`, the worst first.
     pub early_drops: Vec<EarlyDrop>,
     /// The scheduled entries of all streams.
     pub scheduled_count: u64,

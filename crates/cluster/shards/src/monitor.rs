@@ -36,7 +36,7 @@ pub(crate) struct Monitor {
     transfers: SickTransfers,
     /// The processor time of the process at the last sample.
     used: Duration,
-    /// The problems of the last sample, which the log has.
+    /// The problems of the last sample. They have been logged already.
     logged: Vec<(ProblemKind, Option<NodeId>)>,
 }
 
@@ -78,7 +78,8 @@ impl Monitor {
         }
     }
 
-    /// Sleeps until the next sample. Returns how much later than that all threads have had a turn.
+    /// Sleeps until the next sample is due. Returns the delay from that time until every shard thread has run
+    /// a task. Waits for the threads for half of `SAMPLE_EVERY` at most.
     async fn sleep(&self) -> Duration {
         let jitter = Duration::from_millis(self.parts.environment.entropy.below(JITTER_MS));
         let due = Instant::now() + SAMPLE_EVERY + jitter - Duration::from_millis(JITTER_MS / 2);

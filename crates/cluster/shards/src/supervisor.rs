@@ -49,7 +49,8 @@ pub(super) struct Supervisor {
     stalls: Stalls,
     lease_warnings: LeaseWarnings,
     leaders: Leaders,
-    /// When a leader last changed, or was asked to for balance.
+    /// When a leader last changed, or this node last requested a transfer for balance or to the preferred
+    /// zone.
     settled_since: Instant,
     /// The nodes that this one waits for, as last logged.
     missing: Option<String>,

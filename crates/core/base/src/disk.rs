@@ -22,7 +22,6 @@ pub enum Access {
 /// contents and length of a file durable, [`Disk::sync_dir`] makes names durable (creation,
 /// renaming, removal).
 pub trait Disk: Send + Sync + 'static {
-    /// Opens a file.
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>>;
     /// Creates a directory and its parents, and makes their names durable. Succeeds if the
     /// directory exists.
@@ -33,7 +32,6 @@ pub trait Disk: Send + Sync + 'static {
     fn list(&self, path: &Path) -> io::Result<Vec<String>>;
     /// Renames a file, and replaces any file with the new name.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Removes a file.
     fn remove(&self, path: &Path) -> io::Result<()>;
     /// Whether a name exists.
     fn exists(&self, path: &Path) -> bool;
@@ -47,7 +45,6 @@ pub trait Disk: Send + Sync + 'static {
 pub trait DiskFile: Send + Sync + 'static {
     /// The length in bytes.
     fn len(&self) -> io::Result<u64>;
-    /// Whether the file is empty.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }

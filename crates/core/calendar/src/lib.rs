@@ -10,7 +10,8 @@ use streams::schedule::Cron;
 
 const ZONE_DEFAULT: &str = "UTC";
 
-/// A moment in 2020. No expression has a year, so one that matches after it does so again and again.
+/// A moment in 2020. A cron expression has no year, so one that matches after this moment matches again and
+/// again.
 const PROBE_MS: u64 = 1_600_000_000_000;
 
 /// Why a cron expression or its time zone is refused. The client must correct its request.

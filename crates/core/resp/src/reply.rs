@@ -9,7 +9,7 @@ use crate::limits;
 use crate::number::signed;
 use crate::value::Value;
 
-/// The line of a length of up to five digits.
+/// The size of a line that announces a length of up to five digits, such as `$12345\r\n`.
 const SHORT_LINE_BYTES: usize = 8;
 
 /// The server doesn't speak RESP. The client must close the connection.

@@ -179,8 +179,8 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// A stream entry has five of these, mostly short. A line of a fixed size is copied without a
-    /// call.
+    /// Writes a line that announces a length. A stream entry has five such lines, mostly short. Those get an
+    /// array of a fixed size, which is copied without a function call.
     fn length(&mut self, kind: u8, length: usize) {
         let digit = |place: usize| b'0' + (length / place % 10) as u8;
         match length {

@@ -87,7 +87,7 @@ fn not_finite(number: f64) -> Option<String> {
     number.is_infinite().then(|| format!("{}inf", sign(number)))
 }
 
-/// The magnitude with so many significant digits, such as `1.50e3`.
+/// Formats the absolute value with `digits` significant digits, such as `1.50e3`.
 fn scientific(number: f64, digits: usize) -> String {
     format!("{:.*e}", digits - 1, number.abs())
 }

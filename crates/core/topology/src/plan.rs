@@ -258,7 +258,8 @@ impl Plan<'_> {
         None
     }
 
-    /// Best is a replica that has not arrived yet, then a shard that otherwise stays where it is.
+    /// Chooses the shard to move from `from` to `to`. Prefers a shard whose replica has not arrived at `from`
+    /// yet, and then the shard that keeps most of its present voters.
     fn cheapest_to_move(&self, shards: &[ShardId], from: NodeId, to: NodeId) -> Option<ShardId> {
         let may_move = |shard: &ShardId| {
             !self.wanted[shard].contains(&to) && self.compare_neighbours(*shard, from, to).is_le()

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-/// All names and rules together. They are sent to every node at each change.
+/// The size limit of all users' names and rules together. They are sent to every node at each change.
 const BYTES_MAX: usize = 4 << 20;
 
 /// Counted for each user beside its name and rules.

@@ -14,7 +14,7 @@ use transport::DialError;
 pub enum Absence {
     #[error("it no longer belongs to that cluster")]
     OtherCluster,
-    /// Something runs there, but can't be asked.
+    /// A server runs at the address, but a certificate error prevents asking it.
     #[error(transparent)]
     Certificate(DialError),
     #[error(transparent)]

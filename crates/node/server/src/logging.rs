@@ -89,7 +89,8 @@ pub fn drain() -> bool {
     QUEUE.get().into_iter().flatten().all(|queue| queue.drain(DRAIN_MAX))
 }
 
-/// A file needs no reader, so it gets each line at once, and has it even if the process is then killed.
+/// The writer for standard error. A regular file never waits for a reader, so it gets each line at once, and
+/// has the line even if the process is then killed. Any other output goes through `QUEUE`.
 fn writer() -> BoxMakeWriter {
     let stderr = std::io::stderr().as_fd().try_clone_to_owned().map(File::from);
     let with_reader = stderr.ok().filter(|it| it.metadata().is_ok_and(|it| !it.is_file()));

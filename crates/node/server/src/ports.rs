@@ -32,7 +32,7 @@ pub fn refused(name: &str, address: SocketAddr, error: std::io::Error) -> Server
     MachineError::Bind { name: name.to_owned(), address, reason, source: error }.into()
 }
 
-/// Whether another socket listens at an address. It accepts no connection meanwhile.
+/// Whether another socket listens at an address. The check only binds, so it accepts no connection.
 pub(crate) fn is_in_use(address: SocketAddr) -> bool {
     bound(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
 }

@@ -76,7 +76,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// The calling thread gets the events of the socket.
+    /// Registers the socket with the calling thread's runtime, and runs the TLS handshake if there is one.
     pub(super) async fn open(accepted: Accepted, tls: Policy) -> io::Result<Self> {
         let Accepted { socket, place } = accepted;
         let stream = TcpStream::from_std(socket)?;

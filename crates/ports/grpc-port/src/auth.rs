@@ -111,7 +111,8 @@ pub(super) async fn admit(
     }
 }
 
-/// Without an operation the last known users count, so that Status can say why a node is cut off.
+/// Authenticates the caller, and creates its permit for `operation`. A call without an operation is checked
+/// against the last known users, so that Status can say why a node is cut off.
 fn permit(
     access: &Arc<Access>,
     request: &Request,

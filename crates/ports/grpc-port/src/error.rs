@@ -3,8 +3,8 @@
 use port_common::failure::{CallFailure, Code};
 use weir_proto::v1;
 
-/// The response with this entry has `bytes`, and the client accepts `bytes_max`. `advice` is the
-/// alternative to a higher limit.
+/// The failure for an entry that needs a response of `bytes`, when the client accepts only `bytes_max`.
+/// `advice` is the alternative to a higher limit.
 pub(super) fn entry_too_large(
     entry: &v1::Entry,
     bytes: usize,

@@ -16,7 +16,7 @@ use super::{accept, serving};
 /// metadata has `cause` and `next_step`.
 pub const NOT_ENROLLED: &str = "NOT_ENROLLED";
 
-/// Nobody has logged in, and no call lasts.
+/// A low limit is enough: no client is authenticated here, and every call is refused at once.
 const CONNECTIONS_MAX: usize = 256;
 
 /// Serves until `stopping` is cancelled, and then asks the clients to connect anew.

@@ -92,7 +92,8 @@ pub(super) fn translated(status: &Status) -> Option<CallFailure> {
     Some(CallFailure::refused(code, reason, status.message()))
 }
 
-/// tonic's own error names the limit for a message, which is above that for an entry.
+/// Replaces tonic's error for a request that is too large. That error names the limit for a message, which is
+/// higher than the limit for an entry.
 fn entries_too_big(entry_bytes_max: usize) -> CallFailure {
     let message = format!(
         "the request is too large: an entry may have at most {entry_bytes_max} bytes \

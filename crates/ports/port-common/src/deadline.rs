@@ -14,8 +14,9 @@ use super::limits::{REPLY_TIME_MAX, REPLY_TIME_MIN, WITHDRAW_TIME_MAX};
 /// How often the node tries to withdraw a write before it gives up.
 const WITHDRAW_ATTEMPTS: u32 = 10;
 
-/// The timeout divided by these is, within limits, the time that is kept for the reply, and the time
-/// before the deadline from which the node withdraws a write.
+/// Divisors of a call's timeout. `REPLY_SHARE` gives the time that is reserved for the reply.
+/// `WITHDRAW_SHARE` gives how long before the deadline the node begins to withdraw a write. Both times are
+/// then clamped.
 const REPLY_SHARE: u32 = 50;
 const WITHDRAW_SHARE: u32 = 10;
 

@@ -225,7 +225,7 @@ impl From<DueTimeInSeconds> for CallFailure {
     }
 }
 
-/// Both have one code and reason, which programs know. Only the outcome tells them apart.
+/// Both variants get the same code and reason, which programs know. Only the outcome tells them apart.
 impl From<AdminError> for CallFailure {
     fn from(error: AdminError) -> Self {
         let (outcome, why) = match error {

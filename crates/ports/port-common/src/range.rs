@@ -12,7 +12,7 @@ use super::backend::Backend;
 use super::failure::{CallFailure, Effect};
 use super::limits::{PAGE_BYTES, PAGE_ENTRIES_FIRST, PAGE_ENTRIES_MAX};
 
-/// How many times as many entries as its last page had a cursor may query next.
+/// A cursor's next query asks for at most this multiple of the number of entries in its last page.
 const PAGE_GROWTH_MAX: u64 = 16;
 
 /// About what an entry takes in a response beside its fields.

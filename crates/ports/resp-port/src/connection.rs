@@ -323,7 +323,8 @@ impl<S: Socket> Connection<S> {
         self.replies.has_exclusive() && self.input.len() >= limits::READ_BYTES_MAX
     }
 
-    /// Whether CLIENT PAUSE or the wait for current users holds back the next request.
+    /// Whether the next request is held back by CLIENT PAUSE, or until the node's copy of the users is up to
+    /// date.
     fn is_paused(&self) -> bool {
         self.next.paused_until().is_some()
     }

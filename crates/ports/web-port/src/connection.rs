@@ -97,7 +97,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
         self.unless_stalled(context, write)
     }
 
-    /// Otherwise hyper copies each response into a buffer, which keeps the size of the largest.
+    /// Without vectored writes, hyper copies each response into a buffer, which stays as large as the largest
+    /// response.
     fn is_write_vectored(&self) -> bool {
         self.stream.is_write_vectored()
     }

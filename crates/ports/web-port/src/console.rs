@@ -49,7 +49,7 @@ const ASSETS: [(&str, &str, &str); 3] = [
 /// A page that takes longer shows the cluster's problems instead. A failover takes less.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Strangers may send this much.
+/// The largest body of a login form. It is small because unauthenticated clients send it.
 const LOGIN_BYTES_MAX: usize = 16 << 10;
 
 /// Room for a selection and the rest of its form. A field takes far more memory than its text.
@@ -264,7 +264,8 @@ async fn render(visit: &Visit<'_>, view: View) -> Result<Page, CallFailure> {
     }
 }
 
-/// The login for a stranger. It leads on to a view, but never repeats a change.
+/// The login page for an unauthenticated visitor who has asked for `task`. After the login a view is shown,
+/// but a change is never repeated.
 fn login_before(task: Task, query: &str) -> Page {
     match task {
         Task::Show(view) => login::form(view, query, None),

@@ -95,7 +95,8 @@ impl Pages {
         drop(self.opened.set(Opened { node, shards, console }));
     }
 
-    /// The node keeps this function, so it must not keep the node.
+    /// Returns a function that collects the node's figures. The node keeps that function, so the function
+    /// holds only a weak reference to the node.
     fn figures_source(
         &self,
         node: &Arc<dyn Management>,

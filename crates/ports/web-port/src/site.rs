@@ -35,7 +35,7 @@ pub(super) struct Settings {
     hosts: Vec<String>,
     /// Other sites whose pages may use the API.
     pub(super) origins: Vec<String>,
-    /// The most responses that have no end in sight.
+    /// The most long-running responses at a time: followed streams, waiting fetches and exports.
     places_count: usize,
     bodies_bytes: usize,
 }
@@ -46,7 +46,7 @@ pub(super) struct Site {
     pub(super) access: Arc<Access>,
     pub(super) clock: Arc<dyn Clock>,
     backend: Backend,
-    /// One permit for each response that has no end in sight.
+    /// One permit for each long-running response.
     places: Arc<Semaphore>,
     bodies: Bodies,
 }

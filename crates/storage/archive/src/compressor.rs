@@ -8,7 +8,7 @@ use zstd::zstd_safe::{compress_bound, min_c_level};
 /// zstd's fastest level that still codes entropy, which ids and numbers in text need.
 const LEVEL: i32 = 1;
 
-/// A frame that loses less than this part of its size was not worth the attempt.
+/// Divisor of a frame's size: compression that saves less than 1/32 of the frame was not worth the attempt.
 const SAVED_PART_MIN: usize = 32;
 
 /// The most frames that are left as they are between two attempts. This limits the space that is

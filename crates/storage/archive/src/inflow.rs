@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-/// A burst of this part of the budget is not yet taken for a rate that lasts.
+/// Divisor of the store's budget: a burst of up to 1/32 of the budget doesn't count as a sustained rate.
 const BURST_PART: u64 = 32;
 
 /// A leaky bucket of incoming bytes. It drains by the store's budget in each period of `within`.

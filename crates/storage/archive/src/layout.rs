@@ -72,7 +72,7 @@ impl fmt::Display for FileId {
     }
 }
 
-/// A reader behind the version.
+/// Checks the version byte, and returns a reader of the fields after it.
 fn versioned(bytes: &[u8]) -> Result<Fields<'_, Malformed>, Malformed> {
     let mut fields = Fields::new(bytes, Malformed::Length);
     if fields.u8()? == VERSION { Ok(fields) } else { Err(Malformed::Version) }
@@ -94,7 +94,7 @@ fn put_numbers(out: &mut Vec<u8>, numbers: &Numbers) {
     }
 }
 
-/// At least one number.
+/// Decodes a set of numbers. An empty set is malformed.
 fn read_numbers(fields: &mut Fields<'_, Malformed>) -> Result<Numbers, Malformed> {
     let mut numbers = Numbers::default();
     for _ in 0..fields.u32()? {

@@ -53,7 +53,6 @@ pub(crate) struct StripeReader {
     decompressors: Mutex<Vec<Decompressor<'static>>>,
 }
 
-/// The bytes of a stripe.
 struct StripeBytes<'a> {
     files: &'a Files,
     stripe: &'a Stripe,

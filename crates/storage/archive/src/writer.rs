@@ -36,7 +36,7 @@ pub(crate) struct FileWriter {
     synced: u64,
     open: Option<OpenStripe>,
     extents: Vec<Extent>,
-    /// See [`FileFacts::parts_bytes`]; of the complete stripes.
+    /// [`FileFacts::parts_bytes`] of the stripes that are complete.
     parts_bytes: u64,
 }
 

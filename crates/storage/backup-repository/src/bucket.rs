@@ -23,7 +23,7 @@ const POD_IDENTITY: [&str; 2] =
     ["AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"];
 const TASK_ROLE: &str = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
 
-/// The library takes the first, or else either of the others.
+/// The variables that name the endpoint. `object_store` takes the first, or else either of the others.
 const ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
 
 /// The `AWS_*` variables that are not empty.
@@ -88,8 +88,9 @@ impl Variables {
         ENDPOINTS.iter().find_map(|name| self.get(name))
     }
 
-    /// What the library will use; the order is its own. Without any variable it would ask the
-    /// instance's metadata service, and on other machines fail late with a riddle.
+    /// The credentials that `object_store` will use, checked in that library's order. Without any variable
+    /// the library would ask the instance's metadata service, and on other machines fail late with an obscure
+    /// error.
     fn credentials(&self) -> Result<Credentials, SetupError> {
         if self.has_both(KEYS)? {
             return Ok(Credentials::Keys);

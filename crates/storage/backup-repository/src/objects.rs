@@ -21,7 +21,8 @@ pub(crate) const PARALLEL_REQUESTS: usize = 8;
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(15);
 
-/// The pauses between so many attempts add up to 85 s, which outlasts the restart of a server.
+/// The most attempts for one request. The pauses between them add up to 85 s, which outlasts the restart of a
+/// server.
 const ATTEMPTS_MAX: u32 = 13;
 
 /// The most objects that S3 deletes in one request.

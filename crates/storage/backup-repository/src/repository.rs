@@ -24,8 +24,8 @@ use crate::manifest::{self, BACKUPS, Backup};
 use crate::objects::{Fallback, Objects, PARALLEL_REQUESTS, cause};
 use crate::records::{Place, read_places};
 
-/// A running backup without progress for so long is abandoned. A node ends it after ten minutes, and
-/// the retries of a request take half an hour at most.
+/// A running backup counts as abandoned after this long without progress. A node ends such a backup after ten
+/// minutes, and the retries of a request take half an hour at most.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 
 /// A bucket or a directory with backups. Its methods need a tokio runtime.

@@ -32,7 +32,7 @@ fn needed_up_to(ends: impl Iterator<Item = (ChunkId, u64)>) -> Needed {
 /// backups share the list.
 pub(crate) struct Usage<'a> {
     repository: &'a Repository,
-    /// For each chunk with places, the chunks that they are in.
+    /// For each chunk that lists the locations of spans, the chunks that hold those spans.
     named: HashMap<ChunkId, Needed>,
 }
 

@@ -41,7 +41,7 @@ pub struct Writer {
     repository: Repository,
     clock: Arc<dyn Clock>,
     alive_at: Duration,
-    /// With the shards that are finished.
+    /// The backup that is being written, with only the shards that are finished.
     backup: Backup,
     /// The chunks that may be used, and their sizes: they exist or are being uploaded, and are not doomed.
     usable: HashMap<Sum, (ChunkId, u64)>,
@@ -383,7 +383,7 @@ impl ShardWriter<'_> {
     }
 }
 
-/// Whether a chunk of records ends with the one from `start` on.
+/// Whether a chunk should be cut after its last record, which begins at offset `start`.
 fn ends_chunk(chunk: &[u8], start: usize) -> bool {
     Cuts::RECORDS.ends(chunk.len(), chunk.len() - start, crc32c(&chunk[start..]))
 }

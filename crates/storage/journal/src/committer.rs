@@ -39,7 +39,7 @@ pub struct Committer {
     oldest: u64,
     /// Whether entries were purged since the last search for unneeded segments.
     purged: bool,
-    /// Synced before the current step began.
+    /// The position up to which the journal is synced.
     synced: Position,
     /// An empty buffer to reuse.
     spare: Option<Batch>,

@@ -93,7 +93,6 @@ pub(crate) struct ShardState {
 /// The states of all shards.
 pub(crate) type ShardStates = BTreeMap<ShardId, ShardState>;
 
-/// A segment's header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SegmentHead {
     /// Position in the order of segments, from 1; the same as in the file's name.
@@ -108,7 +107,6 @@ pub(crate) struct SegmentHead {
     pub(crate) shards: ShardStates,
 }
 
-/// A batch's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BatchHead {
     /// Bytes of records.

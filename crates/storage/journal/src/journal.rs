@@ -61,9 +61,9 @@ impl Drop for Handle {
 
 /// The result of a submission, to be handled after the locks are released.
 enum Submitted {
-    /// It is queued, and the committer knows.
+    /// The submission is queued, and the committer need not be woken.
     Queued,
-    /// It is queued, and the committer must be woken.
+    /// The submission is queued, and the committer must be woken.
     WakeCommitter,
     Failed(WriteError, Option<Done>),
     Rejected(Gap),

@@ -132,7 +132,7 @@ pub(crate) struct ActiveSegment {
     filled: u64,
     /// Whether anything was written since the last sync.
     dirty: bool,
-    /// The size of recent batches: a mean in which each counts less than the next.
+    /// The exponential moving average of the sizes of the written batches.
     batch_bytes: usize,
 }
 

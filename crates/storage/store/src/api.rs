@@ -172,10 +172,10 @@ pub trait Store: Send + Sync + 'static {
     /// under lower numbers.
     fn put(&self, shard: ShardId, number: CheckpointNumber, parts: &[Part]) -> Result<(), Error>;
 
-    /// Stages the part with the first of `keys`, from the current checkpoint of `from`, for the shard
-    /// `to`. It is as with [`Store::put`], but nothing is copied. Does the same for some of `keys` that
-    /// follow without a gap, and returns the last one. `None` if nothing was staged: only archived
-    /// parts can be shared.
+    /// Stages parts from the current checkpoint of `from` for the shard `to`, as [`Store::put`] does, but
+    /// without copying them. Stages the part with the first of `keys`, and some in the range that follow it
+    /// without a gap. Returns the last staged key. `None` if nothing was staged: only archived parts can be
+    /// shared.
     fn share(
         &self,
         _from: ShardId,

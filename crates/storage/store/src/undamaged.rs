@@ -51,7 +51,7 @@ pub fn copy_undamaged(
     Ok(kept)
 }
 
-/// Why a shard was not copied: by the store that has failed, the old one or the new one.
+/// Why a shard was not copied: reading the old store failed, or writing the new store failed.
 enum CopyError {
     Reading(Error),
     Writing(Error),

@@ -12,7 +12,7 @@ use weir_proto::v1;
 
 use crate::{Append, Detail, EntryId, Error, random};
 
-/// A tenth of the ids that any server remembers of a producer.
+/// The most appends in a batch: a tenth of the request ids that any server remembers of a producer.
 pub(super) const BATCH_APPENDS: usize = 1000;
 const BATCH_BYTES: usize = 256 << 10;
 
@@ -33,7 +33,7 @@ pub(super) struct Waiting {
     bytes: usize,
     answer: oneshot::Sender<Outcome>,
     called_at: Instant,
-    /// Set once its stream has stopped making progress, or it is first sent.
+    /// When the append times out. Set when it is first sent, or when its stream stops making progress.
     deadline: Option<Instant>,
     may_have_happened: bool,
 }
@@ -89,7 +89,7 @@ pub(super) struct Queue {
     last_number: u64,
     /// The streams with appends that wait or are in a batch.
     by_stream: HashMap<Bytes, VecDeque<Waiting>>,
-    /// Those of them that no batch has.
+    /// The streams of `by_stream` that have no append in a batch.
     ready: VecDeque<Bytes>,
     /// How long the last batch without a failure took.
     usual_time: Duration,

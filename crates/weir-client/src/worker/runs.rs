@@ -174,12 +174,13 @@ impl Run {
     }
 }
 
-/// A third of the time allowed leaves two thirds for a failover.
+/// When to extend a delivery's ack wait: after a third of it, which leaves two thirds for a failover.
 fn next_extension(receipt: &Receipt) -> Option<Instant> {
     Some(Instant::now() + receipt.ack_wait? / 3)
 }
 
-/// Counts the limit in parts, so that another handler which blocks the runtime costs this one only one part.
+/// Runs a handler with a time limit. The limit is counted in parts, so that another handler which blocks the
+/// runtime uses up only one part of it.
 async fn within(limit: Option<Duration>, handler: impl Future<Output = Verdict>) -> Verdict {
     const PARTS: u32 = 10;
     let Some(limit) = limit else { return handler.await };

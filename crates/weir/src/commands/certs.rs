@@ -12,7 +12,8 @@ use crate::command_error::CommandError;
 use crate::files::{self, Readers};
 use crate::out;
 
-/// Replacing an authority takes three rounds through all nodes and clients, so it lasts long.
+/// A new authority is valid for at least this many days. The time is long because replacing an authority
+/// takes three rounds through all nodes and clients.
 const AUTHORITY_DAYS: u16 = 3650;
 
 /// The lines of `[security]` that name a node's files.

@@ -139,8 +139,8 @@ fn choices(args: &Import) -> impl Iterator<Item = Choice<'_>> {
     }))
 }
 
-/// Deletes or names the keys that only the target has, and prints the result for a pattern. Nothing
-/// tells those of an earlier import from those of the target's own clients.
+/// Deletes or names the keys that only the target has, and prints the result for a pattern. Keys from an
+/// earlier import can't be told apart from keys that the target's own clients wrote.
 async fn finish_pattern(
     args: &Import,
     source: &mut Server,

@@ -17,7 +17,7 @@ use super::reply;
 use super::server::{Request, SCAN_COUNT, Server, request, word};
 use super::survey::Info;
 
-/// Redis's replicas and sentinels send these, and no application.
+/// Commands that only Redis's replicas and sentinels send. No application needs them.
 const BETWEEN_SERVERS: [&str; 5] = ["psync", "replconf", "replicaof", "slaveof", "sync"];
 
 /// Lines for people.
@@ -168,7 +168,8 @@ impl Keys {
         Ok(())
     }
 
-    /// Redis's `memory` for a collection stands for the size of its texts.
+    /// Adds a key to the totals. For a collection, the `memory` that Redis reports is taken as the size of
+    /// its elements.
     fn add(&mut self, key: &Bytes, of_type: &str, length: usize, memory: usize) {
         let refused = match of_type {
             "stream" | "none" => None,

@@ -74,7 +74,6 @@ pub(super) async fn compare_stream(
     Ok(())
 }
 
-/// The comparison of one stream.
 struct Comparison<'a> {
     source: &'a mut Server,
     target: &'a mut Server,

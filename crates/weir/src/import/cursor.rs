@@ -103,7 +103,7 @@ impl<T: Item> Cursor<T> {
     }
 }
 
-/// The items of the page after one whose largest item had this size.
+/// How many items to request for the next page, if the last page's largest item had `item_bytes_max` bytes.
 fn page_items(item_bytes_max: usize) -> usize {
     (PAGE_BYTES / item_bytes_max.max(1)).clamp(1, PAGE_ITEMS_MAX)
 }

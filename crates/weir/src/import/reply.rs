@@ -166,7 +166,7 @@ pub(super) struct RequestWindow {
 }
 
 impl RequestWindow {
-    /// That of a Redis that nobody has configured.
+    /// Redis's default window.
     const DEFAULT: Self = Self { seconds: 100, ids_max: 100 };
 }
 

@@ -17,19 +17,20 @@ use crate::out;
 
 const TICK: Duration = Duration::from_millis(100);
 
-/// Orders that exist at once, so that some have failed by the time somebody looks.
+/// The number of orders that are appended at the start, so that some have failed by the time somebody looks.
 const FIRST_ORDERS: usize = 300;
 const FIRST_NUMBER: u64 = 1000;
 
 const ORDERS: Wave = Wave { mean: 3.2, period_ticks: 440.0 };
 const CLICKS: Wave = Wave { mean: 12.0, period_ticks: 195.0 };
 
-/// One order in so many is rejected at once, fails at every delivery, or has an email that hangs.
+/// Every nth order is rejected at once (`DECLINED_EVERY`), fails at every delivery (`RETRIED_EVERY`), or has
+/// an email that hangs (`HANGING_EVERY`).
 const DECLINED_EVERY: u64 = 97;
 const RETRIED_EVERY: u64 = 151;
 const HANGING_EVERY: u64 = 400;
 
-/// One order in so many gets a scheduled email that asks for a review.
+/// An order whose number is a multiple of this gets a scheduled email that asks for a review.
 const REVIEWED_EVERY: u64 = 50;
 const REVIEW_DELAY: Duration = Duration::from_secs(300);
 
@@ -41,7 +42,7 @@ const ANALYTICS_TIME: Duration = Duration::from_millis(5);
 const MAILING_TIME: Duration = Duration::from_millis(40);
 const HANGING_TIME: Duration = Duration::from_secs(600);
 
-/// The sample may run for days.
+/// The retention of the sample's streams, which need one because the sample may run for days.
 const KEPT_ENTRIES: u64 = 100_000;
 
 const CUSTOMERS: [&str; 7] = ["ada", "ben", "cleo", "dara", "emil", "faye", "gus"];
@@ -165,7 +166,8 @@ fn bill(entry: &Entry, deliveries: u64, failed: &mut BTreeSet<u64>) -> Verdict {
     }
 }
 
-/// An entry that somebody else has appended may have none. It gets one that no worker fails.
+/// The number in an entry's field `order`. An entry that somebody else has appended may have none, and then
+/// gets a number for which no worker fails.
 fn order_number(entry: &Entry) -> u64 {
     let text = entry.value("order").and_then(|it| str::from_utf8(it).ok());
     text.and_then(|it| it.parse().ok()).unwrap_or(FIRST_NUMBER)

@@ -19,7 +19,7 @@ ballast_bytes = \"16MiB\"
 disk_free_min = \"64MiB\"
 ";
 
-/// Above the ports that Linux gives to outgoing connections, which could take one at any moment.
+/// These ports are above those that Linux gives to outgoing connections, so no such connection can take one.
 const BASE_PORTS: Range<u16> = 61_000..65_400;
 
 pub(crate) fn directory(prefix: &str) -> Result<TempDir, CommandError> {

@@ -8,11 +8,12 @@ use archive::Archive;
 use crate::machine::Broken;
 use crate::state::Replica;
 
-/// A step moves about a MiB. Twice as many as a checkpoint has written keep up with any load, and
-/// also work off a backlog.
+/// Archiving steps for each MiB that a checkpoint writes. A step moves about a MiB, so two steps keep up with
+/// any load, and also work off a backlog.
 const STEPS_PER_MIB: usize = 2;
 
-/// For compaction and the scrub.
+/// Archiving steps that are due for every checkpoint, however small, so that compaction and the scrub
+/// advance.
 const STEPS_MIN: usize = 2;
 
 /// The replicas for which the archive may have work.

@@ -11,7 +11,7 @@ use store::{Error, Obstacle, ShrinkStep, ShrinkTerms, Shrinking, Store};
 /// The interval between steps that find no work.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// After a step, other work has this many times as long, if it needs it.
+/// After a step of shrinking, other work gets this multiple of the step's duration, if it needs the time.
 const OTHERS_SHARE: u32 = 2;
 
 /// The longest that the next checkpoint waits for the copy to follow the last one.
@@ -20,13 +20,13 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(3);
 /// The archive needs a moment to find out that it has history to move.
 const START_DELAY: Duration = Duration::from_secs(2);
 
-/// After a copy, successful or not, the next one waits this many times as long, and at least this
-/// long.
+/// After a copy, successful or not, the next copy waits `REST_SHARE` times as long as that copy took, and at
+/// least `REST_MIN`.
 const REST_SHARE: u32 = 4;
 const REST_MIN: Duration = Duration::from_secs(10);
 
-/// The waste that the store's file may have is half of the budget, within these bounds. A start reads
-/// the upper one in less than a second, and an empty store needs a part of the lower one.
+/// The store's file may waste half of the store's budget, within these bounds. A starting node reads
+/// `SLACK_BYTES_MAX` in less than a second, and even an empty store needs a part of `SLACK_BYTES_MIN`.
 const SLACK_BYTES_MIN: u64 = 4 << 20;
 const SLACK_BYTES_MAX: u64 = 256 << 20;
 

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use journal::guard::DamagedPart;
 use store::Store;
 
-/// Begins the key of such a note. The part's key follows, in hexadecimal digits.
+/// The prefix of the key of a damage note about an archived part. The part's key follows, in hexadecimal
+/// digits.
 const PREFIX: &str = "archived part ";
 
 /// The key of the damage note for a part.

@@ -11,8 +11,8 @@ use tokio::sync::Semaphore;
 /// reads; each takes a thread.
 const RUNNING_MAX: usize = 16;
 
-/// The most pieces of work of transfers that run at once, beside those. Their writes wait for each
-/// other, so more would gain nothing.
+/// The most pieces of work for transfers that run at once, in addition to `RUNNING_MAX`. Their writes wait
+/// for each other, so more would gain nothing.
 const BULK_RUNNING_MAX: usize = 4;
 
 /// Where a node's blocking work runs. Clones share the limit.

@@ -122,7 +122,8 @@ impl SnapshotReader {
         Ok(Some(seal(body)))
     }
 
-    /// If the receiver has the block with this key: passes it and some that follow it.
+    /// If the receiver has the block with this key, skips that block and some that follow it. Returns the
+    /// range of skipped blocks.
     fn pass_known(&mut self, key: &[u8]) -> Result<Option<BlockRange>, Broken> {
         let Some(block) = block_of_part(key) else { return Ok(None) };
         let Some(known) = self.known.containing(block) else { return Ok(None) };

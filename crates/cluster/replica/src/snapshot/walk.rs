@@ -20,7 +20,7 @@ const RUNS_MAX: usize = 16;
 pub(super) struct KeyWalk {
     /// The next keys.
     listed: VecDeque<Bytes>,
-    /// The key after which those that are not listed yet begin.
+    /// The next listing of keys begins after this key.
     after: Option<Bytes>,
     is_all_listed: bool,
 }

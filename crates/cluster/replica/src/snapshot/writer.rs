@@ -187,7 +187,7 @@ impl SnapshotWriter {
         Ok(Staged { parts: self.staged, meta })
     }
 
-    /// Has [`SnapshotError::Broken`] break the replica.
+    /// Breaks the replica, if there is one, when `result` is [`SnapshotError::Broken`]. Returns `result`.
     fn report(&self, result: Result<(), SnapshotError>) -> Result<(), SnapshotError> {
         if let Err(SnapshotError::Broken(broken)) = &result
             && let Some(replica) = &self.staged.target.replica

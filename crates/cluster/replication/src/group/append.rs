@@ -57,7 +57,7 @@ pub(crate) struct AppendStream<S> {
     input: Option<S>,
     /// `None` for heartbeats, and for the meta group, whose commits other nodes wait for.
     notice: Option<CommitNotice>,
-    /// `None` in the same cases.
+    /// `None` for heartbeats, and for the meta group.
     spare: Option<Spare>,
     in_flight: VecDeque<usize>,
     in_flight_bytes: usize,

@@ -42,8 +42,8 @@ pub struct HistoryCheck {
     is_contradicted: AtomicBool,
 }
 
-/// What the sender of a message is to this replica. Only one without a working leader can be
-/// contradicted, so a node that returns never ends the majority that has worked without it.
+/// What the sender of a message is to this replica. Only a replica without a working leader can be
+/// contradicted, so a returning node never ends the nodes of the majority that has worked without it.
 #[derive(PartialEq, Eq)]
 enum Sender {
     /// A leader of an earlier term than the working one. openraft refuses its message, and tells it so.

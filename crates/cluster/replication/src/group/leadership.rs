@@ -33,9 +33,9 @@ pub struct Leadership {
 struct Observed {
     /// Since when no leader is known.
     leaderless: Option<Instant>,
-    /// The newest heartbeat that a majority has answered, and when [`Leadership::observe`] first
-    /// found it. Its age is counted from the second time: the first is on the node's clock, and a
-    /// simulation calls from outside the node.
+    /// The time of the newest heartbeat that a majority has answered, and the time at which
+    /// [`Leadership::observe`] first found it. The heartbeat's age is counted from when it was found, because
+    /// its own time is on the node's clock, and a simulation calls from outside the node.
     answered: Option<(runtime::Instant, Instant)>,
 }
 

@@ -17,7 +17,7 @@ use replica::runtime::types::TypeConfig;
 use crate::group::shard::{RaftGroup, Times};
 use crate::peers::router::Router;
 
-/// A long log entry puts off elections by at most so many leases.
+/// A log entry that takes long to apply delays elections by at most this many leases.
 const PATIENCE_LEASES_MAX: u32 = 8;
 
 /// Runs until the group ends.

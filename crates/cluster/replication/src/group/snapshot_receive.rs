@@ -56,7 +56,7 @@ struct Transfer {
     begin: Begin,
     /// Locked while the transfer is prepared, and while chunks are written.
     progress: Arc<tokio::sync::Mutex<Reception>>,
-    /// The task that does so.
+    /// The task that prepares the transfer or writes its chunks.
     work: Mutex<Option<AbortHandle>>,
     /// The number of the next call with chunks.
     next: AtomicU64,
@@ -73,9 +73,9 @@ struct Begin {
 }
 
 struct Reception {
-    /// The error is that of the last work.
+    /// Where chunks are written, or the error with which the preparation or the last write has failed.
     sink: Result<ChunkSink, ServeError>,
-    /// The body of the reply to the begin.
+    /// The encoded ranges of the blocks that need not be sent: the body of the reply to `SnapshotBegin`.
     known_blocks: Option<Bytes>,
 }
 
@@ -224,7 +224,7 @@ impl IncomingSnapshots {
         reply.inspect_err(|_| self.close(replica.shard(), &transfer))
     }
 
-    /// The transfer that a begin announces: a new one, unless the call is repeated.
+    /// The transfer that a `SnapshotBegin` call announces: a new one, unless the call is repeated.
     fn open(&self, replica: &Arc<Replica>, begin: Begin) -> Result<Arc<Transfer>, ServeError> {
         let shard = replica.shard();
         let mut open = self.open.lock();

@@ -30,7 +30,8 @@ use crate::peers::router::Router;
 use crate::peers::router::call::{CallError, Content, Method};
 use crate::peers::wire;
 
-/// The body of a begin whose sender lets blocks be kept, and repeats calls that find the follower busy.
+/// The body of a `SnapshotBegin` call. It says that the sender lets the follower keep the blocks that it has,
+/// and repeats calls that find the follower busy.
 pub(super) const KEEPS_BLOCKS: &[u8] = &[1];
 
 /// The head of a reply that asks for the same call again.
@@ -78,7 +79,7 @@ struct Follower<'a> {
     peer: NodeId,
     /// This node's replica.
     replica: &'a Replica,
-    /// Whether the cluster's format lets it keep blocks.
+    /// Whether the cluster's format lets the follower keep the blocks that it already has.
     keeps_blocks: bool,
 }
 

@@ -25,7 +25,8 @@ const CHUNKS_NEARBY: usize = 4;
 /// call means a nearby peer, a longer one a slow disk or line.
 const FAR: Range<Duration> = Duration::from_millis(50)..Duration::from_secs(1);
 
-/// How often the inbox is saved. A receiver that restarts gets the blocks of this time again.
+/// How often the inbox is saved. After a restart, the receiver gets the blocks again that had arrived since
+/// the last save.
 const SAVE_EVERY: Duration = Duration::from_secs(5);
 
 /// How long a peer that has a snapshot may go without catching up, before its log entries are given

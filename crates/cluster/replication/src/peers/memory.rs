@@ -17,7 +17,8 @@ use crate::peers::router::Router;
 /// entries, since each can have three in flight.
 const ENTRIES_PART_OF_ROOM: u64 = 4;
 
-/// Divisor of the limit, for the log entries of a node that has little or no such room.
+/// Divisor of the memory limit. The result is the least memory for the next log entries, which applies when a
+/// node has little or no room below the first threshold.
 const ENTRIES_PART_OF_LIMIT: u64 = 64;
 
 pub struct MemoryGauge {

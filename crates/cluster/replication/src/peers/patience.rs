@@ -12,7 +12,7 @@ pub(crate) struct Patience {
 }
 
 impl Patience {
-    /// Lasts for at least so long from now on.
+    /// Makes the patience last for at least `by` from now on.
     pub(crate) fn extend(&self, by: Duration) {
         let mut until = self.until.lock();
         *until = Some(Instant::now() + by).max(*until);

@@ -167,7 +167,8 @@ impl<'a> Answerer<'a> {
         Ok(())
     }
 
-    /// Answers the first query. If it is cold, the others are fetched for, too.
+    /// Answers the first query. If it needs data from the store, data for the following queries is fetched,
+    /// too.
     async fn first_of(
         self,
         queries: &[Query],

@@ -123,7 +123,7 @@ pub struct GatewaySetup {
 pub struct Gateway {
     setup: GatewaySetup,
     writes: VecDeque<PendingWrite>,
-    /// The requests that they stand for.
+    /// The number of requests that the commands in `writes` stand for.
     requests_count: usize,
     /// The sequence number of the first write.
     lowest: u64,
@@ -387,7 +387,6 @@ impl Gateway {
         });
     }
 
-    /// Handles the result of a call.
     fn handle(&mut self, result: CallResult) {
         match result {
             CallResult::Run { attempt, first, count, outcome } => {

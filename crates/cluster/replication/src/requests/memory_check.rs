@@ -10,7 +10,7 @@ use crate::peers::memory::MemoryGauge;
 pub(crate) struct MemoryCheck<'a> {
     group: &'a DataGroup,
     headroom: Option<Headroom>,
-    /// About what the commands so far add.
+    /// The approximate memory that the commands checked so far add to the state.
     bytes: u64,
 }
 

@@ -38,8 +38,8 @@ const RETRY: Duration = Duration::from_millis(20);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Acks {
     followers: usize,
-    /// Up to and including this log entry: the last one that the leader had applied when it
-    /// received the request.
+    /// The followers have synced up to and including this log entry: the last one that the leader had applied
+    /// when it received the request.
     index: u64,
 }
 

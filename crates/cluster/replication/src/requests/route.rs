@@ -51,7 +51,7 @@ pub struct Route {
     reported: Option<(u64, NodeId)>,
     shedding: watch::Receiver<Shedding>,
     leaders: Option<Leaders>,
-    /// The leader by the replica or by reports, when the target was last determined.
+    /// The leader according to the local replica or the peers' reports, when the target was last determined.
     known: Option<NodeId>,
     target: Option<NodeId>,
     /// The leader that a refusal named. Used while the replica on this node knows none.

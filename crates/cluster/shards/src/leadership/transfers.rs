@@ -103,8 +103,8 @@ impl LeaderTransfers {
         true
     }
 
-    /// It needs spare disk space: a node whose free space hovers around the minimum would get and
-    /// give up leaderships in turn.
+    /// Whether a peer may get another leadership. The peer needs spare disk space: a node whose free space
+    /// hovers around the minimum would get and give up leaderships in turn.
     fn may_lead_more(&self, group: &RaftGroup, peer: NodeId) -> bool {
         self.successors.accepts_entries(peer)
             && self.successors.has_right_clock(peer)

@@ -61,7 +61,8 @@ impl GroupMembers {
         (Self { voters, all }, is_settled)
     }
 
-    /// `None` if the meta group has no opinion.
+    /// The members that the meta group wants for `group`; `None` if the group has no placement and no node is
+    /// being replaced.
     fn wanted(group: &RaftGroup, meta: &Meta, router: &Router) -> Option<Self> {
         let present = meta.nodes_that(|state| !state.is_lost());
         let mut voters = match meta.placements().get(&group.shard) {

@@ -255,7 +255,8 @@ impl Promotion {
         data.promote(slots).and_then(|()| self.save_first(shard, &mut data)).map_err(refused)
     }
 
-    /// Writes a shard's first checkpoint in the new cluster: in a new term, behind all that it has.
+    /// Writes a shard's first checkpoint in the new cluster, and returns its position. The position has a new
+    /// term, and an index after the shard's old checkpoint, log entries and write-offs.
     fn save_first(&self, shard: ShardId, machine: &mut impl Machine) -> Result<LogId, Broken> {
         let Directory { store, journal, node, .. } = &self.directory;
         let root = store.root(shard)?.map(|it| RootMeta::decode(&it.meta)).transpose()?;

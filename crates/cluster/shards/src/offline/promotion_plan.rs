@@ -100,7 +100,8 @@ fn map_of(
     Ok(map)
 }
 
-/// Takes over what a shard has heard of before the others.
+/// Updates `survivor` wherever a shard knows something newer: the split number, the highest node id, the
+/// settings' revision, the defaults and the format.
 fn learn(survivor: &mut Survivor, shard: &Standing) {
     survivor.split_number_max = survivor.split_number_max.max(shard.split_number);
     survivor.node_max = survivor.node_max.max(shard.node_max.unwrap_or(survivor.node));

@@ -11,8 +11,8 @@ use streams::lost_with_part;
 
 use super::directory::Directory;
 
-/// Reads all that a shard has in the archive of `directory`. Returns the blocks that none of the
-/// `sources` has either. `data` has the state of the checkpoint.
+/// Checks all that a shard has in the archive of `directory`, and replaces damaged parts with copies from
+/// `sources`. Returns the lost blocks that no source has. `data` has the state of the checkpoint.
 pub(super) fn repair(
     directory: &Directory,
     sources: &[&Directory],

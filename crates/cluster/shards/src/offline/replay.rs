@@ -37,7 +37,7 @@ const CACHE_BYTES: usize = 64 << 20;
 
 /// What one directory has of a shard.
 struct Candidate<'a> {
-    /// The directory's place among all.
+    /// The directory's index in the list of all directories.
     at: usize,
     directory: &'a Directory,
     shard: ShardId,
@@ -45,7 +45,7 @@ struct Candidate<'a> {
     checkpoint: Option<RootMeta>,
     /// The last log entry that the checkpoint and the log reach without a gap.
     end: LogId,
-    /// Whether that is everything that the node has acknowledged.
+    /// Whether the log entries up to `end` include everything that the node has acknowledged.
     is_whole: bool,
 }
 
@@ -87,8 +87,8 @@ pub(super) fn empty_shard(
     Data::new(shard, store, cache, StateMemory::unlimited(CACHE_BYTES)).with_dialect(dialect)
 }
 
-/// Replays a shard, and saves it in the chosen directory's store. Returns the place of
-/// that directory and the machine; `None` if no directory has the shard.
+/// Replays a shard, and saves it in the chosen directory's store. Returns the index of that directory and the
+/// machine; `None` if no directory has the shard.
 pub(super) fn most_up_to_date<M: ReplicaMachine>(
     directories: &[Directory],
     meta: &Meta,

@@ -35,7 +35,7 @@ pub struct StoppedNodes {
     pub(super) directories: Vec<Directory>,
     pub(super) meta: Meta,
     pub(super) standings: BTreeMap<ShardId, Standing>,
-    /// For each shard that was found, the place of the directory whose copy of the store has it.
+    /// For each shard that was found, the index of the directory whose copy of the store has it.
     replayed: BTreeMap<ShardId, usize>,
     sources: Sources,
     shards_count: u16,

@@ -276,7 +276,8 @@ impl Repairer<'_> {
         }
     }
 
-    /// Leaves the keys that are still lost. Returns whether the peer has said that it has none of them.
+    /// Asks a peer for the parts whose keys are in `left`, and keeps in `left` only the keys that are still
+    /// lost. Returns whether the peer has said that it has none of the remaining parts.
     async fn repair_from(
         &self,
         peer: NodeId,

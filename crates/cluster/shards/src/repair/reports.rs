@@ -20,7 +20,7 @@ use crate::standby::lag::LagMeter;
 /// leadership is reported at once.
 const SPREAD_EVERY: Duration = Duration::from_millis(50);
 
-/// How often it looks while every node has every shard.
+/// How often this node looks for something to report while every node has every shard.
 const EVERY: Duration = Duration::from_millis(500);
 
 /// Regularly reports this node's replicas, leaderships and memory to its peers, and tracks whether the peers

@@ -121,8 +121,9 @@ impl<'a> SplitLeader<'a> {
             || (ready == answering && self.are_standbys_ready(split, wanted).await)
     }
 
-    /// The cut waits for no standby. The end, which no client waits for, gives those that answer time to
-    /// make the new shard themselves, instead of copying it from afar.
+    /// Whether the standbys let the split take its next step. The cut waits for no standby. No client waits
+    /// for the end of the split, so that step gives the standbys that answer time to make the new shard
+    /// themselves, instead of copying it from a distant node.
     async fn are_standbys_ready(&self, split: Split, wanted: ForkStage) -> bool {
         if wanted < ForkStage::Started {
             return true;

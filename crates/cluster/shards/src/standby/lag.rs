@@ -32,7 +32,8 @@ struct Moment {
     wall_ms: u64,
 }
 
-/// A smaller difference between the two clocks comes from reading them one after the other.
+/// The wall clock counts as set if it has moved by more than this against the monotonic clock. A smaller
+/// difference comes from reading the two clocks one after the other.
 const CLOCKS_APART_MS: u64 = 100;
 
 impl LagMeter {

@@ -60,8 +60,9 @@ impl SplitGuard {
         self.groups.current_meta().await.ok()?.map()
     }
 
-    /// Missed splits are made up for in their order: a promotion can leave out only the newest shards,
-    /// and can finish only one split.
+    /// Whether the oldest split that this node has missed, if any, took keys from `shard`. A standby catches
+    /// up with missed splits in their order: a promotion can leave out only the newest shards, and can finish
+    /// only one split.
     fn is_turn(&self, map: &ShardMap, shard: ShardId) -> bool {
         let oldest = map.shards().find(|new| self.has_missed(map, *new));
         oldest.is_none_or(|new| is_split_from(map, new, shard))
@@ -104,7 +105,7 @@ impl AppendGuard for SplitGuard {
     }
 }
 
-/// Directly, or by further splits.
+/// Whether `new` was split from `old`, directly or through further splits.
 fn is_split_from(map: &ShardMap, new: ShardId, old: ShardId) -> bool {
     std::iter::successors(map.parent_of(new), |it| map.parent_of(*it)).any(|it| it == old)
 }

@@ -303,7 +303,8 @@ impl Diagnoser {
     }
 }
 
-/// A member with an address that leads other machines to themselves, beside one without.
+/// The problem to report if `peer` has a loopback address, while another member's address of the same kind is
+/// not loopback.
 fn loopback(status: &NodeStatus, peer: &PeerStatus) -> Option<Problem> {
     if !peer.state.stays() {
         return None;

@@ -12,7 +12,8 @@ use replica::runtime::offload::Offload;
 use replication::peers::router::Router;
 use replication::peers::router::call::{IncomingCall, Method};
 
-/// A page that shows the figures of the others is better than one that waits for a frozen node.
+/// Timeout for a peer's figures. A console page that shows only the other nodes is better than one that waits
+/// for a frozen node.
 const TIMEOUT: Duration = Duration::from_millis(700);
 
 /// Returns this node's figures, or `None` if it has none any more. It may block.

@@ -29,7 +29,8 @@ pub(super) fn problems(meta: &Meta) -> Vec<Problem> {
     missing.chain(exposed(meta)).chain(leaders).collect()
 }
 
-/// The preference outlasts a switch, and the removal of the zone's last voter.
+/// The problem to report if no node votes in the zone that leaders prefer. The preference outlasts a switch,
+/// and the removal of the zone's last voter.
 fn leader_zone_without_voter(meta: &Meta, voters: &[NodeId]) -> Option<Problem> {
     let zone = meta.leader_zone()?;
     if voters.iter().any(|voter| meta.is_preferred_leader(*voter)) {
@@ -40,7 +41,8 @@ fn leader_zone_without_voter(meta: &Meta, voters: &[NodeId]) -> Option<Problem> 
     Some(ProblemKind::Zone.at(None, cause, next_step))
 }
 
-/// The shards that would stop with one zone. A single replica is a problem of another kind.
+/// Reports the shards that would lose their majority if one zone failed. A shard with a single replica is a
+/// problem of another kind.
 fn exposed(meta: &Meta) -> Vec<Problem> {
     let mut by_zone: BTreeMap<&Zone, Vec<ShardId>> = BTreeMap::new();
     for (shard, placement) in meta.placements() {

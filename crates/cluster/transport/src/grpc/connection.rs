@@ -21,7 +21,7 @@ pub(super) struct Connection {
     pub(super) peer: NodeId,
     pub(super) id: u64,
     queues: [Queue; 3],
-    /// By [`Lane::socket_number`].
+    /// The bytes that each socket has received, indexed by [`Lane::socket_number`].
     received: [OnceLock<ByteCount>; 2],
     lanes_open: AtomicUsize,
     closed: watch::Sender<bool>,

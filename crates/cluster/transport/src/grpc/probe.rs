@@ -16,7 +16,8 @@ use super::limits::DIAL_TIMEOUT;
 use super::{Shared, sockets};
 use crate::error::{DialError, LookupError, ProbeError};
 
-/// A slower lookup continues, and serves the next probe.
+/// How long a probe waits for the lookup of a host name. A slower lookup continues, and serves the next
+/// probe.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Connects to `address`, and exchanges greetings with `peer` if one is expected there.

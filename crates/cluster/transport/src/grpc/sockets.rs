@@ -36,7 +36,6 @@ const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 const HANDSHAKES_MAX: usize = 256;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Opens a TCP connection.
 pub(super) async fn open(at: SocketAddr, scale: TimeoutScale) -> io::Result<TcpStream> {
     let socket = timeout(scale.apply(CONNECT_TIMEOUT), TcpStream::connect(at)).await??;
     prepare(&socket, scale)?;

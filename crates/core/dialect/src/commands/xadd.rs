@@ -102,7 +102,7 @@ enum ProducerOption {
 }
 
 impl ProducerOption {
-    /// Parses the option at the start of `args`, if it is one of these.
+    /// Parses the option at the start of `args`, if it is IDMP or IDMPAUTO.
     fn at(args: &[Bytes]) -> Result<Option<Self>, SyntaxError> {
         match args {
             [option, name, id, ..] if is_word(option, "IDMP") => {

@@ -56,7 +56,6 @@ pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     }
 }
 
-/// The names of all options.
 const OPTIONS: [&str; 5] = ["IDMP-DURATION", "IDMP-MAXSIZE", "KEEP-MS", "KEEP-BYTES", "KEEP-LEN"];
 
 /// Parses the value of a retention option such as KEEP-MS, which must be a non-negative integer.

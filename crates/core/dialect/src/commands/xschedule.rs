@@ -44,8 +44,8 @@ const COUNT_DEFAULT: u64 = 100;
 const EVERY_FORM: &str = "EVERY <ms> NAME <name> [REPLACE] <field> <value> ...";
 const CRON_FORM: &str = "CRON <expression> [TZ <zone>] NAME <name> [REPLACE] <field> <value> ...";
 
-/// Options of XADD that would pass for the name of the first field. They count in capitals only,
-/// unlike IFLAST: `maxlen` may well be a field.
+/// Options of XADD that could be mistaken for the name of the first field. Unlike IFLAST, they are recognised
+/// only in capitals: `maxlen` may well be a field.
 const APPEND_OPTIONS: [&str; 5] = ["NOMKSTREAM", "MAXLEN", "MINID", "IDMP", "IDMPAUTO"];
 
 pub(crate) fn schedule(args: Args<'_>) -> Result<Command, SyntaxError> {

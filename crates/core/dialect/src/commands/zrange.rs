@@ -159,7 +159,8 @@ pub(crate) fn remove_by_name(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(command(args, Change::RemoveRange(range(By::Name, &args[2], &args[3])?)))
 }
 
-/// Options may say what the command's name leaves open.
+/// Parses ZRANGE or one of its relatives. `by` and `from` are `None` if the command's name leaves them to the
+/// options.
 fn read(args: Args<'_>, mut by: Option<By>, mut from: Option<End>) -> Result<Query, SyntaxError> {
     let mut shown = Shown::Names;
     let mut offset = 0;

@@ -121,7 +121,8 @@ pub fn named_by(program: &Program) -> Result<Named, SyntaxError> {
     Ok(named)
 }
 
-/// Rules for users know a command such as CONFIG only by its subcommands, among which is always HELP.
+/// Whether Weir has this command. The ACL table lists a command such as CONFIG only by its subcommands, which
+/// always include HELP.
 fn is_command_of_weir(path: &str) -> bool {
     acl::Command::named(path).or(acl::Command::named(&format!("{path}|help"))).is_some()
 }

@@ -152,8 +152,8 @@ pub fn hash(text: &[u8]) -> String {
     Sha1::from(text).digest().to_string()
 }
 
-/// The text whose hash is the fingerprint. No known script has an escape in a string, so a text with
-/// one stays unknown however it is cut.
+/// Normalises a script to the text whose hash is its fingerprint. Escapes in strings are not parsed: no known
+/// script has one, so a script with an escape stays unknown wherever its strings seem to end.
 fn normalised(mut text: &[u8]) -> Vec<u8> {
     let mut normal = Vec::new();
     loop {

@@ -28,7 +28,7 @@ fn error_line(text: &[u8]) -> String {
     line(&text[..text.len().min(ERROR_BYTES_MAX)])
 }
 
-/// A script chooses these texts, and a line end in one would begin another reply.
+/// Replaces line ends by spaces. A script chooses the text, and a line end in it would begin another reply.
 fn line(text: &[u8]) -> String {
     String::from_utf8_lossy(text).replace(['\r', '\n'], " ")
 }

@@ -42,7 +42,7 @@ pub(super) struct Builder {
     program: Program,
     /// The names in scope, the innermost last.
     names: Vec<Bytes>,
-    /// What each of them stands for. The last binding of a name hides the others.
+    /// What each name in `names` stands for. The last binding of a name hides the others.
     bindings: BTreeMap<Bytes, Vec<Binding>>,
     declared_count: usize,
     /// The source line of the latest statement or word. New instructions and errors are attributed to

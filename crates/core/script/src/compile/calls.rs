@@ -195,7 +195,8 @@ impl Builder {
         Ok(())
     }
 
-    /// Pushes the marked arguments, and returns the instruction that calls.
+    /// Emits the instructions that push a mark and the arguments. Returns the instruction that makes the
+    /// call.
     fn prepare_call(&mut self, callee: Callee, mut arguments: &[Expression<Word>]) -> Compiled<Op> {
         let line = self.line;
         let op = match callee {

@@ -64,7 +64,8 @@ fn with_new_escapes_invalid(source: &[u8]) -> Vec<u8> {
     copy
 }
 
-/// The first pass.
+/// The first pass over a script: returns the line of each name and string, and refuses nesting beyond
+/// `NESTING_MAX`.
 fn lines_of_words(source: &[u8]) -> Result<Vec<u32>, CompileError> {
     let mut lexer = Lexer::new(source, Words::default());
     let mut lines = Vec::new();

@@ -151,7 +151,7 @@ impl Builder {
         self.lookup(name).is_none().then_some((kind, arguments))
     }
 
-    /// A loop over the marked values.
+    /// Compiles a `for` loop whose operands are the values above the stack's newest mark.
     fn repeat(
         &mut self,
         kind: LoopKind,

@@ -11,7 +11,8 @@ use crate::value::Cost;
 
 /// The steps for finding a key, or for allocating a table or a string.
 const ACCESS_STEPS: usize = 2;
-/// A search among fields compares a key with so many others, at the speed of a scan.
+/// A search for a string key among a table's fields is charged as this many scans of the key, one for each
+/// comparison.
 const COMPARISONS_PER_SEARCH: usize = 4;
 
 pub(super) struct Heap {

@@ -32,7 +32,7 @@ pub(super) struct Matcher<'a> {
     text: &'a Bytes,
     /// The captures of the last match.
     captures: Vec<Capture>,
-    /// What is not charged yet, since it is less than a step.
+    /// The tries that are not charged yet, because they add up to less than one step.
     tries: usize,
 }
 

@@ -7,7 +7,7 @@ use super::item::Item;
 #[derive(Default)]
 pub(super) struct Stack {
     items: Vec<Item>,
-    /// Heights of `items`.
+    /// The saved heights of the stack (lengths of `items`), the newest last.
     marks: Vec<usize>,
 }
 

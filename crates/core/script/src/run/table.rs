@@ -58,7 +58,8 @@ impl Key {
         }
     }
 
-    /// The index in a list that is long enough.
+    /// The index that this key has in a table's list part, if the list is long enough. `None` unless the key
+    /// is a positive integer.
     fn index(&self) -> Option<usize> {
         let Self::Integer(integer) = self else { return None };
         usize::try_from(*integer).ok()?.checked_sub(1)
@@ -73,7 +74,8 @@ impl Key {
 pub(super) struct Table {
     /// The values of the keys 1, 2, 3 and so on. It may have nils, but not at its end.
     list: Vec<Item>,
-    /// All other keys: none of the list or directly after it, and none with nil.
+    /// The keys outside `list`, with their values. No key directly follows the end of `list`, and no value is
+    /// nil.
     fields: BTreeMap<Key, Item>,
 }
 

@@ -22,7 +22,7 @@ pub struct Budgets {
     pub script: Cost,
     pub script_reply_bytes: usize,
     pub scripts_bytes: u64,
-    /// In effect unless the settings of the shard have others.
+    /// The limits of strings and collections, unless the shard's settings override them.
     pub value_limits: ValueLimits,
     pub overshoot_bytes: usize,
     pub large_script_bytes: u64,

@@ -188,7 +188,7 @@ pub enum FieldMode {
 /// Which members ZADD gives their score.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScoreCondition {
-    /// Whether it adds a missing member; not with XX.
+    /// Whether a missing member is added; `false` with XX.
     pub adds: bool,
     pub updates: Updates,
 }

@@ -127,7 +127,7 @@ pub enum Command {
     Collection { key: Bytes, change: Change },
     /// LMOVE and RPOPLPUSH. Both keys belong to this shard.
     MoveItem(MoveItem),
-    /// Both keys belong to this shard.
+    /// ZRANGESTORE. Both keys belong to this shard.
     StoreRange(Box<StoreRange>),
     /// DEL and UNLINK. All keys belong to this shard.
     DeleteKeys { keys: Vec<Bytes> },

@@ -57,12 +57,14 @@ pub struct Obstacle {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ObstacleKind {
-    /// A worker has rejected it, and no dead-letter stream takes it. It keeps its key or its place.
+    /// A worker has rejected the entry, and no dead-letter stream takes it. The entry still occupies its
+    /// ORDERBY or PERKEY key, or its place under MAXPENDING.
     Rejected,
-    /// With PROTECT, it has kept the entries behind it in the stream for one more period of KEEP-MS.
+    /// The entry is pending in a group with PROTECT, and is older than twice KEEP-MS. It keeps retention from
+    /// removing the entries after it.
     HoldsRetention,
-    /// It is the first blocked entry of the largest key, in a group that can block no more. The group
-    /// doesn't see the entries of other keys that lie further ahead.
+    /// The entry is the first blocked one of the largest key, in a group that can block no more entries. The
+    /// group doesn't see the entries of other keys that lie further ahead.
     FillsGroup,
 }
 

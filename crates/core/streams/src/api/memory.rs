@@ -28,8 +28,8 @@ pub enum MemoryKind {
     Strings,
     Collections,
     Restores,
-    /// What leaves by itself, within limits of its own: entries that wait for a checkpoint, and replies
-    /// that gateways may ask for again.
+    /// Memory that is freed automatically and has limits of its own: entries that wait for a checkpoint, and
+    /// replies that gateways may ask for again.
     Buffers,
 }
 
@@ -146,7 +146,7 @@ impl Sum for Footprint {
 pub struct LargeKey {
     pub key: Bytes,
     pub bytes: usize,
-    /// What takes most of its bytes.
+    /// The kind of memory that takes most of the key's bytes.
     pub kind: MemoryKind,
 }
 
@@ -191,12 +191,12 @@ pub enum MemoryLevel {
     Low,
     /// The first threshold: new keys and groups are refused, and growth of the largest keys.
     Short,
-    /// The middle of the reserve. The rest is kept for the results of workers, so restores wait, and the
-    /// largest keys deliver only a few new entries at a time.
+    /// Half of the reserve between `Short` and `Full` is used. The other half is kept for the results of
+    /// workers, so restores wait, and the largest keys deliver only a few new entries at a time.
     HalfReserve,
     /// The second threshold: all growth is refused.
     Full,
-    /// Workers may add a little to a full node, such as their consumers. From here on they may not.
+    /// Even the small additions that workers may make at `Full`, such as their consumers, are refused.
     Overdrawn,
 }
 
@@ -221,7 +221,8 @@ pub struct NodeMemory {
     pub limit_bytes: u64,
     /// What takes most of the memory.
     pub main_kind: MemoryKind,
-    /// The keys of at least this size hold half of it.
+    /// The keys of at least this size together hold half of the node's memory for state, not counting
+    /// buffers.
     pub large_key_bytes: u64,
 }
 
@@ -250,8 +251,8 @@ impl NodeMemory {
         Self { held_bytes: self.held_bytes.saturating_add(bytes), ..self }
     }
 
-    /// Whether a key is among the largest. One that is not full of what fills the node must be very large
-    /// for that: it may be the stream to which workers append their results.
+    /// Whether a key is among the largest. If its main kind of memory differs from the node's, the key must
+    /// also take an eighth of the limit: it may be the stream to which workers append their results.
     pub(crate) fn is_large(&self, key: &Footprint) -> bool {
         let bytes = key.lasting() as u64;
         bytes >= self.large_key_bytes

@@ -14,7 +14,7 @@ use super::texts::Texts;
 /// The bytes charged for each item of a list in addition to its name, and for the reply itself.
 pub(crate) const ITEM_BYTES: usize = 24;
 
-/// A field name or value without its text.
+/// The bytes charged for a field name or value in addition to its text.
 const FIELD_BYTES: usize = 32;
 
 impl<E> Reply<E> {

@@ -15,7 +15,7 @@ pub struct Restriction {
     pub closed_keys: BTreeSet<Bytes>,
     pub admits_groups: bool,
     pub admits_consumers: bool,
-    /// The streams in which its reads are limited.
+    /// The limits on the command's group reads, by stream. Reads of other streams are not limited.
     pub intakes: BTreeMap<Bytes, Intake>,
 }
 

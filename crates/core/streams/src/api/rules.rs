@@ -91,7 +91,7 @@ pub enum Behaviour {
     /// Streams keep request ids as fingerprints, keep young ones beyond their number, and lose expired
     /// ones in upkeep.
     IdFingerprints,
-    /// In the hash, a long list of a group stands for its checksum.
+    /// The state's hash uses the checksum of each long list of a group, instead of hashing all its items.
     SummedGroups,
     /// A group examines a bounded number of its calls and of their deliveries for each decision.
     BoundedCallSearch,
@@ -99,8 +99,8 @@ pub enum Behaviour {
     TrimSkipsUnfinished,
     /// The work of every command counts against the budget of its log entry.
     AllCommandsCount,
-    /// An entry whose deliveries are given back uncounted yields to new ones as a failing one does. While it
-    /// is snoozed, it takes no place under MAXPENDING.
+    /// An entry whose deliveries are given back uncounted lets new entries go first, as a failing entry does.
+    /// A snoozed entry takes no place under MAXPENDING.
     WaitingJobsYield,
     /// Between two deliveries that must be alone, a reader gets new entries.
     RoundBetweenIsolated,

@@ -21,7 +21,7 @@ pub struct ShardSettings {
     pub idempotence_ms: u64,
     /// How many ids a stream remembers of each producer, unless XCFGSET has set it for the stream.
     pub idempotence_ids_max: u64,
-    /// `None` until a client sets one of them.
+    /// The limits of strings and collections; `None` until a client sets one of them.
     pub value_limits: Option<ValueLimits>,
 }
 

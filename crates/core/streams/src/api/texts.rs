@@ -65,7 +65,6 @@ impl<B: AsRef<[u8]>> Texts<B> {
         value_of(self.encoded(), name)
     }
 
-    /// Each name.
     pub(crate) fn names(&self) -> impl Iterator<Item = &[u8]> {
         self.iter().step_by(2)
     }

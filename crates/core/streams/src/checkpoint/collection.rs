@@ -20,7 +20,8 @@ use crate::encoding::primitives::{Decoder, Put};
 
 const VERSION: u8 = 1;
 
-/// Twice the number of an element is that of its part, and must not overflow.
+/// Element numbers must be below this bound. The part of a large element has the number `2 * number + 1`,
+/// which must not overflow.
 const NUMBER_END: u64 = 1 << 63;
 
 impl Collection {

@@ -36,7 +36,7 @@ const DETAILED_BLOCKS_MAX: usize = 1000;
 /// Hashes of one stream's contents. They take about a hundredth of the stream's size.
 #[derive(Clone, Debug, Default)]
 pub struct Contents {
-    /// By the first id that each block ever had.
+    /// The state of each block, by the first id that the block ever had.
     blocks: BTreeMap<EntryId, BlockState>,
     /// The id and the hash of each entry of some blocks, deleted entries included.
     details: BTreeMap<EntryId, Vec<(EntryId, u64)>>,
@@ -198,7 +198,8 @@ impl Contents {
         Ok(())
     }
 
-    /// A repeat is the same whenever it is next due, and any other entry only at the same time.
+    /// Records a scheduled entry under its hash. The hash covers the due time only if the entry doesn't
+    /// repeat, so a repeating entry counts as the same entry whenever it is next due.
     fn add_scheduled(&mut self, record: &Record) {
         let due_ms = record.position.ms;
         let fields_hash = match &record.fields {

@@ -125,7 +125,7 @@ impl State {
 }
 
 impl Stub<'_> {
-    /// Reads the stream from the store. Fails unless that has exactly the stream that was evicted.
+    /// Reads the stream from the store. Fails unless the store has exactly the stream that was evicted.
     pub(super) fn fetch(self, blocks: &dyn Blocks) -> Result<Stream, Fault> {
         let missing = Fault::StreamMissing(self.number());
         let Some(parts) = blocks.stream_parts(self.number()) else { return Err(missing) };

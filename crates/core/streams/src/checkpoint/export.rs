@@ -21,7 +21,7 @@ use crate::data::timetable::record;
 /// Turns the parts of a checkpoint, given in the order of their keys, into the pieces of a backup.
 #[derive(Debug, Default)]
 pub struct Exporter {
-    /// Empty for all keys.
+    /// The keys to export. If the set is empty, all keys are exported.
     only: BTreeSet<Bytes>,
     /// The prefix of the current key's parts, and its piece that is not complete yet.
     open: Option<(Bytes, Piece)>,

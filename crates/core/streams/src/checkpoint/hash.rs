@@ -126,9 +126,9 @@ const DRAIN_BYTES: usize = 16 << 10;
 struct Hasher {
     /// `None` leaves all bytes in the buffer.
     hash: Option<Box<Xxh3Default>>,
-    /// Whether the sum of their hashes stands for the sealed blocks of a stream.
+    /// Whether a stream's sealed blocks are represented by the sum of their hashes.
     sums_blocks: bool,
-    /// Whether their checksums stand for the long lists of a group.
+    /// Whether the long lists of a group are represented by their checksums.
     sums_groups: bool,
     buffer: Vec<u8>,
 }
@@ -353,9 +353,9 @@ impl Hasher {
         }
     }
 
-    /// The items of a list that the caller has to hash. If its checksum stands for them, that is only the
-    /// first, which shows whose turn it is in a line. The lists of a stream that can be evicted are too short
-    /// for that, so its stub stays valid when the rules change.
+    /// Returns the items of a list that the caller has to hash. With `sums_groups`, hashes the checksum of a
+    /// long list and returns only its first item, which shows whose turn it is in a line. An evictable stream
+    /// has no long lists, so its stub stays valid when the rules change.
     fn listed<'a, K: Ord + Copy, V: Summand<K>, const MAX: usize>(
         &mut self,
         list: &'a ChunkMap<K, V, MAX, HashSum>,

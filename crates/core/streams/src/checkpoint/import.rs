@@ -172,7 +172,8 @@ impl Restoring {
     }
 }
 
-/// Whether the stream's counters are ahead of everything but blocks that they have numbered.
+/// Whether a restored key is consistent. Above all, each counter must be ahead of the numbers that it has
+/// issued. Block numbers are not checked here.
 fn is_consistent(stream: &Stream) -> bool {
     let is_group_consistent = |group: &Group| {
         are_below(group.consumers.iter().map(|(it, _)| it.0), group.consumer_next)
@@ -197,7 +198,8 @@ fn has_elements_within_limits(collection: &Collection) -> bool {
     })
 }
 
-/// Whether a key has groups, producers or scheduled entries. Its length and counters tell of entries.
+/// Whether a key has groups, producers or scheduled entries. Ordinary entries are not checked here: they show
+/// in the key's length and counters.
 fn has_parts_of_stream(record: &Stream) -> bool {
     !record.groups.is_empty() || record.timetable.is_some() || record.idempotence.is_used()
 }

@@ -40,7 +40,7 @@ pub trait StoredParts {
 /// Reads one checkpoint from its first key to its last.
 #[derive(Debug)]
 pub struct IncrementExporter {
-    /// Empty for all keys.
+    /// The keys to export. If the set is empty, all keys are exported.
     only: BTreeSet<Bytes>,
     known: Known,
     /// The keys of parts that are listed and not yet examined, and where the next listing begins.

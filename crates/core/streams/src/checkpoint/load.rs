@@ -65,7 +65,7 @@ pub struct Loader {
     open: Option<Stream>,
     /// The number and name of its last group, to which the next parts of a group belong.
     open_group: Option<(GroupNumber, Bytes)>,
-    /// Its scheduled entries, as far as they are loaded.
+    /// The scheduled entries of the `open` stream that are loaded so far.
     open_timetable: Option<TimetableLoader>,
     /// The streams evicted so far; `None` if all streams stay in memory.
     stubs: Option<Stubs>,
@@ -376,7 +376,7 @@ fn load_keys(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> 
     if is_in_order { Ok(()) } else { Err(damaged("key chunk out of order")) }
 }
 
-/// The parts of a stream that are one number.
+/// Loads the parts of a stream whose value is a single number.
 impl Stream {
     fn load_touched(&mut self, value: &Bytes) -> Result<(), Fault> {
         self.touched_ms = Some(values::read_lone_number(value, "touched")?);

@@ -15,7 +15,8 @@ use crate::encoding::{put_reasons, read_reasons};
 
 const VERSION: u8 = 1;
 
-/// No queue gets this far, and one that starts below it never overflows.
+/// The highest valid place in a loaded queue. No real queue reaches it, and a queue that starts below it
+/// never overflows.
 const PLACE_MAX: u64 = u64::MAX / 2;
 
 pub(super) fn put_number_chunk(chunk: &[(u64, u64)]) -> Bytes {

@@ -98,8 +98,8 @@ fn are_apart(digests: &[Digest], kind: Kind) -> bool {
 }
 
 impl Digest {
-    /// Checks a page. Adds to `balance` what the page has for others, and subtracts what it expects
-    /// of them.
+    /// Checks a page and returns its digest. A page of names adds the hashes of its names to `balance`. A
+    /// page of entries subtracts the hashes of the names and parts that its entries refer to.
     fn of(kind: Kind, part: PartRef, page: &Bytes, balance: &mut u64) -> Option<Self> {
         if page.len() > SCHEDULED_PAGE_BYTES_MAX {
             return None;
@@ -172,7 +172,7 @@ impl Digest {
     }
 }
 
-/// Stands for a name with its position; `None` if no client can give this name.
+/// The hash of a scheduled entry's name and position; `None` if no client can give this name.
 fn name_hash(name: &[u8], position: EntryId) -> Option<u64> {
     let is_possible = (1..=SCHEDULED_NAME_BYTES_MAX).contains(&name.len());
     let text = [&position.ms.to_le_bytes(), name].concat();

@@ -262,7 +262,8 @@ impl Claimer<'_> {
         Ok(found)
     }
 
-    /// Whether the entry exists. A pending entry once did, which saves reading most blocks.
+    /// Whether the entry exists. A pending entry is known to have existed, so its block seldom has to be
+    /// read.
     fn exists(&self, id: EntryId, pending: bool) -> Result<bool, Fault> {
         if pending {
             return self.stream.still_contains(self.blocks, id);
@@ -298,7 +299,8 @@ pub(super) fn admits_entry(
     Ok(stream.locate(blocks, id)?.is_none_or(|span| budget.admit(&span)))
 }
 
-/// [`admits_entry`] for an id of a list, which may have `named` it before.
+/// [`admits_entry`] for an id of a list that may have duplicates. `named` collects the ids seen so far, and a
+/// repeated id is charged again.
 fn admits_named(
     stream: &Stream,
     blocks: &dyn Blocks,

@@ -15,7 +15,8 @@ use super::context::{ApplyContext, Outcome};
 /// The work of one step, which then takes a few milliseconds. A clamped time counts as 1.
 const WORK_MAX: usize = 2000;
 
-/// The work that a stream counts as. Some replicas have to load it, and all must stop at the same one.
+/// The work charged for each stream, whether it is evicted or not: some replicas have to load it, and all
+/// replicas must stop at the same stream.
 const STREAM_WORK: usize = 20;
 
 impl ApplyContext<'_> {

@@ -20,8 +20,8 @@ use crate::shard::state::State;
 use super::context::{ApplyContext, Outcome};
 use super::story::ReadStory;
 
-/// How often an idle stream is examined while its dead letters keep it, at least. Their removal changes
-/// another stream, so nothing else would prompt that.
+/// The longest interval between checks of an idle stream that only its dead letters keep from being deleted.
+/// Removing them changes another stream, so nothing else would prompt a check.
 const DEAD_LETTERS_CHECK_MS: u64 = 600_000;
 
 impl ApplyContext<'_> {

@@ -30,7 +30,6 @@ impl ApplyContext<'_> {
 }
 
 impl Stream {
-    /// Whether the entry exists.
     pub(super) fn contains(&self, blocks: &dyn Blocks, id: EntryId) -> Result<bool, Fault> {
         match self.locate(blocks, id)? {
             None => Ok(false),

@@ -155,8 +155,8 @@ impl Policy {
         }
     }
 
-    /// Whether a group with this policy has the one that a worker states. A worker that states no option
-    /// of a later feature may not know of that feature.
+    /// Whether this policy matches the policy that a worker has `stated`. The options of a later feature are
+    /// ignored if the worker states none of them, because it may not know of that feature.
     fn meets(&self, stated: &Self) -> bool {
         let is_known = |feature| feature == Feature::Policies || stated.uses(feature);
         PolicyPatch::of(stated, |option| is_known(option.row().feature)).applied_to(self) == *self

@@ -170,7 +170,8 @@ struct ReadingConsumer<'a> {
     streams: usize,
     consumer: ConsumerNumber,
     offer: Offer,
-    /// Whether the read is the round of other entries between two that must be alone.
+    /// Whether the read leaves out entries that must be alone in a reply, so that other entries get a round
+    /// between two such deliveries.
     is_round: bool,
     /// The places of MAXPENDING that are left for entries which no worker holds.
     free_places: u64,
@@ -184,7 +185,7 @@ struct ReadingConsumer<'a> {
     has_last: bool,
     /// How many of its entries were delivered before.
     redelivered: usize,
-    /// How many entries it has put into the group's order.
+    /// How many entries the read has put into the group's order.
     keys_read: usize,
 }
 
@@ -199,8 +200,8 @@ impl ReadingConsumer<'_> {
         if self.is_round { offer.without_isolated() } else { offer }
     }
 
-    /// Serves a read with `>`. An entry that is alone keeps a whole worker busy, so new entries get a round
-    /// after each.
+    /// Serves a read with `>`. An entry that is delivered alone keeps a whole worker busy, so new entries get
+    /// a round after each such delivery.
     fn deliver_new(&mut self, read: &ReadGroup) -> Result<Vec<Delivered>, Fault> {
         let mut delivered = Vec::new();
         if self.group.owes_round && self.prospect().has_new() {
@@ -274,7 +275,8 @@ impl ReadingConsumer<'_> {
             .set_pending(id, Pending::delivered(Ownership::new(self.consumer, self.now_ms, 1)));
     }
 
-    /// Returns how many of the wanted entries RATE allows, and counts the free places for them.
+    /// Returns how many of the `wanted` entries RATE allows. Also sets `free_places` to how many of them
+    /// MAXPENDING allows.
     fn limit_to(&mut self, wanted: u64) -> u64 {
         self.free_places = self.group.free_places(self.rules, self.now_ms, wanted);
         self.group.allowance(self.now_ms, wanted).count

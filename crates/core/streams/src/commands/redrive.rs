@@ -28,7 +28,7 @@ type Only<'a> = Option<&'a (Bytes, Bytes)>;
 /// What one redrive does with entries that their streams no longer have.
 struct Missing {
     are_added: bool,
-    /// The streams, groups and keys of ORDERBY of those that it has appended anew.
+    /// The stream, the group and the ORDERBY key of each entry that the redrive has appended anew.
     appended: BTreeSet<(Bytes, Bytes, u64)>,
 }
 

@@ -20,8 +20,9 @@ pub(crate) const WINDOW_ENTRIES: u64 = 1000;
 pub(crate) const SCRIPT_GROUPS_MAX: usize = 100;
 
 impl State {
-    /// The leader could not judge a key that a script has not declared. So from the first level of shortage on, at
-    /// which it admits no groups, such a key counts as one of the largest.
+    /// Extends the restriction to a key that a script has not declared, and that the leader therefore could
+    /// not judge. From the first level of memory shortage on, at which new groups are refused, such a key is
+    /// treated as one of the largest.
     pub(crate) fn restrict_undeclared(&mut self, key: &Bytes) {
         let Some(mut restriction) = self.restriction.take_if(|it| !it.admits_groups) else {
             return;

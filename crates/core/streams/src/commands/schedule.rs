@@ -322,7 +322,8 @@ pub(super) fn request(name: &Bytes) -> Producer {
     Producer::new(name.clone(), Bytes::from_static(b"scheduled"))
 }
 
-/// A repeat with NOOVERLAP takes over what the one that it replaces has appended and skipped.
+/// The guard of a new scheduled entry. A repeating entry with NOOVERLAP inherits the last appended id and the
+/// count of skipped times from the entry that it replaces.
 fn guard_of(schedule: &Schedule, replaced: Option<&Record>) -> Guard {
     let no_overlap = schedule.no_overlap && schedule.when.repeat().is_some();
     match replaced.map(|record| record.guard) {

@@ -94,7 +94,7 @@ impl Body {
     }
 }
 
-/// The memory of a list with the keys of so many parts.
+/// The memory of a list with the keys of `count` parts.
 pub(crate) fn part_keys_bytes(count: usize) -> usize {
     count * (size_of::<Bytes>() + PART_KEY_BYTES)
 }

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A node of the standard library's B-tree has room for so many items, and this header.
+/// A node of the standard library's B-tree has room for this many items, and a header of `NODE_HEADER_BYTES`.
 const NODE_ITEMS: usize = 11;
 const NODE_HEADER_BYTES: usize = 16;
 
@@ -22,7 +22,7 @@ pub(crate) trait HeapBytes {
     fn heap_bytes(&self) -> usize;
 }
 
-/// The bytes of a B-tree with so many items of type `T`.
+/// The bytes of a B-tree with `len` items of type `T`.
 pub(crate) const fn tree_bytes<T>(len: usize) -> usize {
     let node_bytes = NODE_HEADER_BYTES + NODE_ITEMS * size_of::<T>();
     match len {
@@ -39,7 +39,8 @@ pub(crate) fn forest_bytes<T>(trees_max: usize, len: usize) -> usize {
     in_one_tree.midpoint(in_one_tree.max(spread_evenly))
 }
 
-/// Frees the node that a B-tree keeps after its last item was removed. No length would tell of it.
+/// Frees the node that a B-tree keeps after its last item was removed. Memory is estimated from the tree's
+/// length, so that node would not be counted.
 pub(crate) fn free_if_empty<T: Default + HeapBytes>(tree: &mut T) {
     if tree.heap_bytes() == 0 {
         *tree = T::default();

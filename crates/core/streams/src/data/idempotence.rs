@@ -44,8 +44,8 @@ pub(crate) struct Idempotence {
     pub(crate) duplicates: u64,
     /// Ids that were forgotten early, to make room.
     pub(crate) dropped: u64,
-    /// The ids under older rules. Once they are replaced by fingerprints, this stays, empty, until a
-    /// checkpoint has removed their parts.
+    /// The ids as texts, as older rules keep them. After fingerprints have replaced the texts, the empty
+    /// `TextIds` stays until a checkpoint has removed its parts.
     pub(crate) texts: Option<Box<TextIds>>,
     pub(crate) fingerprints: Option<Box<FingerprintIds>>,
 }

@@ -27,7 +27,7 @@ const PAGES_MAX: usize = 4;
 /// folded, which differs between replicas.
 pub(crate) struct StepLimit {
     counts_pages: bool,
-    /// The blocks or the pages that may follow.
+    /// How many more blocks, or with `counts_pages` pages, the step may remove.
     left: usize,
     /// The page that was counted last.
     page: Option<PageNumber>,

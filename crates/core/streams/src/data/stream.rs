@@ -89,9 +89,9 @@ pub(crate) struct Unsaved {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counted {
     pub(crate) whole: Footprint,
-    /// The sum over the groups that have not changed since.
+    /// The memory of the groups that have not changed since the last count.
     pub(crate) groups: Footprint,
-    /// The other groups. May name one that no longer exists.
+    /// The groups that have changed since the last count. May name one that no longer exists.
     pub(crate) changed_groups: Vec<Bytes>,
 }
 
@@ -182,7 +182,6 @@ impl Unsaved {
 }
 
 impl Stream {
-    /// Whether the stream has expired at this time.
     pub(crate) fn is_expired(&self, now_ms: u64) -> bool {
         self.expires_ms.is_some_and(|last_ms| now_ms > last_ms)
     }
@@ -195,7 +194,6 @@ impl Stream {
         self
     }
 
-    /// Whether any entry is scheduled.
     pub(crate) fn has_scheduled(&self) -> bool {
         self.timetable.as_ref().is_some_and(|timetable| timetable.entries.len() > 0)
     }
@@ -210,7 +208,6 @@ impl Stream {
         BlockKey { stream: self.number, block }
     }
 
-    /// The reference to an entry of this stream.
     pub(crate) fn entry_ref(&self, id: EntryId) -> EntryRef {
         EntryRef { stream: self.number, id }
     }

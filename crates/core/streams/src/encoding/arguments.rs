@@ -197,8 +197,8 @@ impl Encoded for AddAll {
     }
 }
 
-/// The first byte of a trim says what it keeps. Unless references stay, [`TRIM_REFERENCES`] and
-/// what happens to them come before that.
+/// The first byte of a trim says what the trim keeps. With DELREF or ACKED, it is preceded by
+/// [`TRIM_REFERENCES`] and the encoded option.
 const TRIM_NEWEST: u8 = 1;
 const TRIM_FROM: u8 = 2;
 const TRIM_REFERENCES: u8 = 40;

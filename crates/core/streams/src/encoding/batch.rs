@@ -49,7 +49,8 @@ pub struct Batch {
     /// The shard takes over these rules before the first command, unless it has newer ones. A leader
     /// leaves the default here once its shard has the newest.
     pub rules: Rules,
-    /// The shard learns of it before the first command: see [`State::note_outage`](crate::State::note_outage).
+    /// An outage of which the shard learns before the first command: see
+    /// [`State::note_outage`](crate::State::note_outage).
     pub outage: Option<Outage>,
     pub runs: Vec<CommandRun>,
 }

@@ -20,7 +20,7 @@ const MADE: u8 = 1;
 const GIVEN: u8 = 2;
 const REPLACING: u8 = 3;
 const REQUEST: u8 = 4;
-/// Stands before the form of the name.
+/// With NOOVERLAP, this byte precedes the byte that gives the form of the entry's name.
 const NO_OVERLAP: u8 = 5;
 
 impl Encoded for Schedule {

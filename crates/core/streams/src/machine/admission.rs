@@ -23,11 +23,11 @@ use crate::data::groups::group::Group;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
 
-/// A group may have so many pending entries at any level, so that no queue stands still.
+/// A group may have this many pending entries at any memory level, so that no queue stands still.
 const TRICKLE_ENTRIES: u64 = 16;
 
-/// A consumer may join at any level while its group has more pending entries than this for each consumer.
-/// Workers that restart under new names can then claim them.
+/// A consumer may join at any memory level while its group has more than this many pending entries per
+/// consumer. Workers that restart under new names can then claim those entries.
 const PENDING_PER_CONSUMER: usize = 8;
 
 /// A read with ORDERBY blocks only entries whose keys are taken. The estimate is that it blocks one entry
@@ -154,7 +154,7 @@ impl<'a> Judge<'a> {
         self.state.loaded(key)?.groups.get(name)
     }
 
-    /// What a key is full of, if it is among the largest.
+    /// The main kind of a key's memory, if the key is among the largest.
     fn large_kind(&self, key: &[u8]) -> Option<MemoryKind> {
         let footprint = self.state.loaded(key)?.footprint();
         self.headroom.memory.is_large(&footprint).then(|| footprint.main_kind())
@@ -204,7 +204,7 @@ impl<'a> Judge<'a> {
         keys.iter().for_each(|key| self.data(key, bytes.div_ceil(keys.len() as u64), None));
     }
 
-    /// Only its run tells what a script demands, so it gets a limit for everything.
+    /// Judges a script. Its demands are unknown until it runs, so it gets a limit for every kind of demand.
     fn script(&mut self, script: &Script) {
         if script.effect == Effect::Reads {
             return;
@@ -276,7 +276,8 @@ impl<'a> Judge<'a> {
             * ITEM_BYTES;
     }
 
-    /// What a read may take in although its key must not grow: enough for workers to get through it.
+    /// How many entries a read may make pending or blocked in a stream that must not grow: enough for workers
+    /// to drain the stream.
     fn intake_for_draining(&self, group: Option<&Group>, consumer: Option<&Bytes>) -> Intake {
         let (count, pending_count) = if self.is_below(HalfReserve) {
             let consumer = group.and_then(|it| it.consumer(consumer?));

@@ -234,7 +234,8 @@ impl FetchForecast<'_> {
         }
     }
 
-    /// Adds the block that has entries below an id, and has ever had one from it on.
+    /// Adds the block that a removal below `from` cuts: it has entries below `from`, and has or had an entry
+    /// at or above `from`.
     fn add_cut(&mut self, stream: &Stream, from: EntryId) {
         let mut walk = stream.walk_from(from);
         while let Some(section) = walk.find(|section| section.last_ever() >= from) {
@@ -418,13 +419,13 @@ impl<'a> CommandOutlook<'a> {
         of(self.earlier) + of(self.own)
     }
 
-    /// Counts an append, and returns all that are unapplied.
+    /// Counts an append to a stream. Returns the number of unapplied appends counted for the stream.
     fn count_added(&mut self, stream: &Stream) -> u64 {
         *self.own.added.entry(stream.number).or_default() += 1;
         self.added(stream)
     }
 
-    /// Counts the entries of a read, and returns those of all that are unapplied.
+    /// Counts the entries of a group read. Returns the number of entries in all unapplied reads of the group.
     fn count_read(&mut self, stream: &Stream, group: &Group, count: u64) -> u64 {
         let key = (stream.number, group.number);
         let own = self.own.read.entry(key).or_default();

@@ -42,7 +42,8 @@ pub(super) struct Compound<'a> {
     has_changed: bool,
     /// What scripts have handled since the last lasting change.
     handled_bytes: u64,
-    /// How far the command was at its savepoint. It stays if that is given up: none gets a second one.
+    /// How far the command was at its savepoint. The mark stays if the savepoint is given up, so that no
+    /// command gets a second savepoint.
     mark: Option<Mark>,
     charges_before: Charges,
     /// Whether a restricted script has read, claimed or acknowledged entries of a group.
@@ -142,10 +143,11 @@ impl<'a> Compound<'a> {
         }
     }
 
-    /// Halts a script at a call that the leader's restriction refuses, and prepares to undo the others.
+    /// Halts a script at a call that the leader's restriction refuses. Before an allowed call, sets a
+    /// savepoint so that the call can be undone.
     ///
-    /// A copy of many pending entries for each job would slow down the workers that drain them. A script that
-    /// has worked on such a group therefore can't be undone, and goes on.
+    /// Copying many pending entries for each job would slow down the workers that drain them. A script that
+    /// has worked on a group with many pending entries therefore can't be undone, and is not halted.
     pub(super) fn check_restriction(&mut self, call: &Step) -> Result<(), Halt> {
         let (Step::Command(command), Some(restriction)) = (call, &self.state.restriction) else {
             return Ok(());
@@ -176,7 +178,7 @@ impl<'a> Compound<'a> {
         Ok(())
     }
 
-    /// Applies a command while MAXBACKLOG may yet refuse the whole.
+    /// Applies a command while MAXBACKLOG may still refuse the whole transaction or script.
     fn command_within_backlog(&mut self, command: &Command) -> Result<Reply<EntryRef>, Fault> {
         let target = command.appends().map(|(key, _)| key).filter(|key| self.full.contains(*key));
         if target.is_some()

@@ -12,7 +12,8 @@ use crate::api::split::{SplitProgress, SplitStep};
 use crate::data::blocks::block::Blocks;
 use crate::shard::state::State;
 
-/// More tokens than the old cluster can have handed out since: a million a second for twelve days.
+/// The numbers that a promotion skips. The old cluster can't have issued this many tokens beyond those that
+/// this replica knows: that would take a million a second for twelve days.
 const NUMBERS_SKIPPED: u64 = 1 << 40;
 
 /// The cluster's configuration as one shard has recorded it. The meta group's replica on the same node

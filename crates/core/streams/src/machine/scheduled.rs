@@ -15,8 +15,9 @@ use crate::data::timetable::record::Fields;
 use crate::queries::scheduled;
 use crate::shard::state::State;
 
-/// Each half of a search ends once its commands may append this many entries. Both share a log
-/// entry, which then takes a few milliseconds to apply.
+/// Each half of a search (the longest overdue streams, and those that have just fallen due) ends once its
+/// commands may append this many entries. Both halves share a log entry, which then takes a few milliseconds
+/// to apply.
 const WORK_MAX: usize = SCHEDULED_STEP_ENTRIES_MAX;
 
 /// A command costs as much as this many entries, since it may have to load its stream and a page.

@@ -93,7 +93,8 @@ impl Compound<'_> {
         self.state.script_bytes >= self.state.budgets.scripts_bytes
     }
 
-    /// What the next script may use. Those of a transaction share the steps of one.
+    /// The budget of the next script. The scripts of a transaction share the steps of a single script's
+    /// budget, but each gets at least those of `SCRIPT_BUDGET_SMALL`.
     fn script_budget(&self) -> Cost {
         if !self.state.rules.has(Behaviour::LargeScriptBudgets) {
             return SCRIPT_BUDGET_SMALL;

@@ -34,7 +34,8 @@ const GIVEN_UP_MAX: usize = 100;
 /// share a log entry, which then takes a few milliseconds to apply.
 pub(super) const WORK_MAX: usize = 2000;
 
-/// The entries that one search gives up take this share of the blocks that a command may read.
+/// The blocks of the entries that one search gives up are limited to what a command may read, divided by this
+/// number.
 const BLOCKS_SHARE: usize = 8;
 
 /// The most groups that one search examines in a stream, and in all streams together.

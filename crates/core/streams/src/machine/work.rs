@@ -10,7 +10,7 @@ use crate::api::reply::Reply;
 use crate::data::groups::group::Group;
 use crate::shard::state::State;
 
-/// So many joined appends take as long as one item.
+/// This many joined appends take as long as one item.
 const APPENDS_PER_ITEM: usize = 8;
 
 /// The items that a command costs even if it is refused.
@@ -66,7 +66,7 @@ pub(super) fn items_after(command: &Command, applied: &Applied) -> u64 {
     }
 }
 
-/// The entries of a group, beyond those that an evicted one can have.
+/// The number of a group's pending and blocked entries, beyond the most that an evicted stream can have.
 fn items_of(group: &Group) -> usize {
     (group.pending.len() + group.blocked_count() as usize).saturating_sub(EVICTED_ITEMS_MAX)
 }

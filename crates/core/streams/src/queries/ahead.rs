@@ -35,7 +35,9 @@ pub(super) fn page(view: View<'_>, position: u64) -> AheadPage {
     page
 }
 
-/// Expiries and pauses before `wrong_ms` were over by the wrong clock, so they were set after it.
+/// Whether a key has a time of this kind that may come from the wrong clock. Expiries and pauses that end
+/// before `wrong_ms` don't count: by the wrong clock they were over, so they were set after the clock was
+/// lowered.
 fn has(view: View<'_>, listed: Listed<'_>, time: TimeAhead, wrong_ms: u64) -> bool {
     match time {
         TimeAhead::Id => {

@@ -17,7 +17,8 @@ use crate::api::limits::{ELEMENT_SCAN_BYTES, ELEMENT_SCAN_MAX, ELEMENT_SCAN_MIN}
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::values::collection::{Collection, Element, size};
 
-/// Above every number of an element. Cursors still fit a double, in which some clients keep them.
+/// Added to a cursor that also counts the elements left to examine. It is above every element's number.
+/// Cursors still fit a double, in which some clients keep them.
 const COUNTING: u64 = 1 << 45;
 
 const LEFT_BITS: u32 = 20;

@@ -22,7 +22,8 @@ use crate::shard::view::View;
 
 use super::lines::LineBudget;
 
-/// Up to so many idle entries, XPENDING with IDLE sorts them by id instead of searching among all.
+/// If at most this many entries are idle, XPENDING with IDLE sorts them by id instead of searching all
+/// pending entries.
 const SORTED_IDLE_MAX: usize = 10_000;
 
 /// The arguments of XPENDING with a range.

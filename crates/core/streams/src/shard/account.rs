@@ -7,7 +7,7 @@ use crate::api::id::StreamNumber;
 use crate::api::memory::{Footprint, KeySizes, LARGE_KEY_BYTES_MIN};
 use crate::data::stream::Stream;
 
-/// Large keys are sorted by so many leading bits of their size. Most changes leave those as they are.
+/// Large keys are sorted by this many leading bits of their size. Most changes don't affect these bits.
 const RANK_BITS: u32 = 5;
 
 #[derive(Clone, Debug, Default)]

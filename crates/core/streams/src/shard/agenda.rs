@@ -12,7 +12,8 @@ use bytes::Bytes;
 use crate::api::id::StreamNumber;
 use crate::data::heap::HeapBytes;
 
-/// The numbers that share an entry. More would save memory, and cost more examinations.
+/// How many consecutive stream numbers share an entry of the agenda. More would save memory, and cost more
+/// examinations.
 const NEIGHBOURS: u64 = 16;
 
 /// The most streams that one turn takes from each of its three sources: streams that were never
@@ -24,7 +25,7 @@ pub(crate) const TURN_STREAMS: usize = 512;
 pub(crate) struct Agenda {
     /// The time of each entry, by the first number that it covers.
     due_ms: BTreeMap<u64, u64>,
-    /// The same entries, as time and first number.
+    /// The entries of `due_ms`, as pairs of time and first number.
     by_time: BTreeSet<(u64, u64)>,
     /// The streams that have changed since `examining` was filled.
     changed: BTreeSet<StreamNumber>,

@@ -56,7 +56,6 @@ impl ShardDefaults {
         self.longest_prefix(key).map(|(_, covering)| *covering)
     }
 
-    /// The IDLE-MS of a key.
     pub(crate) fn idle_limit(&self, key: &[u8]) -> Option<IdleLimit> {
         self.of(key)?.idle
     }

@@ -14,7 +14,8 @@ pub struct EarlyDrop {
     pub key: Bytes,
     /// The age that the id had reached.
     pub age_ms: u64,
-    /// Whether a user must reckon with that age: the id was old, or the number of ids is lowered.
+    /// Whether a user must expect a drop at `age_ms`: the id was old, or the limit on the number of ids has
+    /// been lowered.
     pub is_expected: bool,
     /// The shard clock at that time.
     pub at_ms: u64,

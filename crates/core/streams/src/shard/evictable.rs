@@ -25,7 +25,7 @@ pub(crate) struct Evictable {
     /// before it if the store doesn't have it yet.
     changed_bytes: usize,
     frozen_bytes: usize,
-    /// The stream that the hand passed last.
+    /// The stream that the clock algorithm's hand passed last.
     hand: StreamNumber,
 }
 
@@ -69,7 +69,7 @@ impl Evictable {
         self.frozen_bytes += std::mem::take(&mut self.changed_bytes);
     }
 
-    /// Notes that the store has that checkpoint.
+    /// Notes that the store has the checkpoint with the changes of the pinned streams.
     pub(crate) fn release_pinned(&mut self) {
         self.frozen_bytes = 0;
     }

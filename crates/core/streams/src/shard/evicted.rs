@@ -16,8 +16,8 @@ const SECTION_NUMBERS_MAX: usize = 64;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Evicted {
     stubs: Stubs,
-    /// Their numbers in the byte order of their keys, cut into sections, so that the map needs only
-    /// one key for each section. That key is a lower bound: the section has the streams from this
+    /// The numbers of the evicted streams in the byte order of their keys, cut into sections, so that the map
+    /// needs only one key for each section. That key is a lower bound: the section has the streams from this
     /// key up to that of the next section. No section is empty.
     sections: BTreeMap<Box<[u8]>, Vec<StreamNumber>>,
 }

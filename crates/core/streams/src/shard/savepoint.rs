@@ -12,7 +12,7 @@ use crate::data::values::collection::Former;
 
 use super::dirty::Dirty;
 
-/// The record of a key or a group takes as long to copy as so many items.
+/// The record of a key or a group takes as long to copy as this many items.
 const RECORD_ITEMS: u64 = 8;
 
 /// How many bytes of an open block take as long to copy as an item.

@@ -13,7 +13,6 @@ use crate::data::heap::HeapBytes;
 /// the 53 bits of a floating-point number: some clients have no 64-bit integers.
 pub const SCAN_POSITION_BITS: u32 = 39;
 
-/// The position of a key.
 fn position_of(key: &[u8]) -> u64 {
     xxh3_64(key) >> (u64::BITS - SCAN_POSITION_BITS)
 }

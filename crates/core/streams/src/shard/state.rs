@@ -253,7 +253,8 @@ impl State {
         loaded.or_else(|| self.miss(self.evicted.numbered(number)))
     }
 
-    /// Notes it if a stream that is not in memory has a stub. Always `None`.
+    /// Handles a lookup that found no stream in memory: if the stream has a stub, records it in `missed`.
+    /// Always returns `None`.
     fn miss<T>(&self, stub: Option<Stub<'_>>) -> Option<T> {
         self.missed.set(Some(stub?.number()));
         None

@@ -8,16 +8,19 @@ use base::ShardId;
 
 use super::vitals::SAMPLE_EVERY;
 
-/// A voter must be healthier in so many samples in a row. Nodes notice the same fault up to two samples apart.
+/// A leadership is transferred only after another voter was healthier in at least this many samples in a row.
+/// Nodes notice the same fault up to two samples apart.
 const SAMPLES_MIN: u32 = 4;
 
-/// With more, a transfer would come after the clients have been sent away.
+/// The most samples that a transfer waits for. With more, it would come after the clients have been sent
+/// away.
 const SAMPLES_MAX: u32 = 7;
 
 /// Transfers within this time belong to the same episode.
 const EPISODE: Duration = Duration::from_secs(10);
 
-/// The rest after the first episode. Each further one multiplies it, up to about four hours.
+/// How long balancing gives the node no leadership after the first episode. Each further episode multiplies
+/// this time by `REST_FACTOR`, up to about four hours.
 const REST_FIRST: Duration = Duration::from_secs(60);
 const REST_FACTOR: u32 = 4;
 const EPISODES_MAX: u32 = 5;

@@ -22,7 +22,8 @@ const RECONNECT_TIME: Duration = Duration::from_millis(1500);
 /// A peer's vitals are forgotten at this age.
 const VITALS_KEPT: Duration = Duration::from_secs(4);
 
-/// Far above the longest sync that was measured.
+/// A journal that makes no progress for this long is a disk fault. The limit is far above the longest sync
+/// that was measured.
 const JOURNAL_LIMIT: Duration = Duration::from_secs(2);
 const STORE_LIMIT: Duration = Duration::from_secs(15);
 
@@ -36,7 +37,8 @@ pub struct Sample {
     pub links: BTreeMap<NodeId, Option<LinkSample>>,
     /// A number that changes as the journal makes progress; `None` if nothing waits for the journal.
     pub journal: Option<u64>,
-    /// The same for the store, while so much waits for it that the node accepts no log entries.
+    /// A number that changes as the store makes progress; `None` unless the store is so far behind that the
+    /// node accepts no log entries.
     pub store: Option<u64>,
     /// How long a task took to get a turn on the node's threads.
     pub wait: Duration,
@@ -56,7 +58,7 @@ pub struct Sample {
 pub struct LinkSample {
     /// The bytes so far on each of the two connections; `None` if the peer sends no regular beats on them.
     pub received: Option<[u64; 2]>,
-    /// The newest since the last sample.
+    /// The newest bulletin that has arrived since the last sample.
     pub bulletin: Option<Bulletin>,
     /// Since the last sample, a beat has arrived that needs the largest packets.
     pub has_large_beat: bool,
@@ -157,7 +159,8 @@ impl Observer {
         self.health.vitals.entry(self.health.me).or_default()
     }
 
-    /// Leaves only the vitals of peers in the view.
+    /// Takes over the vitals in the sample's bulletins. Afterwards `health` has only the recent vitals of
+    /// peers, and not those of this node.
     fn read_bulletins(&mut self, sample: &Sample) {
         self.ages.values_mut().for_each(|age| *age += SAMPLE_EVERY);
         let bulletins = sample.links.values().flatten().filter_map(|it| it.bulletin.as_ref());

@@ -7,14 +7,16 @@ use base::TimeoutScale;
 
 use super::vitals::SAMPLE_EVERY;
 
-/// So many samples count. A single pause doesn't move their median.
+/// The number of recent samples by which a node is judged. A single pause doesn't move their median.
 const SAMPLES_COUNT: usize = 9;
 
-/// The median wait of a slow node is at least this long, and so many times the long waits of most peers.
+/// The median wait of a slow node is at least this long, and at least `SLOW_FACTOR` times the long waits
+/// (upper quartiles) of most peers.
 const SLOW_WAIT_MS: u16 = 30;
 const SLOW_FACTOR: u16 = 5;
 
-/// That must last for this time, in which the peers can report a slowdown that they share.
+/// A node must seem slow for this long before it counts as slow. Meanwhile the peers can report a slowdown
+/// that they share.
 const SLOW_AFTER: Duration = Duration::from_secs(2);
 
 /// The verdict stays for this time, because the waits of a throttled node come and go with its load.

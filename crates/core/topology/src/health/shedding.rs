@@ -18,10 +18,10 @@ const ELSEWHERE_MIN: Duration = Duration::from_millis(1500);
 /// The shards whose clients should go to another node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Shedding {
-    /// Those that a ready peer serves. Their requests fail at once.
+    /// The shards that this node doesn't serve and a ready peer does. Their requests fail at once.
     pub served_elsewhere: BTreeSet<ShardId>,
-    /// Those that the node doesn't serve while it reaches no majority. The others may be down for a moment
-    /// only, so their requests wait as usual, except for blocked reads.
+    /// The shards that the node doesn't serve while it reaches no majority. The other nodes may be down only
+    /// for a moment, so requests for these shards wait as usual, except for blocked reads.
     pub cut_off: BTreeSet<ShardId>,
 }
 

@@ -19,7 +19,7 @@ pub struct Health {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fitness {
     pub can_lead: bool,
-    /// The voters that it reaches among those in healthy majorities. They are promised service.
+    /// How many members of healthy majorities this voter reaches. Those members are promised service.
     pub healthy_reached: usize,
     pub is_fast: bool,
     pub members_reached: usize,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use port_common::metrics::observe_dropped_log_line;
 
-/// A line that arrives while so many bytes wait is dropped.
+/// New lines are dropped while at least this many bytes wait to be written.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Default)]

@@ -266,7 +266,8 @@ impl<'a> Enroller<'a> {
         Err(refusal.unwrap_or(silence))
     }
 
-    /// Keeps the process, which would only be restarted, and lets the members list it as a problem.
+    /// Keeps a removed node's process running, because after an exit it would only be restarted. The node
+    /// keeps greeting the members, so that they list it as a problem.
     async fn stay_removed(&self, node: NodeId) -> Infallible {
         let remind = async || {
             self.greet().await;

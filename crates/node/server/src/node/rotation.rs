@@ -123,7 +123,8 @@ impl Source for PasswordFile {
         self.read()
     }
 
-    /// Without this, removing the last password would turn the comments into passwords.
+    /// Refuses a file that has only comments left. Otherwise removing the last password would turn the
+    /// comments into passwords.
     fn objection(used: &Password, new: &Password, _now_ms: u64) -> Option<Defect> {
         (new.is_like_comment() && !used.is_like_comment()).then(|| Defect {
             cause: "the file has only comments".to_owned(),
@@ -170,7 +171,7 @@ struct Rotation<S: Source> {
     refused: Option<Defect>,
     /// What is wrong with the content in use.
     warned: Option<Defect>,
-    /// Whether the content in use is another than at the start.
+    /// Whether the content in use has changed since the node started.
     has_changed: bool,
 }
 

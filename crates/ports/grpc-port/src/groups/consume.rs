@@ -28,7 +28,7 @@ struct Consume {
     client: Client,
     requests: Requests,
     credit_entries: u64,
-    /// Negative after an entry has overdrawn it.
+    /// The bytes that may still be delivered. Negative after an entry that was larger than the credit.
     credit_bytes: i64,
     delivering: Delivering,
     fetching: Option<Fetching>,

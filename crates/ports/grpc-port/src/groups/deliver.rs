@@ -74,8 +74,9 @@ pub(super) fn fetch(
     client.fetch(call, request.entries_max.into(), bytes, Some(until))
 }
 
-/// Fails if the client would refuse a response. Only a first entry can make it so large, and that
-/// comes alone. It is not released: it would then be the first again, and stop its group for good.
+/// Fails if the response is larger than the client accepts. Only a first entry can exceed that limit, and it
+/// is then delivered alone. The entry is not released: it would be delivered first again, and stop its group
+/// for good.
 fn checked(
     response: v1::FetchResponse,
     bytes_max: usize,

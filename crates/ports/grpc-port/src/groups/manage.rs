@@ -63,8 +63,9 @@ async fn updating(call: &GroupCall, patch: PolicyPatch) -> Result<Command, CallF
     Ok(call.patch_command(patch))
 }
 
-/// A node may learn of a new format after another has set its options. Its command is then refused,
-/// instead of removing them.
+/// Whether to propose the patch instead of a whole policy: true if the format allows the patch, or if the
+/// group has options that the patch keeps. Another node may have set such options before this node learns of
+/// the new format. The patch is then refused, whereas a whole policy would remove them.
 async fn may_keep_options(call: &GroupCall, patch: &PolicyPatch) -> Result<bool, CallFailure> {
     if call.backend.shards.format().has(patch.feature()) {
         return Ok(true);

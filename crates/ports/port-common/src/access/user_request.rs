@@ -20,7 +20,7 @@ use acl::{RuleError, User};
 const FILE: &str = "user-request";
 const HEAD: &[u8] = b"weir-user 1";
 
-/// More than the rules of a user, and than any reply.
+/// The most bytes that are read of a request or a reply. A user's rules and every reply are shorter.
 const BYTES_MAX: usize = 64 << 10;
 
 /// The reply to a request that has succeeded.

@@ -11,8 +11,8 @@ use crate::policy;
 /// a lost response would stay pending for ever.
 pub const ACK_WAIT_MS_DEFAULT: u64 = 30_000;
 
-/// What a group with the policy `present` has otherwise than was requested, if anything. Options that
-/// the request doesn't name don't count: an operator who adds them must not keep workers from starting.
+/// Describes how the group's `present` policy differs from the requested one, if it does. Options that the
+/// request doesn't name don't count: an operator who adds them must not keep workers from starting.
 fn difference(requested: &PolicyPatch, present: Option<Policy>) -> Option<String> {
     let Some(present) = present else { return Some("the group has none".to_owned()) };
     let requested = requested.applied_to(&present);

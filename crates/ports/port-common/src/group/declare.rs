@@ -185,7 +185,8 @@ impl GroupCall {
     }
 }
 
-/// The warnings about what an older group lacks and a new one would have, unless the patch wants it so.
+/// Warnings about the options that an existing group lacks and a new group would have. An option that the
+/// patch names gets no warning.
 fn risks(policy: &Policy, patch: &PolicyPatch, retention: Retention) -> Vec<String> {
     let lacks = |option| policy.get(option).is_none() && !patch.names(option);
     let mut warnings = Vec::new();

@@ -35,7 +35,7 @@ const MEMORY_RETRY: Duration = Duration::from_millis(200);
 #[derive(Clone)]
 pub struct Recipient {
     consumer: Bytes,
-    /// The id of its call, if that lasts over many fetches.
+    /// The id of the recipient's call, if that call lasts over many fetches.
     call: Option<Arc<OnceLock<CallId>>>,
     pub last_delivery: LastDelivery,
     /// Cancelled when the consumer takes back its credit for more deliveries. A fetch then stops

@@ -4,7 +4,8 @@
 use streams::controls::{Holds, Pause};
 use streams::reply::{ConsumerInfo, GroupStatus};
 
-/// A worker that waits for entries takes them long before this time is over.
+/// A consumer may count as gone once it has been idle for this time. A worker that waits for entries takes
+/// them much sooner.
 const SILENT_MS_MAX: u64 = 5000;
 
 /// Whether the group has no consumer, or has entries to deliver that none of its consumers asks for. An

@@ -8,7 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-/// Only the first streams of a period are counted. A busy one is almost surely among them.
+/// The most streams that are counted in a period. They are the first to get an append, so a busy stream is
+/// almost surely among them.
 const COUNTED_MAX: usize = 1000;
 
 /// The longest stream name in a node's figures. Longer names are left out, because the figures are sent

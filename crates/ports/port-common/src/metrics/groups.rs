@@ -22,10 +22,10 @@ use streams::{Activity, KeyType};
 
 use super::text::name_label;
 
-/// More would make scrapes slow and dashboards useless.
+/// The most groups in the metrics. More would make scrapes slow and dashboards useless.
 const GROUPS_MAX: usize = 1_000;
 
-/// Streams of each shard that one refresh adds on its way through all of them.
+/// How many streams of each shard one refresh scans. The next refresh continues the scan.
 const STREAMS_PER_REFRESH: u64 = 1_000;
 
 /// The consumer groups whose backlogs are exported as metrics, and the position at which the search for
@@ -204,7 +204,7 @@ fn keep_farthest(found: &mut Vec<Found>) {
     found.extend(ranked.into_iter().take(GROUPS_MAX).map(|(_, group)| group));
 }
 
-/// The groups of a stream. None where it was deleted.
+/// The groups of a stream; empty if the stream was deleted.
 async fn groups_of(shards: &dyn Shards, key: &Bytes, now_ms: u64) -> Vec<Found> {
     let describe = |group: GroupStatus| Found {
         backlog: Backlog {

@@ -159,7 +159,7 @@ impl Metric {
 }
 
 fn obstacle_labels(facts: &Facts, kind: ObstacleKind) -> impl Iterator<Item = String> {
-    /// Labels must be bounded.
+    /// The most obstacles of one kind in the metrics. The number of label values must be bounded.
     const SHOWN_MAX: usize = 100;
     let shown = facts.diagnosis.obstacles.iter().filter(move |it| it.kind == kind).take(SHOWN_MAX);
     shown.map(|it| {

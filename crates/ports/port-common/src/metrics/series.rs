@@ -35,7 +35,7 @@ pub(super) fn sickness(facts: &Facts) -> Series {
     ]
 }
 
-/// A peer that is down is no fault of the link.
+/// For each peer, 1 if the link to it is faulty. A peer that is down gets 0: the link is not at fault.
 pub(super) fn sick_links(facts: &Facts) -> Series {
     let NodeStatus { node, health, peers, .. } = &facts.status;
     let is_sick = |peer| health.is_heard_of(peer) && !health.reaches(*node, peer);

@@ -196,7 +196,7 @@ static SETTINGS: &[Setting] = &[
 const MILLISECONDS_MAX: u64 = 24 * 60 * 60 * 1000;
 const MICROSECONDS_MAX: u64 = MILLISECONDS_MAX * 1000;
 const CONNECTIONS_MAX: u64 = 1_000_000;
-/// Each request may take some kilobytes.
+/// The highest `slowlog-max-len` and `acllog-max-len`. Each logged request may take some kilobytes.
 const SLOW_COUNT_MAX: u64 = 10_000;
 
 /// A smaller limit could not hold one value of the largest size.

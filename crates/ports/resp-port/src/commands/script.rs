@@ -92,7 +92,8 @@ pub(crate) fn eval_sha_ro(port: &PortState, args: Args<'_>) -> Result<Command, S
     read_only(eval_sha(port, args)?)
 }
 
-/// A known lock script is no program whose calls could be checked, so it counts as a write.
+/// Restricts a script to reads. A known lock script is refused as a write, because it has no program whose
+/// calls could be checked.
 fn read_only(command: Command) -> Result<Command, SyntaxError> {
     let Command::Script(script) = command else { return Err(SyntaxError::ScriptWrites) };
     Ok(Command::Script(Script { effect: Effect::Reads, ..script }))

@@ -78,8 +78,8 @@ pub(crate) fn address(context: &mut HandlerContext<'_>, args: Args<'_>) -> Resul
     Ok(())
 }
 
-/// Lettuce asks its next sentinel only if it can't connect to this one. A node that is cut off names
-/// the others to it in turn: the majority is among them.
+/// Guesses a master for a Lettuce client, which asks its next sentinel only if it can't connect to this one.
+/// A node that is cut off names each other node in turn, because the majority is among them.
 fn guess_for_lettuce<'a>(
     context: &HandlerContext<'_>,
     status: &'a NodeStatus,

@@ -18,7 +18,7 @@ use crate::no_reply::{RequestKind, propose_error_text};
 use crate::shared::clients::Client;
 use crate::shared::port::PortState;
 
-/// The length of a usual pipeline. Its requests get their room at once.
+/// The length of a usual pipeline. Memory for this many requests is reserved at once.
 const USUAL_COUNT: usize = 16;
 
 /// The arguments of a usual request: the command, the key, a trim, the id, and one field with its value.
@@ -38,7 +38,7 @@ pub(super) struct Joinable {
 /// Consecutive XADD requests, to streams of any shards.
 pub(super) struct JoinedRequests {
     pub(super) spec: &'static Spec,
-    /// The arguments of all.
+    /// The arguments of all requests, in order.
     args: Vec<Bytes>,
     requests: SmallVec<[Request; USUAL_COUNT]>,
     /// In the order of each shard's first request.
@@ -56,9 +56,9 @@ struct Request {
 struct Part {
     shard: ShardId,
     count: usize,
-    /// The memory that they take.
+    /// The memory that this part's requests take.
     bytes: usize,
-    /// The options of each, up to the last one that has any.
+    /// The options of each request, up to the last request that has any.
     options: Vec<AddOptions>,
 }
 
@@ -138,7 +138,7 @@ pub(super) struct PendingAppends {
     /// The answer of each shard, and its outcome once it has arrived.
     pub(super) answers: PerShard<(Pending, Option<Outcome>)>,
     pub(super) protocol: Protocol,
-    /// By the monotonic clock.
+    /// When the requests started, by the monotonic clock.
     pub(super) started_at: Duration,
 }
 

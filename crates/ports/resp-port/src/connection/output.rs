@@ -16,7 +16,7 @@ use crate::shared::port::PortState;
 pub(super) struct OutputFlow {
     /// Since when the client has read nothing although there is output.
     pub(super) stalled_since: Option<Instant>,
-    /// The bytes that the client has sent since all its replies had left.
+    /// The bytes that the client has sent since it last had no pending request and no unsent reply.
     pub(super) pipelined_bytes: usize,
     /// The connection's part of [`shard_api::ReplyMemory`].
     pub(super) memory: MemoryShare,

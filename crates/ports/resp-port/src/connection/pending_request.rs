@@ -43,7 +43,7 @@ pub(super) struct PendingRequest {
     /// Memory that the request takes.
     pub(super) request_bytes: usize,
     pub(super) args: Vec<Bytes>,
-    /// By the monotonic clock.
+    /// When the request started, by the monotonic clock.
     pub(super) started_at: Duration,
     pub(super) outcome: Option<Outcome>,
 }

@@ -25,7 +25,7 @@ use crate::table::{Control, Handler, Row};
 enum PendingReply {
     /// The shards have yet to answer, or the answer has yet to be written.
     Request(Box<PendingRequest>),
-    /// The same, for joined appends.
+    /// Joined appends that the shards have yet to answer, or whose replies have yet to be written.
     Appends(Box<PendingAppends>),
     /// Complete replies, from requests that the connection answered itself.
     Written(BytesMut),
@@ -175,7 +175,7 @@ impl ReplyQueue {
             && self.request_bytes < limits::IN_FLIGHT_BYTES_MAX
     }
 
-    /// `None` if no write is pending that doesn't block.
+    /// The number and size of the pending writes; `None` unless a non-blocking write is pending.
     pub(super) fn pending_writes(&self) -> Option<PendingWrites> {
         self.awaits_write()
             .then_some(PendingWrites { count: self.writes, bytes: self.request_bytes })

@@ -74,7 +74,7 @@ pub(super) enum NextRequest {
     Unparsed,
     /// It starts once the order of the connection's reads and writes allows it.
     Waiting(&'static Row),
-    /// CLIENT PAUSE or the wait for current users holds it back.
+    /// The request is held back by CLIENT PAUSE, or until the node's copy of the users is up to date.
     Paused { row: &'static Row, until: Instant },
 }
 

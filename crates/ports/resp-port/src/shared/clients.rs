@@ -22,7 +22,7 @@ pub(crate) struct Client {
     pub(crate) id: u64,
     pub(crate) address: SocketAddr,
     pub(crate) local_address: SocketAddr,
-    /// By the monotonic clock, as `active_ms`.
+    /// When the client connected, by the monotonic clock. `active_ms` uses the same clock.
     connected_ms: u64,
     /// Time of the last input.
     active_ms: AtomicU64,

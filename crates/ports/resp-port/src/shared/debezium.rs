@@ -8,7 +8,7 @@ use super::counters::Counters;
 /// The name that the sink gives its connection.
 const SINK: &str = "debezium:redis:sink";
 
-/// The first words of the errors that pass, or that leave the outcome open.
+/// The first words of the errors that are temporary, or that leave the outcome unknown.
 const PASSING: [&str; 7] =
     ["BUSY", "CLUSTERDOWN", "DAMAGED", "DISKFULL", "FULL", "TRYAGAIN", "UNKNOWN"];
 

@@ -164,7 +164,6 @@ impl Inbox {
         contents.bytes = contents.messages.iter().map(PushMessage::bytes).sum();
     }
 
-    /// Removes every message.
     pub(crate) fn clear(&self) {
         let mut contents = self.contents.lock();
         contents.messages.clear();

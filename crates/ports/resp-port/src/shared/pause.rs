@@ -19,7 +19,7 @@ pub(crate) enum PauseMode {
 pub(crate) struct Pause {
     /// Lets every request skip the lock while there is no pause.
     is_set: AtomicBool,
-    /// Its end, and which requests wait until then.
+    /// When the pause ends, and which requests wait until then.
     current: Mutex<Option<(Instant, PauseMode)>>,
 }
 

@@ -22,8 +22,9 @@ const FOR_KEYS: &str = "declare the key in KEYS. Other keys need a user with rig
                         one shard or a common hash tag: see scripts.md";
 
 impl PortState {
-    /// Of the subcommands that Weir lacks, only those of FUNCTION serve applications. The others are probes, or
-    /// come from an operator, who sees the error.
+    /// Records a client's use of something that Weir doesn't support, if `error` shows one. Unsupported
+    /// subcommands count only for FUNCTION, which applications use. The others are probes, or come from an
+    /// operator, who sees the error.
     pub(crate) fn note_if_unsupported(&self, client: &Client, error: &SyntaxError) {
         match error {
             SyntaxError::UnsupportedCommand { name, reason } => {
@@ -98,7 +99,8 @@ impl PortState {
         self.note_unsupported(client, &what, FOR_SCRIPTS);
     }
 
-    /// A client that has not logged in can raise no alert.
+    /// Records that a client has used something unsupported. A client that has not logged in is ignored, so
+    /// that it can't raise an alert.
     fn note_unsupported(&self, client: &Client, what: &str, advice: &'static str) {
         let info = client.info();
         if info.user.is_none() {

@@ -28,7 +28,8 @@ pub(crate) async fn follow_subscribers(shards: &dyn ClusterView, clients: &Clien
     unreachable!("the shards hold the sender")
 }
 
-/// Sentinel's events come from this node itself.
+/// Whether the client subscribes to messages that may come from other nodes. Sentinel's events don't count:
+/// they come from this node itself.
 fn needs_peers(client: &Client) -> bool {
     let subscriptions = client.subscriptions();
     let kinds = [ChannelKind::Channel, ChannelKind::Sharded, ChannelKind::Pattern];

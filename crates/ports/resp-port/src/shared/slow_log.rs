@@ -7,7 +7,6 @@ use std::time::Duration;
 use bytes::BytesMut;
 use parking_lot::Mutex;
 
-/// One slow request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SlowRequest {
     pub(crate) id: u64,

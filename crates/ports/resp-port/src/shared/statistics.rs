@@ -104,7 +104,6 @@ pub(crate) struct Statistics {
 }
 
 impl Statistics {
-    /// Statistics for these commands.
     pub(crate) fn new(specs: impl Iterator<Item = &'static Spec>) -> Self {
         let counters = |spec| (address(spec), (spec, CommandCounters::default()));
         Self { commands: specs.map(counters).collect(), errors: Mutex::default() }

@@ -17,7 +17,7 @@ use crate::params::Params;
 
 pub(super) const PARAMS: &[&str] = &["delay_ms", "time_ms"];
 
-/// A stream keeps request ids in memory.
+/// The length is limited because a stream keeps request ids in memory.
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 
 /// What became of one entry.

@@ -35,7 +35,7 @@ pub(super) const PARAMS: &[&str] =
 /// client has gone.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-/// Clients ignore it.
+/// An empty comment that keeps an event stream alive. Clients ignore it.
 const COMMENT: &str = ":\n\n";
 
 /// A browser reconnects after this time, instead of its own three seconds.
@@ -131,7 +131,7 @@ fn kept_alive(events: impl Stream<Item = String>) -> impl Stream<Item = String> 
     })
 }
 
-/// JSON has no raw line end, so no entry can forge an event.
+/// Formats each entry as an event. Its JSON has no raw line end, so no entry can forge an event.
 fn events_of(entries: &[Entry]) -> String {
     let event =
         |entry: &Entry| format!("id: {}\ndata: {}\n\n", entry.id, entry_json::line_of(entry));

@@ -16,7 +16,7 @@ use crate::site::Site;
 /// All visitors share a sample for this long.
 const FRESH: Duration = Duration::from_millis(800);
 
-/// After a longer pause, a difference of two samples is no rate of the present.
+/// Two samples give a rate only if they are closer than this. Otherwise the rate would not be current.
 const GAP_MAX: Duration = Duration::from_secs(10);
 
 /// The groups whose trends are kept.
@@ -45,7 +45,8 @@ pub(super) struct History {
     own: OwnFigures,
     /// Locked while a sample is taken, so that visitors wait for the same one.
     cluster: tokio::sync::Mutex<Cluster>,
-    /// By a digest of the stream and the group, whose names may be long.
+    /// The lag samples of each group. The key is a digest of the stream's and the group's names, which may be
+    /// long.
     trends: Mutex<BTreeMap<[u8; 20], Timed<u64>>>,
 }
 
@@ -113,8 +114,8 @@ impl History {
 }
 
 impl Cluster {
-    /// Counts from the end of a sample. Otherwise all who have waited for a slow one would take
-    /// their own, one after the other.
+    /// The last sample, if it is younger than `FRESH`. Its age counts from its end. Otherwise all visitors
+    /// who have waited for a slow sample would take their own, one after the other.
     fn fresh(&self, now: Duration) -> Option<Arc<Nodes>> {
         let last = self.last.as_ref()?;
         (now - last.ended < FRESH).then(|| last.nodes.clone())
@@ -183,7 +184,7 @@ fn growth(before: &Figures, after: &Figures, counter: fn(&ShardFigures) -> u64) 
     after.shards.iter().filter_map(of_shard).sum()
 }
 
-/// In seconds. As in Prometheus, the values of a bucket count as spread evenly over it.
+/// The result is in seconds. As in Prometheus, the values of a bucket count as spread evenly over it.
 fn percentile_99(buckets: &[u64]) -> f64 {
     let mut rank = 0.99 * buckets.iter().sum::<u64>() as f64;
     let mut lower = 0.0;

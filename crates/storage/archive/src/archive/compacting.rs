@@ -14,7 +14,7 @@ use crate::layout::records::Extent;
 /// How much more often compaction looks for work while disk space is short.
 const SHORT_DISK_HASTE: u32 = 20;
 
-/// What looking at an extent or a part counts for at least, in the rate of compaction.
+/// The least bytes that inspecting an extent or a part is charged against the rate limit of compaction.
 const ITEM_BYTES: u64 = 256;
 
 impl Archive {
@@ -80,7 +80,8 @@ impl Archive {
         has_work.then(|| Compaction { due, after: Some(Bytes::new()), ..Compaction::default() })
     }
 
-    /// Looks at the next extents. Returns what that counts for in the rate.
+    /// Inspects the next extents, and chooses the parts to rewrite. Returns the bytes to charge against the
+    /// rate limit of compaction.
     fn choose(
         &self,
         shard: ShardId,

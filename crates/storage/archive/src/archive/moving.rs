@@ -11,8 +11,9 @@ use super::state::{Archive, STEP_BYTES, STEP_ITEMS, ShardWork, Writing};
 use crate::layout::records::RESERVED;
 use crate::series::Series;
 
-/// A search reads all keys of a shard. The next one waits until this part of the budget is new, in
-/// case other parts alone exceed it.
+/// Divisor of the store's budget. A search for parts to move reads all keys of a shard, so the next search
+/// waits until the shard's new archivable parts exceed a sixteenth of the budget. This matters when parts
+/// that can't be archived exceed the budget by themselves.
 const NEW_PART_MIN: u64 = 16;
 
 impl Archive {

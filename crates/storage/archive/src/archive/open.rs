@@ -21,7 +21,7 @@ use crate::reader::StripeReader;
 use crate::recent::Recent;
 use crate::series::IsInSeries;
 
-/// One for each reader that is in the middle of a series.
+/// The most extents that are cached. Each reader that is in the middle of a series needs one.
 const RECENT_EXTENTS_MAX: usize = 256;
 
 /// The components of an archive.

@@ -16,7 +16,8 @@ use crate::layout::records::ScrubPosition;
 /// would otherwise read again.
 const UNSAVED_BYTES_MAX: u64 = 4 << 30;
 
-/// What a stripe counts for at least, in the rate of the scrub: reading it takes a seek.
+/// The least bytes that a stripe is charged against the rate limit of the scrub: reading a stripe takes a
+/// seek.
 const STRIPE_BYTES_MIN: u64 = 16 << 10;
 
 /// The result of [`Archive::check_after`].

@@ -13,7 +13,8 @@ use crate::layout::records::{Extent, RESERVED};
 use crate::numbers::Numbers;
 use crate::series::{Selection, Series};
 
-/// A stripe that ends a full put probably goes on in the next. It counts as long at this fraction.
+/// A stripe that ends a full put probably goes on in the next put. Such a stripe counts as long once it has
+/// `long_stripe_bytes` divided by this.
 const UNFINISHED_STRIPE_PART: u64 = 8;
 
 /// Room that a put leaves on the archive's volume, for the ends of the files that are being written.
@@ -119,8 +120,8 @@ impl Archive {
         Ok(Some(series.key(last)))
     }
 
-    /// Counts history wherever it is. By the store alone, a retention that has trimmed the store's
-    /// share would send the next writes through it again.
+    /// Whether the stored and the archived parts together exceed the store's budget. If only the store
+    /// counted, new writes would pass through the store again after retention has trimmed the parts there.
     pub(super) fn is_beyond_budget(&self) -> bool {
         self.budget_bytes().is_some_and(|budget| {
             self.store.stored_bytes() + self.shared.inventory.totals().live_bytes > budget

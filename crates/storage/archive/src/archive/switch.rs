@@ -30,14 +30,14 @@ use crate::series::{IsInSeries, Selection, Series};
 struct Effects {
     /// Removed by their keys.
     removed: Selection,
-    /// Removed by prefixes that end inside their numbers. The wrapped store gets single keys for
-    /// these, since it may keep several parts as one.
+    /// The parts that are removed by a prefix which ends inside their number. The wrapped store gets their
+    /// single keys instead of the prefix, since it may keep several parts as one.
     dropped: Selection,
     /// The other dropped prefixes.
     prefixes: BTreeSet<Bytes>,
     /// Staged in the store.
     stored: Selection,
-    /// Removed or staged: no older copy of these counts.
+    /// The parts that are removed or staged. Their older copies are obsolete.
     superseded: Selection,
     added: BTreeMap<Series, Vec<Extent>>,
 }
@@ -138,7 +138,8 @@ impl Archive {
         }
     }
 
-    /// Also adds the keys of the series' parts that must leave the store to `removed`.
+    /// Computes how a switch changes the extents. Also adds to `removed` the keys of the series' parts that
+    /// must leave the store.
     fn change_extents(
         &self,
         shard: ShardId,
@@ -328,7 +329,7 @@ impl Effects {
         (0..=series.0.len()).any(|end| self.prefixes.contains(&series.0[..end]))
     }
 
-    /// Leaves only the numbers whose parts stay as they are.
+    /// Keeps in `live` only the numbers of the parts that the switch neither removes nor replaces.
     fn take_out(&self, series: Series, live: &mut Numbers) {
         *live = if self.drops(series) {
             Numbers::default()

@@ -12,7 +12,6 @@ use super::sealed::{Kind, fields, load, replace};
 use super::{GuardError, Witness};
 use crate::error::{Damage, DiskError};
 
-/// The file's name.
 pub(crate) const FILE: &str = "identity";
 pub(crate) const KIND: Kind = Kind { magic: *b"WEIRIDEN", version: 1 };
 

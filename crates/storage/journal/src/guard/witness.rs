@@ -20,7 +20,6 @@ use super::sealed::{Kind, fields, load, put_bytes, replace};
 use crate::error::{Damage, DiskError};
 use crate::types::{LogId, Position};
 
-/// The file's name.
 pub(crate) const FILE: &str = "witness";
 pub(crate) const KIND: Kind = Kind { magic: *b"WEIRWITN", version: 2 };
 

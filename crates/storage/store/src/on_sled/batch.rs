@@ -55,7 +55,8 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    /// Chunks that a crash left without an entry were never counted, yet their removal is.
+    /// Stops at zero: chunks that a crash left without an entry were never added to the tally, yet their
+    /// removal is subtracted.
     fn subtract_chunks(&mut self, bytes: u64) {
         self.chunks_bytes = self.chunks_bytes.saturating_sub(bytes);
     }

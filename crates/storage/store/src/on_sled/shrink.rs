@@ -57,7 +57,8 @@ enum Phase {
     Copying(Box<StoreCopy>),
     /// The swap is done, and the old store stays open for its readers.
     Closing(SledFile, Vec<Weak<ShardReader>>),
-    /// Comes first, too: a crash may have left an old store or an incomplete copy.
+    /// An old store or an incomplete copy is being deleted. This is also the first phase, because a crash may
+    /// have left either.
     #[default]
     Deleting,
 }
@@ -110,7 +111,8 @@ fn close<T>(database: T) {
     }
 }
 
-/// A full disk ends the copy alone. No other error of the copy says that the store is damaged.
+/// Handles an error of the copy. A full disk only makes the store give up the copy. Any other error is
+/// returned as an I/O error, because it doesn't mean that the store itself is damaged.
 fn after_failed_copy(error: Error) -> Result<Next, Error> {
     let error = match error {
         Error::Io(error) => error,
@@ -256,8 +258,8 @@ impl Sled {
 }
 
 impl Writer {
-    /// Lets the sweep leave orphans while a copy is certain to dispose of them. Without ample room
-    /// it is not, and the space inside the file is needed.
+    /// Lets the sweep leave orphans while a copy is certain to dispose of them. Without ample disk space the
+    /// copy is not certain, and the space inside the file is needed.
     fn choose_sweep(&mut self, terms: ShrinkTerms, sizes: Sizes) {
         let Shrinker { phase, emptying_from, is_mounted, .. } = &mut self.shrinker;
         let from = emptying_from.unwrap_or(sizes.stored_bytes);

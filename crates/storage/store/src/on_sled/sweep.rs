@@ -53,8 +53,8 @@ impl ShardWriter {
         Ok(budget.is_spent())
     }
 
-    /// Begins or ends to spare the sweep the chunks that exist now, and the trees of a forgotten
-    /// shard. Later chunks are swept as always, so that new checkpoints don't make the file grow.
+    /// Sets whether the sweep skips the chunks that exist now, and the trees of a forgotten shard. Later
+    /// chunks are swept as always, so that new checkpoints don't make the file grow.
     pub(super) fn leave_orphans(&mut self, leaves: bool) {
         let current = self.shard.view().map(|view| view.version);
         self.orphans_upto = self.orphans_upto.or(current).filter(|_| leaves);

@@ -95,7 +95,8 @@ fn records<'a>(
 /// progress bar.
 struct Lines<R> {
     input: R,
-    /// What was read in the vain search for an LF.
+    /// The bytes that were read while searching for an LF without finding one. They are read again, with CR
+    /// as the line end.
     ahead: Cursor<Vec<u8>>,
     line_end: u8,
     line: u64,

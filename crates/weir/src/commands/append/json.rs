@@ -14,7 +14,7 @@ use super::error::{Flaw, InputError, InvalidObject, Misplaced};
 use super::record::{Place, Record, Records};
 use port_common::entry_json::{self, Parsed, WithoutPosition};
 
-/// JSON input in one of the three forms.
+/// JSON input: one object per line, objects over several lines, or a list of objects.
 pub(super) struct Json<R> {
     input: Counted<R>,
     /// The number of objects read from a list; `None` if the input is not a list.

@@ -17,8 +17,8 @@ type Outcome = Result<EntryId, Error>;
 struct Loader {
     client: Client,
     timeout: Duration,
-    /// Whether the last entry was new. Otherwise only one is sent, so that nothing is appended behind stored
-    /// entries that differ from the input.
+    /// Whether the last entry was new. If it was not, the next attempt sends only one entry, so that nothing
+    /// is appended after stored entries that differ from the input.
     is_appending: bool,
     has_skipped: bool,
 }

@@ -40,7 +40,8 @@ pub(super) fn run(args: &Switch) -> Result<(), CommandError> {
     })
 }
 
-/// `None` also if a node is unknown, which the cluster refuses.
+/// A warning if the switch reduces the number of voters. `None` otherwise, and also if one of `voters` is
+/// unknown, because the cluster refuses that switch.
 fn danger(status: &NodeStatus, voters: &BTreeSet<u64>) -> Option<String> {
     let before = status.nodes.len() - status.standbys.len();
     let after = voters.len();

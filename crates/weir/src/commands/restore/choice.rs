@@ -100,7 +100,8 @@ fn is_half(backup: &Backup, criteria: Criteria<'_>) -> bool {
     was_from_other && backup.manifest.cluster == criteria.cluster
 }
 
-/// The cluster itself, or else the one from which it was restored. `None` means any.
+/// The cluster whose backups are meant: the target cluster, or else the one from which the target was
+/// restored. `None` means any cluster.
 fn meant_cluster<'a>(
     newest: &BTreeMap<&'a [u8], &Backup>,
     criteria: Criteria<'_>,

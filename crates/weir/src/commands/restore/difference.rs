@@ -149,15 +149,16 @@ impl Difference {
     }
 }
 
-/// The entries that were appended since the backup. `None` unless the stream has counted all that the
-/// saved one has, as it does after a restore.
+/// The number of entries appended since the backup. `None` if the present stream's `entries_added` or last id
+/// is below that of the saved stream, which is never so after a restore.
 fn added_since(saved: &Outline, present: &Outline) -> Option<u64> {
     let added = present.entries_added.checked_sub(saved.entries_added);
     added.filter(|_| present.last_id >= saved.last_id)
 }
 
-/// Whether the present stream may be the saved one, after appends and trims. A stream that a producer
-/// has created anew begins behind the saved one, and has not removed as many entries as that ever had.
+/// Whether the present stream may be the saved one, after appends and trims. A stream that a producer has
+/// created anew begins after the saved stream's last id, and has removed fewer entries than were ever added
+/// to the saved stream.
 fn continues(saved: &Outline, present: &Outline, first_id: Option<EntryId>) -> bool {
     let reaches_back = first_id.is_some_and(|first| first <= saved.last_id);
     let removed = present.entries_added.saturating_sub(present.length);

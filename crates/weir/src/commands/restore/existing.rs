@@ -35,7 +35,7 @@ impl<'a> Comparison<'a> {
         Self { target, batch, batch_entries_count: 0, compared_count: 0, lacking: None }
     }
 
-    /// Compares a saved key with the cluster's, now or with a later one. Prints a line if they differ.
+    /// Compares a saved key with the cluster's key, now or when its batch ends. Prints a line if they differ.
     pub(super) async fn compare(&mut self, key: Bytes, saved: KeySummary) {
         self.batch_entries_count += saved.outline.length;
         self.batch.insert(key, saved);

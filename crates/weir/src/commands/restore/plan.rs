@@ -23,7 +23,8 @@ use crate::out::{self, word};
 /// Keys that are looked up in the cluster at once.
 const CALLS_MAX: usize = 32;
 
-/// Keys that are named for expiry and for age, unless the restore is a dry run. The rest is counted.
+/// The most keys that are named for losing data to expiry or age. The rest are only counted. A dry run names
+/// all.
 const NAMED_MAX: usize = 20;
 
 pub(super) struct Plan<'a> {

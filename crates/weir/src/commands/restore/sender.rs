@@ -29,8 +29,8 @@ pub(super) fn parts(parts: Vec<(Bytes, Bytes)>) -> Vec<message::Part> {
     parts.into_iter().map(|(name, value)| message::Part { name, value }).collect()
 }
 
-/// A stream that sends dead letters gets its last piece at the end of its shard. Otherwise a dead letter
-/// could create its stream before that is restored.
+/// Holds back the last piece of each stream that sends dead letters until the end of its shard. Otherwise a
+/// dead letter could create the dead-letter stream before that stream is restored.
 #[derive(Default)]
 struct LastPieces {
     deferred: Vec<Piece>,

@@ -112,7 +112,8 @@ impl<'a> Target<'a> {
     }
 }
 
-/// A cluster with an earlier format has none.
+/// The cluster's defaults by key prefix. Empty if its format is too old for defaults, or if the user may not
+/// read them.
 async fn defaults_of(client: &Client) -> Result<Vec<Defaults>, Error> {
     match client.defaults().await {
         Err(Error::Refused(_)) => Ok(Vec::new()),

@@ -69,7 +69,8 @@ pub(super) fn of(survey: &Survey, shards: &[ShardView]) -> Vec<ProblemView> {
     all
 }
 
-/// The other clusters at the command's addresses, unless a member is named for belonging to one.
+/// A problem for each other cluster at the command's addresses. A cluster is left out if a member is already
+/// reported as belonging to it.
 fn other_clusters(survey: &Survey) -> impl Iterator<Item = Problem> {
     let is_named =
         |id: &String| survey.silent.values().any(|it| *it == Silence::OtherCluster(id.clone()));
@@ -217,8 +218,8 @@ fn links(survey: &Survey) -> Vec<Problem> {
     problems
 }
 
-/// The problems that only nodes can see. Of each kind and node, one node's word counts: that of the
-/// node itself, or else of one that reaches a majority.
+/// The problems that only nodes can see. For each kind of problem and affected node, only one node's reports
+/// count: those of the affected node, or else those of a node that reaches a majority.
 fn reported(survey: &Survey) -> Vec<ProblemView> {
     let answers = survey.answers();
     let has_majority = |id: &u64| answers.get(id).is_some_and(|it| it.waits_for.is_none());

@@ -18,7 +18,7 @@ use crate::local::ports::{self, Port};
 const LOST_TIMEOUT_PART: u32 = 8;
 const LOST_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
-/// A client shows why a node refuses it only when it stops retrying.
+/// The timeout is short because a client shows why a node refuses it only when it stops retrying.
 const BRIEF_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The pause between two searches for the cause of a node's silence.

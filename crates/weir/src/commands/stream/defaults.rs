@@ -16,7 +16,7 @@ use crate::out::word;
 use crate::runtime::block_on;
 use port_common::entry_json::Text;
 
-/// The most streams that are counted for a question: one page of their list.
+/// The most streams that are counted for a confirmation prompt: one page of their list.
 const COUNTED_MAX: usize = 1000;
 
 pub(super) fn run(command: &Command) -> Result<(), CommandError> {

@@ -16,11 +16,11 @@ use crate::out::{self, word};
 /// Entries that are too old are counted by reading them, up to about this size.
 const COUNTED_BYTES_MAX: u64 = 64 << 20;
 
-/// How many entries go.
+/// How many entries a change of the retention removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Loss {
     count: u64,
-    /// Otherwise the count is an estimate.
+    /// Whether at least `count` entries are removed. If false, `count` is shown as an estimate.
     is_lower_bound: bool,
 }
 

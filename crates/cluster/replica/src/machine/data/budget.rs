@@ -17,7 +17,8 @@ pub(super) struct LogEntryBudget {
     by_sender: BTreeMap<Sender, u64>,
 }
 
-/// Who keeps a share of a log entry that others have used up.
+/// The sender to which commands are charged. Each sender keeps a minimum share of a log entry, even after
+/// other senders have used up the entry's budget.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Sender {
     Gateway(NodeId),
@@ -53,8 +54,8 @@ impl LogEntryBudget {
     }
 }
 
-/// How long the commands in these log entries may take that no budget can divide. Reads no log entry unless
-/// the shard has a backlog.
+/// Estimates the duration of the longest command in these log entries: no budget can divide a single command.
+/// Reads no log entry unless the shard has a backlog.
 pub(super) fn rare_time(state: &State, proposals: &mut dyn Iterator<Item = Bytes>) -> Duration {
     /// Several times what an item takes, since the leader's machine may be busy.
     const ITEM_MICROS: u64 = 10;

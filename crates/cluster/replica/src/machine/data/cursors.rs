@@ -23,7 +23,8 @@ use crate::cache::WindowNumber;
 /// The most cursors of a shard. Beyond that, the one that was renewed longest ago is dropped.
 const CURSORS_MAX: usize = 1024;
 
-/// The size of a window at first and for a slow cursor, and for the fastest.
+/// The bounds of a read-ahead window's size. The minimum is for a new or slow cursor, the maximum for the
+/// fastest cursors.
 const WINDOW_BYTES_MIN: u64 = 256 << 10;
 const WINDOW_BYTES_MAX: u64 = 16 << 20;
 

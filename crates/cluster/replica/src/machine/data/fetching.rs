@@ -17,7 +17,7 @@ use super::source::Source;
 use crate::cache::Reservation;
 use crate::machine::Broken;
 
-/// With one query, up to this many that follow it are fetched for.
+/// A fetch for one query also gets the values for up to this many queries that follow it.
 const FOLLOWING_MAX: usize = 64;
 
 /// The size limit of a forecast, the list of values that queries will need. Once a forecast has this

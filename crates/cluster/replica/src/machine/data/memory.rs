@@ -16,7 +16,7 @@ const PINNED_PART: u64 = 16;
 pub struct StateMemory {
     /// The memory for streams that could be evicted.
     evictable_bytes: usize,
-    /// The memory for what can't.
+    /// The memory limit for state that can't be evicted.
     pub limit_bytes: u64,
     held_bytes: AtomicU64,
     machines_count: AtomicUsize,
@@ -66,8 +66,9 @@ impl MachineMemory {
         self.node.evictable_bytes / self.node.machines_count()
     }
 
-    /// The pinned bytes above which the machine wants a checkpoint. Streams that are in use all the time are
-    /// pinned again after each one, so there is room for all evictable ones.
+    /// The pinned bytes above which the machine wants a checkpoint. Streams that are in constant use are
+    /// pinned again after each checkpoint, so the result includes the machine's whole share for evictable
+    /// streams.
     pub(super) fn pinned_share(&self) -> usize {
         let of_node = usize::try_from(self.node.limit_bytes / PINNED_PART).unwrap_or(usize::MAX);
         self.evictable_share().saturating_add(of_node / self.node.machines_count())

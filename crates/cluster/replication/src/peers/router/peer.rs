@@ -24,7 +24,7 @@ pub struct Peer {
     /// The peer's wall clock minus this node's monotonic clock, in milliseconds, from the fastest
     /// frame. Jumps of this node's wall clock don't affect it.
     clock_ahead_ms: Option<i64>,
-    /// When that frame arrived.
+    /// When the frame arrived from which `clock_ahead_ms` was read.
     clock_read: Duration,
     /// When the last frame arrived.
     last_frame: Duration,

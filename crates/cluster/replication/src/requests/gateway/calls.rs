@@ -64,8 +64,8 @@ async fn call_run(
     outcome_of(called, codec::decode_outcome)
 }
 
-/// Sends queries to the leader and returns the replies. With a `replica`, the leader may leave them
-/// to that; if the replica then can't answer, the leader is asked once more.
+/// Sends queries to the leader and returns the replies. If `replica` is given, the leader may delegate the
+/// queries to that replica. If the replica then can't answer, the leader is asked once more.
 pub(super) async fn call_reads(
     router: Arc<Router>,
     leader: NodeId,

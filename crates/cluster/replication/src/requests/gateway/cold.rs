@@ -78,8 +78,8 @@ impl Gateway {
     }
 }
 
-/// Answers the first of a caller's reads: until the earliest deadline at most, until the gateway recalls
-/// them, or until there is no memory for a large reply. There must be one.
+/// Answers a caller's reads in order. Stops early at the earliest deadline, when the gateway recalls the
+/// reads, or when there is no memory for a large reply. `reads` must not be empty.
 async fn answer(
     caller: Caller,
     reads: Vec<PendingRead>,

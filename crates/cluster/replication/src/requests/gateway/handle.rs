@@ -84,8 +84,8 @@ pub fn overhead_bytes(command: &Command) -> usize {
     command.requests_count() * PENDING_OVERHEAD_BYTES
 }
 
-/// With so many bytes pending, a gateway is *crowded*: some 3,600 small commands. They fill all calls that
-/// it may have in flight, and are fewer than its backlog ever refuses.
+/// With this many bytes pending, a gateway is *crowded*. That is some 3,600 small commands: enough to fill
+/// all calls that the gateway may have in flight, and too few for its backlog to refuse any.
 const CROWDED_BYTES: usize = 5 << 20;
 
 /// Limits the bytes of commands pending in all gateways of a node. Each gateway has its own `Budget`,

@@ -21,7 +21,7 @@ pub(super) const LARGE_BYTES: usize = 16 << 10;
 /// The most log entries that a follower offers to wait for. More mean that it is catching up.
 const ENTRIES_AWAITED_MAX: u64 = 8;
 
-/// How long a follower waits for them before it asks the leader again.
+/// How long a follower waits to apply the log entries that a read must see, before it asks the leader again.
 const APPLY_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// Describes this node's replica to the leader that gets `queries`: its term, and up to which log index

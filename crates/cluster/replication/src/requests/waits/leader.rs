@@ -18,8 +18,8 @@ use crate::requests::waits::message::{Message, ReadResult, Update, WaitReply, Wo
 use crate::requests::waits::registry::{Registry, WaitId};
 use crate::requests::waits::seats::Ticket;
 
-/// The replies that one poll carries, so that it arrives in time over the slowest line. The node
-/// asks for any other by voiding its ticket.
+/// The most bytes of replies that one poll carries, so that it arrives in time over the slowest line. The
+/// node asks for a reply that didn't fit by voiding the read's ticket.
 const CARRIED_BYTES_MAX: usize = 256 << 10;
 
 /// How long a poll is held while there is no reader to wake.
@@ -331,7 +331,7 @@ pub(super) fn count_appends<'a>(command: &'a Command, counts: &mut BTreeMap<&'a 
     }
 }
 
-/// Lets a standing read take at most so many entries.
+/// Limits a standing read to `count` entries.
 fn limit_to(read: &mut Command, count: u64) {
     match read {
         Command::ReadGroup(read) => read.count = count,

@@ -23,7 +23,7 @@ use crate::requests::waits::seats::{Seats, Ticket, Usage};
 /// The largest reply that a shard keeps for a free seat.
 const KEPT_BYTES_MAX: usize = 64 << 10;
 
-/// The largest read that may stand. Those of all seats fit into a message.
+/// The size limit of a standing read. The standing reads of all seats then fit into one message.
 const STANDING_BYTES_MAX: usize = 2 << 10;
 
 /// The most new waits in one message.
@@ -339,7 +339,7 @@ impl NodeWaits {
         }
     }
 
-    /// Passes the reply to a ticket's number to the wait that has it, and returns that wait.
+    /// Passes the reply for a ticket to the wait that holds the ticket, and returns that wait's id.
     fn applied(&mut self, ticket: Ticket, reply: Reply<Entry>) -> Option<u64> {
         let is_large = reply.approximate_bytes() > KEPT_BYTES_MAX;
         let usage = if is_large { Usage::UsedWithLargeReply } else { Usage::Used };

@@ -127,7 +127,6 @@ impl Registry {
         self.wake_in_place(state, place);
     }
 
-    /// The query of a wait.
     pub(crate) fn query(&self, id: WaitId) -> Option<&Query> {
         Some(&self.waits.get(self.places.get(&id)?)?.query)
     }

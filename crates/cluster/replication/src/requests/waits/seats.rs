@@ -55,7 +55,7 @@ pub(super) struct Seats {
 #[derive(Debug)]
 struct Taken {
     ticket: Ticket,
-    /// The wait whose read has the number.
+    /// The wait that holds the ticket; `None` if the ticket was taken only to be voided.
     wait: Option<u64>,
 }
 
@@ -68,7 +68,7 @@ impl Seats {
         Some(ticket)
     }
 
-    /// No seat may be free.
+    /// The first ticket of a new seat; `None` at `SEATS_MAX`. Call this only while no seat is free.
     fn new_seat(&self) -> Option<Ticket> {
         let count = Some(self.taken.len()).filter(|count| *count < SEATS_MAX)?;
         Some(Ticket { seat: Seat(u16::try_from(count).ok()?), number: SEQUENCE_FIRST })

@@ -157,7 +157,8 @@ impl WaitServer {
         self.perform(actions)
     }
 
-    /// An evicted stream wakes all readers of its groups, who would wait and wake again.
+    /// Loads the evicted streams that the group reads of an update name. An evicted stream wakes all readers
+    /// of its groups, so they would otherwise wait and wake again and again.
     fn load_streams(&self, data: &mut Data, from: NodeId, message: &Message) -> Result<(), Broken> {
         let Message::Update(update) = message else { return Ok(()) };
         self.waits.group_reads(from, update).try_for_each(|read| data.load_streams(read))

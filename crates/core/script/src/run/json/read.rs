@@ -28,7 +28,7 @@ enum Token {
 }
 
 impl Token {
-    /// As errors of Redis call it.
+    /// The token's name in Redis's error messages.
     fn name(&self) -> &'static str {
         match self {
             Self::Sign(b'{') => "T_OBJ_BEGIN",

@@ -239,7 +239,8 @@ fn sets_policy<'a>(feature: Feature, key: &'a Bytes, policy: &'a Policy) -> Prop
     }
 }
 
-/// A group's creator may choose its timing. Only dead letters, protection and a bound affect streams.
+/// The reach of creating a group with this policy. The creator may choose the group's timing: only
+/// DEADLETTER, PROTECT and MAXBACKLOG affect streams.
 fn of_new_group<'a>(key: &'a Bytes, policy: &'a Policy) -> Reach<'a> {
     if policy.dead_letter_stream.is_some() || policy.protect || policy.backlog_max.is_some() {
         Reach::Policy(key, policy)

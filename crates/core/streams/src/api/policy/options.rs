@@ -100,7 +100,7 @@ options! {
     /// The most deliveries in any window of time.
     rate_deliveries: Option<u64> =>
         RateDeliveries, "RATE", "rate", Range::Count(RATE_DELIVERIES_MAX), Quotas, needs RateWindow;
-    /// The length of that window.
+    /// The length of the window in which RATE counts deliveries.
     rate_window_ms: Option<u64> =>
         RateWindow, "RATE", "rate-window", Range::Millis, Quotas, needs RateDeliveries;
     /// With this many unread and pending entries, the appends of clients are refused.

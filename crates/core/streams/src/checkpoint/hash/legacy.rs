@@ -30,7 +30,7 @@ impl Hasher {
         }
     }
 
-    /// Adds a stream that was evicted before rules V11, as if it had been under them.
+    /// Hashes a stream that was evicted before rules V11 as if it had been evicted under rules V11.
     pub(super) fn sum_listed_blocks(&mut self, hash_input: &[u8]) -> Result<(), Fault> {
         let mut from = Decoder::new(Bytes::copy_from_slice(hash_input), "stub");
         for _ in 0..COUNTERS {

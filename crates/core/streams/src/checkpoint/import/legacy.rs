@@ -11,8 +11,8 @@ use crate::data::blocks::block::NoBlocks;
 use crate::data::blocks::index_entry::IndexEntry;
 use crate::data::stream::Stream;
 
-/// The stream with an index that no checkpoint contains; `None` unless that names exactly the blocks
-/// with these summaries.
+/// Returns the stream with a copy of its index that no checkpoint contains. `None` unless the stream is
+/// consistent, and its index names exactly the blocks with these summaries.
 pub(super) fn with_summarised_blocks(
     stream: Stream,
     mut summaries: BTreeMap<BlockNumber, Bytes>,

@@ -78,7 +78,8 @@ impl ReadingConsumer<'_> {
         Ok(delivered)
     }
 
-    /// Whether MAXPENDING has room for a new entry beside the `yielded_count` for which retries have left it.
+    /// Whether MAXPENDING has room for one more entry, beside the `yielded_count` new entries that retries
+    /// have let go first.
     fn has_room_beside(&self, yielded_count: u64) -> bool {
         !self.rules.has(Behaviour::WaitingJobsYield)
             || self.group.room(self.rules, self.now_ms, yielded_count + 1) > yielded_count

@@ -40,8 +40,8 @@ impl ApplyContext<'_> {
 }
 
 impl Trim {
-    /// Whether the limit on reading applies before the trim, and never ends it. With `~`, a trim may
-    /// end early in Redis, too.
+    /// Whether the read limit is checked before the trim begins, so that it never ends the trim early. A trim
+    /// with `~` is not checked: it may end early in Redis, too.
     fn is_checked(&self, rules: Rules) -> bool {
         self.references != References::Keep && !self.approximate && rules.has(Behaviour::WholeTrims)
     }
@@ -63,7 +63,7 @@ struct ReferenceRule<'a> {
 enum Plan {
     /// The trim ends here.
     Stop,
-    /// All its entries are pending, and stay.
+    /// All entries of the block are pending or blocked, and stay.
     Skip,
     /// Remove the block, and the references to these ids.
     Remove(Vec<EntryId>),

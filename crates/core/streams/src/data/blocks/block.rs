@@ -219,7 +219,7 @@ impl RawEntry<'_> {
 #[derive(Clone, Debug)]
 pub(crate) struct Entries<'a> {
     bytes: &'a [u8],
-    /// The same bytes, if the block is sealed.
+    /// `bytes` as a shared buffer, if the block is sealed.
     sealed: Option<&'a Bytes>,
     at: usize,
     base: EntryId,
@@ -258,7 +258,7 @@ impl<'a> Iterator for Entries<'a> {
     }
 }
 
-/// Entries for which a search has room at first: a block of 4,096 bytes with entries of 100.
+/// The initial capacity of `Search::seen`: enough for a block of 4,096 bytes with entries of 100 bytes.
 const SEEN_AHEAD: usize = 40;
 
 /// Finds entries of one block. However many are searched for, each entry is decoded only once.

@@ -132,7 +132,7 @@ impl Index {
         self.add_rest(&entry);
     }
 
-    /// Adds what the map of loose entries doesn't hold of an entry.
+    /// Records an index entry's deletions and adds it to the totals. The map of loose entries holds neither.
     fn add_rest(&mut self, entry: &IndexEntry) {
         self.deletions.extend(entry.deletions.map(|deletions| (entry.meta.number, deletions)));
         self.totals.add(Totals::of_entry(entry));

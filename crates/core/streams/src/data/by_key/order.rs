@@ -70,7 +70,7 @@ pub(crate) enum Discipline {
 }
 
 impl Discipline {
-    /// How many pending entries take a key.
+    /// The number of pending entries at which a key gets no further entry delivered.
     fn per_key(self) -> u64 {
         match self {
             Self::OldestFirst => 1,

@@ -3,7 +3,7 @@
 
 use xxhash_rust::xxh3::xxh3_64;
 
-/// What a map keeps beside its items. `()` is nothing.
+/// A checksum that a map keeps of its items. A map without a checksum uses `()`.
 pub(crate) trait Checksum<K, V>: Copy + Default {
     fn add(&mut self, key: &K, value: &V);
     fn subtract(&mut self, key: &K, value: &V);

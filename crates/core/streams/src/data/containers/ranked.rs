@@ -7,7 +7,7 @@ use super::spare;
 use crate::data::heap::HeapBytes;
 use crate::data::steps;
 
-/// A change moves up to a chunk of items.
+/// Limits the cost of an insertion or removal, which may move all items of a chunk.
 const CHUNK_ITEMS_MAX: usize = 512;
 
 /// A smaller chunk is merged with a neighbour, so that there are few of them.
@@ -16,7 +16,7 @@ const CHUNK_ITEMS_MIN: usize = CHUNK_ITEMS_MAX / 4;
 /// Distinct items in ascending order.
 #[derive(Clone, Debug)]
 pub(crate) struct Ranked<T> {
-    /// None is empty.
+    /// No chunk is empty.
     chunks: Vec<Chunk<T>>,
 }
 

@@ -46,7 +46,8 @@ impl Group {
         self.ahead_count = self.ahead_count.saturating_sub(count);
     }
 
-    /// The unread and pending entries, if this many are ahead.
+    /// The number of unread, blocked and pending entries, if `ahead_count` entries follow the group's
+    /// position.
     fn backlog(&self, ahead_count: u64) -> u64 {
         ahead_count.saturating_add(self.blocked_count() + self.bounded_count())
     }

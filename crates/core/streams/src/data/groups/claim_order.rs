@@ -126,7 +126,7 @@ impl ClaimPosition {
 /// A group's pending entries, sorted in the order in which they can be claimed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClaimOrder {
-    /// Sorted by their names. None is empty.
+    /// The tiers, sorted by name. No tier is empty.
     tiers: Vec<(TierName, Ranked<Item>)>,
     len: usize,
     has_lanes: bool,
@@ -135,7 +135,7 @@ pub(crate) struct ClaimOrder {
 /// The lane of a tier, and the fields of [`ClaimPosition`] in which its entries agree.
 type TierName = (u8, Kind, DeliveryCount, bool, RetryTurn, PromisedAckWait);
 
-/// The other fields of a position: its time and its id.
+/// The fields of a position that are not in its `TierName`: its time and its id.
 type Item = (u64, EntryId);
 
 impl ClaimOrder {

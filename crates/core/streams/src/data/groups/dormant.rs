@@ -12,7 +12,7 @@ pub(crate) struct Bounds {
     pub(super) appends: u64,
     /// The groups that each append has to look at. May name some that no longer have a bound.
     pub(super) awake: BTreeSet<Bytes>,
-    /// The other groups, by [`Dormant::full_at`].
+    /// The groups that appends skip, by [`Dormant::full_at`].
     pub(super) dormant: BTreeSet<(u64, Bytes)>,
 }
 

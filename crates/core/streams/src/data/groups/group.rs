@@ -69,10 +69,10 @@ impl Summand<ConsumerNumber> for Consumer {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PendingCounts {
     pub(crate) owned: u64,
-    /// Those with an owner that are not marked as removed.
+    /// The pending entries that have an owner and are not marked as removed.
     pub(crate) owned_in_stream: u64,
     pub(crate) removed: u64,
-    /// Those that are snoozed, and not marked as removed.
+    /// The pending entries that are snoozed and are not marked as removed.
     pub(crate) snoozed: u64,
 }
 
@@ -105,7 +105,7 @@ pub(crate) struct Group {
     pub(crate) pending: ChunkMap<EntryId, Pending, PENDING_CHUNK_ITEMS, HashSum>,
     /// The pending entries in the order in which they are claimed, derived from `pending`.
     pub(crate) claim_order: ClaimOrder,
-    /// Those of them that have an owner and are marked as removed.
+    /// The entries of `claim_order` that have an owner and are marked as removed.
     pub(crate) removed_order: ClaimOrder,
     pub(crate) counts: PendingCounts,
     /// The consumers that have pending entries, derived from `pending`.

@@ -19,17 +19,17 @@ use crate::data::heap::HeapBytes;
 pub(crate) enum Criterion {
     /// The last id that the group has read.
     Position,
-    /// Its first pending or blocked entry.
+    /// The group's first pending or blocked entry.
     Unfinished,
-    /// The same, for a group that has blocked entries.
+    /// The group's first pending or blocked entry, if the group has blocked entries.
     Blocking,
-    /// With PROTECT, the first id that it still needs.
+    /// With PROTECT, the first id that the group still needs.
     Protected,
     /// The first id whose removal from the stream changes the group.
     Affected,
-    /// The lowest id, if the leader has to look after the group as time passes.
+    /// `EntryId::MIN`, if the leader has to look after the group as time passes.
     Upkeep,
-    /// The same, if something in the group can fall due now or later.
+    /// `EntryId::MIN`, if something in the group can fall due now or later.
     Busy,
 }
 
@@ -70,7 +70,8 @@ fn first_needed(group: &Group, floor: EntryId) -> Option<EntryId> {
     group.first_unfinished_from(floor).into_iter().chain(group.last_id.next()).min()
 }
 
-/// A removal also changes the backlog of a group with MAXBACKLOG, so such a group counts for itself.
+/// Whether trims have passed the group, so that the index counts its losses. A group with MAXBACKLOG always
+/// counts its own losses, because a removal also changes its backlog.
 fn is_overrun(group: &Group, floor: EntryId) -> bool {
     group.policy.is_some()
         && group.backlog_max().is_none()
@@ -84,7 +85,7 @@ pub(crate) struct GroupIndex {
     pub(super) sorted: BTreeSet<(Criterion, EntryId, Bytes)>,
     /// The groups that are not in `sorted`. May name one that no longer exists.
     pub(super) unlisted: BTreeSet<Bytes>,
-    /// For each other group, the floor of the stream when it was listed.
+    /// For each group in `sorted`, the stream's floor (the lower bound of its ids) when the group was listed.
     floors: BTreeMap<Bytes, EntryId>,
     /// The entries that were removed while any group was overrun.
     pub(super) removed_count: u64,

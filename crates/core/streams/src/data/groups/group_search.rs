@@ -11,7 +11,7 @@ use super::group_index::{Criterion, GroupIndex};
 use crate::data::steps;
 use crate::data::stream::{Body, Stream};
 
-/// Looking at up to so many groups costs less than keeping an index.
+/// Examining up to this many groups costs less than keeping an index.
 const UNINDEXED_GROUPS_MAX: usize = 32;
 
 impl Stream {
@@ -24,8 +24,8 @@ impl Stream {
             .min()
     }
 
-    /// The groups to which a criterion gives an id up to `last`, in no certain order. For
-    /// [`Criterion::Affected`] these may include groups that turn out not to be.
+    /// The groups to which a criterion gives an id up to `last`, in no particular order. For
+    /// [`Criterion::Affected`] the result may include groups that are not affected.
     pub(crate) fn groups_up_to(
         &self,
         criterion: Criterion,
@@ -105,7 +105,8 @@ impl Stream {
         }
     }
 
-    /// The listed groups with their ids, ascending. Of those with the lowest id, only the ones behind `last`.
+    /// The id and name of each group that the index lists under `criterion`, in ascending order. Groups with
+    /// the id `EntryId::MIN` are skipped up to and including the name `last`.
     fn listed_groups(
         &self,
         criterion: Criterion,

@@ -28,7 +28,7 @@ impl Stream {
 }
 
 impl Group {
-    /// What was kept up to date with each change is what the pending entries give.
+    /// The state that is updated with each change equals the state derived anew from the pending entries.
     fn assert_indexed(&self) {
         let mut anew =
             Self { pending: self.pending.copy(), policy: self.policy.clone(), ..Self::default() };

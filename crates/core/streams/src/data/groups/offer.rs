@@ -160,10 +160,10 @@ impl Moment<'_> {
         since_ms.is_some_and(|since_ms| since_ms.saturating_add(self.patience_ms()) <= self.now_ms)
     }
 
-    /// The call that gets nothing until it holds nothing, because the last delivery of a suspect is due
-    /// and busy calls would never take it. The choice goes round, and pauses in between, so that a call
-    /// with one very long job neither stands still nor keeps the suspect waiting. Each round is twice as
-    /// long as the one before.
+    /// The call that gets no entries until it holds none, because the last delivery of a suspect is due and
+    /// busy calls would never take it. The calls are drained in turn, with a pause after each, so that a call
+    /// with one very long job neither stands still nor keeps the suspect waiting. Each round, whether a turn
+    /// or a pause, is twice as long as the one before.
     fn draining(self) -> Option<CallId> {
         let is_suspect = |fate, position: ClaimPosition| {
             fate == Fate::DeliverLast && position.is_suspect && !self.group.awaits_turn(position)

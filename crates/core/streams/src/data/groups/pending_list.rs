@@ -11,7 +11,7 @@ use super::group::{Group, PendingCounts};
 use super::pending::{ConsumerNumber, Pending};
 use crate::data::heap::free_if_empty;
 
-/// Removing one pending entry takes about as long as indexing so many anew.
+/// Removing one pending entry takes about as long as indexing this many entries anew.
 const INDEXED_PER_REMOVED: usize = 3;
 
 impl Group {

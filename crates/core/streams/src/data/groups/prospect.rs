@@ -34,7 +34,7 @@ pub(crate) enum Next {
 enum Wanted {
     /// NOACK.
     None,
-    /// Those that are due by the policy.
+    /// The entries that are due by the group's policy.
     Due,
     /// CLAIM.
     Idle { min_idle_ms: u64 },

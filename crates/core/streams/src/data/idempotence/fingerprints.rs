@@ -81,7 +81,8 @@ impl Record {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FingerprintIds {
     tiers: [Records; 3],
-    /// The first half of each id's fingerprint, and its number. This and all below is derived.
+    /// The first half of each id's fingerprint, and the id's number. This field and the following ones are
+    /// derived from `tiers`.
     by_fingerprint: BTreeSet<(u64, u64)>,
     /// The producer and the number of each guaranteed id.
     by_producer: BTreeSet<(u64, u64)>,

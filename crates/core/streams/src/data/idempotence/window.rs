@@ -16,9 +16,9 @@ pub(crate) struct Window {
 pub(crate) enum Tier {
     /// The id is within the window.
     Guaranteed,
-    /// Newer ids have pushed it out of the window, but it is young enough for a retry to bring it again.
+    /// Newer ids have pushed the id out of the window, but it is young enough for its request to be retried.
     Surplus,
-    /// Its producer numbers its ids, and may not have the answer to this one.
+    /// The producer numbers its requests, and may not have the answer to the request with this id.
     Numbered,
 }
 

@@ -21,7 +21,7 @@ pub(crate) struct ReadBudget {
     entries: u64,
     /// MAXSIZE; `None` is no limit, and the sizes of entries aren't calculated.
     bytes: Option<u64>,
-    /// Field names and values.
+    /// The number of field names and values that the read may still deliver.
     texts: u64,
     /// Bytes of blocks to read.
     blocks_bytes: u64,

@@ -42,7 +42,7 @@ pub(crate) struct PagedMap {
     kind: Kind,
     /// The slot of each page, by its first key.
     slots: BTreeMap<Arc<[u8]>, u64>,
-    /// The memory of those keys.
+    /// The memory of the keys in `slots`.
     keys_bytes: usize,
     pub(crate) summaries: ChunkMap<u64, Summary, CHUNK_SUMMARIES>,
     len: u64,
@@ -62,7 +62,6 @@ impl PagedMap {
         }
     }
 
-    /// The number of items.
     pub(crate) fn len(&self) -> u64 {
         self.len
     }

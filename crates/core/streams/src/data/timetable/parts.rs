@@ -62,7 +62,6 @@ pub(crate) struct Unsaved {
     pub(crate) counters: bool,
 }
 
-/// The parts of one timetable.
 #[derive(Clone, Debug)]
 pub(crate) struct Parts {
     stream: StreamNumber,
@@ -72,7 +71,7 @@ pub(crate) struct Parts {
     pub(crate) unsaved: Unsaved,
     /// The parts in the last checkpoint, which stay in memory until the store has them.
     pub(crate) frozen: BTreeMap<u64, Bytes>,
-    /// Their size at that checkpoint.
+    /// The size of the parts in `frozen` at the time of the last checkpoint.
     pub(crate) frozen_bytes: usize,
 }
 

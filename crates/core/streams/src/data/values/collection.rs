@@ -18,7 +18,7 @@ use crate::data::heap::{HeapBytes, SHARING_BYTES};
 use super::list;
 use crate::data::containers::ranked::Ranked;
 
-/// How many consecutive numbers share a part.
+/// How many consecutive element numbers share a checkpoint part.
 const PART_NUMBERS: u64 = 32;
 
 /// A larger element has a part of its own, so that changes of its neighbours don't write it again.
@@ -323,7 +323,8 @@ impl Collection {
         candidates.filter(|(name, element)| element.part(name) == part).collect()
     }
 
-    /// The members of a sorted set with these ranks, which count from an end, beginning there.
+    /// The members of a sorted set with these ranks. The ranks count from the end `from`, and the member
+    /// nearest to that end comes first.
     pub(crate) fn ranked(
         &self,
         from: End,
@@ -409,7 +410,8 @@ impl Collection {
         }
     }
 
-    /// Elements that a seed chooses, each equally likely. They may repeat, and end only if there are none.
+    /// Elements that a seed chooses, each equally likely. Elements may repeat, and the iterator is endless
+    /// unless the collection is empty.
     pub(crate) fn draws(&self, seed: u64) -> impl Iterator<Item = (&Bytes, &Element)> + use<'_> {
         let turns = (0..).take_while(|_| self.len() > 0);
         let ranks = turns.map(move |turn| draw(seed, turn, self.len()));

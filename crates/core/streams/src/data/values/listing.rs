@@ -23,7 +23,6 @@ pub(crate) fn listing<E>(
     Ok(Reply::Listing(Listing { shape, values }))
 }
 
-/// The reply with one value.
 pub(crate) fn one<E>(value: Value) -> Reply<E> {
     Reply::Listing(Listing { shape: Shape::One, values: vec![value] })
 }

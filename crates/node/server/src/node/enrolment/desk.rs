@@ -150,7 +150,8 @@ impl Desk {
         }
     }
 
-    /// A node that is lost stays so, and therefore an outdated state is never wrong about it.
+    /// Whether the meta group lists the node `id` of `cluster` as lost. A lost node stays lost, so `true` is
+    /// right even if this node's state is outdated.
     fn is_removed(&self, cluster: ClusterId, id: NodeId) -> bool {
         let node = self.node().filter(|node| node.formed_cluster() == Some(cluster));
         node.and_then(|node| node.applied_meta()?.state_of(id)).is_some_and(NodeState::is_lost)

@@ -36,7 +36,7 @@ pub(super) enum ApiError {
 }
 
 impl ApiError {
-    /// Whether the failure may pass without an operator.
+    /// Whether the failure may be temporary, so that no operator has to act.
     pub(super) fn is_passing(&self) -> bool {
         match self {
             Self::Silent(_) => true,

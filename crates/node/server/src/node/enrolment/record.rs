@@ -106,7 +106,7 @@ impl Record {
     }
 }
 
-/// The file may be on a network's file system, which can hang.
+/// Runs file I/O on a blocking thread. The file may be on a network file system, which can hang.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {

@@ -31,12 +31,13 @@ pub(super) enum Bulk {
     Discard,
 }
 
-/// What is the same in all steps.
+/// The parameters of a bulk change, which are the same in all its steps.
 struct Job<'a> {
     visit: &'a Visit<'a>,
     bulk: Bulk,
     key: Bytes,
-    /// The newest id when the list was shown. An entry that fails again meanwhile is not met again.
+    /// The newest id when the list was shown. The job ends there, so an entry that fails again meanwhile is
+    /// not handled twice.
     until: EntryId,
     add_missing: bool,
 }
@@ -176,7 +177,8 @@ impl<'a> Job<'a> {
         progress.tally.added_to(form).with("seen", progress.seen).with("total", progress.total)
     }
 
-    /// The script sends the form `#step` by itself. After a failure, a person decides.
+    /// Renders the progress page. The console's script submits the form `#step` automatically. After a
+    /// failure the form lacks that id, so the user decides whether to continue.
     fn page(&self, progress: &BulkState, failure: Option<&CallFailure>) -> Page {
         let BulkState { tally, seen, total, .. } = *progress;
         let id = failure.is_none().then_some("step");

@@ -48,7 +48,8 @@ impl Question {
         Some(page)
     }
 
-    /// The first value of a field counts, so the new values come first.
+    /// The submitted form with `confirmed` and the pinned value added. They come first, because only the
+    /// first value of a field counts.
     fn repeated_form(&self, visit: &Visit<'_>) -> Link {
         let mut form = Link::endpoint(Endpoint::Change).with("confirmed", 1);
         if let Some((param, value)) = &self.pinned {

@@ -38,8 +38,8 @@ fn with_group(key: Bytes, group: Bytes) -> Command {
     Command::GroupCreate { key, group, start, make_stream: true, entries_read: None }
 }
 
-/// As in Redis, an entry that is trimmed at once. The condition protects the entries of a stream
-/// that another client has just created.
+/// The command that creates an empty stream without a group. As in Redis, it appends an entry and trims it at
+/// once. The condition protects the entries of a stream that another client has just created.
 fn without_group(key: Bytes) -> Command {
     let trim = Some(exact(Keep::Newest(0)));
     let add = Add { key, fields: Texts::of(["", ""]), trim, ..Add::default() };

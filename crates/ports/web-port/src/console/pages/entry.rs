@@ -23,7 +23,7 @@ use crate::console::view::table::{Column, table};
 use crate::console::view::{fields, form, parts, reasons, sentences, units};
 use crate::console::visit::{Visit, or_reason};
 
-/// The groups that the page asks. Each may take a search of its dead letters.
+/// The most groups for which the page shows the entry's state. Each may take a search of its dead letters.
 const GROUPS_MAX: u64 = 10;
 
 /// The blocking keys of a group among which the page looks for that of the entry.

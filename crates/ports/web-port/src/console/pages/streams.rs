@@ -18,7 +18,7 @@ use crate::console::visit::Visit;
 
 const PAGE_STREAMS: u64 = 50;
 
-/// The oldest entries that are read at once. Each may be large.
+/// The most streams whose oldest entry is read at the same time. Each entry may be large.
 const READS_MAX: usize = 8;
 
 const COLUMNS: [Column; 7] = [

@@ -7,7 +7,8 @@ use maud::{Markup, html};
 /// The longest time that a chart spans.
 pub(crate) const WINDOW: Duration = Duration::from_secs(60);
 
-/// The shortest. Sampling begins when somebody looks, so a chart starts short and grows.
+/// The shortest time that a chart spans. Sampling begins when somebody looks, so a chart starts short and
+/// grows.
 const SPAN_MIN: Duration = Duration::from_secs(5);
 
 /// The size of the drawing. The style sheet stretches it.

@@ -11,7 +11,7 @@ use super::form::{self, Input};
 use super::{names, units};
 use crate::params::Params;
 
-/// The name of an option's input. Times are typed with their units, so it has none.
+/// The name of an option's input. It has no suffix `_ms`, because times are typed with their units.
 fn input_name(option: PolicyOption) -> &'static str {
     option.row().name.trim_end_matches("_ms")
 }

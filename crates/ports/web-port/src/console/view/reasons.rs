@@ -7,10 +7,11 @@ use super::names;
 
 const HEADLINE_BYTES_MAX: usize = 70;
 
-/// More than a consumer can state. But any entry can be appended to a dead-letter stream.
+/// The most bytes of a reason that are shown. A consumer can't state a reason this long, but any entry can be
+/// appended to a dead-letter stream.
 const SHOWN_BYTES_MAX: usize = 4 << 10;
 
-/// Behind this line, Python names the exception last.
+/// The first line of a Python traceback. The traceback's last line names the exception.
 const TRACEBACK: &[u8] = b"Traceback (most recent call last):";
 
 fn lines(reason: &[u8]) -> impl Iterator<Item = &[u8]> {

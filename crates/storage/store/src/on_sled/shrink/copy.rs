@@ -102,7 +102,7 @@ impl StoreCopy {
         catching_panic(|| self.file.flush()).map_err(CopyError::Target)
     }
 
-    /// Makes a complete copy of the store in `dir` a durable store.
+    /// Turns the complete copy into a durable store. `dir` is the directory of the original store.
     pub(super) fn seal(self, dir: &Path) -> Result<(SledFile, Contents), Error> {
         let Self { file, mut contents, shards, .. } = self;
         for (id, copy) in shards {

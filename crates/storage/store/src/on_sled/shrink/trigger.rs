@@ -2,8 +2,8 @@
 
 use crate::limits::FILE_BYTES_PER_STORED_MAX;
 
-/// The live parts are counted again when the stored bytes have fallen by this fraction. Counting a
-/// record costs far less than sweeping this share of one.
+/// Divisor of the stored bytes: the live parts are counted again when the stored bytes have fallen by a
+/// sixteenth. Counting all records costs far less than sweeping a sixteenth of them.
 const FALL_PART: u64 = 16;
 
 /// Orphans are worth a copy of at most this many times their size.

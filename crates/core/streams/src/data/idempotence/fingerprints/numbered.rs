@@ -56,7 +56,8 @@ impl FingerprintIds {
         }
     }
 
-    /// The stream's number of each id of a producer, and the id. Both ascend.
+    /// A producer's numbered ids, each as the stream's number for it and the producer's number. Both numbers
+    /// ascend.
     fn ids_of(&self, producer: u64) -> impl DoubleEndedIterator<Item = (u64, u64)> {
         let with_id =
             |number| Some((number, self.tier(Tier::Numbered).get(&number)?.fingerprint.0[1]));
