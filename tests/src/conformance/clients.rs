@@ -55,6 +55,13 @@ pub const PROGRAMS: &[Program] = &[
     Program { pauses: true, needs_one_shard: true, ..program("Laravel", "laravel", "php/laravel_queue.php") },
 ];
 
+/// Whole applications. Their keys have fixed names, so each run needs an empty server.
+#[rustfmt::skip]
+pub const APPLICATIONS: &[Program] = &[
+    Program { pauses: true, needs_one_shard: true, ..program("Icinga DB", "icinga", "python/icinga_db.py") },
+    Program { pauses: true, needs_one_shard: true, ..program("Prefect", "prefect", "python/prefect_server.py") },
+];
+
 /// Programs of cluster-aware clients, which use the nodes' `resp_cluster` ports.
 #[rustfmt::skip]
 pub const CLUSTER_PROGRAMS: &[Program] = &[
@@ -85,6 +92,7 @@ impl Program {
             "rust" => Command::new(dir.join("rust/debug").join(self.file)),
             "ruby" | "php" => run(self.environment.into()),
             "laravel" => run("php".into()),
+            "icinga" => run("python3".into()),
             "node" => {
                 let mut command = run("node".into());
                 command.env("NODE_PATH", dir.join("node/node_modules"));
@@ -256,7 +264,7 @@ mod tests {
     fn every_program_exists_and_the_script_installs_its_environment() {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients");
         let script = std::fs::read_to_string(dir.join("install")).unwrap();
-        for program in PROGRAMS.iter().chain(CLUSTER_PROGRAMS) {
+        for program in PROGRAMS.iter().chain(CLUSTER_PROGRAMS).chain(APPLICATIONS) {
             let file = match program.environment {
                 "rust" => dir.join(format!("rust/src/bin/{}.rs", program.file)),
                 _ => dir.join(program.file),

@@ -3,13 +3,13 @@
 
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
-use tests::conformance::clients::{PROGRAMS, Program};
+use tests::conformance::clients::{APPLICATIONS, PROGRAMS, Program};
 use tests::conformance::{Kind, Server};
 use tests::shell;
 
 fn installed(name: &str) -> &'static Program {
     let libraries = shell::clients_dir();
-    let program = PROGRAMS.iter().find(|program| program.name == name).unwrap();
+    let program = PROGRAMS.iter().chain(APPLICATIONS).find(|program| program.name == name).unwrap();
     assert!(program.is_installed(&libraries), "{name} is missing: scripts/test tools");
     program
 }
@@ -28,14 +28,28 @@ fn symfony_messenger_sends_delays_retries_and_fails_messages() {
 mod long {
     use super::*;
 
+    fn run_beside_redis(name: &str) {
+        let redis = Server::start(Kind::Redis).unwrap();
+        installed(name).against(&redis.address(), &shell::clients_dir()).unwrap();
+        run_through_a_kill(name);
+    }
+
+    #[test]
+    #[ignore = "needs Icinga and PostgreSQL"]
+    fn icinga_db_stores_states_history_and_overdue_checks_as_on_redis() {
+        run_beside_redis("Icinga DB");
+    }
+
+    #[test]
+    #[ignore = "needs Prefect, which takes minutes to install"]
+    fn prefect_schedules_orders_events_and_keeps_leases_as_on_redis() {
+        run_beside_redis("Prefect");
+    }
+
     #[test]
     #[ignore = "needs Docket, arq and Laravel"]
     fn task_queues_delay_and_retry_jobs_as_on_redis() {
-        let redis = Server::start(Kind::Redis).unwrap();
-        for name in ["Docket", "arq", "Laravel"] {
-            installed(name).against(&redis.address(), &shell::clients_dir()).unwrap();
-            run_through_a_kill(name);
-        }
+        ["Docket", "arq", "Laravel"].into_iter().for_each(run_beside_redis);
     }
 
     #[test]
