@@ -147,6 +147,8 @@ pub enum Feature {
     NumberedAppends,
     /// The fifth edition of scripts, SDIFF, SINTER, SUNION and ZRANGESTORE.
     FifthEdition,
+    /// A stream records the greatest id that trims have removed.
+    TrimmedIds,
 }
 
 impl Feature {
@@ -212,7 +214,8 @@ impl Feature {
             | Self::MemoryLimits
             | Self::Health
             | Self::NumberedAppends
-            | Self::FifthEdition => const { Format::supported(15) },
+            | Self::FifthEdition
+            | Self::TrimmedIds => const { Format::supported(15) },
         }
     }
 }

@@ -93,6 +93,7 @@ impl PendingAnswer {
             Query::Length { .. }
             | Query::Range { .. }
             | Query::RangeRest(_)
+            | Query::RangeUnlessTrimmed { .. }
             | Query::OldestUnacknowledged { .. }
             | Query::PendingSummary { .. }
             | Query::PendingRange { .. }

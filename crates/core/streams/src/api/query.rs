@@ -18,6 +18,16 @@ pub enum Query {
     Length { key: Bytes },
     /// XRANGE, XREVRANGE. Both ends are included; the range is empty if `start > end`.
     Range { key: Bytes, start: EntryId, end: EntryId, count: Option<u64>, reverse: bool },
+    /// As `Range`, unless an id above `trimmed_up_to` was trimmed. The reply is then `Reply::Ids` with the
+    /// greatest trimmed id.
+    RangeUnlessTrimmed {
+        key: Bytes,
+        start: EntryId,
+        end: EntryId,
+        count: Option<u64>,
+        reverse: bool,
+        trimmed_up_to: EntryId,
+    },
     /// The next entries of a [long range](super::reply::Reply::LongRange); none if they are gone.
     RangeRest(RangeRest),
     /// XREAD without blocking over streams of one shard, in the caller's order.

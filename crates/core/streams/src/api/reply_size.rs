@@ -186,7 +186,7 @@ impl Query {
     pub fn limit_reply_to(&mut self, bytes: usize) -> bool {
         let smallest_entry_bytes = ITEM_BYTES + 2 * FIELD_BYTES;
         let count_max = (bytes / smallest_entry_bytes + 1) as u64;
-        if let Self::Range { count, .. } = self
+        if let Self::Range { count, .. } | Self::RangeUnlessTrimmed { count, .. } = self
             && count.is_none_or(|count| count > count_max)
         {
             *count = Some(count_max);

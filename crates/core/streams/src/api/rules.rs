@@ -106,6 +106,8 @@ pub enum Behaviour {
     RoundBetweenIsolated,
     /// Replicas publish the messages of scripts, in the order of the log. Replies no longer carry them.
     ReplicasPublish,
+    /// A stream records the greatest id that trims and retention have removed.
+    RecordedTrims,
 }
 
 impl Behaviour {
@@ -151,7 +153,8 @@ impl Behaviour {
             | Self::AllCommandsCount
             | Self::WaitingJobsYield
             | Self::RoundBetweenIsolated
-            | Self::ReplicasPublish => Rules::V15,
+            | Self::ReplicasPublish
+            | Self::RecordedTrims => Rules::V15,
         }
     }
 }

@@ -73,6 +73,12 @@ impl<B: AsRef<[u8]>> Texts<B> {
     pub fn iter(&self) -> impl Iterator<Item = &[u8]> + Clone {
         each_text(self.encoded())
     }
+
+    /// The names and values of an entry.
+    pub fn pairs(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        let mut texts = self.iter();
+        std::iter::from_fn(move || texts.next().zip(texts.next()))
+    }
 }
 
 /// The number of bytes that [`write_texts`] writes for these texts.

@@ -121,6 +121,7 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
         PartKey::Elements(..) => Feature::Collections,
         PartKey::FingerprintChunk(..) => Feature::RulesV15,
         PartKey::Stream(number) => match values::read_stream(number, value) {
+            Ok(record) if record.max_trimmed_id.is_some() => Feature::TrimmedIds,
             Ok(record) => record.collection().map_or(Feature::Restore, |it| it.of_type.feature()),
             Err(_) => Feature::Restore,
         },

@@ -188,6 +188,10 @@ impl Hasher {
         if let Some(tail) = &stream.tail {
             self.tail(tail);
         }
+        if let Some(id) = stream.max_trimmed_id {
+            self.buffer.put_raw(b"trimmed");
+            self.buffer.put_id(id);
+        }
         if let Some(expires_ms) = stream.expires_ms {
             self.buffer.put_raw(b"expires");
             self.buffer.put_number(expires_ms);

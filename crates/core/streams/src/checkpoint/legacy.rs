@@ -45,5 +45,6 @@ impl Stream {
         let version = entries.map(|(_, pending)| pending_values::version_for(pending)).max();
         Rules::of(pending_values::feature_of(version).since()) > rules
             || self.groups.values().any(|group| of_group(group) > rules)
+            || (self.max_trimmed_id.is_some() && rules < Rules::V15)
     }
 }

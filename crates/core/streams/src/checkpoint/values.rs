@@ -3,9 +3,9 @@
 //! the chunks of the block index, `group_values` the groups, and `request_ids` the ids of producers.
 //!
 //! ```text
-//! stream          1 to 3 | key | length | last id | greatest deleted id | entries added | rewound
+//! stream          1 to 3, 6 | key | length | last id | greatest deleted id | entries added | rewound
 //!                 | next block, group number | from 2 on: idempotence
-//!                 | in 3: retention
+//!                 | from 3 on: retention | in 6: greatest trimmed id
 //!   idempotence   duration ms? | ids a producer? | next number | added | duplicates | dropped
 //! string          4 | key | value; in the place of a stream
 //! collection      5 | key | type u8; in the place of a stream. `collection` has its elements
@@ -44,6 +44,9 @@ const VERSION_RETENTION: u8 = 3;
 const VERSION_STRING: u8 = 4;
 /// The version of a stream part that describes a collection.
 const VERSION_COLLECTION: u8 = 5;
+/// The version of a stream that was trimmed. It describes producers and a retention, too.
+const VERSION_TRIMMED: u8 = 6;
+
 /// The version byte of an encoded value, if it is a known version up to `newest`. Otherwise returns the
 /// first version, so that decoding the value fails.
 pub(super) fn version_of(value: &Bytes, newest: u8) -> u8 {
@@ -55,13 +58,16 @@ pub(crate) fn put_stream(stream: &Stream) -> Bytes {
     if let Some(value) = &stream.value {
         return put_key_value(&stream.key, value);
     }
-    let retention = stream.retention.is_set();
-    let producers = retention || stream.idempotence.is_used();
-    let mut to = vec![match (retention, producers) {
-        (true, _) => VERSION_RETENTION,
-        (false, true) => VERSION_PRODUCERS,
-        (false, false) => VERSION,
-    }];
+    let version = if stream.max_trimmed_id.is_some() {
+        VERSION_TRIMMED
+    } else if stream.retention.is_set() {
+        VERSION_RETENTION
+    } else if stream.idempotence.is_used() {
+        VERSION_PRODUCERS
+    } else {
+        VERSION
+    };
+    let mut to = vec![version];
     to.put_bytes(&stream.key);
     to.put_number(stream.length);
     to.put_id(stream.last_id);
@@ -70,7 +76,7 @@ pub(crate) fn put_stream(stream: &Stream) -> Bytes {
     to.put_bool(stream.rewound);
     to.put_number(stream.block_next);
     to.put_number(stream.group_next);
-    if producers {
+    if version >= VERSION_PRODUCERS {
         let idempotence = &stream.idempotence;
         to.put_option(idempotence.duration_ms, Put::put_number);
         to.put_option(idempotence.ids_max, Put::put_number);
@@ -78,8 +84,11 @@ pub(crate) fn put_stream(stream: &Stream) -> Bytes {
             .into_iter()
             .for_each(|number| to.put_number(number));
     }
-    if retention {
+    if version >= VERSION_RETENTION {
         stream.retention.put(&mut to);
+    }
+    if let Some(id) = stream.max_trimmed_id {
+        to.put_id(id);
     }
     Bytes::from(to)
 }
@@ -97,11 +106,11 @@ fn put_key_value(key: &Bytes, value: &KeyValue) -> Bytes {
 }
 
 pub(crate) fn read_stream(number: StreamNumber, value: &Bytes) -> Result<Stream, Fault> {
-    let version = version_of(value, VERSION_COLLECTION);
+    let version = version_of(value, VERSION_TRIMMED);
     Decoder::decode(value, "stream", version, |from| {
         let key = from.copied_bytes()?;
         let changed = Changed { stored: true, ..Changed::default() };
-        if version >= VERSION_STRING {
+        if matches!(version, VERSION_STRING | VERSION_COLLECTION) {
             let value = Some(match version {
                 VERSION_STRING => KeyValue::String(from.copied_bytes()?),
                 _ => KeyValue::Collection(Collection::new(Encoded::read(from)?).into()),
@@ -123,6 +132,9 @@ pub(crate) fn read_stream(number: StreamNumber, value: &Bytes) -> Result<Stream,
         }
         if version >= VERSION_RETENTION {
             body.retention = Encoded::read(from)?;
+        }
+        if version >= VERSION_TRIMMED {
+            body.max_trimmed_id = Some(from.id()?);
         }
         Ok(Stream { number, key, changed, body: Some(body.into()), ..Stream::default() })
     })

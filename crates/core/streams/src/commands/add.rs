@@ -39,8 +39,7 @@ impl ApplyContext<'_> {
 
     pub(super) fn add(&mut self, add: &Add) -> Outcome {
         let settings = self.state.settings;
-        let rules = self.state.rules;
-        let trim = add.trim.map(|trim| (self.in_effect(&add.key, &trim), self.losses(&add.key)));
+        let trim = add.trim.map(|trim| (self.in_effect(&add.key, &trim), self.trimming(&add.key)));
         // Looks for a stub only after a miss, so that a stream in memory costs one lookup.
         let mut number = self.state.names.get(&add.key).copied();
         if number.is_none() {
@@ -74,7 +73,7 @@ impl ApplyContext<'_> {
         let id = next_id(stream.last_id, self.now_ms, add.id)?;
         let sealed = stream.append(id, &add.fields, &settings);
         let trimmed = match trim {
-            Some((trim, losses)) => stream.trim(self.blocks, &trim, losses, rules)?,
+            Some((trim, trimming)) => stream.trim(self.blocks, &trim, trimming)?,
             None => 0,
         };
         if let Some(producer) = &add.producer {

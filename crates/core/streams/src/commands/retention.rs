@@ -11,12 +11,12 @@ use crate::api::reply::Reply;
 use crate::api::rules::Behaviour;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::{Section, Span};
-use crate::data::groups::losses::Losses;
 use crate::data::retention::{StepLimit, times_around};
 use crate::data::stream::Stream;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
+use super::trim::Trimming;
 
 impl ApplyContext<'_> {
     pub(super) fn set_retention(
@@ -48,7 +48,7 @@ impl ApplyContext<'_> {
     pub(super) fn retain(&mut self, key: &Bytes, retention: Retention, from: EntryId) -> Outcome {
         let Self { blocks, now_ms, .. } = *self;
         let rules = self.state.rules;
-        let losses = self.losses(key);
+        let trimming = self.trimming(key);
         let in_effect = self.state.listed(key).map(|it| self.state.at(now_ms).retention(it));
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
         if in_effect != Some(retention) {
@@ -59,13 +59,13 @@ impl ApplyContext<'_> {
             // The key may have another stream by now, so the leader's choice is only a bound.
             let cut = stream.retention_cut(blocks, retention, rules, now_ms)?;
             let cut = cut.unwrap_or(EntryId::MIN);
-            stream.remove_blocks_below(blocks, from.min(cut), losses)?;
+            stream.remove_blocks_below(blocks, from.min(cut), trimming)?;
             if let Some((aged, last)) = stream.aged_out(retention, now_ms).zip(from.previous()) {
                 let ids = *aged.start()..=last.min(*aged.end());
-                stream.remove_range(blocks, ids, StepLimit::under(rules), losses)?;
+                stream.remove_range(blocks, ids, StepLimit::under(rules), trimming)?;
             }
         } else {
-            stream.remove_blocks_below(blocks, from.min(stream.protected_from()), losses)?;
+            stream.remove_blocks_below(blocks, from.min(stream.protected_from()), trimming)?;
         }
         let removed = before - stream.length;
         if removed > 0 {
@@ -81,17 +81,17 @@ impl Stream {
         &mut self,
         blocks: &dyn Blocks,
         cut: EntryId,
-        losses: Losses,
+        trimming: Trimming,
     ) -> Result<(), Fault> {
         while let Some(head) = self.head().filter(|head| head.first() < cut) {
-            if head.last_ever() < cut && self.remove_page(&head, losses) {
+            if head.last_ever() < cut && self.remove_page(&head, trimming) {
                 continue;
             }
             let span = self.first_span(blocks, &head)?;
             if span.last_ever >= cut {
                 break;
             }
-            self.remove_block(blocks, &span, losses)?;
+            self.remove_block(blocks, &span, trimming)?;
         }
         Ok(())
     }
@@ -102,13 +102,13 @@ impl Stream {
         blocks: &dyn Blocks,
         ids: RangeInclusive<EntryId>,
         mut step: StepLimit,
-        losses: Losses,
+        trimming: Trimming,
     ) -> Result<(), Fault> {
         let leaves_gap = self.first_id() < *ids.start();
         let sections = self.walk_from(*ids.start()).skip_while(|it| it.last() < *ids.start());
         let sections = sections.take_while(|it| it.first() <= *ids.end() && step.admit(it));
         for section in sections.collect::<Vec<_>>() {
-            let last_removed = self.remove_from_section(blocks, &section, &ids, losses)?;
+            let last_removed = self.remove_from_section(blocks, &section, &ids, trimming)?;
             // As after XDEL: the lag of groups can no longer be told from the counters.
             if let Some(last_removed) = last_removed.filter(|_| leaves_gap) {
                 self.max_deleted_id = self.max_deleted_id.max(last_removed);
@@ -123,24 +123,24 @@ impl Stream {
         blocks: &dyn Blocks,
         section: &Section,
         ids: &RangeInclusive<EntryId>,
-        losses: Losses,
+        trimming: Trimming,
     ) -> Result<Option<EntryId>, Fault> {
         let is_whole = ids.contains(&section.first()) && ids.contains(&section.last());
-        if is_whole && self.remove_page(section, losses) {
+        if is_whole && self.remove_page(section, trimming) {
             return Ok(Some(section.last()));
         }
         match section {
             Section::Block(span) if is_whole => {
-                self.remove_block(blocks, span, losses)?;
+                self.remove_block(blocks, span, trimming)?;
                 Ok(Some(span.last()))
             }
-            Section::Block(span) => self.remove_part(blocks, span, ids, losses),
+            Section::Block(span) => self.remove_part(blocks, span, ids, trimming),
             Section::Page(folded) => {
                 let page = self.page(blocks, folded)?;
                 let overlaps = |it: &Section| it.last() >= *ids.start() && it.first() <= *ids.end();
                 let mut last_removed = None;
                 for block in page.entries().map(Section::from).filter(overlaps) {
-                    let removed = self.remove_from_section(blocks, &block, ids, losses)?;
+                    let removed = self.remove_from_section(blocks, &block, ids, trimming)?;
                     last_removed = last_removed.max(removed);
                 }
                 Ok(last_removed)
@@ -154,7 +154,7 @@ impl Stream {
         blocks: &dyn Blocks,
         span: &Span,
         ids: &RangeInclusive<EntryId>,
-        losses: Losses,
+        trimming: Trimming,
     ) -> Result<Option<EntryId>, Fault> {
         let mut positions = 0u128;
         let mut removed: Option<(EntryId, EntryId)> = None;
@@ -167,7 +167,8 @@ impl Stream {
             true
         })?;
         let Some((first_removed, last_removed)) = removed else { return Ok(None) };
-        self.lose_unread(blocks, first_removed..=last_removed, losses)?;
+        self.lose_unread(blocks, first_removed..=last_removed, trimming.losses)?;
+        self.record_trimmed(last_removed, trimming);
         self.delete_positions(blocks, span, positions, left)?;
         if span.sealed.is_none() {
             // The bytes of removed entries leave the disk with their block, so it gets no newer ones.

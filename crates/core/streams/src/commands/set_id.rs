@@ -41,6 +41,8 @@ impl ApplyContext<'_> {
             stream.rewind();
         }
         stream.last_id = last_id;
+        // Later entries may get the ids above `last_id` again.
+        stream.max_trimmed_id = stream.max_trimmed_id.map(|it| it.min(last_id));
         stream.entries_added = entries_added.unwrap_or(stream.entries_added);
         stream.max_deleted_id = max_deleted_id.unwrap_or(stream.max_deleted_id);
         stream.changed.meta = true;

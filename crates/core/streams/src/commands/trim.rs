@@ -20,14 +20,24 @@ use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
 
+/// What a trim or retention must record about the entries that it removes.
+#[derive(Clone, Copy)]
+pub(super) struct Trimming {
+    pub(super) losses: Losses,
+    rules: Rules,
+}
+
 impl ApplyContext<'_> {
+    pub(super) fn trimming(&self, key: &[u8]) -> Trimming {
+        Trimming { losses: self.losses(key), rules: self.state.rules }
+    }
+
     pub(super) fn trim(&mut self, key: &Bytes, trim: &Trim) -> Outcome {
         let trim = self.in_effect(key, trim);
         self.check_trim(key, &trim, 0)?;
-        let losses = self.losses(key);
-        let rules = self.state.rules;
+        let trimming = self.trimming(key);
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
-        let trimmed = stream.trim(self.blocks, &trim, losses, rules)?;
+        let trimmed = stream.trim(self.blocks, &trim, trimming)?;
         if trimmed > 0 {
             self.note_trimmed(key, trimmed);
             self.state.dirty.bytes += dirty::RECORD_BYTES;
@@ -121,25 +131,24 @@ impl Stream {
         &mut self,
         blocks: &dyn Blocks,
         trim: &Trim,
-        losses: Losses,
-        rules: Rules,
+        trimming: Trimming,
     ) -> Result<u64, Fault> {
         if trim.references != References::Keep {
-            return self.trim_by_entry(blocks, trim, losses, rules);
+            return self.trim_by_entry(blocks, trim, trimming);
         }
         let before = self.length;
         while let Some(head) = self.head().filter(|head| !trim.keeps(head.first(), self.length)) {
             let removed = before - self.length;
             let is_whole = trim.decide(&head, self.length, removed) == Head::Remove;
-            if is_whole && self.remove_page(&head, losses) {
+            if is_whole && self.remove_page(&head, trimming) {
                 continue;
             }
             let span = self.first_span(blocks, &head)?;
             match trim.decide(&Section::Block(span), self.length, removed) {
                 Head::Keep => break,
-                Head::Remove => self.remove_block(blocks, &span, losses)?,
+                Head::Remove => self.remove_block(blocks, &span, trimming)?,
                 Head::RemovePart => {
-                    self.trim_first_block(blocks, trim, &span, losses)?;
+                    self.trim_first_block(blocks, trim, &span, trimming)?;
                     break;
                 }
             }
@@ -149,10 +158,11 @@ impl Stream {
 
     /// Removes a section without reading it, if it is a folded index page whose summary suffices to
     /// count the entries that each group loses. Returns whether the section was removed.
-    pub(super) fn remove_page(&mut self, section: &Section, losses: Losses) -> bool {
+    pub(super) fn remove_page(&mut self, section: &Section, trimming: Trimming) -> bool {
         let Section::Page(page) = section else { return false };
-        let is_counted = self.lose_page(page, losses);
+        let is_counted = self.lose_page(page, trimming.losses);
         if is_counted {
+            self.record_trimmed(section.last(), trimming);
             self.drop_page(page);
         }
         is_counted
@@ -162,10 +172,17 @@ impl Stream {
         &mut self,
         blocks: &dyn Blocks,
         span: &Span,
-        losses: Losses,
+        trimming: Trimming,
     ) -> Result<(), Fault> {
-        self.lose_unread(blocks, span.first()..=span.last(), losses)?;
+        self.lose_unread(blocks, span.first()..=span.last(), trimming.losses)?;
+        self.record_trimmed(span.last(), trimming);
         self.drop_span(blocks, span)
+    }
+
+    pub(super) fn record_trimmed(&mut self, id: EntryId, trimming: Trimming) {
+        if trimming.rules.has(Behaviour::RecordedTrims) {
+            self.max_trimmed_id = self.max_trimmed_id.max(Some(id));
+        }
     }
 
     fn trim_first_block(
@@ -173,25 +190,28 @@ impl Stream {
         blocks: &dyn Blocks,
         trim: &Trim,
         head: &Span,
-        losses: Losses,
+        trimming: Trimming,
     ) -> Result<(), Fault> {
         let first = head.first();
         let last = head.last();
         let mut length = self.length;
         let mut cut = 0u128;
         let mut first_left = None;
+        let mut last_removed = None;
         self.visit(blocks, head, false, |entry| {
             if trim.keeps(entry.id, length) {
                 first_left = Some(entry.id);
                 return false;
             }
             cut |= 1 << entry.position;
+            last_removed = Some(entry.id);
             length -= 1;
             true
         })?;
-        if cut != 0 {
+        if let Some(last_removed) = last_removed {
+            self.record_trimmed(last_removed, trimming);
             let last_cut = first_left.and_then(EntryId::previous).unwrap_or(last);
-            self.lose_unread(blocks, first..=last_cut, losses)?;
+            self.lose_unread(blocks, first..=last_cut, trimming.losses)?;
             self.delete_positions(blocks, head, cut, first_left.map(|first| (first, last)))?;
         }
         Ok(())

@@ -130,6 +130,8 @@ pub(crate) struct Body {
     pub(crate) length: u64,
     pub(crate) last_id: EntryId,
     pub(crate) max_deleted_id: EntryId,
+    /// The greatest id that trims and retention have removed under rules V15.
+    pub(crate) max_trimmed_id: Option<EntryId>,
     pub(crate) entries_added: u64,
     /// Whether XSETID ever moved `last_id` back, or under rules V13 `max_deleted_id`. If it didn't,
     /// an id that was ever in the stream and lies in a block without deletions still exists.

@@ -64,6 +64,7 @@ tagged! {
         Policy { key, group },
         Range { key, start, end, count, reverse },
         RangeRest(rest),
+        RangeUnlessTrimmed { key, start, end, count, reverse, trimmed_up_to },
         Reasons { key, group, start, end },
         Scheduled { key, after, count },
         Stream { key },

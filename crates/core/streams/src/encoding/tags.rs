@@ -162,6 +162,7 @@ tags! {
         WouldDeliverInCall = 210,
         HoldsWithLargest = 211,
         CombinedSets = 220,
+        RangeUnlessTrimmed = 221,
     }
 }
 

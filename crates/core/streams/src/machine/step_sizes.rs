@@ -161,11 +161,13 @@ impl State {
     fn query_bytes(&self, blocks: &dyn Blocks, query: &Query) -> Result<u64, Fault> {
         Ok(match query {
             Query::Range { count: Some(0), .. } => 0,
-            Query::Range { key, start, end, count, reverse } => self.range_bytes(
-                blocks,
-                key,
-                RangeRead::range(*start, *end, *reverse, count.unwrap_or(0)),
-            )?,
+            Query::Range { key, start, end, count, reverse }
+            | Query::RangeUnlessTrimmed { key, start, end, count, reverse, .. } => self
+                .range_bytes(
+                    blocks,
+                    key,
+                    RangeRead::range(*start, *end, *reverse, count.unwrap_or(0)),
+                )?,
             Query::Read { count, streams, .. } => {
                 let ranges = streams.iter().filter_map(|(key, after)| match after {
                     After::Id(id) => Some((key, RangeRead::after(*id, *count, streams.len())?)),

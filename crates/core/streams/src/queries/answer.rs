@@ -28,18 +28,30 @@ pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Quer
     answer_checked::<E>(view, blocks, query)
 }
 
+fn trimmed_id(view: View<'_>, key: &[u8]) -> Option<EntryId> {
+    view.stream(key)?.max_trimmed_id
+}
+
 #[expect(clippy::too_many_lines, reason = "a table with one arm for each query")]
 fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outcome {
     Ok(match query {
         Query::Length { key } => Reply::Count(view.listed(key).map_or(0, |it| it.outline().length)),
-        Query::Range { key, start, end, count, reverse } => match (view.stream(key), count) {
-            (None, _) => Reply::Entries(Vec::new()),
-            (Some(_), Some(0)) => Reply::Nil,
-            (Some(stream), count) => {
-                let read = RangeRead::range(*start, *end, *reverse, count.unwrap_or(0));
-                E::reply(Range { view, blocks, stream, read, count: *count }.reply()?)
+        Query::RangeUnlessTrimmed { key, trimmed_up_to, .. }
+            if trimmed_id(view, key) > Some(*trimmed_up_to) =>
+        {
+            Reply::Ids(Vec::from_iter(trimmed_id(view, key)))
+        }
+        Query::Range { key, start, end, count, reverse }
+        | Query::RangeUnlessTrimmed { key, start, end, count, reverse, .. } => {
+            match (view.stream(key), count) {
+                (None, _) => Reply::Entries(Vec::new()),
+                (Some(_), Some(0)) => Reply::Nil,
+                (Some(stream), count) => {
+                    let read = RangeRead::range(*start, *end, *reverse, count.unwrap_or(0));
+                    E::reply(Range { view, blocks, stream, read, count: *count }.reply()?)
+                }
             }
-        },
+        }
         Query::RangeRest(rest) => E::reply(Reply::Entries(range::more(view, blocks, rest)?)),
         Query::Read { count, limits, streams } => {
             E::reply(read(view, blocks, *count, *limits, streams)?)

@@ -44,6 +44,7 @@ mod sessions;
 mod split;
 mod stored;
 mod strings;
+mod trimmed_ids;
 mod waiting_jobs;
 mod watch;
 mod whole;

@@ -145,7 +145,7 @@ async fn scripts_publish_in_the_order_of_their_connection_and_only_if_they_run()
 #[tokio::test]
 async fn before_format_15_a_script_publishes_with_its_reply_although_its_client_has_left() {
     let server = TestServer::open();
-    server.shards.use_rules(streams::Rules::V14, streams::Budgets::default());
+    server.shards.use_rules(Rules::V14, Budgets::default());
     let mut subscriber = server.client().await;
     subscriber.call("SUBSCRIBE news").await;
     let mut client = server.client().await;

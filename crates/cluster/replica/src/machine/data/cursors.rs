@@ -189,11 +189,11 @@ impl Cursors {
         reply: &Reply<Entry>,
     ) {
         let (key, start, entries) = match (query, reply) {
-            (Query::Range { key, start, end, reverse: false, .. }, Reply::Entries(entries))
-                if entries.last().is_some_and(|last| last.id < *end) =>
-            {
-                (key, Some(*start), entries)
-            }
+            (
+                Query::Range { key, start, end, reverse: false, .. }
+                | Query::RangeUnlessTrimmed { key, start, end, reverse: false, .. },
+                Reply::Entries(entries),
+            ) if entries.last().is_some_and(|last| last.id < *end) => (key, Some(*start), entries),
             (Query::RangeRest(rest), Reply::Entries(entries)) if !rest.reverse => {
                 (&rest.key, Some(rest.start), entries)
             }

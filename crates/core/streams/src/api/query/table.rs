@@ -19,6 +19,9 @@ impl Query {
             // Entries
             Self::Length { key } => reads(Streams, One(key)).on_followers().in_stub().short(),
             Self::Range { key, .. } => reads(Streams, One(key)).on_followers(),
+            Self::RangeUnlessTrimmed { key, .. } => {
+                reads(Feature::TrimmedIds, One(key)).on_followers()
+            }
             Self::RangeRest(rest) => reads(RulesV13, One(&rest.key)).on_followers(),
             Self::Read { streams, .. } => reads(Streams, Keys::OfRead(streams)).on_followers(),
             Self::LastIds { keys } => {

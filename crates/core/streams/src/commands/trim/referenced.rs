@@ -10,11 +10,10 @@ use crate::commands::context::ApplyContext;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::{Section, Span};
 use crate::data::groups::group::Group;
-use crate::data::groups::losses::Losses;
 use crate::data::reading::budget::BlockBudget;
 use crate::data::stream::Stream;
 
-use super::Head;
+use super::{Head, Trimming};
 
 impl ApplyContext<'_> {
     /// Refuses an exact trim that would read too much: its reply can't say that it has ended early.
@@ -235,16 +234,15 @@ impl Stream {
         &mut self,
         blocks: &dyn Blocks,
         trim: &Trim,
-        losses: Losses,
-        rules: Rules,
+        trimming: Trimming,
     ) -> Result<u64, Fault> {
-        let rule = ReferenceRule::new(self, trim, rules, self.length);
+        let rule = ReferenceRule::new(self, trim, trimming.rules, self.length);
         let mut budget = BlockBudget::default();
         let mut from = Some(EntryId::MIN);
         while let Some(start) = from {
             let removed = rule.length - self.length;
             let Some(section) = rule.next_section(self, blocks, start, removed)? else { break };
-            if rule.removes_page(self, &section, removed) && self.remove_page(&section, losses) {
+            if rule.removes_page(self, &section, removed) && self.remove_page(&section, trimming) {
                 from = section.last_ever().next();
                 continue;
             }
@@ -254,11 +252,11 @@ impl Stream {
                 Plan::Stop => break,
                 Plan::Skip => {}
                 Plan::Remove(pending) => {
-                    self.remove_block(blocks, &span, losses)?;
-                    self.drop_references(&pending, losses);
+                    self.remove_block(blocks, &span, trimming)?;
+                    self.drop_references(&pending, trimming.losses);
                 }
-                Plan::ByEntry if trim.is_checked(rules) || budget.admit(&span) => {
-                    self.trim_block(blocks, trim, &span, losses)?;
+                Plan::ByEntry if trim.is_checked(trimming.rules) || budget.admit(&span) => {
+                    self.trim_block(blocks, trim, &span, trimming)?;
                 }
                 Plan::ByEntry => break,
             }
@@ -287,7 +285,7 @@ impl Stream {
         blocks: &dyn Blocks,
         trim: &Trim,
         span: &Span,
-        losses: Losses,
+        trimming: Trimming,
     ) -> Result<(), Fault> {
         let mut length = self.length;
         let mut cut = 0u128;
@@ -308,12 +306,13 @@ impl Stream {
         if let (Some(first), Some(last)) = (removed.first(), removed.last()) {
             // ACKED keeps the blocked entries between these two, and removes none that is unread.
             if trim.references != References::Acked {
-                self.lose_unread(blocks, *first..=*last, losses)?;
+                self.lose_unread(blocks, *first..=*last, trimming.losses)?;
             }
+            self.record_trimmed(*last, trimming);
             self.delete_positions(blocks, span, cut, left)?;
         }
         if trim.references == References::Delete {
-            self.drop_references(&removed, losses);
+            self.drop_references(&removed, trimming.losses);
         }
         Ok(())
     }

@@ -60,7 +60,9 @@ pub(super) fn queries() -> Vec<Query> {
     let operations = [SetOperation::Difference, SetOperation::Intersection, SetOperation::Union];
     operations
         .map(|operation| Query::CombinedSets { keys: vec!["a".into(), "b".into()], operation })
-        .into()
+        .into_iter()
+        .chain([crate::trimmed_ids::range_after(base::EntryId::new(5, 1))])
+        .collect()
 }
 
 pub(super) fn replies<E>() -> [Reply<E>; 4] {
