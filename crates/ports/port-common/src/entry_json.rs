@@ -10,8 +10,8 @@
 //! field whose value is `null` is left out. Any other object, and a list, is stored as its JSON text.
 //!
 //! The second form is written only if names repeat or are not UTF-8, and is always accepted. The
-//! third form is accepted but never written: in an object without an object or list named `fields`,
-//! every member is a field, `id` too.
+//! third form is accepted but never written: in any object that has neither of the first two forms, with
+//! or without the id, every member is a field, `id` and `fields` too.
 
 use std::fmt::{self, Display};
 use std::str::FromStr;
@@ -19,7 +19,7 @@ use std::str::FromStr;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::value::RawValue;
 use streams::Texts;
@@ -43,9 +43,10 @@ pub fn line_of(entry: &Entry) -> String {
 
 /// Parses the JSON form of an entry. Errors have their line and column in `text`.
 pub fn parse<I: FromStr<Err: Display>>(text: &str) -> Result<Parsed<I>, serde_json::Error> {
-    let members: Members<'_> = serde_json::from_str(text)?;
-    if members.has_fields() {
-        return serde_json::from_str::<FullEntry<I>>(text).map(|entry| Parsed {
+    if serde_json::from_str::<FullEntry<I, &RawValue>>(text)
+        .is_ok_and(|it| has_form_of_fields(it.fields))
+    {
+        return serde_json::from_str::<FullEntry<I, ParsedFields>>(text).map(|entry| Parsed {
             id: entry.id.map(|Id(id)| id),
             fields: entry.fields.0,
             is_plain: false,
@@ -135,24 +136,17 @@ impl Serialize for Text<'_> {
     }
 }
 
-/// Detects the form of an entry by its member `fields`.
-#[derive(serde::Deserialize)]
-struct Members<'a> {
-    #[serde(borrow, default)]
-    fields: Option<&'a RawValue>,
-}
-
-impl Members<'_> {
-    fn has_fields(&self) -> bool {
-        self.fields.is_some_and(|value| value.get().starts_with(['{', '[']))
-    }
+/// Whether a value is an object, or a list of pairs.
+fn has_form_of_fields(value: &RawValue) -> bool {
+    value.get().starts_with('{')
+        || serde_json::from_str::<Vec<[IgnoredAny; 2]>>(value.get()).is_ok()
 }
 
 #[derive(serde::Deserialize)]
-#[serde(deny_unknown_fields, bound = "I: FromStr<Err: Display>")]
-struct FullEntry<I> {
+#[serde(deny_unknown_fields, bound = "I: FromStr<Err: Display>, F: Deserialize<'de>")]
+struct FullEntry<I, F> {
     id: Option<Id<I>>,
-    fields: ParsedFields,
+    fields: F,
 }
 
 struct Id<I>(I);
@@ -288,8 +282,14 @@ mod tests {
     }
 
     #[test]
-    fn in_an_object_without_fields_every_member_is_a_field() {
+    fn in_an_object_that_is_no_export_every_member_is_a_field() {
         for (line, expected) in [
+            (
+                r#"{"level": "INFO", "fields": {"a": 1}}"#,
+                vec![("level", "INFO"), ("fields", r#"{"a": 1}"#)],
+            ),
+            (r#"{"id": "rec7", "fields": {}}"#, vec![("id", "rec7"), ("fields", "{}")]),
+            (r#"{"fields": ["a", "b"]}"#, vec![("fields", r#"["a", "b"]"#)]),
             (r#"{"order": 7}"#, vec![("order", "7")]),
             (r#"{"id": "1-1", "name": "ann"}"#, vec![("id", "1-1"), ("name", "ann")]),
             (r#"{"fields": "wheat", "photo": {"base64": "/w=="}}"#, vec![("fields", "wheat")]),
@@ -324,8 +324,6 @@ mod tests {
             (r#"{"a": null}"#, "at least one field that is not null"),
             (r#"{"fields": [[null, 1]]}"#, "a name cannot be null"),
             (r#"{"fields": {"a": {"base64": "!"}}}"#, "Invalid"),
-            (r#"{"fields": {}, "field": 1}"#, "unknown field"),
-            (r#"{"fields": {}, "id": "x"}"#, "invalid digit"),
         ] {
             let error = parse(line).unwrap_err().to_string();
             assert!(error.contains(word), "{line}: {error}");

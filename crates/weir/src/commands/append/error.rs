@@ -59,7 +59,7 @@ pub(super) enum Flaw {
     #[error("the entry that begins here is invalid: {what} at line {line}, column {column}")]
     ObjectOnLaterLine { what: InvalidObject, line: u64, column: u64 },
     #[error(
-        r#"the entry has no `fields`: --keep-ids needs the form {{"id": "5-1", "fields": {{"item": 7}}}}"#
+        r#"the entry has no `fields`, an invalid id or further members: --keep-ids needs the form {{"id": "5-1", "fields": {{"item": 7}}}}"#
     )]
     NoFields,
 }
