@@ -25,7 +25,7 @@ cargo package "${options[@]}"
 for crate in weir-proto weir-client; do
     package=$CARGO_TARGET_DIR/package/$crate-$version.crate
     files=$(tar -tzf "$package")
-    for needed in README.md LICENSE examples/; do
+    for needed in README.md LICENSE-MIT LICENSE-APACHE examples/; do
         grep -q "/$needed" <<<"$files" || fail "$crate has no $needed"
     done
     peer_lines=$(tar -xzOf "$package" | grep -ac 'weir\.peer' || true)
