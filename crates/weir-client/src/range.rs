@@ -1,14 +1,17 @@
 //! `Range`: reading a stream's entries by id, page by page.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use bytes::Bytes;
-use futures::Stream;
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt, TryStreamExt};
 use tonic::Streaming;
 use weir_proto::v1;
 
 use crate::call::Retries;
 use crate::connect::ChosenNode;
 use crate::error::{Effect, NextStep, next_step};
-use crate::{Client, Entry, EntryId, Error, limits};
+use crate::{Client, Entry, EntryId, EntryPage, Error, entry_page, limits, policy};
 
 /// The entries of a stream to read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,6 +41,12 @@ impl Range {
         self
     }
 
+    /// Starts at the first entry whose id has this time or a later one.
+    #[must_use]
+    pub fn since(self, time: SystemTime) -> Self {
+        self.start(EntryId::new(time.duration_since(UNIX_EPOCH).map_or(0, policy::ms), 0))
+    }
+
     /// Ends at this id, inclusive.
     #[must_use]
     pub fn end(mut self, id: EntryId) -> Self {
@@ -59,9 +68,12 @@ impl Range {
         self
     }
 
-    /// The rest of the range after the entry `last` was read; `None` if no id is left.
-    fn after(mut self, last: EntryId) -> Option<Self> {
-        self.limit = self.limit.map(|limit| limit - 1);
+    /// The rest of the range behind a response; `None` if no id is left.
+    fn after(mut self, response: &v1::RangeResponse) -> Option<Self> {
+        self.limit = self.limit.map(|limit| limit.saturating_sub(response.entries.len() as u64));
+        let last =
+            response.examined.and_then(|it| it.last_id).or_else(|| response.entries.last()?.id);
+        let Some(last) = last.map(EntryId::from) else { return Some(self) };
         if self.reverse {
             self.end = Some(last.previous()?);
         } else {
@@ -74,13 +86,15 @@ impl Range {
         self.limit == Some(0) || matches!((self.start, self.end), (Some(a), Some(b)) if a > b)
     }
 
-    fn message(&self) -> v1::RangeRequest {
+    fn message(&self, filter: &str) -> v1::RangeRequest {
         v1::RangeRequest {
             stream: self.stream.clone(),
             start: self.start.map(v1::EntryId::from),
             end: self.end.map(v1::EntryId::from),
             limit: self.limit.unwrap_or(0),
             reverse: self.reverse,
+            filter: filter.to_owned(),
+            allow_empty_pages: true,
             message_bytes_max: limits::MESSAGE_BYTES_MAX as u64,
             ..v1::RangeRequest::default()
         }
@@ -94,48 +108,63 @@ struct RangeReader {
     range: Option<Range>,
     /// The current gRPC call and its node.
     call: Option<(ChosenNode, Streaming<v1::RangeResponse>)>,
-    page: std::vec::IntoIter<v1::Entry>,
+    filter: String,
 }
 
 impl Client {
     /// Reads entries in order. If a node fails, the read continues at another one after the last
-    /// entry returned.
+    /// entry returned. If entries behind its position were trimmed, it logs a warning through `tracing`.
     ///
     /// The stream ends after its first error.
     pub fn range(
         &self,
         range: Range,
     ) -> impl Stream<Item = Result<Entry, Error>> + Send + Unpin + use<> {
-        let client = self.clone();
-        let reader =
-            RangeReader { client, range: Some(range), call: None, page: Vec::new().into_iter() };
-        Box::pin(futures::stream::try_unfold(reader, |mut reader| async move {
-            Ok(reader.next_entry().await?.map(|entry| (entry, reader)))
-        }))
+        entry_page::entries(range.stream.clone(), self.range_pages(range, ""))
+    }
+
+    /// As [`Client::range`], in pages that report progress and trimmed entries. Unless `filter` is empty,
+    /// the node returns only the entries that contain that text, or that have the field `NAME=VALUE`.
+    pub fn range_pages(
+        &self,
+        range: Range,
+        filter: impl Into<String>,
+    ) -> BoxStream<'static, Result<EntryPage, Error>> {
+        let reader = RangeReader {
+            client: self.clone(),
+            range: Some(range),
+            call: None,
+            filter: filter.into(),
+        };
+        futures::stream::try_unfold(reader, |mut reader| async move {
+            Ok(reader.next_page().await?.map(|page| (page, reader)))
+        })
+        .boxed()
+    }
+
+    /// Returns the newest entry of a stream; `None` if it has none.
+    ///
+    /// # Errors
+    ///
+    /// No node serves the read, or the key is no stream.
+    pub async fn last_entry(&self, stream: impl Into<Bytes>) -> Result<Option<Entry>, Error> {
+        self.range(Range::of(stream).reverse().limit(1)).try_next().await
     }
 }
 
 impl RangeReader {
-    async fn next_entry(&mut self) -> Result<Option<Entry>, Error> {
-        loop {
-            if let Some(entry) = self.page.next() {
-                let entry = Entry::from(entry);
-                self.range = self.range.take().and_then(|range| range.after(entry.id));
-                return Ok(Some(entry));
-            }
-            if self.range.as_ref().is_none_or(Range::is_empty) {
-                return Ok(None);
-            }
-            match self.next_page().await? {
-                Some(page) => self.page = page.entries.into_iter(),
-                None => return Ok(None),
-            }
+    async fn next_page(&mut self) -> Result<Option<EntryPage>, Error> {
+        if self.range.as_ref().is_none_or(Range::is_empty) {
+            return Ok(None);
         }
+        let Some(response) = self.next_response().await? else { return Ok(None) };
+        self.range = self.range.take().and_then(|range| range.after(&response));
+        EntryPage::new(response, &self.filter).map(Some)
     }
 
     /// Gets the next page from the current node, or from another one if that fails. `None` is the
     /// end.
-    async fn next_page(&mut self) -> Result<Option<v1::RangeResponse>, Error> {
+    async fn next_response(&mut self) -> Result<Option<v1::RangeResponse>, Error> {
         let mut retries = Retries::new(&self.client);
         let mut may_restart_timeout = true;
         loop {
@@ -190,7 +219,7 @@ impl RangeReader {
             return pages.message().await.map(RangeStep::Page);
         }
         let Some(range) = &self.range else { return Ok(RangeStep::Page(None)) };
-        let request = self.client.request(range.message());
+        let request = self.client.request(range.message(&self.filter));
         let response = node.streams().range(request).await?;
         self.call = Some((node.clone(), response.into_inner()));
         Ok(RangeStep::Started)

@@ -39,6 +39,8 @@ pub struct StreamStatus {
     pub groups_count: u64,
     /// The limits beyond which old entries are removed.
     pub retention: Retention,
+    /// The shard that owns the stream; `None` from an older node.
+    pub shard: Option<u32>,
 }
 
 impl From<Retention> for v1::Retention {
@@ -58,6 +60,7 @@ impl From<v1::StreamStatus> for StreamStatus {
         Self {
             stream: pages::name(status.stream, status.stream_bytes),
             length: status.length,
+            shard: status.shard,
             bytes: status.bytes,
             last_id: status.last_id.unwrap_or_default().into(),
             groups_count: status.groups_count,

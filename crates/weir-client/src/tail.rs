@@ -8,7 +8,7 @@ use weir_proto::v1;
 
 use crate::connect::ChosenNode;
 use crate::error::{Effect, NextStep, next_step};
-use crate::{Client, Entry, EntryId, Error, limits};
+use crate::{Client, Entry, EntryId, EntryPage, Error, entry_page, limits};
 
 /// The state of one `Client::tail`.
 struct TailReader {
@@ -18,13 +18,14 @@ struct TailReader {
     after: Option<EntryId>,
     /// The current gRPC call and its node.
     call: Option<(ChosenNode, Streaming<v1::TailResponse>)>,
-    page: std::vec::IntoIter<v1::Entry>,
+    filter: String,
 }
 
 impl Client {
     /// Follows a stream: returns the entries after this id as they are appended, and waits for
     /// more. `EntryId::new(0, 0)` begins with the stream's first entry, `None` with the next one
-    /// that is appended. If a node fails, the read continues at another one without a gap.
+    /// that is appended. If a node fails, the read continues at another one without a gap. If entries
+    /// behind its position were trimmed, it logs a warning through `tracing`.
     ///
     /// The stream ends after its first error.
     pub fn tail(
@@ -32,32 +33,44 @@ impl Client {
         stream: impl Into<Bytes>,
         after: Option<EntryId>,
     ) -> BoxStream<'static, Result<Entry, Error>> {
-        let client = self.clone();
         let stream = stream.into();
-        let page = Vec::new().into_iter();
-        let reader = TailReader { client, stream, after, call: None, page };
+        entry_page::entries(stream.clone(), self.tail_pages(stream, after, ""))
+    }
+
+    /// As [`Client::tail`], with the pages and the filter of [`Client::range_pages`].
+    pub fn tail_pages(
+        &self,
+        stream: impl Into<Bytes>,
+        after: Option<EntryId>,
+        filter: impl Into<String>,
+    ) -> BoxStream<'static, Result<EntryPage, Error>> {
+        let reader = TailReader {
+            client: self.clone(),
+            stream: stream.into(),
+            after,
+            call: None,
+            filter: filter.into(),
+        };
         futures::stream::try_unfold(reader, |mut reader| async move {
-            Ok(Some((reader.next_entry().await?, reader)))
+            Ok(Some((reader.next_page().await?, reader)))
         })
         .boxed()
     }
 }
 
 impl TailReader {
-    async fn next_entry(&mut self) -> Result<Entry, Error> {
+    async fn next_page(&mut self) -> Result<EntryPage, Error> {
+        let v1::TailResponse { entries, after, trimmed_id, examined } =
+            self.next_response().await?;
+        self.after = after.map(EntryId::from).or(self.after);
+        EntryPage::new(v1::RangeResponse { entries, trimmed_id, examined }, &self.filter)
+    }
+
+    async fn next_response(&mut self) -> Result<v1::TailResponse, Error> {
         loop {
-            if let Some(entry) = self.page.next() {
-                return Ok(Entry::from(entry));
-            }
-            let Some((node, responses)) = &mut self.call else {
-                self.start().await?;
-                continue;
-            };
+            let Some((node, responses)) = &mut self.call else { return self.start().await };
             let status = match responses.message().await {
-                Ok(Some(response)) => {
-                    self.receive(response);
-                    continue;
-                }
+                Ok(Some(response)) => return Ok(response),
                 Ok(None) => Status::unavailable("the node ended the call"),
                 Err(status) => status,
             };
@@ -71,9 +84,10 @@ impl TailReader {
 
     /// Starts a call at the current node, or at another one if that fails. A node that can read
     /// sends its first response at once.
-    async fn start(&mut self) -> Result<(), Error> {
+    async fn start(&mut self) -> Result<v1::TailResponse, Error> {
         let message = v1::TailRequest {
             stream_bytes: self.stream.clone(),
+            filter: self.filter.clone(),
             after: self.after.map(v1::EntryId::from),
             message_bytes_max: limits::MESSAGE_BYTES_MAX as u64,
             ..v1::TailRequest::default()
@@ -88,12 +102,6 @@ impl TailReader {
         });
         let (node, responses, first) = started.await?;
         self.call = Some((node, responses));
-        self.receive(first);
-        Ok(())
-    }
-
-    fn receive(&mut self, response: v1::TailResponse) {
-        self.after = response.after.map(EntryId::from).or(self.after);
-        self.page = response.entries.into_iter();
+        Ok(first)
     }
 }

@@ -1,5 +1,6 @@
 //! `Worker`: runs a handler for each entry of a group.
 
+mod batches;
 mod runs;
 
 use std::pin::pin;

@@ -304,13 +304,16 @@ pub(crate) struct Read {
     /// The stream's key.
     #[arg(long, short, value_name = "KEY")]
     pub(crate) stream: String,
-    /// Start here, inclusive: an id, milliseconds alone, an age such as 2h, or a UTC time such as
-    /// 2026-01-31T12:00:00Z.
+    /// Start here, inclusive: an id, milliseconds alone, an age such as 2h, `yesterday`, or a time such as
+    /// '2026-01-31 12:00', which is UTC unless it has an offset.
     #[arg(long, value_name = "ID")]
     pub(crate) from: Option<String>,
     /// End here, inclusive. It takes the same forms as --from.
     #[arg(long, value_name = "ID")]
     pub(crate) to: Option<String>,
+    /// Print only the entries that contain this text, ignoring ASCII case, or that have the field NAME=VALUE.
+    #[arg(long = "where", value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) filter: Option<String>,
     /// Read at most this many entries.
     #[arg(long, short = 'n', value_name = "ENTRIES")]
     pub(crate) limit: Option<u64>,

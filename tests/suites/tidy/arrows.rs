@@ -59,7 +59,7 @@ const FENCED: &[(&str, &[&str])] = &[
     ("zstd", &["archive", "backup-repository"]),
     ("ottavino", &["script"]),
     ("croner", &["calendar"]),
-    ("jiff", &["calendar", "weir"]),
+    ("jiff", &["calendar", "port-common"]),
     ("openraft", &["replica", "replication", "shards"]),
     (
         "tonic",

@@ -38,6 +38,19 @@ fn a_broken_arrow_is_found() {
 }
 
 #[test]
+fn a_crate_from_a_higher_folder_is_found() {
+    let resp = serde_json::json!({"name": "resp", "path": "/w/crates/ports/resp"});
+    let manifest = "/w/crates/core/dialect/Cargo.toml";
+    let package =
+        serde_json::json!({"name": "dialect", "manifest_path": manifest, "dependencies": [resp]});
+    let metadata = serde_json::json!({"workspace_root": "/w", "packages": [package]});
+    assert_eq!(
+        arrows::broken(&arrows::of_metadata(&metadata)),
+        ["dialect must not use resp, which is in a higher folder"]
+    );
+}
+
+#[test]
 fn a_crate_of_the_tests_in_the_product_is_found() {
     let check = |folder: &str, kind: Option<&str>| {
         let fuzz =

@@ -8,6 +8,7 @@ mod group_commands;
 mod groups;
 mod grpc;
 mod import;
+mod log;
 mod pubsub;
 mod queue_commands;
 mod queues;

@@ -219,7 +219,13 @@ fn corpus() -> Vec<Vec<u8>> {
     };
     let many = v1::AppendManyRequest { appends: vec![append.clone(), exact.clone(), at.clone()] };
     let range = v1::RangeRequest { stream: stream.clone(), ..v1::RangeRequest::default() };
-    let back = v1::RangeRequest { end: Some(id), limit: 2, reverse: true, ..range.clone() };
+    let back = v1::RangeRequest {
+        end: Some(id),
+        limit: 2,
+        reverse: true,
+        filter: "a=b".into(),
+        ..range.clone()
+    };
     let shorten = v1::TrimStreamRequest {
         stream: "s".into(),
         trim: trim(Keep::Newest(1), false, None),

@@ -24,17 +24,19 @@ pub(super) async fn streams(
             .items
             .into_iter()
             .filter(|it| backend.permit.sees(&it.key))
-            .map(message)
+            .map(|it| message(backend, it))
             .collect(),
         next_page_token: page.next.unwrap_or_default(),
     })
 }
 
-fn message(status: StreamStatus) -> v1::StreamStatus {
+fn message(backend: &Backend, status: StreamStatus) -> v1::StreamStatus {
+    let shard = Some(backend.shard_of(Some(&status.key)).0.into());
     let (stream, stream_bytes) = convert::text_or_bytes(status.key);
     v1::StreamStatus {
         stream,
         stream_bytes,
+        shard,
         length: status.length,
         bytes: status.bytes,
         last_id: Some(convert::id_message(status.last_id)),

@@ -4,9 +4,10 @@
 use std::collections::VecDeque;
 
 use base::EntryId;
-use futures::Stream;
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use port_common::failure::CallFailure;
 use port_common::range::Cursor;
+use port_common::search::Search;
 use tonic::Status;
 use weir_proto::{Message, v1};
 
@@ -18,19 +19,38 @@ use crate::error::entry_too_large;
 /// A `Range` or `Tail` call.
 #[derive(Clone, Debug)]
 pub(super) struct Reading {
-    cursor: Cursor,
-    /// Whether to wait for further entries at the end.
-    follow: bool,
+    search: Search,
+    kind: CallKind,
     /// The largest response that the client accepts.
     message_bytes_max: usize,
     /// Entries read and not yet sent.
     page: VecDeque<v1::Entry>,
+    /// For the next response.
+    trimmed_id: Option<EntryId>,
+    /// The number of examined entries that responses have reported.
+    reported_count: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CallKind {
+    /// Programs for earlier versions rely on an entry in each response.
+    Range {
+        allows_empty_pages: bool,
+    },
+    Tail,
 }
 
 impl Reading {
-    fn new(cursor: Cursor, follow: bool, message_bytes_max: u64) -> Self {
+    fn new(search: Search, kind: CallKind, message_bytes_max: u64) -> Self {
         let message_bytes_max = convert::message_bytes_max(message_bytes_max, CLIENT_MESSAGE_BYTES);
-        Self { cursor, follow, message_bytes_max, page: VecDeque::new() }
+        Self {
+            search,
+            kind,
+            message_bytes_max,
+            page: VecDeque::new(),
+            trimmed_id: None,
+            reported_count: 0,
+        }
     }
 
     pub(super) fn range(request: v1::RangeRequest) -> Result<Self, CallFailure> {
@@ -43,9 +63,11 @@ impl Reading {
         };
         let end = request.end.map_or(EntryId::MAX, convert::entry_id);
         let key = convert::key_with_text_twin(request.stream, request.stream_text)?;
-        let limit = if request.limit == 0 { u64::MAX } else { request.limit };
-        let cursor = Cursor::new(key, start, end).reversed(request.reverse).at_most(limit);
-        Ok(Self::new(cursor, false, request.message_bytes_max))
+        let limit = Some(request.limit).filter(|it| *it > 0);
+        let cursor = Cursor::new(key, start, end).reversed(request.reverse);
+        let search = Search::new(cursor, &request.filter, limit);
+        let allows_empty_pages = request.allow_empty_pages || search.has_filter();
+        Ok(Self::new(search, CallKind::Range { allows_empty_pages }, request.message_bytes_max))
     }
 
     /// A `Tail` call, and the id after which it reads.
@@ -57,7 +79,8 @@ impl Reading {
         // Also shows that this node can read at all, before the call is accepted.
         let last = service.backend.last_id(&key).await?;
         let after = request.after.map_or(last, convert::entry_id);
-        Ok((Self::new(Cursor::after(key, after), true, request.message_bytes_max), after))
+        let search = Search::new(Cursor::after(key, after), &request.filter, None);
+        Ok((Self::new(search, CallKind::Tail, request.message_bytes_max), after))
     }
 
     /// Takes entries for the next response: up to [`PAGE_BYTES`], but at least one. Fails if the
@@ -68,7 +91,7 @@ impl Reading {
         let bytes_max = self.message_bytes_max;
         while let Some(entry) = self.page.front() {
             bytes += entry_bytes(entry);
-            let response_bytes = bytes + if self.follow { after_bytes(entry) } else { 0 };
+            let response_bytes = bytes + self.bytes_beside(entry);
             if response_bytes > PAGE_BYTES.min(bytes_max) && !entries.is_empty() {
                 break;
             }
@@ -78,19 +101,54 @@ impl Reading {
             }
             entries.extend(self.page.pop_front());
         }
-        Ok(v1::RangeResponse { entries })
+        let last_id = if self.page.is_empty() {
+            self.search.examined.last_id.map(convert::id_message)
+        } else {
+            entries.last().and_then(|it| it.id)
+        };
+        let examined = self.examined(last_id);
+        self.reported_count = self.search.examined.count;
+        Ok(v1::RangeResponse {
+            entries,
+            examined,
+            trimmed_id: self.trimmed_id.take().map(convert::id_message),
+        })
+    }
+
+    fn examined(&self, last_id: Option<v1::EntryId>) -> Option<v1::Examined> {
+        let count = self.search.examined.count - self.reported_count;
+        self.search.has_filter().then_some(v1::Examined { count, last_id })
+    }
+
+    /// The most bytes beside the entries, in a response that ends with this entry.
+    fn bytes_beside(&self, last: &v1::Entry) -> usize {
+        let last_id = if self.search.has_filter() {
+            Some(convert::id_message(EntryId::MAX))
+        } else {
+            last.id
+        };
+        let rest = v1::TailResponse {
+            entries: Vec::new(),
+            after: last_id.filter(|_| self.kind == CallKind::Tail),
+            trimmed_id: self.trimmed_id.map(convert::id_message),
+            examined: self.examined(last_id),
+        };
+        rest.encoded_len()
     }
 
     /// Reads entries into `page`. Returns `false` at the end.
     async fn read_page(&mut self, service: &StreamsService) -> Result<bool, CallFailure> {
-        let entries = if self.follow {
-            self.cursor.follow(&service.backend).await?
-        } else {
-            self.cursor.read(&service.backend).await?
+        if service.backend.stopping.is_cancelled() {
+            return Err(CallFailure::stopping());
+        }
+        let found = match self.kind {
+            CallKind::Range { .. } => self.search.read(&service.backend).await?,
+            CallKind::Tail => self.search.follow(&service.backend).await?,
         };
-        let has_entries = !entries.is_empty();
-        self.page = entries.into_iter().filter_map(convert::entry_message).collect();
-        Ok(has_entries)
+        let Some(found) = found else { return Ok(false) };
+        self.trimmed_id = found.trimmed_id;
+        self.page = found.entries.into_iter().filter_map(convert::entry_message).collect();
+        Ok(!self.page.is_empty() || self.kind != CallKind::Range { allows_empty_pages: false })
     }
 }
 
@@ -100,26 +158,31 @@ fn entry_bytes(entry: &v1::Entry) -> usize {
     1 + weir_proto::length_delimiter_len(bytes) + bytes
 }
 
-/// The encoded size of `after` in a response of `Tail` that ends with this entry.
-fn after_bytes(entry: &v1::Entry) -> usize {
-    v1::TailResponse { entries: Vec::new(), after: entry.id }.encoded_len()
-}
-
-/// The responses of a `Range` or `Tail` call.
 pub(super) fn responses(
     service: StreamsService,
     reading: Reading,
 ) -> impl Stream<Item = Result<v1::RangeResponse, Status>> {
-    futures::stream::try_unfold((service, reading), |(service, mut reading)| async move {
-        while reading.page.is_empty() {
-            if service.backend.stopping.is_cancelled() {
-                return Err(Status::from(CallFailure::stopping()));
-            }
-            if !reading.read_page(&service).await? {
-                return Ok(None);
-            }
+    stream::try_unfold((service, reading), |(service, mut reading)| async move {
+        if reading.page.is_empty() && !reading.read_page(&service).await? {
+            return Ok(None);
         }
         let response = reading.next_response()?;
         Ok(Some((response, (service, reading))))
+    })
+}
+
+/// The responses of a `Tail` call that reads after the id `start`.
+pub(super) fn tail_responses(
+    service: StreamsService,
+    reading: Reading,
+    start: EntryId,
+) -> impl Stream<Item = Result<v1::TailResponse, Status>> {
+    let first = v1::RangeResponse { examined: reading.examined(None), ..Default::default() };
+    let mut after = Some(convert::id_message(start));
+    stream::iter([Ok(first)]).chain(responses(service, reading)).map_ok(move |page| {
+        let v1::RangeResponse { entries, trimmed_id, examined } = page;
+        after =
+            examined.and_then(|it| it.last_id).or(entries.last().and_then(|it| it.id)).or(after);
+        v1::TailResponse { entries, after, trimmed_id, examined }
     })
 }

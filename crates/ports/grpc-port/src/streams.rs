@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use base::ShardId;
-use futures::{Stream, StreamExt, TryStreamExt};
+use futures::Stream;
 use port_common::backend::Backend;
 use port_common::deadline::{Deadline, reply_before};
 use port_common::failure::{
@@ -194,13 +194,7 @@ impl Streams for StreamsService {
         }
         let service = self.of(&request);
         let (reading, after) = range::Reading::tail(request.into_inner(), &service).await?;
-        let first = v1::TailResponse { entries: vec![], after: Some(convert::id_message(after)) };
-        let pages = range::responses(service, reading).map_ok(|page| {
-            let after = page.entries.last().and_then(|entry| entry.id);
-            v1::TailResponse { entries: page.entries, after }
-        });
-        let first = futures::stream::once(std::future::ready(Ok(first)));
-        Ok(Response::new(Box::pin(first.chain(pages))))
+        Ok(Response::new(Box::pin(range::tail_responses(service, reading, after))))
     }
 
     async fn describe(

@@ -87,19 +87,25 @@ impl RequestName {
 }
 
 /// Appends entries in their order, and returns what became of each. Several are appended all or
-/// none, once the cluster's format allows that.
+/// none, once the cluster's format allows that. With `last_id`, none is appended unless that is the
+/// stream's last id.
 pub async fn run(
     backend: &Backend,
     key: &Bytes,
     entries: Vec<Texts>,
     producer: Option<RequestName>,
+    last_id: Option<EntryId>,
 ) -> Vec<Result<EntryId, CallFailure>> {
     let count = entries.len();
-    if count < 2 || !backend.shards.format().has(Feature::AtomicAppends) {
-        return join_all(propose_each(backend, key, entries, producer.as_ref())).await;
+    let is_atomic = match count {
+        0 | 1 => false,
+        _ => last_id.is_some() || backend.shards.format().has(Feature::AtomicAppends),
+    };
+    if !is_atomic {
+        return join_all(propose_each(backend, key, entries, producer.as_ref(), last_id)).await;
     }
     let producer = producer.map(|it| it.with_id(Bytes::from_static(b"all")));
-    let add = AddAll { key: key.clone(), last_id: None, producer, entries };
+    let add = AddAll { key: key.clone(), last_id, producer, entries };
     match backend.write(Command::AddAll(add), None).await {
         Ok(Reply::Ids(ids)) => ids.into_iter().map(Ok).collect(),
         Ok(_) => vec![Err(CallFailure::unexpected_reply("an atomic append")); count],
@@ -114,11 +120,16 @@ fn propose_each(
     key: &Bytes,
     entries: Vec<Texts>,
     producer: Option<&RequestName>,
+    last_id: Option<EntryId>,
 ) -> Vec<impl Future<Output = Result<EntryId, CallFailure>> + use<>> {
     let propose = |(at, fields): (usize, Texts)| {
         let producer = producer.map(|it| it.with_id(at.to_string().into()));
         let add = Add { key: key.clone(), fields, producer, ..Add::default() };
-        let answer = backend.write(Command::Add(add), None);
+        let command = match last_id {
+            Some(last_id) => Command::AddIfLast { last_id, add },
+            None => Command::Add(add),
+        };
+        let answer = backend.write(command, None);
         async {
             match answer.await? {
                 Reply::Added(id) => Ok(id),

@@ -28,5 +28,7 @@ pub mod policy;
 mod queries;
 pub mod range;
 pub mod rights;
+pub mod search;
 pub mod threads;
+pub mod times;
 pub mod token;

@@ -26,7 +26,7 @@ pub fn patch(
 
 /// Refuses a policy that sets an option without another one that it needs, such as `per_key` without
 /// `fair_by`. The shard's own check would come too late: a command with such a policy can't be encoded.
-pub(crate) fn complete(policy: Policy) -> Result<Policy, CallFailure> {
+pub fn complete(policy: Policy) -> Result<Policy, CallFailure> {
     match policy.incomplete() {
         Some(option) => Err(incomplete(option)),
         None => Ok(policy),

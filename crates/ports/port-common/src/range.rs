@@ -1,6 +1,6 @@
 //! Reads a stream page by page, so that a reader holds the reply to one query at most.
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 use shard_api::{Wait, Wake};
 use streams::Texts;
@@ -29,6 +29,22 @@ pub struct Cursor {
     reverse: bool,
     /// The number of entries to request in the next query.
     query_count: u64,
+    /// Trims up to this id need no further report. `None` before the first read.
+    known_trim: Option<EntryId>,
+}
+
+/// The result of one read.
+#[derive(Debug, Default)]
+pub(crate) struct Page {
+    pub(crate) entries: Vec<Entry>,
+    /// The stream's greatest trimmed id, if the reader has missed entries.
+    pub(crate) trimmed_id: Option<EntryId>,
+}
+
+impl Page {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.entries.is_empty() && self.trimmed_id.is_none()
+    }
 }
 
 impl Cursor {
@@ -36,7 +52,14 @@ impl Cursor {
     /// read.
     pub fn new(key: Bytes, start: Option<EntryId>, end: EntryId) -> Self {
         let left = start.filter(|start| *start <= end).map(|start| (start, end));
-        Self { key, left, limit: u64::MAX, reverse: false, query_count: PAGE_ENTRIES_FIRST }
+        Self {
+            key,
+            left,
+            limit: u64::MAX,
+            reverse: false,
+            query_count: PAGE_ENTRIES_FIRST,
+            known_trim: None,
+        }
     }
 
     /// A cursor over all entries after `id`, present and future.
@@ -60,15 +83,29 @@ impl Cursor {
 
     /// The next entries; none at the end.
     pub async fn read(&mut self, backend: &Backend) -> Result<Vec<Entry>, CallFailure> {
-        let count = self.query_count.min(self.limit);
-        let Some((start, end)) = self.left.filter(|_| count > 0) else { return Ok(Vec::new()) };
-        let key = self.key.clone();
-        let query = Query::Range { key, start, end, count: Some(count), reverse: self.reverse };
-        let entries = match backend.read(query).await? {
-            Reply::Entries(entries) | Reply::LongRange { entries, .. } => entries,
-            Reply::Nil => Vec::new(),
-            _ => return Err(CallFailure::unexpected_reply("a range")),
+        Ok(self.read_page(backend).await?.entries)
+    }
+
+    pub(crate) async fn read_page(&mut self, backend: &Backend) -> Result<Page, CallFailure> {
+        let Some((start, end)) = self.left.filter(|_| self.limit > 0) else {
+            return Ok(Page::default());
         };
+        let position = start.previous().unwrap_or(EntryId::MIN);
+        // A reader from 0-0 asks for whatever the stream has at its first read.
+        let takes_any = position == EntryId::MIN && (self.reverse || self.known_trim.is_none());
+        let condition = Some(position)
+            .max(self.known_trim)
+            .filter(|_| backend.shards.format().has(Feature::TrimmedIds));
+        // Backwards, a reader meets the trimmed entries only at its end.
+        let mut page = self.query(backend, start, end, condition.filter(|_| !self.reverse)).await?;
+        if page.trimmed_id.is_some() {
+            // With the condition again, a stream that is trimmed all the time might never be read.
+            page.entries = self.query(backend, start, end, None).await?.entries;
+        } else if self.reverse && page.is_empty() && !takes_any {
+            page = self.query(backend, start, end, condition).await?;
+        }
+        self.known_trim = page.trimmed_id.or(condition);
+        let Page { entries, trimmed_id } = page;
         // A short page may have large entries. Only an empty page is the end.
         if let Some(last) = entries.last() {
             let left = if self.reverse {
@@ -80,16 +117,43 @@ impl Cursor {
             self.limit = self.limit.saturating_sub(entries.len() as u64);
             self.query_count = next_count(&entries);
         }
-        Ok(entries)
+        Ok(Page { entries, trimmed_id: trimmed_id.filter(|_| !takes_any) })
     }
 
-    /// The next entries, however long it takes until there are some; none if no id is left. Fails
-    /// when the node stops, or cannot serve the stream.
-    pub async fn follow(&mut self, backend: &Backend) -> Result<Vec<Entry>, CallFailure> {
+    /// With `trimmed_up_to`, the page has a greater trimmed id in place of entries, if there is one.
+    async fn query(
+        &self,
+        backend: &Backend,
+        start: EntryId,
+        end: EntryId,
+        trimmed_up_to: Option<EntryId>,
+    ) -> Result<Page, CallFailure> {
+        let key = self.key.clone();
+        let count = Some(self.query_count.min(self.limit));
+        let reverse = self.reverse;
+        let query = match trimmed_up_to {
+            Some(trimmed_up_to) => {
+                Query::RangeUnlessTrimmed { key, start, end, count, reverse, trimmed_up_to }
+            }
+            None => Query::Range { key, start, end, count, reverse },
+        };
+        match backend.read(query).await? {
+            Reply::Entries(entries) | Reply::LongRange { entries, .. } => {
+                Ok(Page { entries, trimmed_id: None })
+            }
+            Reply::Ids(ids) => Ok(Page { entries: Vec::new(), trimmed_id: ids.first().copied() }),
+            Reply::Nil => Ok(Page::default()),
+            _ => Err(CallFailure::unexpected_reply("a range")),
+        }
+    }
+
+    /// Waits for the next page, which is empty only if no id is left. Fails when the node stops, or cannot
+    /// serve the stream.
+    pub(crate) async fn follow(&mut self, backend: &Backend) -> Result<Page, CallFailure> {
         loop {
-            let entries = self.read(backend).await?;
-            let Some((start, _)) = self.left.filter(|_| entries.is_empty()) else {
-                return Ok(entries);
+            let page = self.read_page(backend).await?;
+            let Some((start, _)) = self.left.filter(|_| page.is_empty()) else {
+                return Ok(page);
             };
             let after = After::Id(start.previous().unwrap_or(EntryId::MIN));
             let streams = vec![(self.key.clone(), after)];
@@ -113,4 +177,45 @@ fn next_count(page: &[Entry]) -> u64 {
     let count = (2 * PAGE_BYTES / (bytes / page.len())) as u64;
     // The next entries may be larger, so the count grows step by step.
     count.clamp(1, PAGE_ENTRIES_MAX).min(PAGE_GROWTH_MAX * page.len() as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use fake_shards::FakeShards;
+    use streams::command::{Add, Command, Keep, References, Trim};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_reader_learns_once_of_the_trims_that_it_meets() {
+        let backend = Backend::new(FakeShards::new(1), Default::default());
+        let read = async |cursor: &mut Cursor| {
+            let page = cursor.read_page(&backend).await.unwrap();
+            (page.entries.len(), page.trimmed_id.is_some())
+        };
+        let mut early = Cursor::after("s".into(), EntryId::MIN);
+        let mut late = early.clone();
+        assert_eq!(read(&mut early).await, (0, false));
+        let trim = Trim {
+            keep: Keep::Newest(1),
+            approximate: false,
+            limit: None,
+            references: References::Keep,
+        };
+        let add = Add {
+            key: "s".into(),
+            fields: Texts::of(["f", "v"]),
+            trim: Some(trim),
+            ..Add::default()
+        };
+        for _ in 0..3 {
+            backend.write(Command::Add(add.clone()), None).await.unwrap();
+        }
+        assert_eq!(read(&mut early).await, (1, true));
+        assert_eq!(read(&mut late).await, (1, false));
+        let mut backwards = Cursor::after("s".into(), EntryId::new(0, 1)).reversed(true);
+        for expected in [(1, false), (0, true), (0, false)] {
+            assert_eq!(read(&mut backwards).await, expected);
+        }
+    }
 }

@@ -53,7 +53,7 @@ struct Route {
 
 static ROUTES: [Route; 8] = [
     route(Method::POST, "/v1/streams/{name}/entries", append::PARAMS, Handler::Append),
-    route(Method::GET, "/v1/streams/{name}/entries", &["after", "limit"], Handler::Read),
+    route(Method::GET, "/v1/streams/{name}/entries", read::PARAMS, Handler::Read),
     route(Method::GET, "/v1/streams/{name}/events", events::PARAMS, Handler::Follow),
     route(Method::PUT, "/v1/streams/{name}/groups/{group}", &[], Handler::CreateGroup),
     route(Method::POST, "/v1/streams/{name}/groups/{group}/fetch", &[], Handler::Fetch),
@@ -117,7 +117,7 @@ async fn answer(
         Handler::CreateGroup => groups::create(submission().await?, body).await,
         Handler::Fetch => groups::fetch(submission().await?, body).await,
         Handler::Settle => groups::settle(submission().await?, body).await,
-        Handler::Read => read::page(&current_client().await?, key, &params).await,
+        Handler::Read => read::page(site, &current_client().await?, key, &params).await,
         Handler::Follow => {
             events::follow(site, &current_client().await?, key, &params, headers).await
         }

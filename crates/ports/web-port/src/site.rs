@@ -100,6 +100,10 @@ impl Site {
         }
     }
 
+    pub(super) fn shard_of(&self, key: &[u8]) -> base::ShardId {
+        self.backend.shards.shard_of(key)
+    }
+
     pub(super) fn check_origin(&self, headers: &HeaderMap) -> Result<(), CallFailure> {
         guard::check_origin(headers, &self.settings.hosts)
     }
@@ -202,6 +206,7 @@ impl Client {
 pub(super) fn status_of(failure: &CallFailure) -> StatusCode {
     match (failure.code(), failure.reason()) {
         (_, TOO_BIG | "ENTRY_TOO_BIG") => StatusCode::PAYLOAD_TOO_LARGE,
+        (_, "LAST_ID_DIFFERS") => StatusCode::PRECONDITION_FAILED,
         (_, "DISK_FULL" | "OUT_OF_MEMORY") => StatusCode::INSUFFICIENT_STORAGE,
         (Code::InvalidArgument, _) => StatusCode::BAD_REQUEST,
         (Code::Unauthenticated, _) => StatusCode::UNAUTHORIZED,

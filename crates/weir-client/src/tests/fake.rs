@@ -352,8 +352,10 @@ impl Streams for Service {
             id: Some(v1::EntryId { ms: 1, seq: *seq }),
             fields: vec![v1::Field { name: "n".into(), value: Bytes::new() }],
         };
-        let pages =
-            ids.chunks(5).map(|ids| v1::RangeResponse { entries: ids.iter().map(entry).collect() });
+        let pages = ids.chunks(5).map(|ids| v1::RangeResponse {
+            entries: ids.iter().map(entry).collect(),
+            ..Default::default()
+        });
         let pages = until_stopped(pages, stop);
         Ok(Response::new(match silent {
             Some(count) => pages.take(count).chain(futures::stream::pending()).boxed(),
@@ -381,7 +383,11 @@ impl Streams for Service {
         let response = move |seq| {
             let id = Some(v1::EntryId { ms: 1, seq });
             let entries = (seq > first).then(|| v1::Entry { id, fields: vec![] });
-            v1::TailResponse { entries: entries.into_iter().collect(), after: id }
+            v1::TailResponse {
+                entries: entries.into_iter().collect(),
+                after: id,
+                ..Default::default()
+            }
         };
         let stop = self.with(|inner| inner.stop_after);
         let responses = until_stopped((first..=20).map(response), stop);

@@ -181,7 +181,10 @@ fn next_extension(receipt: &Receipt) -> Option<Instant> {
 
 /// Runs a handler with a time limit. The limit is counted in parts, so that another handler which blocks the
 /// runtime uses up only one part of it.
-async fn within(limit: Option<Duration>, handler: impl Future<Output = Verdict>) -> Verdict {
+pub(super) async fn within(
+    limit: Option<Duration>,
+    handler: impl Future<Output = Verdict>,
+) -> Verdict {
     const PARTS: u32 = 10;
     let Some(limit) = limit else { return handler.await };
     let mut handler = std::pin::pin!(handler);
@@ -193,7 +196,7 @@ async fn within(limit: Option<Duration>, handler: impl Future<Output = Verdict>)
     failure(format!("the handler has taken longer than {limit:?}"))
 }
 
-fn failure(reason: impl Into<String>) -> Verdict {
+pub(super) fn failure(reason: impl Into<String>) -> Verdict {
     Verdict::RetryBecause { reason: reason.into(), delay: None }
 }
 

@@ -6026,6 +6026,17 @@ pub struct RangeRequest {
     /// Instead of `start`: read the ids greater than this one. Servers with format 1 ignore this field.
     #[prost(message, optional, tag = "7")]
     pub after: ::core::option::Option<EntryId>,
+    /// Only the entries that have this text in a name or a value, ignoring the case of ASCII letters.
+    /// `NAME=VALUE` also matches a field with exactly that name and value. `limit` counts the matches.
+    /// The node examines every entry of the range, and sends a response at least every 4096 entries.
+    ///
+    /// Servers before format 15 may ignore this field. Their responses have no `examined`.
+    #[prost(string, tag = "9")]
+    pub filter: ::prost::alloc::string::String,
+    /// Allows a response without entries, which reports `trimmed_id` if all entries of the range are gone.
+    /// A `filter` allows that, too.
+    #[prost(bool, tag = "10")]
+    pub allow_empty_pages: bool,
 }
 /// A page of entries. A missing stream has no pages.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6033,6 +6044,24 @@ pub struct RangeResponse {
     /// The next entries of the range.
     #[prost(message, repeated, tag = "1")]
     pub entries: ::prost::alloc::vec::Vec<Entry>,
+    /// Set if trims or retention have removed entries that the call had yet to read: the greatest id that
+    /// they have removed. A read from 0-0 misses nothing at its start. Needs format 15.
+    #[prost(message, optional, tag = "2")]
+    pub trimmed_id: ::core::option::Option<EntryId>,
+    /// Set in every response of a call with a `filter`.
+    #[prost(message, optional, tag = "3")]
+    pub examined: ::core::option::Option<Examined>,
+}
+/// The progress of a search.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Examined {
+    /// The number of entries that the node has examined since its last response.
+    #[prost(uint64, tag = "1")]
+    pub count: u64,
+    /// The call has returned every match up to this id. To continue at another node, go on behind it.
+    /// Unset if the response has not moved the position.
+    #[prost(message, optional, tag = "2")]
+    pub last_id: ::core::option::Option<EntryId>,
 }
 /// The request of `Tail`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6049,6 +6078,9 @@ pub struct TailRequest {
     /// As in `RangeRequest`.
     #[prost(uint64, tag = "4")]
     pub message_bytes_max: u64,
+    /// As in `RangeRequest`.
+    #[prost(string, tag = "5")]
+    pub filter: ::prost::alloc::string::String,
 }
 /// A response of `Tail`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6060,6 +6092,12 @@ pub struct TailResponse {
     /// after it. The first response comes at once, and has only this id.
     #[prost(message, optional, tag = "2")]
     pub after: ::core::option::Option<EntryId>,
+    /// As in `RangeResponse`.
+    #[prost(message, optional, tag = "3")]
+    pub trimmed_id: ::core::option::Option<EntryId>,
+    /// As in `RangeResponse`.
+    #[prost(message, optional, tag = "4")]
+    pub examined: ::core::option::Option<Examined>,
 }
 /// The request of `Describe`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6163,6 +6201,9 @@ pub struct StreamStatus {
     /// What the stream keeps.
     #[prost(message, optional, tag = "7")]
     pub retention: ::core::option::Option<Retention>,
+    /// The shard that owns the stream. Servers before format 15 may leave it unset.
+    #[prost(uint32, optional, tag = "8")]
+    pub shard: ::core::option::Option<u32>,
 }
 /// The request of `SetRetention`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

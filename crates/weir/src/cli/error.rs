@@ -1,5 +1,6 @@
 //! Why the value of an argument is invalid. clap prints the text after the argument's name.
 
+use port_common::times::PAST_FORMS;
 use weir_client::EntryIdError;
 
 #[derive(Debug, PartialEq, thiserror::Error)]
@@ -10,7 +11,7 @@ pub(crate) enum ValueError {
     Duration,
     #[error("write a size such as 500MB or 2GiB")]
     Size,
-    #[error("{0}, an age such as 2h, or a time such as 2026-01-31T12:00:00Z")]
+    #[error("{0}, {PAST_FORMS}")]
     Position(#[source] EntryIdError),
     #[error(
         "write a time such as 2026-01-31T12:00:00Z or 2026-01-31T13:00:00+01:00, or milliseconds \

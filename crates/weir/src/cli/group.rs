@@ -7,13 +7,15 @@ use clap::{ArgGroup, Args, Subcommand};
 use weir_client::EntryId;
 
 use super::connection::Common;
-use super::values::{duration, percent, rate};
+use super::error::ValueError;
+use super::values::{duration, percent, position, rate};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Ls(List),
     Create(Create),
     Rm(Remove),
+    Seek(Seek),
     Policy(Policy),
     Pause(Pause),
     Resume(Resume),
@@ -70,6 +72,35 @@ pub(crate) struct Remove {
     pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) common: Common,
+}
+
+/// Move a group back to deliver entries again, or forward to skip them. Pending entries stay pending.
+#[derive(Args, Debug)]
+pub(crate) struct Seek {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    /// The first entry to deliver: `start`, `end`, or an id or a time as for `weir read --from`.
+    #[arg(long, value_name = "ID", value_parser = seek_target)]
+    pub(crate) to: SeekTarget,
+    /// Don't ask.
+    #[arg(long)]
+    pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum SeekTarget {
+    From(EntryId),
+    End,
+}
+
+fn seek_target(text: &str) -> Result<SeekTarget, ValueError> {
+    match text {
+        "start" => Ok(SeekTarget::From(EntryId::MIN)),
+        "end" | "$" => Ok(SeekTarget::End),
+        _ => position(text, 0).map(SeekTarget::From),
+    }
 }
 
 /// Show or change in which order a group delivers entries, when again, and when it gives them up.

@@ -27,6 +27,9 @@ pub(crate) enum Command {
 pub(crate) struct List {
     /// Only keys that begin with this.
     pub(crate) prefix: Option<String>,
+    /// Show the shard of each stream, in place of its retention. JSON always has both.
+    #[arg(long)]
+    pub(crate) shards: bool,
     #[command(flatten)]
     pub(crate) common: Common,
 }

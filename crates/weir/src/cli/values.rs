@@ -1,12 +1,17 @@
 //! Parsers for the values of arguments: durations, times, sizes, and positions in a stream.
 
+use std::ops::Range;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base::{Clock, SystemClock};
 use node_config::units;
+use port_common::times;
 use weir_client::EntryId;
 
 use super::error::ValueError;
+
+/// The years 1973 to 2286. The present time in seconds lies below, and in microseconds above.
+const PLAUSIBLE_MS: Range<u64> = 100_000_000_000..10_000_000_000_000;
 
 pub(crate) fn duration(text: &str) -> Result<Duration, ValueError> {
     units::duration(text).ok_or(ValueError::Duration)
@@ -34,10 +39,9 @@ pub(crate) fn percent(text: &str) -> Result<u8, ValueError> {
 
 /// Parses milliseconds since 1970, or a date and time.
 pub(crate) fn time(text: &str) -> Result<SystemTime, ValueError> {
-    let time = match text.parse() {
-        Ok(ms) => UNIX_EPOCH.checked_add(Duration::from_millis(ms)),
-        Err(_) => date_and_time(text),
-    };
+    // A date alone is most likely one whose time was forgotten.
+    let ms = text.parse().ok().or_else(|| times::date_ms(text).filter(|_| text.contains(':')));
+    let time = ms.and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms)));
     time.ok_or(ValueError::Time)
 }
 
@@ -55,22 +59,23 @@ fn position_at(text: &str, seq: u64, now_ms: u64) -> Result<EntryId, ValueError>
 
 /// Parses milliseconds since 1970, an age, or a date and time.
 fn time_ms(text: &str, now_ms: u64) -> Option<u64> {
-    if let Ok(ms) = text.parse() {
-        return Some(ms);
-    }
-    if let Ok(age) = duration(text) {
-        return Some(now_ms.saturating_sub(ms(age)));
-    }
-    let time = date_and_time(text)?;
-    time.duration_since(UNIX_EPOCH).ok().map(ms)
+    text.parse().ok().or_else(|| times::past_ms(text, now_ms))
 }
 
-/// Without an offset, the time is UTC.
-fn date_and_time(text: &str) -> Option<SystemTime> {
-    match text.parse::<jiff::Timestamp>() {
-        Ok(time) => UNIX_EPOCH.checked_add(time.as_duration().try_into().ok()?),
-        Err(_) => humantime::parse_rfc3339_weak(text).ok(),
+/// A warning for a position that is no plausible time, in a stream whose last id is one.
+pub(crate) fn doubt_about(position: EntryId, last_id: EntryId) -> Option<String> {
+    let ms = position.ms;
+    if !PLAUSIBLE_MS.contains(&last_id.ms) || PLAUSIBLE_MS.contains(&ms) || ms == 0 {
+        return None;
     }
+    let side = if ms < last_id.ms { "before" } else { "after" };
+    let advice = match ms.checked_mul(1000).filter(|it| PLAUSIBLE_MS.contains(it)) {
+        Some(meant) => format!("if you mean seconds, write {meant}"),
+        None => "write a time such as 2026-01-31 12:00".to_owned(),
+    };
+    Some(format!(
+        "warning: {ms} counts as milliseconds since 1970, which is long {side} the last entry; {advice}"
+    ))
 }
 
 pub(crate) fn ms(duration: Duration) -> u64 {
@@ -111,7 +116,7 @@ mod tests {
         ] {
             assert_eq!(position_at(text, 9, 10_000_000), Ok(EntryId::new(ms, seq)), "{text}");
         }
-        for text in ["", "2x", "2026-01-31", "2026-01-31T12:00:00 CET"] {
+        for text in ["", "2x", "31.01.2026", "2026-01-31T12:00:00 CET"] {
             let error = position_at(text, 0, 0).unwrap_err().to_string();
             assert!(error.contains("such as 2h"), "{text}");
         }

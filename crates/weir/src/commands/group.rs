@@ -1,7 +1,8 @@
-//! `weir group`: creates, lists and deletes groups, sets policies, pauses, requeues and redrives.
+//! `weir group`: creates, lists, moves and deletes groups, sets policies, pauses, requeues and redrives.
 
 mod holds;
 mod rows;
+mod seek;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
@@ -25,6 +26,7 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
             with_group(&args.common, &args.names, async |it| create(it, args).await)
         }
         Command::Rm(args) => remove(args),
+        Command::Seek(args) => seek::run(args),
         Command::Policy(args) => {
             with_group(&args.common, &args.names, async |it| policy(it, args).await)
         }

@@ -54,6 +54,14 @@ impl Progress {
         self.draw();
     }
 
+    /// Hides the bar while `print` writes to the terminal.
+    pub(super) fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
+        match &self.bar {
+            Some(bar) => bar.suspend(print),
+            None => print(),
+        }
+    }
+
     /// Removes the bar and prints the count.
     pub(super) fn finish(self) {
         let Self { verb, singular, plural, count, began, bar, .. } = self;

@@ -2,8 +2,8 @@
 
 use std::io::{self, ErrorKind, Write};
 
-use futures::{FutureExt, StreamExt, TryStreamExt};
-use weir_client::{Client, Entry, EntryId, Error, Range};
+use futures::TryStreamExt;
+use weir_client::{Client, Description, Entry, EntryId, EntryPage, Error, Range};
 
 use super::cluster;
 use super::progress::Progress;
@@ -26,10 +26,17 @@ pub(crate) fn run(args: &cli::Read) -> Result<(), CommandError> {
     }
     block_on(async {
         let client = cluster::connect(&args.cluster).await?;
+        let stream = describe(&client, args).await?;
+        for position in range.start.into_iter().chain(range.end) {
+            stream
+                .iter()
+                .filter_map(|it| cli::values::doubt_about(position, it.last_id))
+                .for_each(out::note);
+        }
         if args.follow {
             follow(&client, args, range).await
         } else {
-            print(&client, args, range).await
+            print(&client, args, range, stream.map(|it| it.length)).await
         }
     })
 }
@@ -38,27 +45,31 @@ fn id(text: &str, seq: u64) -> Result<EntryId, CommandError> {
     cli::values::position(text, seq).map_err(|error| CommandError::request(error.to_string()))
 }
 
-async fn print(client: &Client, args: &cli::Read, range: Range) -> Result<(), CommandError> {
-    let failed = |error: Error| cluster::failed(&args.cluster, &error);
-    let total = match (&args.from, &args.to) {
-        (None, None) => total(client, &range).await.map_err(failed)?,
-        _ => range.limit,
+/// `length` is that of the whole stream, if it is known.
+async fn print(
+    client: &Client,
+    args: &cli::Read,
+    range: Range,
+    length: Option<u64>,
+) -> Result<(), CommandError> {
+    let length = length.filter(|_| range.start.or(range.end).is_none());
+    let mut progress = match args.filter {
+        Some(_) => Progress::new("searched", length),
+        None => Progress::new("read", length.into_iter().chain(range.limit).min()),
     };
-    let mut progress = Progress::new("read", total);
-    let mut stdout = io::BufWriter::new(io::stdout().lock());
-    let mut entries = client.range(range);
+    let mut examined_count = 0;
+    let mut pages = client.range_pages(range, args.filter.clone().unwrap_or_default());
     loop {
-        let next = cluster::report_delay(entries.try_next(), cluster::obstacle(client)).await;
-        let Some(entry) = next.map_err(failed)? else { break };
-        if let Err(error) = write(&mut stdout, args, &entry) {
+        let next = cluster::report_delay(pages.try_next(), cluster::obstacle(client)).await;
+        let Some(page) = next.map_err(|error| cluster::failed(&args.cluster, &error))? else {
+            break;
+        };
+        if let Err(error) = progress.suspend(|| write(args, &page)) {
             return write_failed(&error);
         }
-        progress.add();
+        examined_count += page.examined_count;
+        progress.set(examined_count);
     }
-    if let Err(error) = stdout.flush() {
-        return write_failed(&error);
-    }
-    drop(stdout);
     progress.finish();
     Ok(())
 }
@@ -66,35 +77,28 @@ async fn print(client: &Client, args: &cli::Read, range: Range) -> Result<(), Co
 /// Prints entries without an end, or until there were `limit`.
 async fn follow(client: &Client, args: &cli::Read, range: Range) -> Result<(), CommandError> {
     let after = range.start.and_then(EntryId::previous).unwrap_or(EntryId::MIN);
-    let limit = range.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
-    let mut entries = client.tail(range.stream, Some(after)).take(limit);
-    let mut stdout = io::BufWriter::new(io::stdout().lock());
-    loop {
-        let next = match entries.try_next().now_or_never() {
-            Some(next) => next,
-            None => {
-                // Whatever was read is shown before the wait for more.
-                if let Err(error) = stdout.flush() {
-                    return write_failed(&error);
-                }
-                entries.try_next().await
-            }
-        };
-        let Some(entry) = next.map_err(|error| cluster::failed(&args.cluster, &error))? else {
-            return stdout.flush().or_else(|error| write_failed(&error));
-        };
-        if let Err(error) = write(&mut stdout, args, &entry) {
+    let mut left = range.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
+    let mut pages =
+        client.tail_pages(range.stream, Some(after), args.filter.clone().unwrap_or_default());
+    while left > 0
+        && let Some(mut page) =
+            pages.try_next().await.map_err(|error| cluster::failed(&args.cluster, &error))?
+    {
+        page.entries.truncate(left);
+        left -= page.entries.len();
+        if let Err(error) = write(args, &page) {
             return write_failed(&error);
         }
     }
+    Ok(())
 }
 
-/// Writes an entry, unless it lacks the field that was asked for.
-fn write(out: &mut impl Write, args: &cli::Read, entry: &Entry) -> io::Result<()> {
-    match line(args, entry) {
-        Some(line) => out.write_all(&line),
-        None => Ok(()),
+fn write(args: &cli::Read, page: &EntryPage) -> io::Result<()> {
+    if let Some(id) = page.trimmed_id {
+        out::note(format!("warning: entries up to {id} were trimmed, and are missing here"));
     }
+    let lines = Vec::from_iter(page.entries.iter().filter_map(|entry| line(args, entry)));
+    io::stdout().write_all(&lines.concat())
 }
 
 /// The result after writing to stdout failed. A closed pipe is no error: its reader has seen
@@ -106,13 +110,20 @@ fn write_failed(error: &io::Error) -> Result<(), CommandError> {
     }
 }
 
-/// The number of entries for the progress bar; `None` if the stream does not exist.
-async fn total(client: &Client, range: &Range) -> Result<Option<u64>, Error> {
-    let description = client.describe(range.stream.clone());
+/// `None` if the stream does not exist, or if the user may only read it.
+async fn describe(client: &Client, args: &cli::Read) -> Result<Option<Description>, CommandError> {
+    let description = client.describe(args.stream.clone());
     match cluster::report_delay(description, cluster::obstacle(client)).await {
-        Ok(stream) => Ok(Some(range.limit.map_or(stream.length, |limit| limit.min(stream.length)))),
+        Ok(stream) => Ok(Some(stream)),
         // Reading would fail in the same way after another timeout.
-        Err(error @ Error::Unavailable(_)) => Err(error),
+        Err(error @ Error::Unavailable(_)) => Err(cluster::failed(&args.cluster, &error)),
+        Err(Error::NotFound(_)) => {
+            let name = out::word(args.stream.as_bytes());
+            out::note(format!(
+                "warning: the stream {name} does not exist; `weir stream ls` lists the streams"
+            ));
+            Ok(None)
+        }
         Err(_) => Ok(None),
     }
 }

@@ -5,6 +5,7 @@ mod retention;
 mod scheduled;
 
 use bytesize::ByteSize;
+use futures::TryStreamExt;
 use serde_json::{Value, json};
 use weir_client::{Retention, StreamStatus, Trim};
 
@@ -12,21 +13,27 @@ use super::cluster::with_client;
 use super::confirm;
 use super::listing::{self, Row, duration, or_dash};
 use crate::cli::stream::{Command, Remove};
-use crate::cli::values::ms;
+use crate::cli::values::{doubt_about, ms};
 use crate::command_error::CommandError;
-use crate::out::word;
+use crate::out::{self, word};
 use port_common::entry_json::Text;
 
 pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
     match command {
         Command::Ls(args) => with_client(&args.common.cluster, async |client| {
             let prefix = args.prefix.clone().unwrap_or_default();
-            listing::print(client.streams(prefix), args.common.json).await
+            let streams = client.streams(prefix);
+            if args.shards {
+                listing::print(streams.map_ok(WithShard), args.common.json).await
+            } else {
+                listing::print(streams, args.common.json).await
+            }
         }),
         Command::Set(args) => crate::runtime::block_on(retention::set(args)),
         Command::Trim(args) => with_client(&args.common.cluster, async |client| {
             // Trimming a mistyped key would succeed.
-            client.describe(args.stream.clone()).await?;
+            let last_id = client.describe(args.stream.clone()).await?.last_id;
+            args.before.and_then(|it| doubt_about(it, last_id)).into_iter().for_each(out::note);
             let trim = args.keep_newest.map(Trim::Newest).or(args.before.map(Trim::From));
             let trim = trim.expect("one of the two arguments is required");
             let removed = client.trim(args.stream.clone(), trim).await?;
@@ -95,6 +102,23 @@ impl Row for StreamStatus {
             "last_id": self.last_id.to_string(),
             "groups_count": self.groups_count,
             "retention": retention_json(self.retention),
+            "shard": self.shard,
         })
+    }
+}
+
+struct WithShard(StreamStatus);
+
+impl Row for WithShard {
+    const HEAD: &[&str] = &["stream", "entries", "size", "shard"];
+    const EMPTY: &str = StreamStatus::EMPTY;
+
+    fn cells(&self) -> Vec<String> {
+        let shared = self.0.cells().into_iter().take(Self::HEAD.len() - 1);
+        shared.chain([or_dash(self.0.shard)]).collect()
+    }
+
+    fn json(&self) -> Value {
+        self.0.json()
     }
 }

@@ -177,3 +177,22 @@ fn head_is_answered_like_get_without_a_body() {
         assert!(status == 200 && headers.matches("200 OK").count() == 2, "{path}: {headers}");
     }
 }
+
+#[test]
+#[ignore = "needs curl"]
+fn a_log_is_appended_on_a_condition_searched_and_resumed() {
+    let (cluster, api) = one_node("");
+    let read = |query: &str| api.get(&format!("{ENTRIES}?{query}"), &[]).ok();
+    let as_first = ["-H", "If-Match: \"0\""];
+    let ids = api.append(r#"[{"f": 1}, {"f": 2}, {"f": 3}]"#, &as_first).ok()["ids"].clone();
+    api.append(ENTRY, &as_first).assert_refused(412, "LAST_ID_DIFFERS");
+    api.append(ENTRY, &["-H", "If-Match;"]).assert_refused(400, "BAD_PARAMETER");
+    assert_eq!(read("reverse=true&limit=1&since=yesterday")["entries"][0]["id"], ids[2]);
+    let second = json!([{"id": ids[1], "fields": {"f": "2"}}]);
+    assert_eq!(read("where=f=2"), json!({"entries": second}));
+    assert_eq!(read("where=f=2&limit=1"), json!({"entries": second, "next": ids[1]}));
+
+    cluster.client(0).ask("XTRIM a/b MAXLEN 0");
+    assert_eq!(read("after=0"), json!({"entries": []}));
+    assert_eq!(read("after=1"), json!({"entries": [], "trimmed_id": ids[2]}));
+}

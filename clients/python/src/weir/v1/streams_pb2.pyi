@@ -232,7 +232,7 @@ class ScheduledEntry(_message.Message):
     def __init__(self, name: _Optional[str] = ..., name_bytes: _Optional[bytes] = ..., due_ms: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., repeat: _Optional[_Union[Repeat, _Mapping]] = ..., skipped_count: _Optional[int] = ...) -> None: ...
 
 class RangeRequest(_message.Message):
-    __slots__ = ("stream", "stream_text", "start", "end", "limit", "reverse", "message_bytes_max", "after")
+    __slots__ = ("stream", "stream_text", "start", "end", "limit", "reverse", "message_bytes_max", "after", "filter", "allow_empty_pages")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_TEXT_FIELD_NUMBER: _ClassVar[int]
     START_FIELD_NUMBER: _ClassVar[int]
@@ -241,6 +241,8 @@ class RangeRequest(_message.Message):
     REVERSE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    ALLOW_EMPTY_PAGES_FIELD_NUMBER: _ClassVar[int]
     stream: bytes
     stream_text: str
     start: _types_pb2.EntryId
@@ -249,33 +251,53 @@ class RangeRequest(_message.Message):
     reverse: bool
     message_bytes_max: int
     after: _types_pb2.EntryId
-    def __init__(self, stream: _Optional[bytes] = ..., stream_text: _Optional[str] = ..., start: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., end: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., limit: _Optional[int] = ..., reverse: bool = ..., message_bytes_max: _Optional[int] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ...) -> None: ...
+    filter: str
+    allow_empty_pages: bool
+    def __init__(self, stream: _Optional[bytes] = ..., stream_text: _Optional[str] = ..., start: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., end: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., limit: _Optional[int] = ..., reverse: bool = ..., message_bytes_max: _Optional[int] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., filter: _Optional[str] = ..., allow_empty_pages: bool = ...) -> None: ...
 
 class RangeResponse(_message.Message):
-    __slots__ = ("entries",)
+    __slots__ = ("entries", "trimmed_id", "examined")
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    TRIMMED_ID_FIELD_NUMBER: _ClassVar[int]
+    EXAMINED_FIELD_NUMBER: _ClassVar[int]
     entries: _containers.RepeatedCompositeFieldContainer[_types_pb2.Entry]
-    def __init__(self, entries: _Optional[_Iterable[_Union[_types_pb2.Entry, _Mapping]]] = ...) -> None: ...
+    trimmed_id: _types_pb2.EntryId
+    examined: Examined
+    def __init__(self, entries: _Optional[_Iterable[_Union[_types_pb2.Entry, _Mapping]]] = ..., trimmed_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., examined: _Optional[_Union[Examined, _Mapping]] = ...) -> None: ...
+
+class Examined(_message.Message):
+    __slots__ = ("count", "last_id")
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    LAST_ID_FIELD_NUMBER: _ClassVar[int]
+    count: int
+    last_id: _types_pb2.EntryId
+    def __init__(self, count: _Optional[int] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ...) -> None: ...
 
 class TailRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "after", "message_bytes_max")
+    __slots__ = ("stream", "stream_bytes", "after", "message_bytes_max", "filter")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     after: _types_pb2.EntryId
     message_bytes_max: int
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., message_bytes_max: _Optional[int] = ...) -> None: ...
+    filter: str
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., message_bytes_max: _Optional[int] = ..., filter: _Optional[str] = ...) -> None: ...
 
 class TailResponse(_message.Message):
-    __slots__ = ("entries", "after")
+    __slots__ = ("entries", "after", "trimmed_id", "examined")
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    TRIMMED_ID_FIELD_NUMBER: _ClassVar[int]
+    EXAMINED_FIELD_NUMBER: _ClassVar[int]
     entries: _containers.RepeatedCompositeFieldContainer[_types_pb2.Entry]
     after: _types_pb2.EntryId
-    def __init__(self, entries: _Optional[_Iterable[_Union[_types_pb2.Entry, _Mapping]]] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ...) -> None: ...
+    trimmed_id: _types_pb2.EntryId
+    examined: Examined
+    def __init__(self, entries: _Optional[_Iterable[_Union[_types_pb2.Entry, _Mapping]]] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., trimmed_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., examined: _Optional[_Union[Examined, _Mapping]] = ...) -> None: ...
 
 class DescribeRequest(_message.Message):
     __slots__ = ("stream", "stream_text")
@@ -336,7 +358,7 @@ class ListStreamsResponse(_message.Message):
     def __init__(self, streams: _Optional[_Iterable[_Union[StreamStatus, _Mapping]]] = ..., next_page_token: _Optional[bytes] = ...) -> None: ...
 
 class StreamStatus(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "length", "bytes", "last_id", "groups_count", "retention")
+    __slots__ = ("stream", "stream_bytes", "length", "bytes", "last_id", "groups_count", "retention", "shard")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     LENGTH_FIELD_NUMBER: _ClassVar[int]
@@ -344,6 +366,7 @@ class StreamStatus(_message.Message):
     LAST_ID_FIELD_NUMBER: _ClassVar[int]
     GROUPS_COUNT_FIELD_NUMBER: _ClassVar[int]
     RETENTION_FIELD_NUMBER: _ClassVar[int]
+    SHARD_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     length: int
@@ -351,7 +374,8 @@ class StreamStatus(_message.Message):
     last_id: _types_pb2.EntryId
     groups_count: int
     retention: Retention
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., length: _Optional[int] = ..., bytes: _Optional[int] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., groups_count: _Optional[int] = ..., retention: _Optional[_Union[Retention, _Mapping]] = ...) -> None: ...
+    shard: int
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., length: _Optional[int] = ..., bytes: _Optional[int] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., groups_count: _Optional[int] = ..., retention: _Optional[_Union[Retention, _Mapping]] = ..., shard: _Optional[int] = ...) -> None: ...
 
 class SetRetentionRequest(_message.Message):
     __slots__ = ("stream", "stream_bytes", "retention")

@@ -69,7 +69,9 @@ async fn pages_are_bounded_in_bytes_and_the_next_query_adapts_to_the_size_of_ent
     let pages = pages(&server, all()).await;
     assert!(pages.iter().all(|page| page.len() == 1), "{pages:?}");
     let count = |request| match request {
-        Request::Read(Query::Range { count, .. }) => count,
+        Request::Read(Query::Range { count, .. } | Query::RangeUnlessTrimmed { count, .. }) => {
+            count
+        }
         _ => None,
     };
     let counts = Vec::from_iter(server.shards.recorded().into_iter().filter_map(count));
@@ -243,4 +245,20 @@ async fn a_response_of_tail_is_never_larger_than_the_client_accepts() {
     assert_eq!(metadata["entry_id"], "1-1");
     let response = in_time(tail(metadata["entry_bytes"].parse().unwrap())).await;
     assert_eq!(response.unwrap().unwrap().entries.len(), 1);
+}
+
+#[tokio::test]
+async fn a_search_without_a_match_reports_its_progress_in_bounded_steps() {
+    let server = TestServer::start().await;
+    fill(&server.shards, "s", entries(10_000, 1));
+    let request = v1::RangeRequest { filter: "y".into(), limit: 1, ..all() };
+    let mut responses = server.streams().await.range(request).await.unwrap().into_inner();
+    let mut total = 0;
+    while let Some(page) = in_time(responses.message()).await.unwrap() {
+        let examined = page.examined.unwrap();
+        total += examined.count;
+        assert!(page.entries.is_empty() && examined.count <= 4096);
+        assert_eq!(examined.last_id.unwrap().seq, total);
+    }
+    assert_eq!(total, 10_000);
 }

@@ -1,7 +1,7 @@
 //! `POST /v1/streams/{name}/entries`: appends an entry or a list of them, or schedules one.
 
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
 use base::{EntryId, Feature, Format};
 use port_common::append::{self, Entries, RequestName};
@@ -13,7 +13,7 @@ use streams::schedule::{Naming, Schedule, When};
 
 use super::request::Submission;
 use super::response;
-use crate::params::Params;
+use crate::params::{self, Params};
 
 pub(super) const PARAMS: &[&str] = &["delay_ms", "time_ms"];
 
@@ -32,6 +32,13 @@ pub(super) async fn run(
     let backend =
         request.doing(if when.is_some() { Operation::Schedule } else { Operation::Append })?;
     let idempotency_key = idempotency_key(request.headers)?;
+    let last_id = condition(request.headers)?;
+    if last_id.is_some() && when.is_some() {
+        return Err(CallFailure::invalid(
+            "BAD_PARAMETER",
+            "a scheduled entry cannot have `If-Match`",
+        ));
+    }
 
     let body = request.site.receive(body).await?;
     let entries = Entries::of_json(&body.bytes, request.site.settings.entry_bytes_max)?;
@@ -51,7 +58,7 @@ pub(super) async fn run(
         return Ok(response::json(StatusCode::OK, json!({ "name": Text(&name) }).to_string()));
     }
     let Entries { all, is_list } = entries;
-    let answers = append::run(&backend, &key, all, producer).await;
+    let answers = append::run(&backend, &key, all, producer, last_id).await;
     if is_list {
         return Ok(respond_to_list(&answers));
     }
@@ -71,6 +78,17 @@ fn when(params: &Params) -> Result<Option<When>, CallFailure> {
             "give either `delay_ms` or `time_ms` a number",
         )),
     }
+}
+
+/// The last id that `If-Match` demands. Every stream matches `*`, since a missing one reads as empty.
+fn condition(headers: &HeaderMap) -> Result<Option<EntryId>, CallFailure> {
+    let values = Vec::from_iter(
+        headers.get_all(header::IF_MATCH).iter().map(|it| String::from_utf8_lossy(it.as_bytes())),
+    );
+    if values.is_empty() || values == ["*"] {
+        return Ok(None);
+    }
+    params::id("If-Match", values.join(", ").trim_matches('"')).map(Some)
 }
 
 fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, CallFailure> {

@@ -14,22 +14,30 @@ use port_common::entry_json;
 use port_common::failure::{CallFailure, Code};
 use port_common::range::Cursor;
 use port_common::rights::Operation;
-use streams::reply::Entry;
+use port_common::search::{Found, Search};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
-use super::response;
+use super::{read, response};
 use crate::guard;
 use crate::params::{self, Params};
 use crate::site::{Client, Site};
 
 const MEDIA_TYPE: &str = "text/event-stream";
 
-/// The query parameters that the events endpoint accepts. All but `after` are added by polyfills of
+/// The query parameters that the events endpoint accepts. All but the first three are added by polyfills of
 /// `EventSource`. Those that name no position in the stream only defeat caches and buffers, and are
 /// ignored.
-pub(super) const PARAMS: &[&str] =
-    &["after", "lastEventId", "evs_last_event_id", "r", "evs_buffer_size_limit", "evs_preamble"];
+pub(super) const PARAMS: &[&str] = &[
+    "after",
+    "since",
+    "where",
+    "lastEventId",
+    "evs_last_event_id",
+    "r",
+    "evs_buffer_size_limit",
+    "evs_preamble",
+];
 
 /// Proxies close connections that are silent for a minute or so. A write also finds out that the
 /// client has gone.
@@ -43,7 +51,7 @@ const RETRY_MS: u64 = 500;
 
 struct Follower {
     backend: Backend,
-    cursor: Cursor,
+    search: Search,
     _place: OwnedSemaphorePermit,
 }
 
@@ -55,19 +63,20 @@ pub(super) async fn follow(
     headers: &HeaderMap,
 ) -> Result<Response, CallFailure> {
     let backend = client.doing(Operation::Follow)?;
-    let given = position(params, headers)?;
+    let given = position(params, headers)?.or(read::start(site, params)?);
     let place = site.take_place()?;
     let after = match given {
         Some(id) => id,
         None => backend.last_id(&key).await?,
     };
-    let mut cursor = Cursor::after(key, after);
+    let mut search =
+        Search::new(Cursor::after(key, after), params.get("where").unwrap_or_default(), None);
     // Before the response begins, so that a failure of this read gets its status code.
-    let entries = cursor.read(&backend).await?;
+    let found = search.read(&backend).await?.unwrap_or_default();
 
     // An id without data is no event. It lets a client resume that has received none yet.
-    let first = format!("retry: {RETRY_MS}\nid: {after}\n\n{}", events_of(&entries));
-    let rest = Follower { backend, cursor, _place: place }.events();
+    let first = format!("retry: {RETRY_MS}\nid: {after}\n\n{}", events_of(&search, &found));
+    let rest = Follower { backend, search, _place: place }.events();
     let texts = stream::iter([first]).chain(kept_alive(rest));
     Ok(respond(Body::from_stream(texts.map(Ok::<_, Infallible>))))
 }
@@ -111,9 +120,8 @@ impl Follower {
     fn events(self) -> impl Stream<Item = String> {
         stream::unfold(Some(self), async |follower| {
             let mut follower = follower?;
-            match follower.cursor.follow(&follower.backend).await {
-                Ok(entries) if entries.is_empty() => None,
-                Ok(entries) => Some((events_of(&entries), Some(follower))),
+            match follower.search.follow(&follower.backend).await {
+                Ok(found) => Some((events_of(&follower.search, &found?), Some(follower))),
                 Err(failure) => Some((failure_event(&failure), None)),
             }
         })
@@ -132,10 +140,17 @@ fn kept_alive(events: impl Stream<Item = String>) -> impl Stream<Item = String> 
 }
 
 /// Formats each entry as an event. Its JSON has no raw line end, so no entry can forge an event.
-fn events_of(entries: &[Entry]) -> String {
-    let event =
-        |entry: &Entry| format!("id: {}\ndata: {}\n\n", entry.id, entry_json::line_of(entry));
-    entries.iter().map(event).collect()
+fn events_of(search: &Search, found: &Found) -> String {
+    let trimmed =
+        found.trimmed_id.map(|id| format!("event: trimmed\ndata: {{\"trimmed_id\":\"{id}\"}}\n\n"));
+    let entries = found
+        .entries
+        .iter()
+        .map(|it| format!("id: {}\ndata: {}\n\n", it.id, entry_json::line_of(it)));
+    // A client that reconnects need not search the same entries again.
+    let progress =
+        search.examined.last_id.filter(|_| search.has_filter()).map(|id| format!("id: {id}\n\n"));
+    trimmed.into_iter().chain(entries).chain(progress).collect()
 }
 
 fn failure_event(failure: &CallFailure) -> String {

@@ -10,26 +10,72 @@ use port_common::failure::CallFailure;
 use port_common::limits::ITEMS_MAX;
 use port_common::range::Cursor;
 use port_common::rights::Operation;
+use port_common::search::Search;
+use port_common::times;
 
 use super::response;
 use crate::params::{self, Params};
-use crate::site::Client;
+use crate::site::{Client, Site};
 
 const LIMIT_DEFAULT: u64 = 100;
 
 /// A page ends once it has this size, whatever its limit.
 const PAGE_BYTES_MAX: usize = 4 << 20;
 
+pub(super) const PARAMS: &[&str] = &["after", "since", "where", "before", "reverse", "limit"];
+
+/// The body of a response.
+#[derive(Default)]
+struct Page {
+    /// The entries as JSON, with commas between them.
+    list: String,
+    trimmed_id: Option<EntryId>,
+    /// Where a search that may have further matches goes on.
+    next: Option<EntryId>,
+}
+
 pub(super) async fn page(
+    site: &Site,
     client: &Client,
     key: Bytes,
     params: &Params,
 ) -> Result<Response, CallFailure> {
-    let backend = client.doing(Operation::Range)?;
-    let after = params.id("after")?.unwrap_or(EntryId::MIN);
-    let cursor = Cursor::after(key, after).at_most(limit(params)?);
-    let list = list(&backend, cursor).await?;
-    Ok(response::json(StatusCode::OK, format!("{{\"entries\":[{list}]}}")))
+    let reverse = is_reverse(params)?;
+    let backend = client.doing(if reverse { Operation::RangeBack } else { Operation::Range })?;
+    let after = start(site, params)?.unwrap_or(EntryId::MIN);
+    let end = params.id("before")?.map_or(EntryId::MAX, id_before);
+    let cursor = Cursor::new(key, after.next(), end).reversed(reverse);
+    let search = Search::new(cursor, params.get("where").unwrap_or_default(), Some(limit(params)?));
+    let Page { list, trimmed_id, next } = read(&backend, search).await?;
+    let member = |name, id: Option<EntryId>| {
+        id.map(|id| format!(",\"{name}\":\"{id}\"")).unwrap_or_default()
+    };
+    let rest = member("trimmed_id", trimmed_id) + &member("next", next);
+    Ok(response::json(StatusCode::OK, format!("{{\"entries\":[{list}]{rest}}}")))
+}
+
+/// The id behind which a read begins. `after` counts before `since`, so that the request for a later
+/// page may keep its other parameters.
+pub(super) fn start(site: &Site, params: &Params) -> Result<Option<EntryId>, CallFailure> {
+    let since = params.get("since").map(|text| {
+        let ms = times::past_ms(text, site.clock.wall_ms());
+        ms.ok_or_else(|| {
+            params::invalid("since", text, &format!("{}; in a URL, + is %2B", times::PAST_FORMS))
+        })
+    });
+    Ok(params.id("after")?.or(since.transpose()?.map(|ms| id_before(EntryId::new(ms, 0)))))
+}
+
+fn id_before(id: EntryId) -> EntryId {
+    id.previous().unwrap_or(EntryId::MIN)
+}
+
+fn is_reverse(params: &Params) -> Result<bool, CallFailure> {
+    match params.all("reverse").next() {
+        None | Some("false" | "0") => Ok(false),
+        Some("true" | "1") => Ok(true),
+        Some(other) => Err(params::invalid("reverse", other, "true or false")),
+    }
 }
 
 fn limit(params: &Params) -> Result<u64, CallFailure> {
@@ -41,22 +87,23 @@ fn limit(params: &Params) -> Result<u64, CallFailure> {
     Ok(limit)
 }
 
-/// The entries of a page as JSON, with commas between them.
-async fn list(backend: &Backend, mut cursor: Cursor) -> Result<String, CallFailure> {
-    let mut list = String::new();
-    loop {
-        let entries = cursor.read(backend).await?;
-        if entries.is_empty() {
-            return Ok(list);
+async fn read(backend: &Backend, mut search: Search) -> Result<Page, CallFailure> {
+    let mut page = Page::default();
+    while let Some(found) = search.read(backend).await? {
+        page.trimmed_id = page.trimmed_id.max(found.trimmed_id);
+        let end_at = |id: Option<EntryId>| id.filter(|_| search.has_filter());
+        for entry in &found.entries {
+            if !page.list.is_empty() {
+                page.list.push(',');
+            }
+            page.list.push_str(&entry_json::line_of(entry));
+            if page.list.len() >= PAGE_BYTES_MAX {
+                return Ok(Page { next: end_at(Some(entry.id)), ..page });
+            }
         }
-        for entry in &entries {
-            if !list.is_empty() {
-                list.push(',');
-            }
-            list.push_str(&entry_json::line_of(entry));
-            if list.len() >= PAGE_BYTES_MAX {
-                return Ok(list);
-            }
+        if search.examined.fills_request() || search.is_at_limit() {
+            return Ok(Page { next: end_at(search.examined.last_id), ..page });
         }
     }
+    Ok(page)
 }

@@ -1,10 +1,10 @@
-// Keeps a live page fresh while somebody looks at it, closes folded forms, and sends the steps of a change of many
-// entries. Every page works without it.
+// Keeps a live page fresh while somebody looks at it, closes folded forms, and sends the steps of a search, or of a
+// change of many entries. Every page works without it.
 
 const REFRESH_PAUSE_MS = 1000;
 const REFRESH_TIMEOUT_MS = 8000;
 
-/** Between two steps of a change. It lets the progress be seen, and stopped. */
+/** Between two steps of a change or a search. It lets the progress be seen, and stopped. */
 const STEP_PAUSE_MS = 100;
 
 /** Whether a mouse button or a finger is down. Replacing its target would lose the click. */
@@ -153,4 +153,16 @@ const step = document.getElementById("step");
 if (step instanceof HTMLFormElement) {
   const timer = setTimeout(() => step.requestSubmit(), STEP_PAUSE_MS);
   step.addEventListener("pointerdown", () => clearTimeout(timer));
+}
+
+const searchStep = document.getElementById("search-step");
+if (searchStep instanceof HTMLAnchorElement) {
+  const timer = setTimeout(() => location.replace(searchStep.href), STEP_PAUSE_MS);
+  const stopSearch = () => {
+    clearTimeout(timer);
+    // The next step may be loading already.
+    window.stop();
+  };
+  addEventListener("pointerdown", stopSearch, { once: true });
+  addEventListener("keydown", stopSearch, { once: true });
 }

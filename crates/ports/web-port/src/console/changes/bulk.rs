@@ -157,7 +157,7 @@ impl<'a> Job<'a> {
             let reply = writer.write(self.command(ids), None).await?;
             tally = tally.plus(Tally::of(&reply));
         }
-        let seen = before.seen.saturating_add(scanned.count);
+        let seen = before.seen.saturating_add(scanned.examined.count);
         Ok(BulkState { next: scanned.next, tally, seen, total: before.total })
     }
 

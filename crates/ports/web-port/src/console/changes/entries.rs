@@ -102,7 +102,7 @@ async fn append_all(
     entries: Vec<Texts>,
     producer: Option<RequestName>,
 ) -> Result<Next, CallFailure> {
-    let answers = append::run(backend, key, entries, producer).await;
+    let answers = append::run(backend, key, entries, producer, None).await;
     let failures: Vec<_> = answers.iter().filter_map(|answer| answer.as_ref().err()).collect();
     let Some(&failure) = failures.first() else {
         let tally = Tally::changed(answers.len() as u64);

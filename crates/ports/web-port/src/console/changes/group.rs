@@ -5,6 +5,7 @@ use bytes::Bytes;
 use port_common::checks;
 use port_common::failure::{CallFailure, Code};
 use port_common::limits::ITEMS_MAX;
+use port_common::policy::complete;
 use port_common::rights::Operation;
 use streams::command::{Command, GroupStart, Nack, NackMode};
 use streams::controls::Pause;
@@ -54,7 +55,7 @@ pub(super) async fn set_policy(visit: &Visit<'_>) -> Result<Change, CallFailure>
     };
     let backend = backend_for(visit, Operation::SetPolicy, &setting(patch.values()))?;
     let old = backend.policy(&key, &group).await?.unwrap_or_default();
-    let new = patch.applied_to(&old);
+    let new = complete(patch.applied_to(&old))?;
     Ok(Change {
         operation: Operation::SetPolicy,
         command: setting(&new),

@@ -15,7 +15,7 @@ use port_common::rights::Operation;
 use streams::{ReadStory, Texts};
 
 use super::entry::may_redrive;
-use super::stream::search_result;
+use super::stream::{continue_button, goes_on, search_result};
 use crate::console::scan::{Scanned, scan};
 use crate::console::view::form::{self, Input};
 use crate::console::view::layout::Page;
@@ -134,7 +134,7 @@ impl Subject<'_> {
         };
         let cursor = Cursor::back_from(self.key.clone(), None).at_most(SAMPLED_MAX);
         let scanned = scan(backend, cursor, 1, count_and_skip).await?;
-        let is_partial = scanned.count == SAMPLED_MAX || scanned.next.is_some();
+        let is_partial = scanned.examined.count == SAMPLED_MAX || scanned.next.is_some();
         let mut counts = Vec::from_iter(counts);
         counts.sort_by_key(|(_, count)| Reverse(*count));
         Ok(html! {
@@ -145,7 +145,7 @@ impl Subject<'_> {
                     (self.reason_link(Some(reason), text))
                 }
                 @if is_partial {
-                    span.muted { "counted among the newest " (units::count(scanned.count)) }
+                    span.muted { "counted among the newest " (units::count(scanned.examined.count)) }
                 }
             }
         })
@@ -172,14 +172,14 @@ impl Subject<'_> {
         html! {
             form method="post" action=(self.to(Action::Redrive)) {
                 div.tools {
-                    @if is_search { (search_result(scanned)) }
+                    @if is_search { (search_result(visit, scanned)) }
                     @if has_letters { (self.buttons(last_id)) }
                     @if visit.params.has("from") { (parts::link_button(&first, "First page")) }
-                    @if let Some(next) = next { (parts::link_button(&next, "Continue")) }
+                    @if let Some(next) = next { (continue_button(visit, scanned, next)) }
                 }
                 @if has_letters {
                     (table(&LETTER_COLUMNS, rows))
-                } @else {
+                } @else if !goes_on(visit, scanned) {
                     (parts::empty("No dead letter was found.", None))
                 }
                 @if has_letters && may_redrive(visit, key) {

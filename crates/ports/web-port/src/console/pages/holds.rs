@@ -14,7 +14,7 @@ use streams::reply::GroupStatus;
 
 use crate::console::view::link::Link;
 use crate::console::view::table::{Column, table};
-use crate::console::view::{fields, names, parts, reasons, units};
+use crate::console::view::{names, parts, reasons, units};
 use crate::console::visit::Visit;
 
 const COLUMNS: [Column; 3] =
@@ -178,7 +178,7 @@ fn row(key: &[u8], field: &[u8], blocking: &BlockingKey) -> Markup {
 /// Finds out whether an entry is blocked, by looking up its ordering key among the blocking keys in
 /// `holds`. `field` is the entry field that the group's ORDERBY names.
 pub(super) fn blocked(holds: &Holds, field: &[u8], id: EntryId, entry: &Texts) -> Blocked {
-    let Some((_, value)) = fields::pairs(entry).find(|(name, _)| *name == field) else {
+    let Some((_, value)) = entry.pairs().find(|(name, _)| *name == field) else {
         return Blocked::No;
     };
     // A value of this length may be the beginning of several.

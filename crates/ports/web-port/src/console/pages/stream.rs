@@ -225,6 +225,8 @@ async fn entries(visit: &Visit<'_>, key: &Bytes) -> Result<Markup, CallFailure> 
 
     let list = if !scanned.found.is_empty() {
         table(&ENTRY_COLUMNS, scanned.found.iter().map(|(id, it)| entry_row(key, *id, it)))
+    } else if goes_on(visit, &scanned) {
+        Markup::default()
     } else if from.is_some() || visit.params.has("q") {
         parts::empty("No entry was found.", None)
     } else {
@@ -256,29 +258,56 @@ fn entry_tools(visit: &Visit<'_>, key: &[u8], scanned: &Scanned) -> Markup {
     let back = order.reversed();
     let previous = first.and_then(|(id, _)| back.after(*id)).map(|id| page_at(id, back));
     let next = scanned.next.map(|id| page_at(id, order));
-    let next_text = if is_search { "Continue" } else { order.onward() };
     html! {
         div.tools {
-            @if is_search { (search_result(scanned)) }
+            @if is_search { (search_result(visit, scanned)) }
             @if visit.params.has("live") {
                 a.button.primary href=(newest) { "Pause" }
             } @else {
                 (parts::link_button(&newest.clone().with("live", 1), "Live tail"))
             }
             @if let Some(previous) = previous { (parts::link_button(&previous, back.onward())) }
-            @if let Some(next) = next { (parts::link_button(&next, next_text)) }
+            @if let Some(next) = next {
+                @if is_search {
+                    (continue_button(visit, scanned, next))
+                } @else {
+                    (parts::link_button(&next, order.onward()))
+                }
+            }
         }
     }
 }
 
 /// Renders the summary of a search, such as `2 matches in 20,000 entries so far`.
-pub(super) fn search_result(scanned: &Scanned) -> Markup {
+pub(super) fn search_result(visit: &Visit<'_>, scanned: &Scanned) -> Markup {
     let matches = units::counted(scanned.found.len() as u64, "match", "matches");
     html! {
         span.muted {
-            (matches) " in " (units::entries(scanned.count))
+            (matches) " in " (units::entries(examined_count(visit, scanned)))
             @if scanned.next.is_some() { " so far" }
         }
+    }
+}
+
+/// Whether a search has found nothing yet, so that the page's script asks for its next step.
+pub(super) fn goes_on(visit: &Visit<'_>, scanned: &Scanned) -> bool {
+    scanned.found.is_empty() && scanned.next.is_some() && !visit.params.has("live")
+}
+
+/// Includes the earlier steps that have found nothing.
+fn examined_count(visit: &Visit<'_>, scanned: &Scanned) -> u64 {
+    let earlier = visit.params.number("examined").ok().flatten().unwrap_or(0);
+    earlier.saturating_add(scanned.examined.count)
+}
+
+pub(super) fn continue_button(visit: &Visit<'_>, scanned: &Scanned, next: Link) -> Markup {
+    if !goes_on(visit, scanned) {
+        return parts::link_button(&next, "Continue");
+    }
+    let next = next.with("examined", examined_count(visit, scanned));
+    html! {
+        span.muted { "The search goes on. Click anywhere to stop it." }
+        a.button #search-step href=(next) { "Continue" }
     }
 }
 

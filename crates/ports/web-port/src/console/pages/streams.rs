@@ -21,7 +21,7 @@ const PAGE_STREAMS: u64 = 50;
 /// The most streams whose oldest entry is read at the same time. Each entry may be large.
 const READS_MAX: usize = 8;
 
-const COLUMNS: [Column; 7] = [
+const COLUMNS: [Column; 8] = [
     Column::text("Stream"),
     Column::number("Length"),
     Column::number("Size"),
@@ -29,6 +29,7 @@ const COLUMNS: [Column; 7] = [
     Column::number("Oldest entry").wide(),
     Column::number("Last append").wide(),
     Column::text("Retention").wide(),
+    Column::number("Shard").wide(),
 ];
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
@@ -77,11 +78,12 @@ fn new_stream(visit: &Visit<'_>) -> Markup {
 async fn list(visit: &Visit<'_>, streams: &[StreamStatus]) -> Markup {
     let reads: Vec<_> = streams.iter().map(|it| oldest_id(visit, it)).collect();
     let oldest_ids: Vec<_> = stream::iter(reads).buffered(READS_MAX).collect().await;
-    let rows = streams.iter().zip(oldest_ids).map(|(it, oldest)| row(it, oldest, visit.now_ms));
+    let rows = streams.iter().zip(oldest_ids).map(|(it, oldest)| row(visit, it, oldest));
     table(&COLUMNS, rows)
 }
 
-fn row(stream: &StreamStatus, oldest: Option<EntryId>, now_ms: u64) -> Markup {
+fn row(visit: &Visit<'_>, stream: &StreamStatus, oldest: Option<EntryId>) -> Markup {
+    let now_ms = visit.now_ms;
     html! {
         td { (parts::named_link(&Link::stream(&stream.key), &stream.key)) }
         td.number { (units::count(stream.length)) }
@@ -92,6 +94,7 @@ fn row(stream: &StreamStatus, oldest: Option<EntryId>, now_ms: u64) -> Markup {
         }
         td.number.wide { (units::age(stream.last_id, now_ms)) }
         td.wide { (sentences::retention(stream.retention)) }
+        td.number.wide { (visit.site.shard_of(&stream.key)) }
     }
 }
 

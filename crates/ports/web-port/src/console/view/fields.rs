@@ -27,17 +27,11 @@ const HEX_COLUMNS: usize = 3 * HEX_LINE_BYTES;
 /// Deeper JSON is indented no further: the spaces would outgrow the value.
 const DEPTH_MAX: usize = 16;
 
-/// Iterates over an entry's fields as pairs of name and value.
-pub(crate) fn pairs(fields: &Texts) -> impl Iterator<Item = (&[u8], &[u8])> {
-    let mut texts = fields.iter();
-    std::iter::from_fn(move || texts.next().zip(texts.next()))
-}
-
 pub(crate) fn preview(fields: &Texts) -> Markup {
     let more = (fields.count() / 2).saturating_sub(PREVIEW_FIELDS_MAX);
     html! {
         div.preview {
-            @for (name, value) in pairs(fields).take(PREVIEW_FIELDS_MAX) {
+            @for (name, value) in fields.pairs().take(PREVIEW_FIELDS_MAX) {
                 span { bdi.label { (names::short(name)) } " " (value_preview(value)) } " "
             }
             @if more > 0 { span.label { "and " (more) " more" } }
@@ -59,7 +53,7 @@ pub(crate) fn all(fields: &Texts) -> Markup {
     let more = (fields.count() / 2).saturating_sub(FIELDS_MAX);
     html! {
         dl.fields {
-            @for (name, value) in pairs(fields).take(FIELDS_MAX) {
+            @for (name, value) in fields.pairs().take(FIELDS_MAX) {
                 dt { (names::shown(name)) }
                 dd { (value_box(value)) }
             }

@@ -5,6 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use base::EntryId;
 use bytesize::ByteSize;
 use port_common::failure::CallFailure;
+use port_common::times;
 use streams::schedule::When;
 
 use crate::params::{self, invalid};
@@ -121,23 +122,15 @@ pub(crate) fn parse_bytes(what: &str, text: &str) -> Result<u64, CallFailure> {
 
 /// Parses a position in a stream: an entry id, a date or time in UTC, or an age such as `15m ago`.
 pub(crate) fn parse_place(what: &str, text: &str, now_ms: u64) -> Result<EntryId, CallFailure> {
-    let text = text.trim();
-    if let Some(ms) = parse_date_ms(text) {
-        return Ok(EntryId::new(ms, 0));
-    }
-    if let Ok(id) = params::id(what, text) {
-        return Ok(id);
-    }
-    let expected = "an id, a time in UTC such as 2026-01-31 12:00, or 15m ago";
-    let ago_ms = parse_ms(what, text.trim_end_matches("ago"));
-    let ago_ms = ago_ms.map_err(|_| invalid(what, text, expected))?;
-    Ok(EntryId::new(now_ms.saturating_sub(ago_ms), 0))
+    let time = || times::past_ms(text, now_ms).map(|ms| EntryId::new(ms, 0));
+    let place = params::id(what, text).ok().or_else(time);
+    place.ok_or_else(|| invalid(what, text, &format!("an id, {}", times::PAST_FORMS)))
 }
 
 /// Parses a moment in the future: a time in UTC, or a duration from now.
 pub(crate) fn parse_when(what: &str, text: &str, now_ms: u64) -> Result<When, CallFailure> {
     let text = text.trim();
-    match parse_date_ms(text) {
+    match times::date_ms(text) {
         // Most likely a local time, or a date whose time was forgotten.
         Some(ms) if ms < now_ms => {
             Err(invalid(what, text, &format!("later than {} UTC", time(now_ms))))
@@ -149,14 +142,6 @@ pub(crate) fn parse_when(what: &str, text: &str, now_ms: u64) -> Result<When, Ca
             delay_ms.map(When::InMs).map_err(|_| invalid(what, text, expected))
         }
     }
-}
-
-/// A date in UTC. Its seconds, or its whole time, may be left out.
-fn parse_date_ms(text: &str) -> Option<u64> {
-    let parse_with = |rest| humantime::parse_rfc3339_weak(&format!("{text}{rest}")).ok();
-    let date = ["", ":00", " 00:00:00"].into_iter().find_map(parse_with)?;
-    let since_epoch = date.duration_since(UNIX_EPOCH).ok()?;
-    u64::try_from(since_epoch.as_millis()).ok()
 }
 
 #[cfg(test)]

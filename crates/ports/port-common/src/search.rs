@@ -1,0 +1,141 @@
+//! Reads the entries of a stream that match a filter, in steps of one query each. Each step says how far
+//! it has come, and whether entries were trimmed before it could read them.
+
+use base::EntryId;
+use memchr::memmem::Finder;
+use streams::Texts;
+use streams::reply::Entry;
+
+use super::backend::Backend;
+use super::failure::CallFailure;
+use super::range::{Cursor, Page, entry_bytes};
+
+/// The most that one HTTP request examines. That takes some tens of milliseconds.
+const REQUEST_ENTRIES_MAX: u64 = 20_000;
+const REQUEST_BYTES_MAX: usize = 16 << 20;
+
+/// Matches an entry that has a text in a name or a value, ignoring the case of ASCII letters. A text
+/// `NAME=VALUE` also matches a field with exactly that name and value.
+#[derive(Clone, Debug)]
+pub struct Filter {
+    anywhere: Box<Finder<'static>>,
+    field: Option<(Vec<u8>, Vec<u8>)>,
+}
+
+impl Filter {
+    /// `None` for an empty text.
+    pub fn new(text: &[u8]) -> Option<Self> {
+        let anywhere = Box::new(Finder::new(&text.to_ascii_lowercase()).into_owned());
+        let field =
+            memchr::memchr(b'=', text).map(|at| (text[..at].to_vec(), text[at + 1..].to_vec()));
+        (!text.is_empty()).then_some(Self { anywhere, field })
+    }
+
+    pub fn matches(&self, fields: &Texts) -> bool {
+        let is_field =
+            |pair| self.field.as_ref().is_some_and(|(name, value)| pair == (&name[..], &value[..]));
+        fields.pairs().any(is_field)
+            || fields.iter().any(|text| self.anywhere.find(&text.to_ascii_lowercase()).is_some())
+    }
+}
+
+/// The entries that a search has looked at.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Examined {
+    pub count: u64,
+    pub last_id: Option<EntryId>,
+    bytes: usize,
+}
+
+impl Examined {
+    pub fn add(&mut self, entry: &Entry) {
+        self.count += 1;
+        self.last_id = Some(entry.id);
+        self.bytes += entry_bytes(entry);
+    }
+
+    /// Whether a request with a single response must end here, and leave the rest to the next one.
+    pub fn fills_request(&self) -> bool {
+        self.count >= REQUEST_ENTRIES_MAX || self.bytes >= REQUEST_BYTES_MAX
+    }
+}
+
+/// The result of one step of a search.
+#[derive(Debug, Default)]
+pub struct Found {
+    pub entries: Vec<Entry>,
+    /// The stream's greatest trimmed id, if the search has missed entries.
+    pub trimmed_id: Option<EntryId>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Search {
+    cursor: Cursor,
+    filter: Option<Filter>,
+    matches_left: u64,
+    /// The sum of all steps.
+    pub examined: Examined,
+}
+
+impl Search {
+    /// Finds up to `limit` entries. With an empty `filter`, all entries match.
+    pub fn new(cursor: Cursor, filter: &str, limit: Option<u64>) -> Self {
+        let filter = Filter::new(filter.as_bytes());
+        let matches_left = limit.unwrap_or(u64::MAX);
+        let cursor = if filter.is_none() { cursor.at_most(matches_left) } else { cursor };
+        Self { cursor, filter, matches_left, examined: Examined::default() }
+    }
+
+    pub fn has_filter(&self) -> bool {
+        self.filter.is_some()
+    }
+
+    pub fn is_at_limit(&self) -> bool {
+        self.matches_left == 0
+    }
+
+    /// The next step; `None` at the end.
+    pub async fn read(&mut self, backend: &Backend) -> Result<Option<Found>, CallFailure> {
+        if self.is_at_limit() {
+            return Ok(None);
+        }
+        let page = self.cursor.read_page(backend).await?;
+        Ok(self.examine(page))
+    }
+
+    /// As [`Search::read`] without a limit, but at the end of the stream it waits for more entries.
+    pub async fn follow(&mut self, backend: &Backend) -> Result<Option<Found>, CallFailure> {
+        let page = self.cursor.follow(backend).await?;
+        Ok(self.examine(page))
+    }
+
+    fn examine(&mut self, page: Page) -> Option<Found> {
+        if page.is_empty() {
+            return None;
+        }
+        let Page { mut entries, trimmed_id } = page;
+        entries.retain(|entry| !self.is_at_limit() && self.accept(entry));
+        Some(Found { entries, trimmed_id })
+    }
+
+    fn accept(&mut self, entry: &Entry) -> bool {
+        self.examined.add(entry);
+        let matches = |fields| self.filter.as_ref().is_none_or(|it| it.matches(fields));
+        let is_match = entry.fields.as_ref().is_some_and(matches);
+        self.matches_left -= u64::from(is_match);
+        is_match
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_is_found_anywhere_in_any_case_and_a_field_exactly() {
+        let fields = Texts::of(["order", "1067", "note", "Card a=b"]);
+        let is_found = |text: &str| Filter::new(text.as_bytes()).unwrap().matches(&fields);
+        assert!(["106", "card", "NOTE", "order=1067", "a=b"].into_iter().all(is_found));
+        assert!(!["1068", "order=106"].into_iter().any(is_found));
+    }
+}

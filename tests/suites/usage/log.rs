@@ -1,0 +1,80 @@
+//! A stream as a log, from the command line and from Rust: searches, replays, gaps and batches.
+
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use tests::grpc::block_on;
+use tests::shell::{printed, refused};
+use tokio::sync::Notify;
+use weir_client::{Client, Entry, EntryId, Error, Range, Verdict};
+
+use crate::group_commands::{json_of, words};
+use crate::one_node;
+
+#[test]
+fn the_command_line_searches_replays_and_warns_of_slips() {
+    let cluster = one_node();
+    let run = |line| json_of(&cluster, line);
+    let records =
+        (0..30).map(|n| format!("{{\"n\": {n}, \"fields\": {{\"message\": \"paid\"}}}}\n"));
+    printed(&cluster, &words("append -s log --json"), &records.collect::<String>());
+    assert_eq!(run("read -s log --where n=27 --from yesterday")["fields"]["n"], "27");
+    assert_eq!(run("read -s log --where 9 --follow -n 1")["fields"]["n"], "9");
+    assert!(run("stream ls log")["shard"].is_u64());
+
+    run("group create -s log -g g --only-new");
+    assert_eq!(run("group seek -s log -g g --to 2020-01-01T14:00 --yes")["lag"], 30);
+    let (_, error) = refused(&cluster, &words("group seek -s log -g g --to end"), b"");
+    assert!(error.contains("will never get"), "{error}");
+    assert_eq!(
+        run("group seek -s log -g g --to 2200-01-01 --yes")["after"],
+        run("stream ls log")["last_id"]
+    );
+
+    run("stream trim -s log --keep-newest 1");
+    for (line, warning) in [
+        ("-s lgo", "lgo does not exist"),
+        ("-s log --from 1600000000", "write 1600000000000"),
+        ("-s log --from 1d", "were trimmed"),
+    ] {
+        let line = format!("read --node {} {line}", cluster.nodes[0].grpc());
+        let output = tests::cluster::run(&words(&line)).unwrap();
+        assert!(
+            output.status.success() && String::from_utf8_lossy(&output.stderr).contains(warning),
+            "{output:?}"
+        );
+    }
+}
+
+#[test]
+fn in_rust_a_bad_entry_of_a_batch_is_its_only_dead_letter_and_a_gap_can_be_an_error() {
+    let cluster = one_node();
+    cluster.client(0).ask_all((1..=6).map(|id| format!("XADD jobs {id} f v"))).unwrap();
+    json_of(&cluster, "group create -s jobs -g g --max-deliver 2 --backoff 0 --ack-wait 1h");
+    block_on(async {
+        let client = Client::connect([cluster.nodes[0].grpc()]).unwrap();
+        let stop = Notify::new();
+        let mut batches = Vec::new();
+        let store = |entries: Vec<Entry>| {
+            let ids = Vec::from_iter(entries.iter().map(|it| it.id.ms));
+            let verdict =
+                if ids.contains(&5) { Verdict::DeadLetter("bad".into()) } else { Verdict::Ack };
+            batches.push(ids);
+            if batches.len() == 5 {
+                stop.notify_one();
+            }
+            std::future::ready(verdict)
+        };
+        let group = client.group("jobs", "g");
+        group.worker().run_batches(3, Duration::MAX, store, stop.notified()).await.unwrap();
+        batches.sort();
+        assert_eq!(batches, [&[1, 2, 3][..], &[4], &[4, 5, 6], &[5], &[6]]);
+        assert_eq!(group.status().await.unwrap().dead_letters_count, 1);
+
+        assert_eq!(client.last_entry("jobs").await.unwrap().unwrap().id.ms, 6);
+        cluster.client(0).ask("XTRIM jobs MAXLEN 0");
+        let mut pages = client.range_pages(Range::of("jobs").start(EntryId::new(6, 0)), "");
+        let page = pages.try_next().await.unwrap().unwrap();
+        assert!(matches!(page.without_gap(), Err(Error::NotFound(it)) if it.reason == "TRIMMED"));
+    });
+}
