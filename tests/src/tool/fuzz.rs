@@ -25,12 +25,16 @@ const TARGETS: &[(&str, &str)] = &[
     ("backups", "backup-repository"),
     ("peers", "replication"),
     ("frames", "replication"),
+    ("probes", "replication"),
+    ("forks", "shards"),
+    ("positions", "shards"),
     ("forming", "shards"),
     ("repairs", "shards"),
     ("snapshots", "replica"),
     ("arguments", "resp-port"),
     ("grpc", "grpc-port"),
     ("http", "web-port"),
+    ("times", "port-common"),
     ("config", "node-config"),
 ];
 /// Variable with the toolchain that has the address sanitizer, and the host that it compiles for.
@@ -52,7 +56,8 @@ const SLOWER: u32 = 5;
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// requests, replies, scripts, programs, patterns, encodings, checkpoints, journal, layout, archive,
-    /// backups, peers, frames, forming, repairs, snapshots, arguments, grpc, http, config [default: all]
+    /// backups, peers, frames, probes, forks, positions, forming, repairs, snapshots, arguments, grpc, http,
+    /// times, config [default: all]
     #[arg(value_name = "TARGET")]
     targets: Vec<String>,
     /// Inputs for each target

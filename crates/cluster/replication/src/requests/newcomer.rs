@@ -340,4 +340,14 @@ mod tests {
         assert_eq!(decode_finding(b"\x01\x02no"), Some(found));
         assert_eq!(decode_finding(b"\x01\x03"), None);
     }
+
+    #[test]
+    fn fuzz_probes() {
+        let request = encode_request(NodeId(4), &[(NodeId(2), "b:1".to_owned())]);
+        let corpus = [request.to_vec(), vec![1, SILENT, b'?']];
+        ::fuzz::feed_varied("probes", 5_000, &corpus, |bytes| {
+            let is_request = decode_request(bytes).is_ok();
+            decode_finding(bytes).is_some() || is_request
+        });
+    }
 }

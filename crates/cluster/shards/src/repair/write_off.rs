@@ -208,4 +208,11 @@ mod tests {
         }
         assert!(Position::decode(&[1, 3, 0, 0, 0, 0, 0, 0, 0, 0]).is_err());
     }
+
+    #[test]
+    fn fuzz_positions() {
+        let corpus = [Position::NoReplica, Position::Running(7), Position::Stuck(9)]
+            .map(|it| it.encode().to_vec());
+        fuzz::feed_varied("positions", 5_000, &corpus, |bytes| Position::decode(bytes).is_ok());
+    }
 }

@@ -192,3 +192,18 @@ async fn install(
     let store = storage.store().clone();
     Ok(storage.offload().run(move || store.switch(new, switch)).await?)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fuzz_forks() {
+        let corpus = [encode_request(7, ShardId(2)).to_vec()];
+        fuzz::feed_varied("forks", 5_000, &corpus, |bytes| {
+            let Ok((number, new)) = decode_request(bytes) else { return false };
+            assert!(bytes.starts_with(&encode_request(number, new)));
+            true
+        });
+    }
+}
