@@ -5,7 +5,7 @@ import { status } from "@grpc/grpc-js";
 import { AppendCall } from "./append-call";
 import { type Append, AppendQueue, type Batch, isAll, type Outcome } from "./append-queue";
 import { idOf } from "./entry";
-import { Failure, UnknownOutcome, WeirError } from "./errors";
+import { Conflict, Failure, UnknownOutcome, WeirError } from "./errors";
 import type { AppendAllRequest } from "./generated/weir/v1/AppendAllRequest";
 import type { AppendAllResponse__Output } from "./generated/weir/v1/AppendAllResponse";
 import type { AppendManyResponse__Output } from "./generated/weir/v1/AppendManyResponse";
@@ -58,6 +58,8 @@ export class Appender {
   }
 
   #errorOf(failure: Failure, { producer, requestId }: Append["request"]): WeirError {
+    // A node looks for the request id before it checks the condition, so no earlier attempt has appended.
+    if (failure.error.reason === "LAST_ID_DIFFERS") return new Conflict(`nothing was appended: ${failure.error.message}`, failure.error);
     const error = this.nodes.lastError(failure);
     if (error instanceof UnknownOutcome) Object.assign(error.metadata, { producer, requestId });
     return error;

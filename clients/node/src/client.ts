@@ -3,14 +3,13 @@
 import { readFileSync } from "node:fs";
 import { randomName } from "./append-queue";
 import { Appender } from "./appender";
-import { Entry, type Fields, fieldMessages, idMessage, refuseUnknown, whole } from "./entry";
+import { type Entry, type Fields, fieldMessages, idMessage, refuseUnknown, whole } from "./entry";
 import { UnknownOutcome } from "./errors";
 import type { ScheduleRequest } from "./generated/weir/v1/ScheduleRequest";
 import type { UnscheduleResponse__Output } from "./generated/weir/v1/UnscheduleResponse";
 import { Group } from "./group";
-import { MESSAGE_BYTES_MAX, type Node } from "./node";
 import { type Attempt, Nodes, type Settings } from "./nodes";
-import { responses } from "./reading";
+import { follow, type RangeOptions, type ReadOptions, read } from "./reading";
 
 const DEV_NODES = "127.0.0.1:6381,127.0.0.1:6391,127.0.0.1:6401";
 
@@ -30,6 +29,8 @@ export interface AppendOptions {
   requestId?: string | number | bigint;
   /** Whose `requestId` it is; `app` by default. */
   producer?: string;
+  /** The append throws `Conflict` unless this is the stream's last id. A new stream has "0". */
+  lastId?: string;
 }
 
 /** One of `delayMs`, `at`, `everyMs` and `cron`. The last two need a name. */
@@ -45,12 +46,6 @@ export interface When {
   /** An entry that waits under this name stays, unless you `replace` it. */
   name?: string;
   replace?: boolean;
-}
-
-export interface ReadOptions {
-  after?: string;
-  /** Ends the loop. */
-  signal?: AbortSignal;
 }
 
 /** A client of one cluster. */
@@ -78,16 +73,21 @@ export class Client {
    * stream are stored in the order of the calls. The metadata of an `UnknownOutcome` has the `producer` and the `requestId` for another try.
    */
   async append(stream: string, fields: Fields | object, options: AppendOptions = {}): Promise<string> {
+    // The oldest servers ignore the condition of an `AppendRequest`, but refuse `AppendAll`.
+    if ("lastId" in options) return (await this.appendAll(stream, [fields], options))[0] as string;
     const request = { stream: Buffer.from(stream), fields: fieldMessages(fields), ...ownId(options) };
     return (await this.#appender.append(stream, request))[0] as string;
   }
 
   /** As `append`, for up to 1,000 entries: all or none. */
   async appendAll(stream: string, entries: readonly (Fields | object)[], options: AppendOptions = {}): Promise<string[]> {
-    const id = ownId(options);
+    const { lastId, ...others } = options;
+    const id = ownId(others);
+    // An undefined `lastId` is refused, since the caller may mean a new stream by it.
+    const condition = "lastId" in options ? { lastId: idMessage(String(lastId)) } : {};
     if (!Array.isArray(entries)) throw new TypeError("appendAll takes an array of entries");
     if (entries.length === 0) return [];
-    const request = { stream, entries: entries.map((fields) => ({ fields: fieldMessages(fields) })), ...id };
+    const request = { stream, entries: entries.map((fields) => ({ fields: fieldMessages(fields) })), ...id, ...condition };
     return await this.#appender.append(stream, request);
   }
 
@@ -110,30 +110,19 @@ export class Client {
     return (await this.call(attempt)).existed;
   }
 
-  /** The entries after an id, oldest first. If a node fails, they go on at another, without gap or repeat. */
-  async *read(stream: string, { after = "0", limit, signal, ...rest }: ReadOptions & { limit?: number } = {}): AsyncGenerator<Entry> {
-    refuseUnknown(rest);
-    if (limit === 0) return;
-    const request = { streamText: stream, after: idMessage(after), limit: whole("limit", limit), messageBytesMax: MESSAGE_BYTES_MAX };
-    const start = (node: Node) => node.streams.range(request, this.#nodes.metadata);
-    for await (const { entries } of responses(this.#nodes, start, signal)) {
-      yield* entries.map((entry) => new Entry(entry));
-      request.after = entries.at(-1)?.id ?? request.after;
-      if (limit === undefined) continue;
-      request.limit -= entries.length;
-      if (request.limit === 0) return;
-    }
+  /** The entries of a stream, oldest first. If a node fails, they go on at another, without gap or repeat. */
+  read(stream: string, options: RangeOptions = {}): AsyncGenerator<Entry> {
+    return read(this.#nodes, stream, options);
+  }
+
+  /** The newest entry, if the stream has any. */
+  async last(stream: string): Promise<Entry | undefined> {
+    for await (const entry of this.read(stream, { reverse: true, limit: 1 })) return entry;
   }
 
   /** As `read`, but without end. By default, the entries that are appended once the loop has begun. */
-  async *follow(stream: string, { after, signal, ...rest }: ReadOptions = {}): AsyncGenerator<Entry> {
-    refuseUnknown(rest);
-    const request = { stream, after: after === undefined ? null : idMessage(after), messageBytesMax: MESSAGE_BYTES_MAX };
-    const start = (node: Node) => node.streams.tail(request, this.#nodes.metadata);
-    for await (const response of responses(this.#nodes, start, signal)) {
-      yield* response.entries.map((entry) => new Entry(entry));
-      request.after = response.after;
-    }
+  follow(stream: string, options: ReadOptions = {}): AsyncGenerator<Entry> {
+    return follow(this.#nodes, stream, options);
   }
 
   /** A consumer group, which need not exist yet. */

@@ -56,6 +56,12 @@ export function idMessage(text: string): EntryId__Output {
   return { ms, seq };
 }
 
+/** The greatest smaller id. 0-0 stays, since no entry has it. */
+export function idBefore(id: EntryId__Output): EntryId__Output {
+  if (BigInt(id.seq) > 0n) return { ms: id.ms, seq: String(BigInt(id.seq) - 1n) };
+  return BigInt(id.ms) > 0n ? { ms: String(BigInt(id.ms) - 1n), seq: String(2n ** 64n - 1n) } : id;
+}
+
 export function fieldMessages(fields: object): { name: Uint8Array; value: Uint8Array }[] {
   if (typeof fields !== "object" || Array.isArray(fields)) throw new TypeError("fields must be an object of names and values");
   return Object.entries(fields).map(([name, value]) => ({ name: Buffer.from(name), value: bytesOf(name, value) }));

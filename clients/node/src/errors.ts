@@ -35,6 +35,20 @@ export class Unavailable extends WeirError {}
 /** The write may have happened, or may still happen. */
 export class UnknownOutcome extends WeirError {}
 
+/** The stream's last id is not the `lastId` of the append, so nothing was appended. */
+export class Conflict extends WeirError {
+  /** The id that the stream had instead. */
+  readonly lastId = String(this.metadata.last_id);
+}
+
+/** Trims or retention have removed entries that a read had yet to return. */
+export class Trimmed extends WeirError {
+  /** `trimmedId` is the greatest id that they have removed. */
+  constructor(stream: string, readonly trimmedId: string) {
+    super(`entries of ${stream} up to ${trimmedId} were trimmed before they were read`, { code: status.OUT_OF_RANGE, reason: "TRIMMED" });
+  }
+}
+
 /** The error of an attempt, and whether its write may have taken effect. */
 export class Failure {
   readonly mayHaveHappened: boolean;

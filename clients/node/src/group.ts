@@ -1,5 +1,6 @@
 // `Group`: declaring and inspecting a consumer group, and working for it.
 
+import { type BatchHandler, type BatchOptions, workInBatches } from "./batches";
 import { refuseUnknown, whole } from "./entry";
 import { WeirError } from "./errors";
 import type { DeclareGroupResponse__Output } from "./generated/weir/v1/DeclareGroupResponse";
@@ -153,6 +154,14 @@ export class Group {
    */
   async work(handler: Handler, options: WorkOptions = {}): Promise<void> {
     await new Worker(this.#nodes, this.#names, handler, options).run();
+  }
+
+  /**
+   * As `work`, with an array of jobs once there are `size` of them or the first has waited `maxWaitMs`. The handler's outcome
+   * counts for all of them. After a failure each comes again alone, so a bad one fails only itself.
+   */
+  async workInBatches(handler: BatchHandler, options: BatchOptions = {}): Promise<void> {
+    await workInBatches(this.#nodes, this.#names, handler, options);
   }
 }
 

@@ -66,10 +66,15 @@ export class Snooze extends Error {
   }
 }
 
-export const GENERATOR_REFUSAL = "a generator is no handler, since nothing would run it; use a plain or an async function";
+const GENERATOR_REFUSAL = "a generator is no handler, since nothing would run it; use a plain or an async function";
 
-export async function callHandler(handler: Handler, job: Job): Promise<void> {
-  if (types.isGeneratorObject(await handler(job))) throw new TypeError(GENERATOR_REFUSAL);
+export function checkHandler(handler: unknown): void {
+  if (typeof handler !== "function") throw new TypeError("the handler must be a function");
+  if (types.isGeneratorFunction(handler)) throw new TypeError(GENERATOR_REFUSAL);
+}
+
+export async function callHandler<Work>(handler: (work: Work) => unknown, work: Work): Promise<void> {
+  if (types.isGeneratorObject(await handler(work))) throw new TypeError(GENERATOR_REFUSAL);
 }
 
 /** Whether a handler has thrown something else than a request for a settlement. */

@@ -6,7 +6,6 @@
 
 import { hostname } from "node:os";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
-import { types } from "node:util";
 import { Alarm, TIMER_MS_MAX } from "./alarm";
 import { ConsumeCall } from "./consume-call";
 import { refuseUnknown, whole } from "./entry";
@@ -15,7 +14,7 @@ import type { ConsumeResponse__Output } from "./generated/weir/v1/ConsumeRespons
 import type { Settlement } from "./generated/weir/v1/Settlement";
 import type { SettleResponse__Output } from "./generated/weir/v1/SettleResponse";
 import type { SettleResult__Output } from "./generated/weir/v1/SettleResult";
-import { callHandler, GENERATOR_REFUSAL, type Handler, isFailure, Job, settlementOf } from "./job";
+import { callHandler, checkHandler, type Handler, isFailure, Job, settlementOf } from "./job";
 import { MESSAGE_BYTES_MAX, type Node } from "./node";
 import { type Nodes, pauseMs } from "./nodes";
 import { type Batch, type Run, Runs, TIMEOUT_TICKS, type Warn } from "./runs";
@@ -70,12 +69,16 @@ export class Worker {
   constructor(private readonly nodes: Nodes, private readonly names: Names, private readonly handler: Handler, options: WorkOptions) {
     const { concurrency = 1, name = hostname(), signal, timeoutMs, drainTimeoutMs = 25_000, warn = warnOnConsole, ...rest } = options;
     refuseUnknown(rest);
-    if (typeof handler !== "function") throw new TypeError("the handler must be a function");
-    if (types.isGeneratorFunction(handler)) throw new TypeError(GENERATOR_REFUSAL);
+    checkHandler(handler);
     if (!Number.isInteger(concurrency) || concurrency < 1) throw new RangeError("concurrency must be a whole number of at least 1");
     const times = { timeoutMs: whole("timeoutMs", timeoutMs) || Infinity, drainTimeoutMs: whole("drainTimeoutMs", drainTimeoutMs) };
     this.#options = { concurrency, name, signal, warn, ...times };
     this.#runs = new Runs(warn);
+  }
+
+  /** Aborted when the worker takes no more entries. */
+  get stopping(): AbortSignal {
+    return this.#stopping.signal;
   }
 
   async run(): Promise<void> {

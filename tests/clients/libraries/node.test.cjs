@@ -289,3 +289,41 @@ test("a handler keeps its key after its timeout, but not its place", async (t) =
   await group.work(handle, { timeoutMs: 50, signal: stop.signal });
   assert.deepEqual(written, ["b1", "a1", "a2"]);
 });
+
+test("a log is appended on a condition, searched and resumed", async (t) => {
+  const { client } = await temporaryServer(t);
+  /** @type {(options: import("weir-client").RangeOptions) => Promise<number[]>} */
+  const numbers = async (options) => {
+    const all = [];
+    for await (const entry of client.read("s", options)) all.push(entry.json("n"));
+    return all;
+  };
+  assert.equal(await client.last("s"), undefined);
+  const ids = await client.appendAll("s", Array.from({ length: 40 }, (_, n) => ({ n })), { lastId: "0" });
+  await assert.rejects(client.append("s", { n: -1 }, { lastId: ids[0] }), { name: "Conflict", lastId: ids[39] });
+  await assert.rejects(client.append("s", { n: -1 }, { lastId: undefined }), /no entry id/);
+  assert.equal((await client.last("s")).id, ids[39]);
+  assert.deepEqual(await numbers({ after: ids[2], before: ids[5], reverse: true }), [4, 3]);
+  assert.deepEqual(await numbers({ where: "7", limit: 3, since: new Date(1) }), [7, 17, 27]);
+  assert.deepEqual(await numbers({ since: new Date(Date.now() + 86_400_000) }), []);
+
+  await client.call((node, ...rest) => node.streams.trimStream({ stream: "s", trim: { newest: 1 } }, ...rest));
+  assert.deepEqual(await numbers({ after: ids[38], throwIfTrimmed: true }), [39]);
+  await assert.rejects(client.follow("s", { after: ids[37], throwIfTrimmed: true }).next(), { name: "Trimmed", trimmedId: ids[38] });
+});
+
+test("a bad job of a batch is its only dead letter", async (t) => {
+  const { client } = await temporaryServer(t);
+  await client.appendAll("jobs", Array.from({ length: 6 }, (_, n) => ({ n })));
+  const group = await client.group("jobs", "g").declare({ maxDeliver: 2, backoffMs: [0], ackWaitMs: 3_600_000 });
+  const stop = new AbortController();
+  const batches = [];
+  /** @type {import("weir-client").BatchHandler} */
+  const store = (jobs) => {
+    if (batches.push(jobs.map((job) => job.json("n"))) === 5) stop.abort();
+    if (batches.at(-1).includes(4)) throw new Reject("bad");
+  };
+  await group.workInBatches(store, { size: 3, maxWaitMs: 3_600_000, signal: stop.signal });
+  assert.deepEqual(batches.sort(), [[0, 1, 2], [3], [3, 4, 5], [4], [5]]);
+  assert.deepEqual(await group.depth(), { waiting: 0, pending: 0, dead: 1 });
+});
