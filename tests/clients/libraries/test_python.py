@@ -10,7 +10,7 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime
+from datetime import UTC, datetime, timedelta
 
 import grpc
 import pytest
@@ -329,6 +329,23 @@ os._exit(0)
     assert [entry["by"] for entry in weir_client.read("s")] == ["child", "parent"]
 
 
+def test_no_thread_polls_while_a_process_with_a_worker_forks(weir_server: weir.testing.Server) -> None:
+    program = f"""
+import os, sys, traceback
+def print_pollers():
+    stacks = [[it.name for it in traceback.extract_stack(frame)] for frame in sys._current_frames().values()]
+    print({{"wait" in stack for stack in stacks if "channel_spin" in stack}}, flush=True)
+    os._exit(0)
+# The hook that is registered first runs last.
+os.register_at_fork(before=print_pollers)
+import weir
+client = weir.Client({weir_server.grpc!r})
+client.append("jobs", dict(n=1))
+client.group("jobs", "g").declare().worker(lambda job: os.fork()).run()
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "{True}\n"
+
+
 def test_appends_in_an_outage_fail_without_the_default_executor(weir_server: weir.testing.Server) -> None:
     async def append_all() -> list[str | BaseException]:
         await asyncio.get_running_loop().shutdown_default_executor()
@@ -397,3 +414,44 @@ def test_a_server_still_gets_its_signal_and_its_worker_drains(weir_client: weir.
     finally:
         signal.signal(signal.SIGTERM, usual)
     assert (must_stop.is_set(), group.depth()) == (True, (0, 0, 0))
+
+
+def test_a_log_is_appended_on_a_condition_searched_and_resumed(weir_client: weir.Client, caplog: pytest.LogCaptureFixture) -> None:
+    def numbers(**options: object) -> list[int]:
+        return [entry.json("n") for entry in weir_client.read("s", **options)]
+
+    assert weir_client.last("s") is None
+    ids = weir_client.append_all("s", [{"n": n} for n in range(40)], last_id="0")
+    with pytest.raises(weir.Conflict) as conflict:
+        weir_client.append("s", {"n": -1}, last_id=ids[0])
+    assert conflict.value.last_id == weir_client.last("s").id == ids[-1]
+    with pytest.raises(TypeError, match="write '0'"):
+        weir_client.append("s", {"n": -1}, last_id=None)
+    assert numbers(after=ids[2], before=ids[5], reverse=True) == [4, 3]
+    assert numbers(where="7", limit=3, since=timedelta(days=1)) == [7, 17, 27]
+    assert numbers(since=datetime.now(UTC) + timedelta(days=1)) == []
+
+    weir_client.call(lambda node: node.streams.TrimStream, streams_pb2.TrimStreamRequest(stream="s", trim={"newest": 1}))
+    assert numbers(raise_if_trimmed=True) == numbers(after=ids[38], raise_if_trimmed=True) == [39]
+    assert numbers(after=ids[37]) == [39]
+    assert f"up to {ids[38]} were trimmed" in caplog.text
+    with pytest.raises(weir.Trimmed):
+        next(iter(weir_client.follow("s", after=ids[37], raise_if_trimmed=True)))
+
+
+def test_a_bad_job_of_a_batch_is_its_only_dead_letter(weir_client: weir.Client) -> None:
+    weir_client.append_all("jobs", [{"n": n} for n in range(6)])
+    group = weir_client.group("jobs", "g").declare(max_deliver=2, backoff=[0], ack_wait=3600)
+    batches = []
+
+    async def store(jobs: list[weir.Job]) -> None:
+        batches.append([job.json("n") for job in jobs])
+        if len(batches) == 5:
+            worker.stop()
+        if 4 in batches[-1]:
+            raise weir.Reject("bad")
+
+    worker = group.batch_worker(store, size=3, max_wait=3600)
+    worker.run()
+    assert sorted(batches) == [[0, 1, 2], [3], [3, 4, 5], [4], [5]]
+    assert group.depth() == (0, 0, 1)

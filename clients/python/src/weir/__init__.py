@@ -3,7 +3,7 @@
 from ._async_client import AsyncClient
 from ._client import Client
 from ._entry import Entry
-from ._errors import Error, Unavailable, UnknownOutcome
+from ._errors import Conflict, Error, Trimmed, Unavailable, UnknownOutcome
 from ._group import Depth, Group, Redriven
 from ._job import Job, Reject, Retry, Snooze
 from ._nodes import Tls
@@ -13,6 +13,7 @@ from ._worker import Worker, run, run_async, running
 __all__ = [
     "AsyncClient",
     "Client",
+    "Conflict",
     "Depth",
     "Entries",
     "Entry",
@@ -24,6 +25,7 @@ __all__ = [
     "Retry",
     "Snooze",
     "Tls",
+    "Trimmed",
     "Unavailable",
     "UnknownOutcome",
     "Worker",

@@ -13,7 +13,7 @@ import grpc
 
 from ._append_attempt import attempt
 from ._append_queue import Answers, Append, AppendQueue, Batch, Outcome, Request
-from ._errors import Error, Failure, UnknownOutcome
+from ._errors import Conflict, Error, Failure, UnknownOutcome
 from ._nodes import Nodes, pauses
 from .v1.streams_pb2 import AppendRequest
 
@@ -91,6 +91,9 @@ class Appender:
     def _ids_of(self, outcome: Outcome, request: Request) -> list[str]:
         if not isinstance(outcome, Failure):
             return outcome
+        # A node looks for the request id before it checks the condition, so no earlier attempt has appended.
+        if outcome.error.reason == "LAST_ID_DIFFERS":
+            raise Conflict.after(outcome.error, "nothing was appended")
         error = self._nodes.last_error(outcome)
         if isinstance(error, UnknownOutcome):
             error.metadata.update(producer=request.producer, request_id=request.request_id)

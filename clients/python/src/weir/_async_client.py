@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar, Unpack
 from weakref import WeakKeyDictionary
 
-from ._client import Client, append_all_request, append_request
-from ._entry import Fields
+from ._client import ANY_ID, Client, append_all_request, append_request
+from ._entry import Entry, Fields
 from ._schedule import When
 
 _T = TypeVar("_T")
@@ -27,13 +27,19 @@ class AsyncClient:
         self.group = self._client.group
         self.close = self._client.close
 
-    async def append(self, stream: str, fields: Fields, *, request_id: str | None = None, producer: str = "app") -> str:
-        return (await self._client._appender.append_async(stream, append_request(stream, fields, request_id, producer)))[0]
+    async def last(self, stream: str) -> Entry | None:
+        return await _on_thread(lambda: self._client.last(stream))
+
+    async def append(
+        self, stream: str, fields: Fields, *, request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID
+    ) -> str:
+        request = append_request(stream, fields, request_id, producer, last_id)
+        return (await self._client._appender.append_async(stream, request))[0]
 
     async def append_all(
-        self, stream: str, entries: Iterable[Fields], *, request_id: str | None = None, producer: str = "app"
+        self, stream: str, entries: Iterable[Fields], *, request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID
     ) -> list[str]:
-        request = append_all_request(stream, entries, request_id, producer)
+        request = append_all_request(stream, entries, request_id, producer, last_id)
         return await self._client._appender.append_async(stream, request) if request.entries else []
 
     async def schedule(self, stream: str, fields: Fields, **when: Unpack[When]) -> str:

@@ -7,16 +7,28 @@ from typing import Any, Self, Unpack
 
 from google.protobuf.message import Message
 
+from ._append_queue import Request
 from ._appender import Appender
-from ._entry import Fields, field_messages, id_message
+from ._entry import (
+    Entry,
+    Fields,
+    Since,
+    field_messages,
+    id_before,
+    id_message,
+    start_of,
+)
 from ._errors import UnknownOutcome
 from ._group import Group
-from ._nodes import MESSAGE_BYTES_MAX, Method, Node, Nodes, Tls
+from ._nodes import MESSAGE_BYTES_MAX, Method, Nodes, Tls
 from ._reading import Entries
 from ._schedule import When, is_repeatable, schedule_request
-from .v1 import streams_pb2, types_pb2
+from .v1 import streams_pb2
 
 _DEV_NODES = "127.0.0.1:6381,127.0.0.1:6391,127.0.0.1:6401"
+
+# The `last_id` of an append without a condition. None is refused, since a caller may mean a new stream by it.
+ANY_ID = "*"
 
 
 class Client:
@@ -57,19 +69,23 @@ class Client:
         self._appender.close()
         self._nodes.close()
 
-    def append(self, stream: str, fields: Fields, *, request_id: str | None = None, producer: str = "app") -> str:
+    def append(
+        self, stream: str, fields: Fields, *, request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID
+    ) -> str:
         """Appends an entry once, at whichever node serves, and returns its id when a majority has it on disk.
 
         With a `request_id` of your own, such as an order's number, a later call of the same `producer` adds nothing
         either. The metadata of an `UnknownOutcome` has both, for another try.
+
+        With `last_id`, it raises `Conflict` unless that is the stream's last id. A new stream has "0".
         """
-        return self._appender.append(stream, append_request(stream, fields, request_id, producer))[0]
+        return self._appender.append(stream, append_request(stream, fields, request_id, producer, last_id))[0]
 
     def append_all(
-        self, stream: str, entries: Iterable[Fields], *, request_id: str | None = None, producer: str = "app"
+        self, stream: str, entries: Iterable[Fields], *, request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID
     ) -> list[str]:
         """As `append`, for up to 1,000 entries: all or none."""
-        request = append_all_request(stream, entries, request_id, producer)
+        request = append_all_request(stream, entries, request_id, producer, last_id)
         return self._appender.append(stream, request) if request.entries else []
 
     def schedule(self, stream: str, fields: Fields, **when: Unpack[When]) -> str:
@@ -92,26 +108,46 @@ class Client:
         request = streams_pb2.UnscheduleRequest(stream=stream, name=name)
         return bool(self.call(lambda node: node.streams.Unschedule, request).existed)
 
-    def read(self, stream: str, *, after: str = "0", limit: int | None = None) -> Entries:
-        """The entries after an id, oldest first."""
+    def read(
+        self,
+        stream: str,
+        *,
+        after: str = "0",
+        since: Since | None = None,
+        before: str | None = None,
+        reverse: bool = False,
+        limit: int | None = None,
+        where: str = "",
+        raise_if_trimmed: bool = False,
+    ) -> Entries:
+        """The entries after an id or since a time, and before an id. The oldest comes first, or with `reverse` the newest.
 
-        def start(node: Node, after: types_pb2.EntryId | None, received: int) -> object:
-            left = None if limit is None else limit - received
-            request = streams_pb2.RangeRequest(
-                stream=stream.encode(), after=after, limit=left, message_bytes_max=MESSAGE_BYTES_MAX
-            )
-            return node.streams.Range(request, metadata=self._nodes.metadata)
+        `where` selects the entries that contain a text, or that have the field `NAME=VALUE`. If entries behind the reader's
+        position were trimmed, it logs a warning, or with `raise_if_trimmed` raises `Trimmed`.
+        """
+        request = streams_pb2.RangeRequest(
+            stream=stream.encode(),
+            after=start_of(after, since),
+            end=None if before is None else id_before(id_message(before)),
+            reverse=reverse,
+            filter=where,
+            allow_empty_pages=True,
+            message_bytes_max=MESSAGE_BYTES_MAX,
+        )
+        return Entries(self._nodes, stream, request, limit, raise_if_trimmed)
 
-        return Entries(self._nodes, start, id_message(after), limit)
+    def last(self, stream: str) -> Entry | None:
+        """The newest entry; None if the stream has none."""
+        return next(iter(self.read(stream, reverse=True, limit=1)), None)
 
-    def follow(self, stream: str, *, after: str | None = None) -> Entries:
-        """The entries after an id, without end. By default, those that are appended once the loop has begun."""
-
-        def start(node: Node, after: types_pb2.EntryId | None, _received: int) -> object:
-            request = streams_pb2.TailRequest(stream=stream, after=after, message_bytes_max=MESSAGE_BYTES_MAX)
-            return node.streams.Tail(request, metadata=self._nodes.metadata)
-
-        return Entries(self._nodes, start, None if after is None else id_message(after), None)
+    def follow(
+        self, stream: str, *, after: str | None = None, since: Since | None = None, where: str = "", raise_if_trimmed: bool = False
+    ) -> Entries:
+        """As `read`, but without end. By default, the entries that are appended once the loop has begun."""
+        request = streams_pb2.TailRequest(
+            stream=stream, after=start_of(after, since), filter=where, message_bytes_max=MESSAGE_BYTES_MAX
+        )
+        return Entries(self._nodes, stream, request, None, raise_if_trimmed)
 
     def group(self, stream: str, name: str) -> Group:
         """A consumer group, which need not exist yet."""
@@ -125,13 +161,19 @@ class Client:
         return self._nodes.call(method, request, repeatable=repeatable)
 
 
-def append_request(stream: str, fields: Fields, request_id: str | None, producer: str) -> streams_pb2.AppendRequest:
+def append_request(stream: str, fields: Fields, request_id: str | None, producer: str, last_id: str) -> Request:
+    # The oldest servers ignore the condition of an `AppendRequest`, but refuse `AppendAll`.
+    if last_id != ANY_ID:
+        return append_all_request(stream, [fields], request_id, producer, last_id)
     return streams_pb2.AppendRequest(stream=stream.encode(), fields=field_messages(fields), **_own_id(request_id, producer))
 
 
-def append_all_request(stream: str, entries: Iterable[Fields], request_id: str | None, producer: str) -> streams_pb2.AppendAllRequest:
+def append_all_request(
+    stream: str, entries: Iterable[Fields], request_id: str | None, producer: str, last_id: str
+) -> streams_pb2.AppendAllRequest:
     messages = [streams_pb2.NewEntry(fields=field_messages(fields)) for fields in entries]
-    return streams_pb2.AppendAllRequest(stream=stream, entries=messages, **_own_id(request_id, producer))
+    condition = None if last_id == ANY_ID else id_message(last_id)
+    return streams_pb2.AppendAllRequest(stream=stream, entries=messages, last_id=condition, **_own_id(request_id, producer))
 
 
 def _own_id(request_id: str | None, producer: str) -> dict[str, Any]:

@@ -17,9 +17,9 @@ import grpc
 
 from ._consume_call import ConsumeCall, Results
 from ._errors import Error, UnknownOutcome
+from ._forks import pollers
 from ._job import job_of, retry_rules_of
 from ._nodes import FIRST_ATTEMPT, MESSAGE_BYTES_MAX, Node, Nodes, log, pauses
-from ._process import RECEIVING_THREAD
 from ._runs import Batch, Delivery, Run, Runs
 from .v1 import groups_pb2
 
@@ -27,7 +27,7 @@ from .v1 import groups_pb2
 # wake it if the kernel has given the signal to another one.
 SIGNAL_CHECK_EVERY = 0.1
 
-# A timeout is counted in at least so many ticks, so that a handler which blocks the others costs them only one or two.
+# A timeout is counted in at least this number of ticks, so that a handler which blocks the others costs them only one or two.
 _TIMEOUT_TICKS = 10
 
 
@@ -40,7 +40,9 @@ class Handlers(Protocol):
         """Makes up for handlers that were given up, and may never return."""
 
     def able_to_run(self, runs: Iterable[Run]) -> Iterable[Run]:
-        """Those that no other handler has blocked since the last call."""
+        """The runs that no other handler has blocked since the last call."""
+
+    def close(self) -> None: ...
 
 
 class Consumer:
@@ -60,16 +62,17 @@ class Consumer:
         self._call: ConsumeCall | None = None
         self._is_receiving = True
         self._is_settling = True
-        self._is_stopping = False
+        self.is_stopping = False
 
     def stop(self) -> None:
         self._stops.put(None)
 
     def run(self, handlers: Handlers, timeout: float | None, drain_timeout: float) -> None:
         """Works until `stop`, or an error that waiting can't mend."""
-        if self._is_stopping:
+        if self.is_stopping:
             raise RuntimeError("a worker runs only once")
-        threading.Thread(target=self._receive, args=[handlers], name=RECEIVING_THREAD, daemon=True).start()
+        pollers.note_worker()
+        threading.Thread(target=self._receive, args=[handlers], name="weir-receive", daemon=True).start()
         threading.Thread(target=self._settle, name="weir-settle", daemon=True).start()
         tick = min(SIGNAL_CHECK_EVERY, (timeout or math.inf) / _TIMEOUT_TICKS)
         ticked_at = time.monotonic()
@@ -104,7 +107,7 @@ class Consumer:
             return self._runs.end(run, error)
 
     def _free_count(self) -> int:
-        return 0 if self._is_stopping else max(self.concurrency - self._runs.places_count, 0)
+        return 0 if self.is_stopping else max(self.concurrency - self._runs.places_count, 0)
 
     def _unconfirmed_count(self) -> int:
         return len(self._batch) + len(self._runs.ended)
@@ -118,7 +121,7 @@ class Consumer:
     def _drain(self, timeout: float, tick: float, on_tick: Callable[[], None]) -> None:
         ends_at = time.monotonic() + timeout
         with self._changed:
-            self._is_stopping = True
+            self.is_stopping = True
             if self._call:
                 self._call.stop()
             self._changed.notify_all()
@@ -141,14 +144,14 @@ class Consumer:
                     self._consume_at(node, handlers)
                     raise Error("the node has not answered settlements in time")
                 except (grpc.RpcError, Error) as failure:
-                    if self._is_stopping:
+                    if self.is_stopping:
                         return
                     error = self._nodes.note_failure(node, failure)
                     if not error.is_temporary:
                         raise error from None
                     log.warning("cannot receive from %s, trying again: %s", node.address, error)
                 with self._changed:
-                    if self._changed.wait_for(lambda: self._is_stopping, pause):
+                    if self._changed.wait_for(lambda: self.is_stopping, pause):
                         return
         except Exception as error:  # noqa: BLE001 - `run` raises it.
             self._stops.put(error)
@@ -159,7 +162,7 @@ class Consumer:
 
     def _consume_at(self, node: Node, handlers: Handlers) -> None:
         with self._changed:
-            if self._is_stopping:
+            if self.is_stopping:
                 return
             first = groups_pb2.ConsumeRequest(
                 stream=self._stream,
@@ -190,7 +193,7 @@ class Consumer:
         # A third of the time leaves two thirds for a failover.
         every = response.ack_wait_ms / 3000 or math.inf
         runs = [Run(job_of(it), Delivery(it.token, it.deliveries, rules, every, now + every), now) for it in response.deliveries]
-        if self._is_stopping:
+        if self.is_stopping:
             for run in runs:
                 self._runs.release(run)
         else:
@@ -225,7 +228,8 @@ class Consumer:
         on_call = self._results
         self._results = None
         try:
-            if on_call and (results := on_call.get(timeout=FIRST_ATTEMPT)):
+            # A forked child can repeat a message on its parent's connection, so results may be those of another batch.
+            if on_call and len(results := on_call.get(timeout=FIRST_ATTEMPT)) == len(self._batch):
                 return results
         except Empty:
             # Another node may be faster.

@@ -4,7 +4,7 @@ import json
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from enum import Enum
 from typing import Any
 
@@ -13,6 +13,10 @@ from .v1 import types_pb2
 Fields = Mapping[str, object]
 """Text and bytes are stored as they are, other values as JSON."""
 Seconds = float | timedelta
+Since = datetime | timedelta
+"""A time with its zone, or an age."""
+
+_SEQUENCE_MAX = 2**64 - 1
 
 
 @dataclass(frozen=True)
@@ -70,11 +74,33 @@ def id_of(message: types_pb2.EntryId) -> str:
 
 
 def id_message(text: str) -> types_pb2.EntryId:
+    if not isinstance(text, str):
+        raise TypeError(f"an entry id is text, not {text!r}: write '0' for the beginning of a stream")
     time, _, sequence = text.partition("-")
     try:
         return types_pb2.EntryId(ms=int(time), seq=int(sequence or 0))
     except ValueError:
         raise ValueError(f"{text!r} is no entry id, such as '0' or '1700000000000-0'") from None
+
+
+def id_before(message: types_pb2.EntryId) -> types_pb2.EntryId:
+    """The greatest smaller id. 0-0 stays, since no entry has it."""
+    if message.seq:
+        return types_pb2.EntryId(ms=message.ms, seq=message.seq - 1)
+    return types_pb2.EntryId(ms=message.ms - 1, seq=_SEQUENCE_MAX) if message.ms else message
+
+
+def start_of(after: str | None, since: Since | None) -> types_pb2.EntryId | None:
+    """The id behind which a read begins."""
+    if since is None:
+        return None if after is None else id_message(after)
+    if after not in (None, "0"):
+        raise TypeError("give `after` or `since`, not both")
+    time = datetime.now(UTC) - abs(since) if isinstance(since, timedelta) else since
+    if not isinstance(time, datetime) or time.tzinfo is None:
+        raise TypeError(f"`since` must be a timedelta, or a datetime with a time zone, not {since!r}")
+    time_ms = (time - datetime.fromtimestamp(0, UTC)) // timedelta(milliseconds=1)
+    return id_before(types_pb2.EntryId(ms=max(time_ms, 0)))
 
 
 def field_messages(fields: Fields) -> list[types_pb2.Field]:

@@ -48,6 +48,24 @@ class UnknownOutcome(Error):
     """The write may have happened, or may still happen."""
 
 
+class Conflict(Error):
+    """The stream's last id is not the `last_id` of the append, so nothing was appended."""
+
+    @property
+    def last_id(self) -> str:
+        """The id that the stream had instead."""
+        return self.metadata["last_id"]
+
+
+class Trimmed(Error):
+    """Trims or retention have removed entries that a read had yet to return."""
+
+    @property
+    def trimmed_id(self) -> str:
+        """The greatest id that they have removed."""
+        return self.metadata["trimmed_id"]
+
+
 @dataclass(frozen=True)
 class Failure:
     """The error of an attempt, and whether its write may have taken effect."""

@@ -1,12 +1,14 @@
 """`Group`: declaring and inspecting a consumer group, and its workers."""
 
 import socket
+from functools import partial
 from typing import NamedTuple, Self, Unpack
 
+from ._batches import Batches, BatchHandler
 from ._consumer import Consumer
 from ._entry import Seconds, ms
 from ._errors import Error
-from ._handlers import Handler
+from ._handlers import Handler, for_single_jobs, is_async
 from ._nodes import Nodes, log
 from ._policy import Options, patch_of, policy_of
 from ._worker import Worker
@@ -110,5 +112,22 @@ class Group:
         """
         if concurrency < 1:
             raise ValueError("concurrency must be at least 1")
-        consumer = Consumer(self._nodes, self.stream, self.name, name or socket.gethostname(), concurrency)
-        return Worker(consumer, handler, ms(timeout) / 1000 or None, ms(drain_timeout) / 1000)
+        consumer = self._consumer(name, concurrency)
+        start_handlers = partial(for_single_jobs, consumer, handler)
+        return Worker(consumer, start_handlers, is_async(handler), ms(timeout) / 1000 or None, ms(drain_timeout) / 1000)
+
+    def batch_worker(
+        self, handler: BatchHandler, *, size: int = 100, max_wait: Seconds = 1, name: str = "", drain_timeout: Seconds = 25
+    ) -> Worker:
+        """A worker that calls `handler` with a list of jobs, once it has `size` of them or the first has waited `max_wait`.
+
+        The handler's outcome counts for all of them. After a failure each comes again alone, so a bad one fails only itself.
+        """
+        if size < 1:
+            raise ValueError("size must be at least 1")
+        consumer = self._consumer(name, size)
+        start_handlers = partial(Batches, consumer, handler, ms(max_wait) / 1000)
+        return Worker(consumer, start_handlers, is_async(handler), None, ms(drain_timeout) / 1000)
+
+    def _consumer(self, name: str, concurrency: int) -> Consumer:
+        return Consumer(self._nodes, self.stream, self.name, name or socket.gethostname(), concurrency)

@@ -6,22 +6,23 @@ import threading
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from queue import SimpleQueue
-from typing import Any
+from typing import Any, TypeVar
 
-from ._consumer import Consumer
+from ._consumer import Consumer, Handlers
 from ._job import Job, Retry, is_failure
 from ._nodes import log
 from ._runs import Run
 
 Handler = Callable[[Job], Any]
+_Work = TypeVar("_Work")
 
 
-def is_async(handler: Handler) -> bool:
+def is_async(handler: Callable[..., Any]) -> bool:
     return any(map(inspect.iscoroutinefunction, (handler, type(handler).__call__)))
 
 
-def call_plain(handler: Handler, job: Job) -> None:
-    result = handler(job)
+def call_plain(handler: Callable[[_Work], Any], work: _Work) -> None:
+    result = handler(work)
     # Its work is not done, so the entry must not be acknowledged.
     if result is not None and (inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result)):
         raise TypeError("the handler has returned a coroutine or a generator; declare it with `async def`")
@@ -31,6 +32,10 @@ def _finish(consumer: Consumer, run: Run, error: BaseException | None) -> bool:
     if is_failure(error):
         log.warning("the handler has failed at entry %s", run.job.id, exc_info=error)
     return consumer.finish(run, error)
+
+
+def for_single_jobs(consumer: Consumer, handler: Handler, loop: asyncio.AbstractEventLoop | None) -> Handlers:
+    return Tasks(consumer, handler, loop) if loop and is_async(handler) else Threads(consumer, handler)
 
 
 class Threads:
@@ -93,6 +98,9 @@ class Tasks:
         task = asyncio.current_task(self._loop)
         blocking = self._runs.get(task) if task else None
         return [blocking] if blocking else []
+
+    def close(self) -> None:
+        """The loop belongs to the caller."""
 
     def _call_soon(self, call: Callable[[], object]) -> None:
         # The loop may have been closed.

@@ -15,6 +15,7 @@ import grpc
 from google.protobuf.message import Message
 
 from ._errors import Error, Failure, Unavailable, UnknownOutcome, error_of
+from ._forks import pollers
 from ._process import prepare_for_grpc
 from ._proxy import may_use_proxy, proxy_hint
 from .v1 import cluster_pb2_grpc, groups_pb2_grpc, streams_pb2_grpc
@@ -73,6 +74,7 @@ class Node:
             self.channel = grpc.secure_channel(self.address, credentials, options)
         else:
             self.channel = grpc.insecure_channel(self.address, options)
+        pollers.add(self.channel)
         self.connected_at = time.monotonic()
         self.streams = streams_pb2_grpc.StreamsStub(self.channel)
         self.groups = groups_pb2_grpc.GroupsStub(self.channel)
@@ -203,7 +205,12 @@ class Nodes:
         # A method with a stream of responses returns its call at once.
         if not hasattr(stub, "with_call"):
             return stub(request, timeout=timeout, metadata=self.metadata)
-        response, call = stub.with_call(request, timeout=timeout, metadata=self.metadata)
+        if pollers.parks_at_fork:
+            # A blocking call would poll on this thread, which a fork cannot park.
+            call = stub.future(request, timeout=timeout, metadata=self.metadata)
+            response = call.result()
+        else:
+            response, call = stub.with_call(request, timeout=timeout, metadata=self.metadata)
         self.note_cluster(call.initial_metadata())
         return response
 

@@ -3,30 +3,30 @@
 import asyncio
 import threading
 import time
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import grpc
 
-from ._entry import Entry, entry_of
-from ._errors import Unavailable
-from ._nodes import Node, Nodes, pauses
-from .v1 import streams_pb2, types_pb2
-
-Open = Callable[[Node, types_pb2.EntryId | None, int], Any]
-"""Starts a call behind an id, after so many entries have been received."""
+from ._entry import Entry, entry_of, id_before, id_of
+from ._errors import Error, Trimmed, Unavailable
+from ._nodes import Node, Nodes, log, pauses
+from .v1.streams_pb2 import RangeRequest, RangeResponse, TailRequest, TailResponse
 
 
 class Entries:
     """Entries for one `for` or `async for`. If a node fails, they go on at another, without gap or repeat."""
 
-    def __init__(self, nodes: Nodes, start: Open, after: types_pb2.EntryId | None, limit: int | None) -> None:
+    def __init__(
+        self, nodes: Nodes, stream: str, request: RangeRequest | TailRequest, limit: int | None, raise_if_trimmed: bool
+    ) -> None:
         self._nodes = nodes
-        self._start = start
-        self._after = after
+        self._stream = stream
+        # These two always describe the entries that are still to come.
+        self._request = request
         self._limit = limit
-        self._count = 0
+        self._raise_if_trimmed = raise_if_trimmed
         self._call: Any = None
         self._closed = threading.Event()
 
@@ -76,16 +76,43 @@ class Entries:
             self._closed.wait(pause)
 
     def _pages_at(self, node: Node) -> Iterator[list[Entry]]:
-        if self._count == self._limit:
+        if self._limit == 0:
             return
-        self._call = self._start(node, self._after, self._count)
+        if isinstance(self._request, TailRequest):
+            self._call = node.streams.Tail(self._request, metadata=self._nodes.metadata)
+        else:
+            self._request.limit = self._limit or 0
+            self._call = node.streams.Range(self._request, metadata=self._nodes.metadata)
         if self._closed.is_set():
             self._call.cancel()
         self._nodes.note_cluster(self._call.initial_metadata())
         for response in self._call:
-            if isinstance(response, streams_pb2.TailResponse):
-                self._after = response.after
-            elif response.entries:
-                self._after = response.entries[-1].id
-            self._count += len(response.entries)
+            self._check(response)
+            self._move_behind(response)
             yield [entry_of(entry) for entry in response.entries]
+
+    def _check(self, response: RangeResponse | TailResponse) -> None:
+        if self._request.filter and not response.HasField("examined"):
+            raise Error("the node is too old for `where`", grpc.StatusCode.UNIMPLEMENTED, "NO_FILTERS")
+        if response.HasField("trimmed_id"):
+            trimmed_id = id_of(response.trimmed_id)
+            message = f"entries of {self._stream} up to {trimmed_id} were trimmed before they were read"
+            if self._raise_if_trimmed:
+                raise Trimmed(message, grpc.StatusCode.OUT_OF_RANGE, "TRIMMED", {"trimmed_id": trimmed_id})
+            log.warning("%s", message)
+
+    def _move_behind(self, response: RangeResponse | TailResponse) -> None:
+        if self._limit is not None:
+            self._limit -= len(response.entries)
+        if isinstance(response, TailResponse):
+            last = response.after
+        elif response.examined.HasField("last_id"):
+            last = response.examined.last_id
+        elif response.entries:
+            last = response.entries[-1].id
+        else:
+            return
+        if isinstance(self._request, RangeRequest) and self._request.reverse:
+            self._request.end.CopyFrom(id_before(last))
+        else:
+            self._request.after.CopyFrom(last)

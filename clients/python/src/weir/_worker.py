@@ -2,14 +2,15 @@
 
 import asyncio
 import threading
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from concurrent.futures import Future
 from contextlib import asynccontextmanager, closing
 
-from ._consumer import SIGNAL_CHECK_EVERY, Consumer
-from ._handlers import Handler, Tasks, Threads, is_async
+from ._consumer import SIGNAL_CHECK_EVERY, Consumer, Handlers
 from ._nodes import log
 from ._signals import pass_on_signal, stopping_at_end
+
+StartHandlers = Callable[[asyncio.AbstractEventLoop | None], Handlers]
 
 
 class Worker:
@@ -19,9 +20,12 @@ class Worker:
     a retry. The worker waits out any outage of the cluster.
     """
 
-    def __init__(self, consumer: Consumer, handler: Handler, timeout: float | None, drain_timeout: float) -> None:
+    def __init__(
+        self, consumer: Consumer, start_handlers: StartHandlers, needs_loop: bool, timeout: float | None, drain_timeout: float
+    ) -> None:
         self._consumer = consumer
-        self._handler = handler
+        self._start_handlers = start_handlers
+        self._needs_loop = needs_loop
         self._timeout = timeout
         self._drain_timeout = drain_timeout
 
@@ -32,10 +36,10 @@ class Worker:
     def run(self) -> None:
         """Works until `stop`. On the main thread also until SIGTERM or Ctrl-C, and on a daemon thread until the exit."""
         with stopping_at_end(self.stop):
-            if is_async(self._handler):
+            if self._needs_loop:
                 asyncio.run(self.run_async())
             else:
-                self._run_on_threads()
+                self._consume(None)
 
     async def run_async(self) -> None:
         """Works until `stop`, or until it is cancelled, which stops it in the same way. It leaves signals alone."""
@@ -53,18 +57,15 @@ class Worker:
     def _run_beside(self, loop: asyncio.AbstractEventLoop, ended: Future[None]) -> None:
         ended.set_running_or_notify_cancel()
         try:
-            if is_async(self._handler):
-                self._consumer.run(Tasks(self._consumer, self._handler, loop), self._timeout, self._drain_timeout)
-            else:
-                self._run_on_threads()
+            self._consume(loop)
         except Exception as error:  # noqa: BLE001 - `run_async` raises it.
             ended.set_exception(error)
         else:
             ended.set_result(None)
 
-    def _run_on_threads(self) -> None:
-        with closing(Threads(self._consumer, self._handler)) as threads:
-            self._consumer.run(threads, self._timeout, self._drain_timeout)
+    def _consume(self, loop: asyncio.AbstractEventLoop | None) -> None:
+        with closing(self._start_handlers(loop)) as handlers:
+            self._consumer.run(handlers, self._timeout, self._drain_timeout)
 
 
 def run(*workers: Worker) -> None:
