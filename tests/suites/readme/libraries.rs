@@ -2,6 +2,7 @@
 //! group. Also runs the tests and the READMEs of the first two. See `tests/clients/libraries`.
 
 mod defaults;
+mod log;
 mod producers;
 
 use std::fs;

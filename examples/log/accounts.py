@@ -1,0 +1,28 @@
+"""Event sourcing: `accounts.py ada 100 -30` deposits and withdraws. No account is overdrawn, however many writers compete."""
+
+import sys
+
+import weir
+
+EVENTS = "example:bank"
+client = weir.Client()
+
+
+def book(account: str, amount: int) -> bool:
+    balance = 0
+    last_id = "0"
+    while True:
+        for event in client.read(EVENTS, after=last_id, raise_if_trimmed=True):
+            balance += event.json("amount") if event["account"] == account else 0
+            last_id = event.id
+        if balance + amount < 0:
+            return False
+        try:
+            client.append(EVENTS, {"account": account, "amount": amount}, last_id=last_id)
+        except weir.Conflict:
+            continue  # Another writer was first. Read its events, and decide again.
+        return True
+
+
+for argument in sys.argv[2:]:
+    print("booked" if book(sys.argv[1], int(argument)) else "refused", argument)
