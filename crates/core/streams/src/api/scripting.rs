@@ -34,6 +34,9 @@ pub enum KeyScope {
     Slots,
     /// All keys of the shard, while it is the only one.
     Shard,
+    /// The leader has narrowed a wider scope to the declared keys, because the shard has lost blocks. Any
+    /// other key ends the script as a limit does, so that it does not stop halfway.
+    Confined,
 }
 
 /// A message that a script publishes, once it is committed.

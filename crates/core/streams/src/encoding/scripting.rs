@@ -21,6 +21,7 @@ numbered! {
         0 => Declared,
         1 => Slots,
         2 => Shard,
+        3 => Confined,
     }
     Item, "unknown item of a script's reply" {
         1 => Nil,

@@ -87,7 +87,9 @@ impl Command {
     /// Limits the command's scripts to their declared keys. Another key might have lost blocks.
     pub fn confine_scripts(&mut self) {
         match self {
-            Self::Script(script) => script.scope = KeyScope::Declared,
+            Self::Script(script) if script.scope != KeyScope::Declared => {
+                script.scope = KeyScope::Confined
+            }
             Self::Transaction(transaction) => {
                 for step in &mut transaction.steps {
                     if let Step::Command(command) = step {

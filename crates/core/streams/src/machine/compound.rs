@@ -267,7 +267,9 @@ impl<'a> Compound<'a> {
         };
         if let Some(mark) = self.valid_mark() {
             self.state.roll_back();
-            self.events.truncate(mark.events_count);
+            // An undeclared key that has expired at its first use stays removed.
+            let undone = self.events.split_off(mark.events_count);
+            self.events.extend(undone.into_iter().filter(|it| matches!(it, Event::Expired { .. })));
             self.replies.truncate(mark.replies_count);
             self.has_changed = mark.has_changed;
         }

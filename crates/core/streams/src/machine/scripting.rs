@@ -26,6 +26,7 @@ use super::compound::{Compound, Halt};
 use super::step::Applied;
 
 const OVER_BUDGET: Refusal = Refusal::Script(ScriptRefusal::OverBudget);
+const CONFINED: &str = "ERR a script can use only its KEYS while its shard has damaged entries";
 
 impl State {
     /// Takes the messages that the replica is to publish out of the reply to a script or a transaction.
@@ -69,6 +70,9 @@ impl Compound<'_> {
             self.state.check_charges(self.state.charges, self.state.charges_max()).is_err();
         if is_full && script.effect == Effect::Grows {
             self.save(SAVED_ITEMS_MAX);
+        }
+        if script.scope == KeyScope::Confined {
+            self.save(SAVED_ITEMS_FEW);
         }
         self.note_handled(script.input_bytes());
         let admitted = script.keys.iter().cloned().collect();
@@ -229,6 +233,11 @@ impl RunningScript<'_, '_> {
                 // The shard may have been split since the script was sent.
                 KeyScope::Shard if self.compound.state.owns([key].into_iter()) => {
                     self.compound.state.cross_slot_uses += 1
+                }
+                KeyScope::Confined => {
+                    return Err(Halt::Limit(Refusal::Script(ScriptRefusal::OverLimit(
+                        CONFINED.into(),
+                    ))));
                 }
                 KeyScope::Declared | KeyScope::Slots | KeyScope::Shard => {
                     return Ok(refused(ScriptRefusal::UndeclaredKey(key.clone())));

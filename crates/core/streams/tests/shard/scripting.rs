@@ -194,3 +194,16 @@ fn an_undeclared_key_does_not_grow_while_memory_is_short() {
     assert_eq!(reply, Reply::Refused(Refusal::OutOfMemory(NodeId(2))));
     assert_eq!((shard.state.keys_count(), shard.state.cross_slot_uses()), (0, 1));
 }
+
+#[test]
+fn a_confined_script_is_undone_at_an_undeclared_key() {
+    let mut shard = Stored::under(Rules::V15);
+    let mut command = Command::Script(Script {
+        keys: vec!["a".into()],
+        ..undeclared(&["xadd a * f v", "xlen b"])
+    });
+    command.confine_scripts();
+    let Command::Script(confined) = command else { unreachable!() };
+    assert!(matches!(run(&mut shard, confined).reply, Reply::Refused(it) if it.is_limit()));
+    assert_eq!(shard.state.keys_count(), 0);
+}

@@ -35,6 +35,7 @@ pub(super) fn commands() -> Vec<Command> {
         })),
     ];
     all.extend([None, Some("o")].into_iter().flat_map(numbered_appends));
+    all.push(script_with(KeyScope::Confined));
     all
 }
 
