@@ -113,18 +113,22 @@ fn command(
 ) -> Result<Command, SyntaxError> {
     match script {
         Runnable::Lock(script) => lock_command(script, keys, values).map(Command::String),
-        Runnable::Program { program, effect, since, publishes } => Ok(Command::Script(Script {
-            program,
-            keys: keys.to_vec(),
-            args: values.to_vec(),
-            effect,
-            entry_bytes_max: port.options.entry_bytes_max as u64,
+        Runnable::Program { program, effects, since, publishes } => {
             // The shards refuse an edition that the cluster's format lacks.
-            edition: Edition::of(port.shards.format()).max(since),
-            // The connection widens these two by its user's rights.
-            scope: KeyScope::Declared,
-            channels: publishes.then(Vec::new),
-        })),
+            let edition = Edition::of(port.shards.format()).max(since);
+            let callable = effects.iter().filter(|(since, _)| *since <= edition);
+            Ok(Command::Script(Script {
+                program,
+                keys: keys.to_vec(),
+                args: values.to_vec(),
+                effect: callable.map(|(_, effect)| *effect).max().unwrap_or(Effect::Reads),
+                entry_bytes_max: port.options.entry_bytes_max as u64,
+                edition,
+                // The connection widens these two by its user's rights.
+                scope: KeyScope::Declared,
+                channels: publishes.then(Vec::new),
+            }))
+        }
     }
 }
 

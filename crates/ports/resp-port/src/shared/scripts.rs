@@ -2,6 +2,7 @@
 //! gets NOSCRIPT sends its script again.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use dialect::protocol::callable::{self, Named};
@@ -20,8 +21,8 @@ pub(crate) enum Runnable {
     Program {
         /// The compiled script, encoded.
         program: Bytes,
-        /// The strongest effect that any command called by the script may have.
-        effect: Effect,
+        /// The effects of the commands that the script names, each with the first edition that can call it.
+        effects: Arc<[(Edition, Effect)]>,
         /// The first edition that supports all instructions and commands of the script.
         since: Edition,
         publishes: bool,
@@ -35,13 +36,12 @@ impl Runnable {
         }
         let program = script::compile(text)?;
         let Named { commands, since } = callable::named_by(&program)?;
-        let effects = commands.values().map(|command| command.effect);
-        let effect = match program.access() {
-            Access::ReadOnly => Effect::Reads,
-            Access::ReadWrite => effects.max().unwrap_or(Effect::Reads),
+        let effects = match program.access() {
+            Access::ReadOnly => Arc::default(),
+            Access::ReadWrite => commands.values().map(|it| (it.since, it.effect)).collect(),
         };
         let publishes = commands.into_keys().any(callable::publishes);
-        Ok(Self::Program { program: program.encode(), effect, since, publishes })
+        Ok(Self::Program { program: program.encode(), effects, since, publishes })
     }
 
     fn bytes(&self) -> usize {
@@ -169,7 +169,7 @@ mod tests {
         for number in 0..10 {
             let script = Runnable::Program {
                 program: program.clone(),
-                effect: Effect::Reads,
+                effects: Arc::default(),
                 since: Edition::First,
                 publishes: false,
             };

@@ -93,10 +93,11 @@ pub(crate) fn channels_of(user: &User, script: &Script) -> Vec<Bytes> {
     user.channel_patterns(&commands).into_iter().map(Bytes::from).collect()
 }
 
-/// The commands that a script names.
+/// The commands that a script names, and that its edition can call.
 fn commands_of(script: &Script) -> Vec<&'static acl::Command> {
     let program = Program::decode(&script.program).expect("this node has encoded it");
-    let named = callable::named_by(&program).expect("this node has checked its calls");
+    let mut named = callable::named_by(&program).expect("this node has checked its calls");
+    named.commands.retain(|_, it| it.since <= script.edition);
     let command = |path| acl::Command::named(path).expect("rules can name every callable command");
     named.commands.into_keys().map(command).collect()
 }
