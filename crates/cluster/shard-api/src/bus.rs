@@ -126,7 +126,7 @@ impl Bus {
     /// this node has answered.
     pub fn publish(&self, notice: &Notice) {
         let mut sequencer = self.sequencer.lock();
-        for message in sequencer.outgoing(notice.clone()) {
+        for message in sequencer.outgoing(notice.clone(), Instant::now()) {
             self.broadcast(&mut sequencer, message);
         }
     }

@@ -15,6 +15,10 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 /// A wait also ends when one sender's held notices reach this size, which is half of a link's queue.
 const HELD_BYTES_MAX: usize = 8 << 20;
 
+/// An older barrier is not sent. Its messages have long arrived, and a node that has started since would
+/// wait for them in vain.
+const BARRIER_AGE_MAX: Duration = Duration::from_secs(10);
+
 #[derive(Default)]
 pub(super) struct Sequencer {
     /// The last message of each shard that was delivered or given up.
@@ -22,8 +26,8 @@ pub(super) struct Sequencer {
     /// The shards of which this process has had a message from a leader. For any other shard, the
     /// node's replica may be replaying old log entries.
     live: BTreeSet<ShardId>,
-    /// The barriers to send before this node's next plain message.
-    unsent_barriers: Positions,
+    /// The barriers to send before this node's next plain message, each with the time of its reply.
+    unsent_barriers: BTreeMap<ShardId, (MessagePosition, Instant)>,
     /// By sender. Between two calls, each queue begins with a barrier that has not been passed.
     held: BTreeMap<NodeId, HeldQueue>,
 }
@@ -34,9 +38,13 @@ impl Sequencer {
     }
 
     /// What this node broadcasts for a plain message.
-    pub(super) fn outgoing(&mut self, notice: Notice) -> Vec<BusMessage> {
-        let barriers = std::mem::take(&mut self.unsent_barriers.0).into_values();
-        barriers.map(BusMessage::Barrier).chain([BusMessage::Plain(notice)]).collect()
+    pub(super) fn outgoing(&mut self, notice: Notice, now: Instant) -> Vec<BusMessage> {
+        let barriers = std::mem::take(&mut self.unsent_barriers).into_values();
+        let recent = barriers.filter(|(_, answered_at)| now < *answered_at + BARRIER_AGE_MAX);
+        recent
+            .map(|(position, _)| BusMessage::Barrier(position))
+            .chain([BusMessage::Plain(notice)])
+            .collect()
     }
 
     pub(super) fn receive(
@@ -56,7 +64,8 @@ impl Sequencer {
                 self.applied(position, notice)
             }
             BusMessage::Answered(position) => {
-                self.unsent_barriers.raise(position);
+                let barrier = self.unsent_barriers.entry(position.shard).or_insert((position, now));
+                *barrier = (position, now).max(*barrier);
                 Vec::new()
             }
         }
