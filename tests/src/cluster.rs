@@ -245,6 +245,18 @@ impl Cluster {
         wait::until("a leader", HANG_LIMIT, || self.leader_now().context("there is none")).ok()
     }
 
+    /// One node leads both groups of a new cluster with one shard, until balancing transfers one of them.
+    ///
+    /// # Errors
+    /// That does not happen.
+    pub fn wait_for_first_transfer(&self) -> anyhow::Result<()> {
+        wait::until_true(
+            "balancing",
+            HANG_LIMIT,
+            || matches!(self.leaders()[..], [one @ 1.., other @ 1..] if one != other),
+        )
+    }
+
     /// As [`Self::leader_of_most`] without the wait, for moments at which there need not be a leader.
     pub fn leader_now(&self) -> Option<usize> {
         let mut counts = vec![0usize; self.nodes.len()];

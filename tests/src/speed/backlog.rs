@@ -12,7 +12,6 @@ use resp::Value;
 use super::{Table, tell};
 use crate::client::Client;
 use crate::cluster::{Cluster, Options};
-use crate::wait::until;
 
 const READ: &str = "XREADGROUP GROUP g worker COUNT 1000 STREAMS jobs >";
 
@@ -81,8 +80,6 @@ const CASES: &[Case] = &[
     },
 ];
 
-const BALANCED_WITHIN: Duration = Duration::from_secs(60);
-
 /// Runs the cases whose names contain one of `names`, or all. Also returns the number of elections.
 ///
 /// # Errors
@@ -98,7 +95,8 @@ pub fn run(jobs_count: usize, names: &[String]) -> Result<(Table, u64)> {
     {
         tell(&format!("backlog: {}", case.name));
         let mut cluster = Cluster::start(&Options::one_shard().with_configured_elections())?;
-        let first_term = until("balancing", BALANCED_WITHIN, || balanced_term(&cluster))?;
+        cluster.wait_for_first_transfer()?;
+        let first_term = cluster.leader_and_term()?.1;
         let pauses = measure(case, &cluster, jobs_count).context(case.name)?;
         let elections = cluster.leader_and_term()?.1 - first_term;
         cluster.wait_equal(DRAIN_IDLE_MAX)?;
@@ -112,13 +110,6 @@ pub fn run(jobs_count: usize, names: &[String]) -> Result<(Table, u64)> {
         elections_count += elections;
     }
     Ok((table, elections_count))
-}
-
-/// One node leads both groups of a new cluster, until balancing transfers one. That is no election to count.
-fn balanced_term(cluster: &Cluster) -> Result<u64> {
-    let status = cluster.status()?;
-    ensure!(status["shards"][0]["leader"] != status["shards"][1]["leader"], "one node leads all");
-    Ok(cluster.leader_and_term()?.1)
 }
 
 fn measure(case: &Case, cluster: &Cluster, jobs_count: usize) -> Result<[Duration; 4]> {

@@ -31,7 +31,10 @@ mod long {
     fn run_beside_redis(name: &str) {
         let redis = Server::start(Kind::Redis).unwrap();
         installed(name).against(&redis.address(), &shell::clients_dir()).unwrap();
-        run_through_a_kill(name);
+        let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
+        // Otherwise the leader may change while the program starts.
+        cluster.wait_for_first_transfer().unwrap();
+        installed(name).through_a_kill(&mut cluster, &shell::clients_dir()).unwrap();
     }
 
     #[test]
