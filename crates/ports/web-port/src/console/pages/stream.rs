@@ -208,7 +208,7 @@ fn search(visit: &Visit<'_>, key: &[u8]) -> Markup {
 }
 
 async fn entries(visit: &Visit<'_>, key: &Bytes) -> Result<Markup, CallFailure> {
-    let from = visit.place("from")?;
+    let from = visit.place("resume")?.or(visit.place("from")?);
     let (operation, mut cursor) = match Order::of(visit) {
         Order::NewestFirst => (Operation::RangeBack, Cursor::back_from(key.clone(), from)),
         Order::OldestFirst => {
@@ -254,10 +254,15 @@ fn entry_tools(visit: &Visit<'_>, key: &[u8], scanned: &Scanned) -> Markup {
     let newest = visit.filtered(Link::stream(key));
     let page_at = |id, order: Order| order.added_to(newest.clone().with("from", id));
 
-    let first = scanned.found.first().filter(|_| visit.params.has("from"));
+    let first =
+        scanned.found.first().filter(|_| visit.params.has("from") || visit.params.has("resume"));
     let back = order.reversed();
     let previous = first.and_then(|(id, _)| back.after(*id)).map(|id| page_at(id, back));
-    let next = scanned.next.map(|id| page_at(id, order));
+    // A search leaves the form's `from` as it was typed, so that the next search covers the same entries.
+    let search = order.added_to(newest.clone().with_some("from", visit.params.get("from")));
+    let next = scanned
+        .next
+        .map(|id| if is_search { search.with("resume", id) } else { page_at(id, order) });
     html! {
         div.tools {
             @if is_search { (search_result(visit, scanned)) }
