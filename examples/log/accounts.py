@@ -5,6 +5,7 @@ import sys
 import weir
 
 EVENTS = "example:bank"
+INCOMPLETE = "events were removed, so the balance is unknown"
 client = weir.Client()
 
 
@@ -12,14 +13,18 @@ def book(account: str, amount: int) -> bool:
     balance = 0
     last_id = "0"
     while True:
-        for event in client.read(EVENTS, after=last_id, raise_if_trimmed=True):
+        for event in client.read(EVENTS, after=last_id):
+            if event["previous"] != last_id:
+                raise SystemExit(INCOMPLETE)
             balance += event.json("amount") if event["account"] == account else 0
             last_id = event.id
         if balance + amount < 0:
             return False
         try:
-            client.append(EVENTS, {"account": account, "amount": amount}, last_id=last_id)
+            client.append(EVENTS, {"account": account, "amount": amount, "previous": last_id}, last_id=last_id)
         except weir.Conflict:
+            if client.last(EVENTS) is None:
+                raise SystemExit(INCOMPLETE) from None
             continue  # Another writer was first. Read its events, and decide again.
         return True
 

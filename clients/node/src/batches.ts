@@ -56,7 +56,9 @@ class Batches {
 
   async #handle(jobs: Job[]): Promise<void> {
     try {
-      if (jobs.length > 0) await callHandler(this.handler, [...jobs]);
+      const result = jobs.length > 0 && (await callHandler(this.handler, [...jobs]));
+      // `jobs.map(async ...)` returns before its work is done.
+      if (Array.isArray(result)) await Promise.allSettled(result).then(() => Promise.all(result));
     } catch (error) {
       if (isFailure(error)) this.warn(`the handler has failed at a batch of ${jobs.length} from entry ${jobs[0]?.id} on`, error);
       // Only a batch of one shows which job the handler rejects.

@@ -73,8 +73,10 @@ export function checkHandler(handler: unknown): void {
   if (types.isGeneratorFunction(handler)) throw new TypeError(GENERATOR_REFUSAL);
 }
 
-export async function callHandler<Work>(handler: (work: Work) => unknown, work: Work): Promise<void> {
-  if (types.isGeneratorObject(await handler(work))) throw new TypeError(GENERATOR_REFUSAL);
+export async function callHandler<Work>(handler: (work: Work) => unknown, work: Work): Promise<unknown> {
+  const result = await handler(work);
+  if (types.isGeneratorObject(result)) throw new TypeError(GENERATOR_REFUSAL);
+  return result;
 }
 
 /** Whether a handler has thrown something else than a request for a settlement. */

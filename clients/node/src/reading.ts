@@ -16,7 +16,7 @@ export interface ReadOptions {
   since?: Date;
   /** Only the entries that contain this text, or that have the field `NAME=VALUE`. */
   where?: string;
-  /** Throws `Trimmed` if entries behind the reader's position were trimmed. By default the process emits a warning. */
+  /** Throws `Trimmed` if entries after the reader's position were trimmed. By default the process emits a warning. */
   throwIfTrimmed?: boolean;
   /** Ends the loop. */
   signal?: AbortSignal;

@@ -113,7 +113,7 @@ struct RangeReader {
 
 impl Client {
     /// Reads entries in order. If a node fails, the read continues at another one after the last
-    /// entry returned. If entries behind its position were trimmed, it logs a warning through `tracing`.
+    /// entry returned. If entries after its position were trimmed, it logs a warning through `tracing`.
     ///
     /// The stream ends after its first error.
     pub fn range(

@@ -25,7 +25,7 @@ impl Client {
     /// Follows a stream: returns the entries after this id as they are appended, and waits for
     /// more. `EntryId::new(0, 0)` begins with the stream's first entry, `None` with the next one
     /// that is appended. If a node fails, the read continues at another one without a gap. If entries
-    /// behind its position were trimmed, it logs a warning through `tracing`.
+    /// after its position were trimmed, it logs a warning through `tracing`.
     ///
     /// The stream ends after its first error.
     pub fn tail(

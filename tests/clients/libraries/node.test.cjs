@@ -321,7 +321,7 @@ test("a bad job of a batch is its only dead letter", async (t) => {
   /** @type {import("weir-client").BatchHandler} */
   const store = (jobs) => {
     if (batches.push(jobs.map((job) => job.json("n"))) === 5) stop.abort();
-    if (batches.at(-1).includes(4)) throw new Reject("bad");
+    return jobs.map((job) => (job.json("n") === 4 ? Promise.reject(new Reject("bad")) : Promise.resolve()));
   };
   await group.workInBatches(store, { size: 3, maxWaitMs: 3_600_000, signal: stop.signal });
   assert.deepEqual(batches.sort(), [[0, 1, 2], [3], [3, 4, 5], [4], [5]]);

@@ -122,7 +122,7 @@ class Client:
     ) -> Entries:
         """The entries after an id or since a time, and before an id. The oldest comes first, or with `reverse` the newest.
 
-        `where` selects the entries that contain a text, or that have the field `NAME=VALUE`. If entries behind the reader's
+        `where` selects the entries that contain a text, or that have the field `NAME=VALUE`. If entries after the reader's
         position were trimmed, it logs a warning, or with `raise_if_trimmed` raises `Trimmed`.
         """
         request = streams_pb2.RangeRequest(
@@ -130,7 +130,7 @@ class Client:
             after=start_of(after, since),
             end=None if before is None else id_before(id_message(before)),
             reverse=reverse,
-            filter=where,
+            filter=_filter_of(where),
             allow_empty_pages=True,
             message_bytes_max=MESSAGE_BYTES_MAX,
         )
@@ -145,7 +145,7 @@ class Client:
     ) -> Entries:
         """As `read`, but without end. By default, the entries that are appended once the loop has begun."""
         request = streams_pb2.TailRequest(
-            stream=stream, after=start_of(after, since), filter=where, message_bytes_max=MESSAGE_BYTES_MAX
+            stream=stream, after=start_of(after, since), filter=_filter_of(where), message_bytes_max=MESSAGE_BYTES_MAX
         )
         return Entries(self._nodes, stream, request, None, raise_if_trimmed)
 
@@ -174,6 +174,12 @@ def append_all_request(
     messages = [streams_pb2.NewEntry(fields=field_messages(fields)) for fields in entries]
     condition = None if last_id == ANY_ID else id_message(last_id)
     return streams_pb2.AppendAllRequest(stream=stream, entries=messages, last_id=condition, **_own_id(request_id, producer))
+
+
+def _filter_of(where: str) -> str:
+    if not isinstance(where, str):
+        raise TypeError(f"`where` must be text, such as 'order=4711', not {where!r}")
+    return where
 
 
 def _own_id(request_id: str | None, producer: str) -> dict[str, Any]:

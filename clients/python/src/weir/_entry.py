@@ -75,7 +75,7 @@ def id_of(message: types_pb2.EntryId) -> str:
 
 def id_message(text: str) -> types_pb2.EntryId:
     if not isinstance(text, str):
-        raise TypeError(f"an entry id is text, not {text!r}: write '0' for the beginning of a stream")
+        raise TypeError(f"an entry id is text such as '1700000000000-0', not {text!r}; write '0' for the beginning of a stream")
     time, _, sequence = text.partition("-")
     try:
         return types_pb2.EntryId(ms=int(time), seq=int(sequence or 0))

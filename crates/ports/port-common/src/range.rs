@@ -188,7 +188,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_reader_learns_once_of_the_trims_that_it_meets() {
-        let backend = Backend::new(FakeShards::new(1), Default::default());
+        let shards = FakeShards::new(1, base::ManualClock::at(1000).into());
+        let backend = Backend::new(std::sync::Arc::new(shards), Default::default());
         let read = async |cursor: &mut Cursor| {
             let page = cursor.read_page(&backend).await.unwrap();
             (page.entries.len(), page.trimmed_id.is_some())

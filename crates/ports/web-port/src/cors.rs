@@ -14,8 +14,8 @@ pub(super) fn listed_origin(headers: &HeaderMap, origins: &[String]) -> Option<H
 
 /// The response to a CORS preflight request, with which a browser asks what a page may send.
 pub(super) fn preflight() -> Response {
-    let names =
-        "Authorization, Cache-Control, Content-Type, Idempotency-Key, If-Match, Last-Event-ID";
+    let names = "Authorization, Cache-Control, Content-Type, Idempotency-Key, If-Match, If-None-Match, \
+                 Last-Event-ID";
     let headers = [
         (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, POST, PUT"),
         (header::ACCESS_CONTROL_ALLOW_HEADERS, names),

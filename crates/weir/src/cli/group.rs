@@ -79,7 +79,8 @@ pub(crate) struct Remove {
 pub(crate) struct Seek {
     #[command(flatten)]
     pub(crate) names: Names,
-    /// The first entry to deliver: `start`, `end`, or an id or a time as for `weir read --from`.
+    /// The first entry to deliver: `start`, `end`, or an id or a time as for `weir read --from`. A time
+    /// after the last entry means `end`.
     #[arg(long, value_name = "ID", value_parser = seek_target)]
     pub(crate) to: SeekTarget,
     /// Don't ask.

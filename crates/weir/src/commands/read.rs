@@ -21,6 +21,9 @@ pub(crate) fn run(args: &cli::Read) -> Result<(), CommandError> {
         limit: args.limit,
         reverse: args.reverse,
     };
+    if range.start.zip(range.end).is_some_and(|(start, end)| start > end) {
+        out::note("warning: the range is empty; --from is its older end, also with --reverse");
+    }
     if args.limit == Some(0) {
         return Ok(());
     }
@@ -93,10 +96,14 @@ async fn follow(client: &Client, args: &cli::Read, range: Range) -> Result<(), C
     Ok(())
 }
 
-fn write(args: &cli::Read, page: &EntryPage) -> io::Result<()> {
+pub(super) fn warn_if_trimmed(page: &EntryPage) {
     if let Some(id) = page.trimmed_id {
-        out::note(format!("warning: entries up to {id} were trimmed, and are missing here"));
+        out::note(format!("warning: entries up to {id} were trimmed, and are missing"));
     }
+}
+
+fn write(args: &cli::Read, page: &EntryPage) -> io::Result<()> {
+    warn_if_trimmed(page);
     let lines = Vec::from_iter(page.entries.iter().filter_map(|entry| line(args, entry)));
     io::stdout().write_all(&lines.concat())
 }

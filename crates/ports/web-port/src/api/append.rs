@@ -36,7 +36,7 @@ pub(super) async fn run(
     if last_id.is_some() && when.is_some() {
         return Err(CallFailure::invalid(
             "BAD_PARAMETER",
-            "a scheduled entry cannot have `If-Match`",
+            "a scheduled entry cannot have a condition",
         ));
     }
 
@@ -80,13 +80,14 @@ fn when(params: &Params) -> Result<Option<When>, CallFailure> {
     }
 }
 
-/// The last id that `If-Match` demands. Every stream matches `*`, since a missing one reads as empty.
+/// The last id that `If-Match` or `If-None-Match: *` demands. `If-Match: *` demands nothing.
 fn condition(headers: &HeaderMap) -> Result<Option<EntryId>, CallFailure> {
     let values = Vec::from_iter(
         headers.get_all(header::IF_MATCH).iter().map(|it| String::from_utf8_lossy(it.as_bytes())),
     );
     if values.is_empty() || values == ["*"] {
-        return Ok(None);
+        let must_be_new = headers.get(header::IF_NONE_MATCH).is_some_and(|it| it == "*");
+        return Ok(must_be_new.then_some(EntryId::MIN));
     }
     params::id("If-Match", values.join(", ").trim_matches('"')).map(Some)
 }

@@ -1,14 +1,15 @@
 //! `weir group seek`: moves a group back or forward.
 
+use futures::TryStreamExt;
 use serde_json::json;
-use weir_client::{EntryId, Position};
+use weir_client::{EntryId, Position, Range};
 
 use super::with_group;
 use crate::cli::group::{Seek, SeekTarget};
 use crate::cli::values::doubt_about;
 use crate::command_error::CommandError;
 use crate::commands::cluster::with_client;
-use crate::commands::confirm;
+use crate::commands::{confirm, read};
 use crate::out;
 
 pub(super) fn run(args: &Seek) -> Result<(), CommandError> {
@@ -24,6 +25,11 @@ pub(super) fn run(args: &Seek) -> Result<(), CommandError> {
             first.previous().unwrap_or(EntryId::MIN).min(stream.last_id)
         }
     };
+    let probe = Range::of(names.stream.clone()).start(after.next().unwrap_or(after)).limit(1);
+    // The user may lack the permission to read.
+    let page =
+        with_client(&common.cluster, async |client| client.range_pages(probe, "").try_next().await);
+    page.iter().flatten().for_each(read::warn_if_trimmed);
     if !yes && after != before {
         confirm::ask(&effect(&names.group, before, after))?;
     }
