@@ -51,6 +51,8 @@ build_releases() {
 }
 # Only the mixed clusters of the long form.
 releases() { build_releases && run_tests --ignored upgrade::long::; }
+# Only the tests of the long form that fill the memory of real nodes.
+full_memory() { run_tests --ignored memory::long::; }
 # The other forms run the same tests, but only this one shows that they pass without optimisation.
 short() { env -u WEIR_TEST_LONG scripts/test; }
 timed() {
