@@ -253,7 +253,7 @@ impl Cluster {
         wait::until_true(
             "balancing",
             HANG_LIMIT,
-            || matches!(self.leaders()[..], [one @ 1.., other @ 1..] if one != other),
+            || matches!(self.leaders()[..], [one, other] if one != other && one.min(other) > 0),
         )
     }
 
