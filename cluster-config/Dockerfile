@@ -20,6 +20,7 @@ COPY --from=program --chown=65532:65532 /image/data /tmp
 COPY --from=program /image/weir /weir
 COPY --from=program /image/certs /etc/ssl/certs
 COPY cluster-config/*.toml /etc/weir/
+COPY LICENSE-MIT LICENSE-APACHE packaging/THIRD-PARTY-NOTICES /usr/share/doc/weir/
 USER 65532:65532
 VOLUME /data
 EXPOSE 6379 6380 6381 6383 7379 7380 7381
