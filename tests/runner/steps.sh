@@ -45,9 +45,10 @@ tests() {
     long) build_releases && run_tests --include-ignored ;;
     esac
 }
+released_commits=(0deac5c f68b2b6 6af96ef 0277910 89930e3 3a98da2)
 build_releases() {
     export WEIR_TEST_RELEASED=$cache/released
-    for commit in 0deac5c f68b2b6 6af96ef 0277910 89930e3 3a98da2; do tests/data/released/build "$WEIR_TEST_RELEASED" $commit || return; done
+    for commit in "${released_commits[@]}"; do tests/data/released/build "$WEIR_TEST_RELEASED" $commit || return; done
 }
 # Only the mixed clusters of the long form.
 releases() { build_releases && run_tests --ignored upgrade::long::; }
@@ -86,6 +87,7 @@ packages() {
     if [ -n "${WEIR_TEST_LONG:-}" ]; then tests/runner/packages.sh; else WEIR_PROGRAM=$built/weir tests/runner/packages.sh; fi
 }
 licences() {
+    scripts/notices --check
     cargo deny --version 2>/dev/null | grep -q ' 0.20.2$' ||
         cargo install -q cargo-deny --version 0.20.2 --locked --no-default-features
     cargo deny --locked --config .deny.toml check bans licenses sources
@@ -94,6 +96,16 @@ licences() {
     else
         cargo deny --locked --config .deny.toml check advisories
     fi
+}
+# Checks the workflow, and that the protos and `weir-client` still serve the programs of the last release.
+interfaces() {
+    local tools=$cache/standard-tools
+    local release=${released_commits[-1]}
+    [ -x "$tools/bin/buf" ] || install_from_conda "$tools" actionlint=1.7.12 buf=1.66.0
+    "$tools/bin/actionlint"
+    git archive "$release:proto" | "$tools/bin/buf" breaking proto --against '-#format=tar'
+    [ -x "$tools/bin/cargo-semver-checks" ] || cargo install -q --debug --locked cargo-semver-checks --version 0.51.0 --root "$tools"
+    "$tools/bin/cargo-semver-checks" semver-checks -p weir-client --default-features --release-type minor --baseline-rev "$release"
 }
 suites() { WEIR_TRIALS=$built/trials WEIR_TEST_BINARY=$built/weir scripts/conformance; }
 containers() { tests/runner/containers.sh; }
