@@ -146,9 +146,9 @@ impl Reading {
             CallKind::Tail => self.search.follow(&service.backend).await?,
         };
         let Some(found) = found else { return Ok(false) };
-        self.trimmed_id = found.trimmed_id;
+        self.trimmed_id = self.trimmed_id.max(found.trimmed_id);
         self.page = found.entries.into_iter().filter_map(convert::entry_message).collect();
-        Ok(!self.page.is_empty() || self.kind != CallKind::Range { allows_empty_pages: false })
+        Ok(true)
     }
 }
 
@@ -163,8 +163,14 @@ pub(super) fn responses(
     reading: Reading,
 ) -> impl Stream<Item = Result<v1::RangeResponse, Status>> {
     stream::try_unfold((service, reading), |(service, mut reading)| async move {
-        if reading.page.is_empty() && !reading.read_page(&service).await? {
-            return Ok(None);
+        while reading.page.is_empty() {
+            if !reading.read_page(&service).await? {
+                return Ok(None);
+            }
+            if matches!(reading.kind, CallKind::Tail | CallKind::Range { allows_empty_pages: true })
+            {
+                break;
+            }
         }
         let response = reading.next_response()?;
         Ok(Some((response, (service, reading))))
