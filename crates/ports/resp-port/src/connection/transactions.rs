@@ -178,6 +178,8 @@ impl<S: Socket> Connection<S> {
                 let answer = PendingAnswer::watch(&self.port.shards, keys, watched);
                 self.send(&row.spec, ShardRequest::write(answer, ReplyForm::NullString, false));
             }
+            // The client follows the redirection, and uses this connection for other transactions.
+            Err(error @ SyntaxError::Moved { .. }) => self.reject(&row.spec, &error),
             Err(error) => {
                 transaction.note_watch_refused();
                 self.reject(&row.spec, &error);

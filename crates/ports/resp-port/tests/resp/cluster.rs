@@ -65,11 +65,15 @@ async fn a_request_for_a_slot_of_another_leader_gets_moved() {
     let there = key_of(2);
     assert_eq!(client.call(&format!("XADD {here} 1-1 f v")).await, "'1-1'");
     let slot = slot_of(there.as_bytes()).0;
-    for request in ["XADD {} 1-1 f v", "XLEN {}", "XREADGROUP GROUP g c STREAMS {} >", "DEL {}"] {
+    for request in
+        ["XADD {} 1-1 f v", "XLEN {}", "XREADGROUP GROUP g c STREAMS {} >", "DEL {}", "WATCH {}"]
+    {
         let reply = client.call(&request.replace("{}", &there)).await;
         assert_eq!(reply, format!("-MOVED {slot} 10.0.0.2:6380"), "{request}");
     }
     assert_eq!(client.call("PING").await, "+PONG");
+    client.call("MULTI").await;
+    assert_eq!(client.call("EXEC").await, "*0[]", "a redirected WATCH has not failed");
 }
 
 #[tokio::test]
@@ -90,6 +94,8 @@ async fn on_the_cluster_port_a_transaction_has_keys_of_one_slot() {
     for request in [format!("WATCH {one} {two}"), format!("RENAME {one} {two}")] {
         assert!(client.call(&request).await.starts_with("-CROSSSLOT "), "{request}");
     }
+    client.call("MULTI").await;
+    assert!(client.call("EXEC").await.contains("a WATCH before it has failed"));
     client.call("MULTI").await;
     client.call(&format!("XADD {one} 1-1 f v")).await;
     client.call(&format!("XADD {two} 1-1 f v")).await;
