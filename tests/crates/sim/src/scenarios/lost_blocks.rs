@@ -40,10 +40,14 @@ impl Cluster {
     /// Restarts the nodes that have ended because their logs need a lost block.
     async fn restart_ended(&mut self) {
         for (id, _, failure) in self.take_ended() {
-            assert!(failure.to_string().contains(archive::ARCHIVE_DIR), "{failure}");
-            self.crash(id);
-            self.start(id).await.unwrap();
+            self.restart_after(id, &failure.to_string()).await;
         }
+    }
+
+    async fn restart_after(&mut self, id: NodeId, failure: &str) {
+        assert!(failure.contains(archive::ARCHIVE_DIR), "{failure}");
+        self.crash(id);
+        self.start(id).await.unwrap();
     }
 
     async fn write_off_at(&self, node: NodeId) -> Result<Vec<LostEntries>, AdminError> {
@@ -94,7 +98,13 @@ impl Cluster {
         self.trim_first_entry(self.leader(SHARD), &writes, 0).await;
         self.agree().await;
         self.all().into_iter().for_each(|id| self.crash(id));
-        self.start_without_archives().await;
+        for id in self.all() {
+            self.remove_archive(id);
+            // A node that knows the trim to be committed meets the lost block during its start already.
+            if let Err(failure) = self.start(id).await {
+                self.restart_after(id, &failure.to_string()).await;
+            }
+        }
         let is_stuck = |cluster: &Self, id| {
             let problems = cluster.node(id).diagnosis().problems;
             problems
