@@ -189,6 +189,7 @@ mod tests {
     #[tokio::test]
     async fn a_reader_learns_once_of_the_trims_that_it_meets() {
         let shards = FakeShards::new(1, base::ManualClock::at(1000).into());
+        shards.update_status(|status| status.format = base::Format::NEWEST);
         let backend = Backend::new(std::sync::Arc::new(shards), Default::default());
         let read = async |cursor: &mut Cursor| {
             let page = cursor.read_page(&backend).await.unwrap();

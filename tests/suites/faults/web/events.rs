@@ -73,10 +73,14 @@ fn without_a_position_only_new_entries_come() {
 
 #[test]
 #[ignore = "needs curl"]
-fn a_position_that_was_trimmed_away_continues_with_the_oldest_entry() {
+fn a_position_that_was_trimmed_away_is_reported_and_continues_with_the_oldest_entry() {
     let (cluster, _) = one_node("");
     send(&cluster, 0, &["XADD s 1-0 f a", "XADD s 2-0 f b", "XADD s MAXLEN 1 3-0 f c"]);
     let mut follower = Follower::start(&cluster.nodes[0].http(), "", &["-H", "Last-Event-ID: 1-0"]);
+    assert_eq!(
+        follower.event(),
+        Some(("event: trimmed".to_owned(), json!({ "trimmed_id": "2-0" })))
+    );
     follower.assert_entry("3-0", "c");
 }
 

@@ -132,7 +132,7 @@ fn every_query_of_the_rules_and_the_dashboard_has_a_result() {
     };
     block_on(create_group).unwrap();
     hold_back_retention(&deployment);
-    deployment.client(&deployment.nodes[0].resp()).unwrap().call(&["BLPOP", "jobs", "1"]).unwrap();
+    assert!(!redis_cli(&deployment, "BLPOP jobs 1").status.success());
     deployment.run("backup backup").unwrap();
     deployment.start_nodes(1, "add").unwrap();
     deployment.run("node add --standby --config node-4/node.toml").unwrap();
@@ -153,7 +153,6 @@ fn every_query_of_the_rules_and_the_dashboard_has_a_result() {
 
 /// `weir_retention_held` has a series only while an entry is pending for longer than it should be kept.
 fn hold_back_retention(deployment: &Deployment) {
-    let url = format!("rediss://{}", deployment.nodes[0].resp());
     for line in [
         "XADD jobs * f v",
         "XGROUP CREATE jobs workers 0",
@@ -161,13 +160,18 @@ fn hold_back_retention(deployment: &Deployment) {
         "XREADGROUP GROUP workers one STREAMS jobs >",
         "XCFGSET jobs KEEP-MS 1000",
     ] {
-        let output = Command::new("redis-cli")
-            .env("REDISCLI_AUTH", deployment.login().password.unwrap())
-            .args(["-e", "-u", &url, "--cacert"])
-            .arg(deployment.path("node-1/ca.pem"))
-            .args(line.split(' '))
-            .output()
-            .unwrap();
+        let output = redis_cli(deployment, line);
         assert!(output.status.success(), "{line}: {output:?}");
     }
+}
+
+fn redis_cli(deployment: &Deployment, line: &str) -> std::process::Output {
+    let url = format!("rediss://{}", deployment.nodes[0].resp());
+    Command::new("redis-cli")
+        .env("REDISCLI_AUTH", deployment.login().password.unwrap())
+        .args(["-e", "-u", &url, "--cacert"])
+        .arg(deployment.path("node-1/ca.pem"))
+        .args(line.split(' '))
+        .output()
+        .unwrap()
 }
