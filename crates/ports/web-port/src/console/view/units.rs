@@ -188,6 +188,6 @@ mod tests {
         ] {
             assert_eq!(place(text).as_deref(), Some(id), "{text}");
         }
-        assert_eq!(place("yesterday"), None);
+        assert_eq!(place("last week"), None);
     }
 }
