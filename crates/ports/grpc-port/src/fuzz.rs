@@ -223,7 +223,7 @@ fn corpus() -> Vec<Vec<u8>> {
         end: Some(id),
         limit: 2,
         reverse: true,
-        filter: "f=1".into(),
+        filter: "f=2".into(),
         ..range.clone()
     };
     let shorten = v1::TrimStreamRequest {
