@@ -39,8 +39,8 @@ pub trait Host {
 pub struct Cost {
     /// The amount of computation in steps. A step is one instruction, or work of a similar cost.
     pub steps: usize,
-    /// The bytes that the script creates, passes to commands, gets from them and returns. Nothing is
-    /// given back before the run ends, so this bounds both its memory and the time for copying.
+    /// The bytes that the script creates, passes to commands, gets from them and returns. The count never
+    /// decreases during a run, so a limit on it bounds both the script's memory and the time spent copying.
     pub bytes: usize,
 }
 

@@ -25,7 +25,8 @@ pub(super) struct Reading {
     message_bytes_max: usize,
     /// Entries read and not yet sent.
     page: VecDeque<v1::Entry>,
-    /// For the next response.
+    /// The greatest trimmed id, if trimming removed entries before this call read them. The next response
+    /// reports it.
     trimmed_id: Option<EntryId>,
     /// The number of examined entries that responses have reported.
     reported_count: u64,

@@ -158,7 +158,7 @@ struct RunningLoad<'a> {
     report: RefCell<Report>,
 }
 
-/// A connection of the load.
+/// One connection of the load generator, with its pending requests.
 struct Lane<'a, L> {
     run: &'a RunningLoad<'a>,
     index: usize,

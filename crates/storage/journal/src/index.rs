@@ -59,7 +59,8 @@ pub(crate) struct ShardLog {
     /// Payloads of the newest entries.
     recent: VecDeque<Bytes>,
     recent_bytes: usize,
-    /// Batches that weren't written at the last check, each with its first entry.
+    /// The batches that were not yet in a segment at the last `shrink_recent`, and all later ones, as (batch
+    /// number, log index of its first entry). Their payloads must stay in `recent`.
     unwritten: VecDeque<(u64, u64)>,
 }
 

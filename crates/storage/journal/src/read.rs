@@ -130,7 +130,8 @@ impl<'a> Reading<'a> {
         Err(self.gone(old).unwrap_or(ReadError::Damaged { shard, index, damage }))
     }
 
-    /// The error for an entry that was removed during the read, whose segment may have been reused.
+    /// Returns [`ReadError::Gone`] if the entry was removed from the log during the read. Its segment may then
+    /// have been reused, so a failed read does not indicate damage.
     fn gone(&self, old: &Old) -> Option<ReadError> {
         let RecordHead { shard, term, index, .. } = old.head;
         let present = self.shared.with_log(shard, |log| {

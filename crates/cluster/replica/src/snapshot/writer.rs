@@ -26,8 +26,8 @@ use crate::runtime::offload::Offload;
 use crate::runtime::types::FieldReader;
 use crate::state::Replica;
 
-/// Large parts are written at this many bytes, however few they are: about as many as a full put of
-/// ordinary blocks has. An interruption loses the parts that wait.
+/// A batch of parts is written to the store once it has this many bytes, even with fewer than `PUT_PARTS_MAX`
+/// parts. This bounds what an interrupted transfer loses. A full batch of ordinary blocks has about this size.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 
 /// Writes a peer's checkpoint chunk by chunk. Dropping it deletes what was received, except for the

@@ -20,7 +20,7 @@ use streams::Dialect;
 
 use super::finding::Finding;
 
-/// What work on stopped nodes needs from its machine. Simulations replace it.
+/// The dependencies of operations on the data directories of stopped nodes. Simulations supply their own.
 #[derive(Clone)]
 pub struct OfflineEnvironment {
     pub disk: Arc<dyn Disk>,

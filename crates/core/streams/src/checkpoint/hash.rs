@@ -33,10 +33,10 @@ use super::restore_values::put_progress;
 use super::timetable;
 
 impl State {
-    /// A hash that is equal on all replicas which applied the same commands, whatever was saved,
-    /// loaded, evicted or folded. It includes the boundaries of blocks, and leaves out what
-    /// [`State::note_seen`] notes. Under the newest rules the cost is proportional to the number of keys
-    /// and groups. It reads nothing from the store.
+    /// A hash that is equal on all replicas that applied the same commands, regardless of which data each has
+    /// in memory or in the store. It includes block boundaries. It excludes the consumer activity that only the
+    /// leader records ([`State::note_seen`]). Under the newest rules the cost is proportional to the number of
+    /// keys and groups. It reads nothing from the store.
     pub fn hash(&self) -> u64 {
         let sums_blocks = self.rules.has(Behaviour::PagedIndex);
         let sums_groups = self.rules.has(Behaviour::SummedGroups);

@@ -116,7 +116,8 @@ impl Restoring {
         Some(())
     }
 
-    /// Adds a folded page to the index.
+    /// Decodes a page of the stream's block index and adds it to the index. Returns `None` if the page is
+    /// malformed, has a different number, or is out of order.
     fn add_page(&mut self, number: PageNumber, value: &Bytes) -> Option<()> {
         let page = IndexPage::decode(value).ok()?;
         let folded = page.folded();

@@ -46,7 +46,7 @@ use super::values::key_value::KeyValue;
 pub(crate) struct Changed {
     /// Whether this stream is already in the state's list of changed streams.
     pub(crate) listed: bool,
-    /// Whether the shard's account has yet to count a change.
+    /// Whether the stream has changed since its memory usage was last measured.
     pub(crate) uncounted: bool,
     pub(crate) meta: bool,
     pub(crate) tail: bool,

@@ -331,7 +331,7 @@ impl State {
         self.names.get(key).copied()
     }
 
-    /// Whether reading a stream from an id on may need the store at once.
+    /// Whether reading the stream's first entry at or after `from` may need a fetch from the store.
     pub fn is_stored_from(&self, stream: StreamNumber, from: EntryId) -> bool {
         self.streams.get(&stream).is_some_and(|stream| stream.stored_section(from).is_some())
     }

@@ -48,7 +48,8 @@ impl State {
         self.search_scheduled_among(stamp, |_| true)
     }
 
-    /// As [`State::search_scheduled`], but passes over the commands that lack room.
+    /// Commands that append the scheduled entries which are due, chosen as in [`State::search_scheduled`].
+    /// Skips each command for which `has_room` returns false.
     pub fn search_scheduled_among(
         &self,
         stamp: Stamp,

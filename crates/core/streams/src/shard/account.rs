@@ -21,7 +21,7 @@ pub(crate) struct Account {
 }
 
 impl Account {
-    /// Adds a key as it was last counted.
+    /// Adds a key's last measured memory usage to the totals, without measuring it again.
     pub(crate) fn add(&mut self, stream: &Stream) {
         self.replace(stream.number, Footprint::default(), stream.footprint());
     }

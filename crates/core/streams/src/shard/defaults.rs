@@ -10,7 +10,7 @@ use crate::api::defaults::Defaults;
 use crate::api::policy::Retention;
 use crate::data::stream::Stream;
 
-/// The defaults that a shard has taken over.
+/// A shard's copy of the cluster's default retention and idle limits, by key prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ShardDefaults {
     pub(crate) revision: u64,

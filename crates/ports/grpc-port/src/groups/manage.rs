@@ -54,8 +54,9 @@ pub(super) async fn update(
     Ok(v1::UpdateGroupResponse {})
 }
 
-/// The command for a stated policy. A cluster whose format is too old for the patch gets the older
-/// command, if the group has nothing to keep.
+/// Builds the command that updates a group's policy. It replaces the whole policy if the patch covers every
+/// option, or if the cluster's format is too old for the patch and replacing has the same result. Otherwise the
+/// command applies the patch.
 async fn updating(call: &GroupCall, patch: PolicyPatch) -> Result<Command, CallFailure> {
     if patch.keeps_nothing() || !may_keep_options(call, &patch).await? {
         return call.policy_command(Some(patch.values().clone()));

@@ -162,7 +162,8 @@ impl ReplyQueue {
         self.replies.is_empty()
     }
 
-    /// Whether a reply is written in part, or is written and waits for an earlier answer.
+    /// Whether the queue has a reply that is partly in the output buffer, or an encoded reply that waits behind
+    /// an earlier request.
     pub(super) fn has_written(&self) -> bool {
         self.replies
             .iter()

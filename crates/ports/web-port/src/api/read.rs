@@ -30,7 +30,8 @@ struct Page {
     /// The entries as JSON, with commas between them.
     list: String,
     trimmed_id: Option<EntryId>,
-    /// Where a search that may have further matches goes on.
+    /// The cursor for the next page: the last id that this page covers. Set only if a filtered search stopped
+    /// at a limit, so that more matches may follow.
     next: Option<EntryId>,
 }
 

@@ -8,7 +8,7 @@ use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_16BE, UTF_16LE};
 /// The most bytes read ahead of the decoder.
 const RAW_BYTES: usize = 16 << 10;
 
-/// A reader that decodes the bytes of another one.
+/// A reader that converts `input` to UTF-8, or passes it on unchanged if no encoding is given or detected.
 pub(super) struct Decoded<R> {
     input: R,
     /// The decoder and its encoding's name for error messages; `None` if the bytes pass unchanged.

@@ -11,7 +11,7 @@ use crate::commands::backup_files::time;
 use crate::commands::{cluster, confirm};
 use crate::out;
 
-/// What to do about each kind of time in the list.
+/// Advice for the operator about keys that still have a timestamp from the wrong clock, by kind of timestamp.
 const REMEDIES: [(&str, &str); 4] = [
     (
         "id",

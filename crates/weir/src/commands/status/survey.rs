@@ -47,7 +47,7 @@ pub(super) enum Silence {
 }
 
 impl Survey {
-    /// A node's zone, as the first node that knows one has it.
+    /// The zone of `node`, taken from the first diagnosis that lists it.
     pub(crate) fn zone_of(&self, node: u64) -> Option<&str> {
         let mut zones = self.diagnoses.values().flat_map(|diagnosis| &diagnosis.zones);
         zones.find(|it| it.node_id == node).map(|it| it.zone.as_str())

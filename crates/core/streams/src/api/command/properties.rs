@@ -16,7 +16,8 @@ use super::{Command, Step};
 /// How a client's command finds its shards.
 #[derive(Clone, Copy, Debug)]
 pub enum Routing {
-    /// The command goes to one shard: it has one key, or its builder uses only keys of one shard.
+    /// The command goes to one shard: it has one key, or the code that creates it ensures that all its keys are
+    /// in the same shard.
     OneShard,
     /// The command is atomic, so it is refused if its keys are in several shards.
     KeysTogether,

@@ -3,7 +3,7 @@
 use super::checksum::{HashSum, Summand, hash_of};
 use super::chunks::ChunkMap;
 
-/// Numbers in a chunk, which a checkpoint writes as a whole.
+/// The most items in one chunk of a [`NumberQueue`]. A checkpoint writes each changed chunk as a whole.
 const CHUNK_ITEMS: usize = 128;
 
 /// Numbers by their places, which ascend in the order of arrival.

@@ -16,7 +16,8 @@ use crate::data::blocks::section::Section;
 use crate::data::stream::{Body, Stream};
 
 impl Bounds {
-    /// Brings the count of a dormant group up to date, and leaves it dormant.
+    /// Adds to a [`Dormant`] group's count of unread entries the appends that it has missed. The group stays
+    /// dormant.
     fn catch_up(&self, group: &mut Group) {
         if let Some(dormant) = group.dormant.as_mut().filter(|it| it.counted < self.appends) {
             group.ahead_count = group.ahead_count.saturating_add(self.appends - dormant.counted);
