@@ -166,3 +166,33 @@ fn groups_behave_under_released_rules_as_they_always_have() {
     let expected = DIGESTS.map(|(rules, short, long)| (rules, test_size::of(short, long)));
     assert_eq!(DIGESTS.map(|(rules, ..)| (rules, digest_under(rules))), expected);
 }
+
+/// The random commands meet these cases too rarely. The hashes are those of version 0.5.0.
+#[test]
+fn a_change_of_all_pending_entries_frees_the_keys_of_trimmed_ones() {
+    let hash_after = |last_requests: &[&str]| {
+        let mut shard = Stored::under(Rules::V14);
+        let first_requests = [
+            "ensure s g 0 ackwait 20",
+            "xadd s * k a",
+            "xreadgroup group g ann streams s >",
+            "xtrim s maxlen 0",
+        ];
+        for line in first_requests.iter().chain(last_requests) {
+            shard.apply(Stamp { now_ms: 5 }, &script::command(line));
+        }
+        shard.state.hash()
+    };
+    let shorter_ack_wait =
+        ["xgroup setpolicy s g ackwait 20 fairby k", "xgroup setpolicy s g ackwait 10 fairby k"];
+    let lower_last_id = [
+        "xgroup setpolicy s g",
+        "xreadgroup group g bob claim 0 streams s >",
+        "xgroup setpolicy s g fairby k",
+        "xsetid s 1-0",
+    ];
+    assert_eq!(
+        [hash_after(&shorter_ack_wait), hash_after(&lower_last_id)],
+        [0x38d2_defb_cb6b_4aa7, 0x8ae7_da9a_1631_4a44]
+    );
+}

@@ -57,14 +57,20 @@ impl Group {
         self.pending = all;
     }
 
-    /// Changes all pending entries in a way that only the claim order has to follow.
+    /// Changes all pending entries, but not their owners, calls or what [`PendingCounts`] counts. The result
+    /// is that of [`Group::change_pending`] for each entry that differs, with one sort of the claim order.
     pub(in crate::data) fn reposition_pending(&mut self, change: impl Fn(Pending) -> Pending) {
         let mut has_changed = false;
-        self.pending.change_within(&(EntryId::MIN..=EntryId::MAX), |_, before| {
+        let mut all = std::mem::take(&mut self.pending);
+        all.change_within(&(EntryId::MIN..=EntryId::MAX), |id, before| {
             let after = change(before);
-            has_changed |= after != before;
+            if after != before {
+                has_changed = true;
+                self.follow_in_order(id, Some(&before), &after);
+            }
             after
         });
+        self.pending = all;
         if has_changed {
             self.sort_claim_order();
         }
