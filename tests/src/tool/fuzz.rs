@@ -1,6 +1,7 @@
 //! `trials fuzz`: many generated inputs for every parser and decoder. What an input may do is up to the `fuzz.rs` beside
 //! each parser.
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -39,7 +40,6 @@ const TARGETS: &[(&str, &str)] = &[
 ];
 /// Variable with the toolchain that has the address sanitizer, and the host that it compiles for.
 const TOOLCHAIN: &str = "WEIR_FUZZ_SANITIZER";
-const FLAGS: &str = "-Zsanitizer=address -Cdebug-assertions=on -Coverflow-checks=on";
 /// Leaves out the costliest checks and reports: a failing input can be repeated by its number.
 const ASAN_OPTIONS: &str = "detect_leaks=0:quarantine_size_mb=16:malloc_context_size=1:\
                             detect_stack_use_after_return=0:max_malloc_fill_size=16";
@@ -94,6 +94,12 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             "SKIPPED: the address sanitizer, which needs a nightly toolchain; only Rust's own checks are active",
         );
     }
+    // The ledger notes the current commit, which may be another one after the build.
+    let ledger = Ledger::find(Path::new(env!("CARGO_MANIFEST_DIR")))?;
+    let programs = match &arguments.programs {
+        Some(list) => listed_programs(list)?,
+        None => built_programs(sanitizer.as_deref())?,
+    };
     let mut rows = Vec::new();
     for (name, package) in TARGETS {
         if !arguments.targets.is_empty() && !arguments.targets.iter().any(|wanted| wanted == name) {
@@ -102,13 +108,12 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         // The promised time limit is only checked without the sanitizer, so those runs are a campaign of their own.
         let within = if sanitizer.is_some() { "" } else { ": 50 ms" };
         let campaign = format!("fuzz-{name}{within}");
-        // The ledger records the commit that each target was built from, which may change between two targets.
-        let ledger = Ledger::find(Path::new(env!("CARGO_MANIFEST_DIR")))?;
         let first = ledger.next(&campaign)?;
-        let command = match &arguments.programs {
-            Some(list) => listed_program(list, package)?,
-            None => built_program(package, sanitizer.as_deref())?,
-        };
+        let program = programs.get(*package).with_context(|| format!("{package} has no tests"))?;
+        let time_factor = if sanitizer.is_some() { SLOWER } else { 1 };
+        let mut command = Command::new(program);
+        command.env("WEIR_TEST_TIME_FACTOR", time_factor.to_string());
+        command.env("ASAN_OPTIONS", ASAN_OPTIONS);
         let recorded = (!arguments.no_ledger).then(|| ledger.begin(&campaign, first));
         let began = wait::now();
         let most = feed(command, name, first, arguments.inputs)?;
@@ -129,51 +134,48 @@ fn say(line: &str) {
     drop(writeln!(std::io::stderr(), "{line}"));
 }
 
-/// The program with a crate's tests, from a list that cargo-nextest has written.
-fn listed_program(list: &Path, package: &str) -> anyhow::Result<Command> {
+/// The program with the unit tests of each crate, by the crate's name.
+type Programs = BTreeMap<String, PathBuf>;
+
+/// Reads a list that cargo-nextest has written.
+fn listed_programs(list: &Path) -> anyhow::Result<Programs> {
     let text = std::fs::read(list).with_context(|| format!("can't read {}", list.display()))?;
-    let programs: serde_json::Value = serde_json::from_slice(&text)?;
-    let path = programs["rust-binaries"][package]["binary-path"].as_str();
-    let path = path.with_context(|| format!("{} has no tests of {package}", list.display()))?;
-    let mut command = Command::new(path);
-    command.env("WEIR_TEST_TIME_FACTOR", "1");
-    Ok(command)
+    let listed: serde_json::Value = serde_json::from_slice(&text)?;
+    let binaries = listed["rust-binaries"].as_object().into_iter().flatten();
+    Ok(binaries
+        .filter_map(|(name, it)| Some((name.clone(), it["binary-path"].as_str()?.into())))
+        .collect())
 }
 
-/// Builds a crate's tests, and returns the command that runs them.
-fn built_program(package: &str, sanitizer: Option<&str>) -> anyhow::Result<Command> {
-    let status = cargo_test(package, sanitizer).arg("--no-run").status().context("cargo")?;
-    anyhow::ensure!(status.success(), "the tests can't be built");
-    let mut command = cargo_test(package, sanitizer);
-    command.arg("--");
-    Ok(command)
-}
-
-/// `cargo test` for a crate, optimised and with all of Rust's checks.
-fn cargo_test(package: &str, sanitizer: Option<&str>) -> Command {
-    let mut command = match sanitizer.and_then(|text| text.split_once(' ')) {
+/// Builds the crates of all targets together. Built one by one, each would enable other features of their
+/// common dependencies, and cargo would compile those again.
+fn built_programs(sanitizer: Option<&str>) -> anyhow::Result<Programs> {
+    let mut cargo = match sanitizer.and_then(|text| text.split_once(' ')) {
         Some((toolchain, host)) => {
             let mut command = Command::new("rustup");
             command.args(["run", toolchain, "cargo", "test", "--target", host]);
-            command.env("RUSTFLAGS", FLAGS);
-            command.env("WEIR_TEST_TIME_FACTOR", SLOWER.to_string());
-            command.env("ASAN_OPTIONS", ASAN_OPTIONS);
+            command.env("RUSTFLAGS", "-Zsanitizer=address");
             command
         }
         None => {
             let mut command = Command::new("cargo");
             command.arg("test");
-            command.env("CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS", "true");
-            command.env("CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS", "true");
-            // The build is optimised, so the promised time limit applies in spite of its assertions.
-            command.env("WEIR_TEST_TIME_FACTOR", "1");
             command
         }
     };
-    command.env("CARGO_PROFILE_RELEASE_LTO", "off").env_remove("CARGO");
-    command.args(["--locked", "--release", "-q", "-p", package, "--lib"]);
-    command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
-    command
+    cargo.args(["--locked", "--profile", "fuzz", "--lib", "--no-run"]);
+    cargo.args(["--message-format", "json-render-diagnostics"]);
+    cargo.args(TARGETS.iter().flat_map(|(_, package)| ["-p", package]));
+    cargo.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).env_remove("CARGO");
+    let output = cargo.stderr(Stdio::inherit()).output().context("can't run cargo")?;
+    anyhow::ensure!(output.status.success(), "the tests can't be built");
+
+    let program_in = |line: &str| {
+        let message: serde_json::Value = serde_json::from_str(line).ok()?;
+        let package = message["target"]["name"].as_str()?.replace('_', "-");
+        Some((package, message["executable"].as_str()?.into()))
+    };
+    Ok(String::from_utf8(output.stdout)?.lines().filter_map(program_in).collect())
 }
 
 /// Runs a target and prints its progress. Returns its last line, or none if an input failed.
