@@ -98,6 +98,12 @@ impl EntryId {
             (None, None) => None,
         }
     }
+
+    /// The id right before this one, or `0-0` for itself. No entry has the id `0-0`, so the entries after the
+    /// result are always those from this id on.
+    pub fn saturating_previous(self) -> Self {
+        self.previous().unwrap_or(Self::MIN)
+    }
 }
 
 impl fmt::Display for EntryId {

@@ -35,10 +35,10 @@ pub struct Cursor {
 
 /// The result of one read.
 #[derive(Debug, Default)]
-pub(crate) struct Page {
-    pub(crate) entries: Vec<Entry>,
+pub struct Page {
+    pub entries: Vec<Entry>,
     /// The stream's greatest trimmed id, if the reader has missed entries.
-    pub(crate) trimmed_id: Option<EntryId>,
+    pub trimmed_id: Option<EntryId>,
 }
 
 impl Page {
@@ -90,9 +90,9 @@ impl Cursor {
         let Some((start, end)) = self.left.filter(|_| self.limit > 0) else {
             return Ok(Page::default());
         };
-        let position = start.previous().unwrap_or(EntryId::MIN);
+        let position = start.saturating_previous();
         // A reader from 0-0 asks for whatever the stream has at its first read.
-        let takes_any = position == EntryId::MIN && (self.reverse || self.known_trim.is_none());
+        let ignores_trims = position == EntryId::MIN && (self.reverse || self.known_trim.is_none());
         let condition = Some(position)
             .max(self.known_trim)
             .filter(|_| backend.shards.format().has(Feature::TrimmedIds));
@@ -101,23 +101,26 @@ impl Cursor {
         if page.trimmed_id.is_some() {
             // With the condition again, a stream that is trimmed all the time might never be read.
             page.entries = self.query(backend, start, end, None).await?.entries;
-        } else if self.reverse && page.is_empty() && !takes_any {
+        } else if self.reverse && page.is_empty() && !ignores_trims {
             page = self.query(backend, start, end, condition).await?;
         }
         self.known_trim = page.trimmed_id.or(condition);
-        let Page { entries, trimmed_id } = page;
-        // A short page may have large entries. Only an empty page is the end.
-        if let Some(last) = entries.last() {
-            let left = if self.reverse {
-                last.id.previous().map(|end| (start, end))
-            } else {
-                last.id.next().map(|start| (start, end))
-            };
-            self.left = left.filter(|(start, end)| start <= end);
-            self.limit = self.limit.saturating_sub(entries.len() as u64);
-            self.query_count = next_count(&entries);
-        }
-        Ok(Page { entries, trimmed_id: trimmed_id.filter(|_| !takes_any) })
+        self.advance(start, end, &page.entries);
+        Ok(Page { trimmed_id: page.trimmed_id.filter(|_| !ignores_trims), ..page })
+    }
+
+    /// Moves past the entries that were read between `start` and `end`. Only an empty page is the end: a
+    /// short one may have large entries.
+    fn advance(&mut self, start: EntryId, end: EntryId, entries: &[Entry]) {
+        let Some(last) = entries.last() else { return };
+        let left = if self.reverse {
+            last.id.previous().map(|end| (start, end))
+        } else {
+            last.id.next().map(|start| (start, end))
+        };
+        self.left = left.filter(|(start, end)| start <= end);
+        self.limit = self.limit.saturating_sub(entries.len() as u64);
+        self.query_count = next_count(entries);
     }
 
     /// With `trimmed_up_to`, the page has a greater trimmed id in place of entries, if there is one.
@@ -155,7 +158,7 @@ impl Cursor {
             let Some((start, _)) = self.left.filter(|_| page.is_empty()) else {
                 return Ok(page);
             };
-            let after = After::Id(start.previous().unwrap_or(EntryId::MIN));
+            let after = After::Id(start.saturating_previous());
             let streams = vec![(self.key.clone(), after)];
             let query = Query::Read { count: 1, limits: ReadLimits::default(), streams };
             let mut subscription = backend.subscribe(Wait::for_hint(query));

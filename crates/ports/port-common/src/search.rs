@@ -34,8 +34,15 @@ impl Filter {
     pub fn matches(&self, fields: &Texts) -> bool {
         let is_field =
             |pair| self.field.as_ref().is_some_and(|(name, value)| pair == (&name[..], &value[..]));
-        fields.pairs().any(is_field)
-            || fields.iter().any(|text| self.anywhere.find(&text.to_ascii_lowercase()).is_some())
+        fields.pairs().any(is_field) || fields.iter().any(|text| self.occurs_in(text))
+    }
+
+    fn occurs_in(&self, text: &[u8]) -> bool {
+        if text.iter().any(u8::is_ascii_uppercase) {
+            self.anywhere.find(&text.to_ascii_lowercase()).is_some()
+        } else {
+            self.anywhere.find(text).is_some()
+        }
     }
 }
 
@@ -58,14 +65,6 @@ impl Examined {
     pub fn fills_request(&self) -> bool {
         self.count >= REQUEST_ENTRIES_MAX || self.bytes >= REQUEST_BYTES_MAX
     }
-}
-
-/// The result of one step of a search.
-#[derive(Debug, Default)]
-pub struct Found {
-    pub entries: Vec<Entry>,
-    /// The stream's greatest trimmed id, if the search has missed entries.
-    pub trimmed_id: Option<EntryId>,
 }
 
 #[derive(Clone, Debug)]
@@ -95,7 +94,7 @@ impl Search {
     }
 
     /// The next step; `None` at the end.
-    pub async fn read(&mut self, backend: &Backend) -> Result<Option<Found>, CallFailure> {
+    pub async fn read(&mut self, backend: &Backend) -> Result<Option<Page>, CallFailure> {
         if self.is_at_limit() {
             return Ok(None);
         }
@@ -104,18 +103,17 @@ impl Search {
     }
 
     /// As [`Search::read`] without a limit, but at the end of the stream it waits for more entries.
-    pub async fn follow(&mut self, backend: &Backend) -> Result<Option<Found>, CallFailure> {
+    pub async fn follow(&mut self, backend: &Backend) -> Result<Option<Page>, CallFailure> {
         let page = self.cursor.follow(backend).await?;
         Ok(self.examine(page))
     }
 
-    fn examine(&mut self, page: Page) -> Option<Found> {
+    fn examine(&mut self, mut page: Page) -> Option<Page> {
         if page.is_empty() {
             return None;
         }
-        let Page { mut entries, trimmed_id } = page;
-        entries.retain(|entry| !self.is_at_limit() && self.accept(entry));
-        Some(Found { entries, trimmed_id })
+        page.entries.retain(|entry| !self.is_at_limit() && self.accept(entry));
+        Some(page)
     }
 
     fn accept(&mut self, entry: &Entry) -> bool {

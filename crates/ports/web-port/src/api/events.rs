@@ -12,9 +12,9 @@ use futures::{Stream, StreamExt, stream};
 use port_common::backend::Backend;
 use port_common::entry_json;
 use port_common::failure::{CallFailure, Code};
-use port_common::range::Cursor;
+use port_common::range::{Cursor, Page};
 use port_common::rights::Operation;
-use port_common::search::{Found, Search};
+use port_common::search::Search;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
@@ -140,7 +140,7 @@ fn kept_alive(events: impl Stream<Item = String>) -> impl Stream<Item = String> 
 }
 
 /// Formats each entry as an event. Its JSON has no raw line end, so no entry can forge an event.
-fn events_of(search: &Search, found: &Found) -> String {
+fn events_of(search: &Search, found: &Page) -> String {
     let trimmed =
         found.trimmed_id.map(|id| format!("event: trimmed\ndata: {{\"trimmed_id\":\"{id}\"}}\n\n"));
     let entries = found

@@ -44,7 +44,7 @@ pub(super) async fn page(
     let reverse = is_reverse(params)?;
     let backend = client.doing(if reverse { Operation::RangeBack } else { Operation::Range })?;
     let after = start(site, params)?.unwrap_or(EntryId::MIN);
-    let end = params.id("before")?.map_or(EntryId::MAX, id_before);
+    let end = params.id("before")?.map_or(EntryId::MAX, EntryId::saturating_previous);
     let cursor = Cursor::new(key, after.next(), end).reversed(reverse);
     let search = Search::new(cursor, params.get("where").unwrap_or_default(), Some(limit(params)?));
     let Page { list, trimmed_id, next } = read(&backend, search).await?;
@@ -64,11 +64,9 @@ pub(super) fn start(site: &Site, params: &Params) -> Result<Option<EntryId>, Cal
             params::invalid("since", text, &format!("{}; in a URL, + is %2B", times::PAST_FORMS))
         })
     });
-    Ok(params.id("after")?.or(since.transpose()?.map(|ms| id_before(EntryId::new(ms, 0)))))
-}
-
-fn id_before(id: EntryId) -> EntryId {
-    id.previous().unwrap_or(EntryId::MIN)
+    Ok(params
+        .id("after")?
+        .or(since.transpose()?.map(|ms| EntryId::new(ms, 0).saturating_previous())))
 }
 
 fn is_reverse(params: &Params) -> Result<bool, CallFailure> {

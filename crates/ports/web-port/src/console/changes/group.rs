@@ -126,7 +126,7 @@ pub(super) fn seek(visit: &Visit<'_>) -> Result<Change, CallFailure> {
         text => {
             let id = units::parse_place("to", text, visit.now_ms)?;
             let question = ask(&question::place(id, visit.now_ms)).pinning("to", id);
-            (GroupStart::After(id.previous().unwrap_or(id)), question)
+            (GroupStart::After(id.saturating_previous()), question)
         }
     };
     Ok(Change {

@@ -15,7 +15,7 @@ use port_common::rights::Operation;
 use streams::{ReadStory, Texts};
 
 use super::entry::may_redrive;
-use super::stream::{continue_button, goes_on, search_result};
+use super::stream::{continue_button, is_search_unfinished, search_result};
 use crate::console::scan::{Scanned, scan};
 use crate::console::view::form::{self, Input};
 use crate::console::view::layout::Page;
@@ -179,7 +179,7 @@ impl Subject<'_> {
                 }
                 @if has_letters {
                     (table(&LETTER_COLUMNS, rows))
-                } @else if !goes_on(visit, scanned) {
+                } @else if !is_search_unfinished(visit, scanned) {
                     (parts::empty("No dead letter was found.", None))
                 }
                 @if has_letters && may_redrive(visit, key) {

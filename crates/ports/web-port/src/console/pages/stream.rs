@@ -225,7 +225,7 @@ async fn entries(visit: &Visit<'_>, key: &Bytes) -> Result<Markup, CallFailure> 
 
     let list = if !scanned.found.is_empty() {
         table(&ENTRY_COLUMNS, scanned.found.iter().map(|(id, it)| entry_row(key, *id, it)))
-    } else if goes_on(visit, &scanned) {
+    } else if is_search_unfinished(visit, &scanned) {
         Markup::default()
     } else if from.is_some() || visit.params.has("q") {
         parts::empty("No entry was found.", None)
@@ -295,7 +295,7 @@ pub(super) fn search_result(visit: &Visit<'_>, scanned: &Scanned) -> Markup {
 }
 
 /// Whether a search has found nothing yet, so that the page's script asks for its next step.
-pub(super) fn goes_on(visit: &Visit<'_>, scanned: &Scanned) -> bool {
+pub(super) fn is_search_unfinished(visit: &Visit<'_>, scanned: &Scanned) -> bool {
     scanned.found.is_empty() && scanned.next.is_some() && !visit.params.has("live")
 }
 
@@ -306,7 +306,7 @@ fn examined_count(visit: &Visit<'_>, scanned: &Scanned) -> u64 {
 }
 
 pub(super) fn continue_button(visit: &Visit<'_>, scanned: &Scanned, next: Link) -> Markup {
-    if !goes_on(visit, scanned) {
+    if !is_search_unfinished(visit, scanned) {
         return parts::link_button(&next, "Continue");
     }
     let next = next.with("examined", examined_count(visit, scanned));
