@@ -62,8 +62,10 @@ pub(super) async fn holds(
 
 /// Fails for a user who may not see the group's consumers.
 async fn lacks_worker(call: &GroupCall, holds: &Holds) -> Result<bool, CallFailure> {
-    let consumers = call.backend.consumers(&call.key, &call.group).await?;
-    Ok(has_no_worker(&call.status().await?, holds, &consumers))
+    let (status, consumers) =
+        futures::future::try_join(call.status(), call.backend.consumers(&call.key, &call.group))
+            .await?;
+    Ok(has_no_worker(&status, holds, &consumers))
 }
 
 /// The message for a group of the stream `key`, with what holds it back.

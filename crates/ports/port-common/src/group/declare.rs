@@ -54,10 +54,16 @@ impl GroupCall {
             }
         }
 
-        let is_missing = if_found(self.status().await)?.is_none();
-        let is_new = is_missing && self.create_new(&patch, start, retention, &mut warnings).await?;
+        let status = if_found(self.status().await)?;
+        let is_new =
+            status.is_none() && self.create_new(&patch, start, retention, &mut warnings).await?;
         if !is_new {
-            let policy = self.adapt(&patch).await?;
+            let present = match status {
+                Some(status) => status.policy,
+                // Another worker has just created the group.
+                None => self.status().await?.policy,
+            };
+            let policy = self.adapt(present, &patch).await?;
             warnings.extend(risks(&policy, &patch, retention));
         }
         if let Some(new_age_ms) = new_age_ms {
@@ -122,7 +128,7 @@ impl GroupCall {
         let needed = patched(&self.key, &base, patch);
         let is_new = self.ensure_with_dead_letters(needed, patch, start, warnings).await?;
         if is_new && !patch.names(PolicyOption::Protect) && self.retention().await? != retention {
-            self.adapt(&protecting(patch)?).await?;
+            self.adapt(self.status().await?.policy, &protecting(patch)?).await?;
         }
         Ok(is_new)
     }
@@ -156,8 +162,11 @@ impl GroupCall {
     }
 
     /// Sets the options in which a group that exists differs from the patch. Returns its policy.
-    async fn adapt(&self, patch: &PolicyPatch) -> Result<Policy, CallFailure> {
-        let present = self.status().await?.policy;
+    async fn adapt(
+        &self,
+        present: Option<Policy>,
+        patch: &PolicyPatch,
+    ) -> Result<Policy, CallFailure> {
         let wanted = patched(&self.key, &present.clone().unwrap_or_else(first_policy), patch);
         if present.as_ref() == Some(&wanted) {
             return Ok(wanted);
