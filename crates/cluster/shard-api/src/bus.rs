@@ -191,6 +191,9 @@ impl Bus {
     }
 
     fn deliver(&self, notices: Vec<Notice>) {
+        if notices.is_empty() {
+            return;
+        }
         for listener in self.live_listeners() {
             notices.iter().for_each(|notice| listener.on_notice(notice));
         }

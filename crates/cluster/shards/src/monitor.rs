@@ -106,7 +106,7 @@ impl Monitor {
             used: self.used.saturating_sub(used_before),
             shards: status.all_shards().into_iter().map(of_shard).collect(),
             lacks_users: !self.users.known().is_current(),
-            is_held_up: router.is_patient(),
+            is_held_up: router.is_silence_expected(),
             is_in_service: status.is_in_service,
             is_resting: self.transfers.is_resting(),
         }

@@ -20,14 +20,14 @@ use futures::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::raft::TransferLeaderRequest;
-use openraft_rt::{AsyncRuntime, Instant as _};
+use openraft_rt::AsyncRuntime;
 use replica::runtime::types::{TypeConfig, Vote, decode_vote, encode_vote};
 use replica::runtime::{self, Runtime};
 use tokio::time::{Instant, timeout_at};
 
 use crate::group::error::ServeError;
 use crate::group::loss::{Account, Accounts, Election, Loss, election};
-use crate::group::shard::{RaftGroup, Times};
+use crate::group::shard::{LeaderContact, RaftGroup, Times};
 use crate::peers::router::Router;
 use crate::peers::router::call::{Content, Method};
 
@@ -69,8 +69,8 @@ impl Elector {
     }
 
     /// Whether a long log entry explains any silence of a leader.
-    pub(crate) fn is_patient(&self) -> bool {
-        self.router.is_patient()
+    pub(crate) fn is_silence_expected(&self) -> bool {
+        self.router.is_silence_expected()
     }
 
     /// Watches the leader, and campaigns when this node is the chosen candidate. Returns when the group
@@ -159,13 +159,14 @@ impl Elector {
         if Instant::now() < group.quiet_until || !group.voters().contains(&me) {
             return Ok(None);
         }
-        let state = group.raft.with_raft_state(|state| {
-            (*state.vote_ref(), state.vote_last_modified(), state.log_ids.last().copied())
-        });
-        let (vote, heard, last_log_id) = state.await?;
+        let Some(LeaderContact { vote, silence, last_log_id }) = group.leader_contact().await?
+        else {
+            return Ok(None);
+        };
         let leader = NodeId(vote.leader_id.voted_for);
-        let Some(heard) = heard.filter(|_| vote.committed && leader != me) else { return Ok(None) };
-        let silence = heard.elapsed();
+        if leader == me {
+            return Ok(None);
+        }
         let lease = self.times.election.1;
         let needs_no_lease = self.router.reads_by_quorum(leader, group.shard, vote.leader_id.term)
             || is_planted(Bug::LeasePassed);
@@ -175,7 +176,7 @@ impl Elector {
             // A node that sends anything at all is only busy, and keeps openraft's longer time.
             let is_silent = silence > lease
                 && self.router.unheard_for(leader) > lease / 2
-                && !self.is_patient();
+                && !self.is_silence_expected();
             is_silent.then_some(Loss::Silent)
         };
         let may_lead = !self.router.is_leaving()

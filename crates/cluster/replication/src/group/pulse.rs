@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
-use openraft_rt::{AsyncRuntime, Instant as _};
+use openraft_rt::AsyncRuntime;
 use replica::runtime::Runtime;
 use replica::runtime::types::TypeConfig;
 
@@ -63,17 +63,15 @@ async fn step(
     // openraft campaigns no earlier than the shortest election timeout after the last change of its vote,
     // which each heartbeat renews. The timer is on by then.
     let half_timeout = times.election.0 / 2;
-    let heard = group
-        .raft
-        .with_raft_state(|state| state.vote_last_modified().filter(|_| state.vote_ref().committed));
-    let silence = heard.await?.map(|heard| heard.elapsed());
+    let silence = group.leader_contact().await?.map(|contact| contact.silence);
     if let Some(silence) = silence.filter(|silence| *silence >= half_timeout)
         && let Some(patience) =
             patience_for(group.replica.unapplied_time(group.metrics().last_log_index.unwrap_or(0)))
     {
         router.patience.extend(patience.saturating_sub(silence));
     }
-    let may_campaign = || !router.is_patient() && !router.health().should_abstain(&group.voters());
+    let may_campaign =
+        || !router.is_silence_expected() && !router.health().should_abstain(&group.voters());
     config.tick(silence.is_none_or(|silence| silence >= half_timeout) && may_campaign());
     Ok(half_timeout)
 }

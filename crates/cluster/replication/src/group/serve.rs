@@ -21,7 +21,7 @@ pub async fn serve(group: RaftGroup, snapshots: Arc<IncomingSnapshots>, call: In
         return;
     }
     // The candidate may lack the long log entry that this node knows of.
-    if matches!(call.method, Method::PreVote) && group.elector.is_patient() {
+    if matches!(call.method, Method::PreVote) && group.elector.is_silence_expected() {
         return;
     }
     let IncomingCall { from, method, content, responder, .. } = call;

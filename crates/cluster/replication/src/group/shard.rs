@@ -13,7 +13,7 @@ use openraft::{Config, ServerState, SnapshotPolicy};
 use openraft_rt::Instant as _;
 use replica::log::LogStore;
 use replica::machine::OnBroken;
-use replica::runtime::types::{Metrics, TypeConfig, decode_vote, is_quorum};
+use replica::runtime::types::{LogId, Metrics, TypeConfig, Vote, decode_vote, is_quorum};
 use replica::state::Replica;
 use replica::state_machine::StateMachine;
 use shard_api::ShardStatus;
@@ -116,6 +116,15 @@ fn config(shard: ShardId, times: Times, quiet: bool) -> Config {
     }
 }
 
+/// What a replica knows of the elected leader that its vote names.
+pub(super) struct LeaderContact {
+    pub(super) vote: Vote,
+    /// Time since the leader's last heartbeat or log entry.
+    pub(super) silence: Duration,
+    /// The end of this replica's log at the same moment.
+    pub(super) last_log_id: Option<LogId>,
+}
+
 impl RaftGroup {
     /// Starts openraft for the group. A quiet group may campaign once its quiet time is over.
     pub async fn start(setup: GroupSetup) -> Result<Self, StartError> {
@@ -161,6 +170,16 @@ impl RaftGroup {
             followers,
             thread,
         })
+    }
+
+    /// Returns `None` while no leader is known for the current term.
+    pub(super) async fn leader_contact(&self) -> Result<Option<LeaderContact>, Fatal<TypeConfig>> {
+        let state = self.raft.with_raft_state(|state| {
+            (*state.vote_ref(), state.vote_last_modified(), state.log_ids.last().copied())
+        });
+        let (vote, heard, last_log_id) = state.await?;
+        let silence = heard.filter(|_| vote.committed).map(|heard| heard.elapsed());
+        Ok(silence.map(|silence| LeaderContact { vote, silence, last_log_id }))
     }
 
     /// Waits until this node holds the leader's lease, or the group has ended.

@@ -35,7 +35,7 @@ impl SickTransfers {
 
     /// Must be called after each sample of health.
     pub(crate) fn step(&mut self, shards: &LocalShards) {
-        if self.router.is_patient() || is_planted(Bug::SickLeaderStays) {
+        if self.router.is_silence_expected() || is_planted(Bug::SickLeaderStays) {
             return;
         }
         let meta = shards.meta().unwrap_or_default();

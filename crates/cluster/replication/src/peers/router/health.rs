@@ -45,7 +45,7 @@ impl Router {
     }
 
     /// Whether a long log entry is being applied, which explains any silence of a peer.
-    pub fn is_patient(&self) -> bool {
+    pub fn is_silence_expected(&self) -> bool {
         self.patience.lasts()
     }
 
