@@ -35,7 +35,7 @@ class Batches {
 
   constructor(private readonly handler: BatchHandler, private readonly size: number, private readonly maxWaitMs: number, private readonly warn: Warn) {}
 
-  /** A job that comes again is alone, so that it fails no other. */
+  /** A redelivered job gets a batch of its own, so that it cannot make other jobs fail. */
   readonly add = (job: Job): Promise<void> =>
     new Promise((follow) => {
       const isAlone = job.deliveries > 1;

@@ -48,7 +48,7 @@ Answers = list[tuple[Append, Outcome]]
 class Batch:
     appends: list[Append]
     attempt_time: float
-    stale_on: float
+    stale_at_wall_time: float
     """By the wall clock, since the monotonic one stands still while the machine sleeps."""
 
     @property
@@ -60,7 +60,7 @@ class Batch:
     @property
     def is_stale(self) -> bool:
         """Whether the cluster may soon forget its ids, because this process was frozen."""
-        return time.time() > self.stale_on
+        return time.time() > self.stale_at_wall_time
 
 
 class AppendQueue:

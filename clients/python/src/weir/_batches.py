@@ -19,7 +19,10 @@ BatchHandler = Callable[[list[Job]], Any]
 
 
 class Batches:
-    """A batch is full at the consumer's concurrency. A job that comes again is alone, so that it fails no other."""
+    """A batch is full at the consumer's concurrency.
+
+    A redelivered job gets a batch of its own, so that it cannot make other jobs fail.
+    """
 
     def __init__(self, consumer: Consumer, handler: BatchHandler, max_wait: float, loop: asyncio.AbstractEventLoop | None) -> None:
         self._consumer = consumer

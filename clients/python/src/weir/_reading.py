@@ -88,7 +88,7 @@ class Entries:
         self._nodes.note_cluster(self._call.initial_metadata())
         for response in self._call:
             self._check(response)
-            self._move_behind(response)
+            self._advance_past(response)
             yield [entry_of(entry) for entry in response.entries]
 
     def _check(self, response: RangeResponse | TailResponse) -> None:
@@ -101,7 +101,7 @@ class Entries:
                 raise Trimmed(message, grpc.StatusCode.OUT_OF_RANGE, "TRIMMED", {"trimmed_id": trimmed_id})
             log.warning("%s", message)
 
-    def _move_behind(self, response: RangeResponse | TailResponse) -> None:
+    def _advance_past(self, response: RangeResponse | TailResponse) -> None:
         if self._limit is not None:
             self._limit -= len(response.entries)
         if isinstance(response, TailResponse):

@@ -17,7 +17,7 @@ use crate::{Client, Detail, Error, limits};
 /// How a batch is sent.
 pub(super) enum CallKind {
     /// By a call with a deadline, before which the node answers for the shards that work.
-    Own,
+    Single,
     /// By the call that stays open, which is cheaper. It begins with this batch if it is `None`.
     Open(Option<Box<Call>>),
 }
@@ -43,10 +43,10 @@ pub(super) async fn attempt(client: &Client, mut batch: Batch, kind: CallKind) -
     let for_all = |error: Error| vec![Err(error); batch.appends.len()];
     if batch.is_stale() {
         let results = for_all(Error::Unavailable(Detail::new("this process was frozen")));
-        return Attempted { batch, results, next_kind: CallKind::Own };
+        return Attempted { batch, results, next_kind: CallKind::Single };
     }
     let (open, deadline, limit) = match kind {
-        CallKind::Own => (None, Some(batch.limit()), batch.limit()),
+        CallKind::Single => (None, Some(batch.limit()), batch.limit()),
         // The other streams of the batch get their results only from the next attempt.
         CallKind::Open(open) => (open, None, batch.limit() / 2),
     };
@@ -67,7 +67,7 @@ pub(super) async fn attempt(client: &Client, mut batch: Batch, kind: CallKind) -
         client.leave(&node, None);
     }
     // After a failure, a node may refuse the later appends of the same call.
-    let next_kind = if errors().next().is_some() { CallKind::Own } else { CallKind::Open(call) };
+    let next_kind = if errors().next().is_some() { CallKind::Single } else { CallKind::Open(call) };
     Attempted { batch, results, next_kind }
 }
 

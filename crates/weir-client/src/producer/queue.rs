@@ -64,13 +64,13 @@ pub(super) struct Batch {
     /// When the last attempt began.
     pub(super) sent_at: Instant,
     /// By the wall clock, since the monotonic one stands still while the machine sleeps.
-    stale_on: SystemTime,
+    stale_at_wall_time: SystemTime,
 }
 
 impl Batch {
     /// Whether the cluster may soon forget the batch's ids, because this process was frozen.
     pub(super) fn is_stale(&self) -> bool {
-        wall_time() > self.stale_on
+        wall_time() > self.stale_at_wall_time
     }
 
     pub(super) fn limit(&self) -> Duration {
@@ -147,10 +147,10 @@ impl Queue {
             self.ready.pop_front();
         }
         let limit = ATTEMPT_MIN.max(3 * self.usual_time) + Duration::from_micros(bytes as u64);
-        let stale_on = wall_time() + self.timeout.max(NUMBERED_TIMEOUT_MAX);
+        let stale_at_wall_time = wall_time() + self.timeout.max(NUMBERED_TIMEOUT_MAX);
         Batch {
             appends,
-            stale_on,
+            stale_at_wall_time,
             failures_count: 0,
             limit: limit.min(self.timeout / 2),
             sent_at: now,
@@ -233,7 +233,7 @@ mod tests {
         queue.push(Waiting::new(Append::to("s"), answer));
         let batch = queue.next_batch();
         let mut again = queue.take_results(batch, lost()).expect("the batch is fresh");
-        again.stale_on -= Duration::from_secs(3600);
+        again.stale_at_wall_time -= Duration::from_secs(3600);
         assert!(queue.take_results(again, lost()).is_none());
         assert!(matches!(answered.try_recv(), Ok(Err(Error::Unknown(_)))));
     }

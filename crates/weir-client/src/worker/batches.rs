@@ -17,7 +17,7 @@ use crate::{Entry, Error, Verdict};
 
 struct Job {
     entry: Entry,
-    /// An entry that comes again is alone, so that it fails no other.
+    /// A redelivered entry gets a batch of its own, so that it cannot make other entries fail.
     is_alone: bool,
     verdict: oneshot::Sender<Verdict>,
 }
