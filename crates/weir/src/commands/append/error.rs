@@ -62,6 +62,10 @@ pub(super) enum Flaw {
         r#"the entry has no `fields`, an invalid id or further members: --keep-ids needs the form {{"id": "5-1", "fields": {{"item": 7}}}}"#
     )]
     NoFields,
+    #[error(
+        "the entry has an invalid id, invalid `fields` or further members, unlike the exported entries before it"
+    )]
+    DamagedExport,
 }
 
 impl Flaw {

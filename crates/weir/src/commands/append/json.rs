@@ -21,6 +21,8 @@ pub(super) struct Json<R> {
     listed: Option<u64>,
     is_begun: bool,
     keeps_ids: bool,
+    /// Whether an earlier object was an entry with its id, as `weir read --json` writes it.
+    is_export: bool,
 }
 
 /// A reader that counts lines and columns.
@@ -37,7 +39,7 @@ struct Counted<R> {
 impl<R: BufRead> Json<R> {
     pub(super) fn new(input: R, keeps_ids: bool) -> Self {
         let input = Counted { input, line: 1, column: 0, was_return: false, object: Vec::new() };
-        Self { input, listed: None, is_begun: false, keeps_ids }
+        Self { input, listed: None, is_begun: false, keeps_ids, is_export: false }
     }
 
     /// Skips to the next object and returns its line, or `None` at the end.
@@ -147,6 +149,10 @@ impl<R: BufRead> Records for Json<R> {
         if self.keeps_ids && is_plain {
             return Err(Flaw::NoFields.at(line));
         }
+        if self.is_export && is_plain && fields.iter().any(|(name, _)| name == "fields") {
+            return Err(Flaw::DamagedExport.at(line));
+        }
+        self.is_export |= id.is_some();
         let place = match &mut self.listed {
             Some(count) => {
                 *count += 1;
@@ -281,6 +287,11 @@ mod tests {
             ("[{\"a\":1},\n", "a=1", "line 2: the list of entries has no end"),
             ("[{\"a\":1}]\n{\"a\":2}", "a=1", "line 2: text follows the list"),
             ("{\"a\":1}\n{\"b\":null}", "a=1", "line 2: an entry needs at least one field"),
+            (
+                "{\"id\":\"5-1\",\"fields\":{\"a\":1}}\n{\"id\":\"5-x\",\"fields\":{\"a\":2}}",
+                "a=1",
+                "line 2: the entry has an invalid id",
+            ),
         ] {
             let (records, found) = json(text);
             assert_eq!(records, before, "{text}");
