@@ -6,7 +6,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use weir_client::{EntryId, Repeat, Schedule, When};
 
-use super::values::{duration, time};
+use super::values::{duration, last_id, time};
 
 #[derive(Args, Clone, Debug)]
 #[group(conflicts_with_all = ["Together", "keep_ids", "keep_newest", "ids"])]
@@ -44,7 +44,7 @@ pub(crate) struct Together {
     #[arg(long)]
     pub(crate) atomic: bool,
     /// With --atomic: append only if this is the stream's last id, which is 0-0 for a new stream.
-    #[arg(long, value_name = "ID", requires = "atomic")]
+    #[arg(long, value_name = "ID", requires = "atomic", value_parser = last_id)]
     pub(crate) if_last: Option<EntryId>,
 }
 
@@ -80,7 +80,12 @@ mod tests {
 
     #[test]
     fn an_option_that_would_be_ignored_is_refused() {
-        for options in ["--in 1h --name n --replace", "--at 0 --json", "--atomic --if-last 0-0"] {
+        for options in [
+            "--in 1h --name n --replace",
+            "--at 0 --json",
+            "--atomic --if-last 0-0",
+            "--atomic --if-last 0",
+        ] {
             assert!(parses(options), "{options}");
         }
         for options in [

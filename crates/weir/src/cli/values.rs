@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base::{Clock, SystemClock};
 use node_config::units;
 use port_common::times;
-use weir_client::EntryId;
+use weir_client::{EntryId, EntryIdError};
 
 use super::error::ValueError;
 
@@ -45,6 +45,11 @@ pub(crate) fn time(text: &str) -> Result<SystemTime, ValueError> {
     time.ok_or(ValueError::Time)
 }
 
+/// Parses the last id of a stream. `0` is short for `0-0`, which a new stream has.
+pub(crate) fn last_id(text: &str) -> Result<EntryId, EntryIdError> {
+    if text == "0" { Ok(EntryId::MIN) } else { text.parse() }
+}
+
 /// Parses an id, or a time that gets the sequence number `seq`.
 pub(crate) fn position(text: &str, seq: u64) -> Result<EntryId, ValueError> {
     position_at(text, seq, SystemClock.wall_ms())
@@ -63,7 +68,7 @@ fn time_ms(text: &str, now_ms: u64) -> Option<u64> {
 }
 
 /// A warning for a position that is no plausible time, in a stream whose last id is one.
-pub(crate) fn doubt_about(position: EntryId, last_id: EntryId) -> Option<String> {
+pub(crate) fn implausible_time_warning(position: EntryId, last_id: EntryId) -> Option<String> {
     let ms = position.ms;
     if !PLAUSIBLE_MS.contains(&last_id.ms) || PLAUSIBLE_MS.contains(&ms) || ms == 0 {
         return None;

@@ -33,7 +33,7 @@ pub(crate) fn run(args: &cli::Read) -> Result<(), CommandError> {
         for position in range.start.into_iter().chain(range.end) {
             stream
                 .iter()
-                .filter_map(|it| cli::values::doubt_about(position, it.last_id))
+                .filter_map(|it| cli::values::implausible_time_warning(position, it.last_id))
                 .for_each(out::note);
         }
         if args.follow {

@@ -13,7 +13,7 @@ use super::cluster::with_client;
 use super::confirm;
 use super::listing::{self, Row, duration, or_dash};
 use crate::cli::stream::{Command, Remove};
-use crate::cli::values::{doubt_about, ms};
+use crate::cli::values::{implausible_time_warning, ms};
 use crate::command_error::CommandError;
 use crate::out::{self, word};
 use port_common::entry_json::Text;
@@ -33,7 +33,10 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
         Command::Trim(args) => with_client(&args.common.cluster, async |client| {
             // Trimming a mistyped key would succeed.
             let last_id = client.describe(args.stream.clone()).await?.last_id;
-            args.before.and_then(|it| doubt_about(it, last_id)).into_iter().for_each(out::note);
+            args.before
+                .and_then(|it| implausible_time_warning(it, last_id))
+                .into_iter()
+                .for_each(out::note);
             let trim = args.keep_newest.map(Trim::Newest).or(args.before.map(Trim::From));
             let trim = trim.expect("one of the two arguments is required");
             let removed = client.trim(args.stream.clone(), trim).await?;

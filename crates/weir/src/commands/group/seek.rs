@@ -2,34 +2,20 @@
 
 use futures::TryStreamExt;
 use serde_json::json;
-use weir_client::{EntryId, Position, Range};
+use weir_client::{Client, EntryId, Error, Position, Range};
 
 use super::with_group;
 use crate::cli::group::{Seek, SeekTarget};
-use crate::cli::values::doubt_about;
+use crate::cli::values::implausible_time_warning;
 use crate::command_error::CommandError;
 use crate::commands::cluster::with_client;
 use crate::commands::{confirm, read};
 use crate::out;
 
 pub(super) fn run(args: &Seek) -> Result<(), CommandError> {
-    let Seek { names, to, yes, common } = args;
+    let Seek { names, yes, common, .. } = args;
     let before = with_group(common, names, async |group| group.status().await)?.last_delivered_id;
-    let stream =
-        with_client(&common.cluster, async |client| client.describe(names.stream.clone()).await)?;
-    let after = match *to {
-        SeekTarget::End => stream.last_id,
-        SeekTarget::From(first) => {
-            doubt_about(first, stream.last_id).into_iter().for_each(out::note);
-            // A group beyond the last id would skip the entries that are appended later, too.
-            first.previous().unwrap_or(EntryId::MIN).min(stream.last_id)
-        }
-    };
-    let probe = Range::of(names.stream.clone()).start(after.next().unwrap_or(after)).limit(1);
-    // The user may lack the permission to read.
-    let page =
-        with_client(&common.cluster, async |client| client.range_pages(probe, "").try_next().await);
-    page.iter().flatten().for_each(read::warn_if_trimmed);
+    let after = with_client(&common.cluster, async |client| new_position(client, args).await)?;
     if !yes && after != before {
         confirm::ask(&effect(&names.group, before, after))?;
     }
@@ -49,6 +35,23 @@ pub(super) fn run(args: &Seek) -> Result<(), CommandError> {
         ));
     }
     Ok(())
+}
+
+/// The id after which the group will read. Warns if that is probably not what the user expects.
+async fn new_position(client: &Client, args: &Seek) -> Result<EntryId, Error> {
+    let stream = &args.names.stream;
+    let last_id = client.describe(stream.clone()).await?.last_id;
+    let SeekTarget::From(first) = args.to else { return Ok(last_id) };
+    implausible_time_warning(first, last_id).into_iter().for_each(out::note);
+
+    let first_entry = Range::of(stream.clone()).start(first).limit(1);
+    match client.range_pages(first_entry, "").try_next().await {
+        Ok(page) => page.iter().for_each(read::warn_if_trimmed),
+        // Moving a group needs no permission to read, and may be the way past a damaged entry.
+        Err(error) => out::note(format!("warning: cannot check for trimmed entries: {error}")),
+    }
+    // A group beyond the last id would skip the entries that are appended later, too.
+    Ok(first.previous().unwrap_or(EntryId::MIN).min(last_id))
 }
 
 fn effect(group: &str, before: EntryId, after: EntryId) -> String {
