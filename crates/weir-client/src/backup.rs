@@ -15,7 +15,8 @@ use crate::cluster::{FORMAT_OPERATIONS, next_message};
 use crate::error::Effect;
 use crate::{Client, Detail, Error};
 
-/// Room for a block with the largest entry that a node can be configured for.
+/// The size limit for a backup response. It fits a block with the largest entry that a node can be configured
+/// to accept.
 const MESSAGE_BYTES_MAX: usize = 256 << 20;
 
 /// The format from which a cluster keeps a [`RestoreRecord`].
@@ -117,7 +118,8 @@ impl Client {
     }
 }
 
-/// The contents of responses, up to the one that `split` finds to be complete.
+/// Streams the contents of `responses`. `split` returns a response's content, and whether that response is the
+/// last. The stream fails if the call ends before the last response.
 fn until_complete<R: Send + 'static, T: Send + 'static>(
     responses: Streaming<R>,
     split: fn(R) -> (T, bool),

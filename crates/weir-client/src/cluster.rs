@@ -146,7 +146,8 @@ impl Client {
     }
 }
 
-/// The next message of a call that is not repeated after an error, and the rest of the call.
+/// Receives the next message of a streaming call, and returns it together with the call. Errors are never
+/// retried.
 pub(crate) async fn next_message<T>(
     mut call: Streaming<T>,
     effect: Effect,

@@ -28,7 +28,7 @@ impl Conditions {
         Self { request: Some((producer.into(), request_id.into())), ..self }
     }
 
-    /// The producer and its request id, with which an append may be repeated.
+    /// The producer's name and the request id, which make an append safe to retry. Fails if the name is empty.
     pub(crate) fn into_request(self) -> Result<Option<(String, String)>, Error> {
         match self.request {
             // With an empty request id too, a node would take it for a plain append.

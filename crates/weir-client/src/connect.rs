@@ -171,7 +171,8 @@ fn secret_header(text: &str) -> Result<MetadataValue<Ascii>, Error> {
 }
 
 impl Node {
-    /// `turn` is the node's share of a call's timeout.
+    /// Creates a node whose connection opens on first use. `turn` is the node's share of a call's timeout. It
+    /// determines the extra time allowed for a TLS handshake.
     fn new(address: &str, tls: Option<&tls::Settings>, turn: Duration) -> Result<Self, Error> {
         let invalid = || Error::Address(address.to_owned());
         let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
@@ -272,8 +273,9 @@ impl Client {
         self.0.nodes.lock().known.len()
     }
 
-    /// Sends later calls to the leader at this address if it is known, otherwise to the next node.
-    /// With one address, they get a new connection. Does nothing if another call has already left `node`.
+    /// Directs later calls away from `node`: to the address `leader` if the client knows it, otherwise to the
+    /// next node. A client with only one address reconnects instead. Does nothing if another call has already
+    /// left `node`.
     pub(crate) fn leave(&self, node: &ChosenNode, leader: Option<&str>) {
         let mut nodes = self.0.nodes.lock();
         if nodes.current != node.index {

@@ -14,7 +14,7 @@ use crate::{ConsumerGroup, Error, Policy, Position};
 #[derive(Clone, Debug, Default, PartialEq)]
 #[must_use]
 pub struct Declaration {
-    /// The names of the fields of `policy` that are stated.
+    /// The names of the fields of `policy` that this declaration sets.
     options: Vec<String>,
     policy: v1::Policy,
     position: Option<Position>,

@@ -82,7 +82,7 @@ pub(crate) struct Receipt {
 #[derive(Debug)]
 pub(crate) struct Settlement {
     pub(crate) message: v1::Settlement,
-    /// The bytes of the consumer's credit that this settlement frees; `None` if the delivery goes on.
+    /// The bytes of the consumer's credit that this settlement frees; `None` if it only extends the ack wait.
     pub(crate) frees: Option<u64>,
     /// Whether this settlement was already sent on a call that failed.
     pub(crate) is_repeated: bool,

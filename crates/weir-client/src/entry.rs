@@ -39,12 +39,13 @@ pub enum IdChoice {
 pub enum Trim {
     /// Keep exactly this many of the newest entries.
     Newest(u64),
-    /// Keep at least this many of the newest entries. Cheaper, because only whole blocks go.
+    /// Keep at least this many of the newest entries. Cheaper than exact trimming, because only whole blocks
+    /// are removed.
     NewestAbout(u64),
     /// Keep exactly the entries with this id or a greater one.
     From(EntryId),
-    /// Keep at least the entries with this id or a greater one. Cheaper, because only whole blocks
-    /// go.
+    /// Keep at least the entries with this id or a greater one. Cheaper than exact trimming, because only whole
+    /// blocks are removed.
     FromAbout(EntryId),
 }
 

@@ -46,7 +46,8 @@ impl EntryPage {
     }
 }
 
-/// The entries of the pages of the stream `key`. A gap is logged.
+/// Flattens pages of the stream `key` into entries. Logs a warning if entries were trimmed before they were
+/// read.
 pub(crate) fn entries(
     key: Bytes,
     pages: BoxStream<'static, Result<EntryPage, Error>>,

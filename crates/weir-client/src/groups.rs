@@ -25,7 +25,7 @@ pub struct ConsumerGroup {
     pub(crate) name: Bytes,
 }
 
-/// A request that names a group and has these fields besides.
+/// Builds a request of type `$message` from the group's stream, the group's name and the given fields.
 macro_rules! about {
     ($group:expr, $message:ident { $($field:ident),* }) => {
         v1::$message {
@@ -149,7 +149,8 @@ impl Client {
         })
     }
 
-    /// For a cluster whose older nodes list the groups of one stream only.
+    /// Lists all groups stream by stream. This is the fallback for older nodes, which cannot list the groups of
+    /// all streams at once.
     fn all_groups_by_stream(self) -> BoxStream<'static, Result<(Bytes, GroupStatus), Error>> {
         // A request can't name the stream with the empty key, which Redis clients can create.
         let streams =
@@ -343,7 +344,8 @@ impl ConsumerGroup {
         Ok(&self.client)
     }
 
-    /// The client, once the cluster is known to ignore no option of this policy.
+    /// Returns the client after checking that the cluster's format supports groups and every option of
+    /// `policy`. Older nodes would ignore newer options.
     async fn checked_for(&self, policy: Option<&Policy>) -> Result<&Client, Error> {
         let quotas = policy.and_then(|policy| policy.quotas.as_ref());
         if quotas.is_some_and(|quotas| *quotas != Quotas::default()) {

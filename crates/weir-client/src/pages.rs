@@ -27,7 +27,7 @@ where
     pages.try_flatten().boxed()
 }
 
-/// A name that a response has as text or as bytes.
+/// Takes a name from a response's text field, or from its bytes field if the text is empty.
 pub(crate) fn name(text: String, bytes: Bytes) -> Bytes {
     if text.is_empty() { bytes } else { text.into() }
 }

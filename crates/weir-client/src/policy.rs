@@ -121,7 +121,7 @@ pub enum Position {
     Start,
     /// After the last entry.
     End,
-    /// Behind the entry with this id.
+    /// After the entry with this id.
     After(EntryId),
     /// Before the first entry whose id has this time or a later one.
     Time(SystemTime),

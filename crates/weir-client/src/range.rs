@@ -68,7 +68,7 @@ impl Range {
         self
     }
 
-    /// The rest of the range behind a response; `None` if no id is left.
+    /// The part of the range that is left to read after `response`; `None` if no id is left.
     fn after(mut self, response: &v1::RangeResponse) -> Option<Self> {
         self.limit = self.limit.map(|limit| limit.saturating_sub(response.entries.len() as u64));
         let last =
@@ -200,8 +200,8 @@ impl RangeReader {
         }
     }
 
-    /// Drops the current call. If one was running, it may have used up the whole timeout before it
-    /// failed, so the timeout restarts for the other nodes, once a page. Returns whether it did.
+    /// Drops the current call. A running call may have used up the whole timeout before it failed, so the
+    /// timeout restarts for the other nodes, at most once per page. Returns whether the timeout restarted.
     fn end_call(&mut self, retries: &mut Retries, may_restart_timeout: &mut bool) -> bool {
         let was_running = self.call.is_some();
         self.call = None;

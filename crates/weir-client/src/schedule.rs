@@ -124,8 +124,9 @@ impl Schedule {
         Self { no_overlap: true, ..self }
     }
 
-    /// Whether a second attempt within `timeout` does no harm. A name is free again once its entry is
-    /// due, and a late replacement would undo a newer one.
+    /// Whether the request is safe to retry within `timeout`. It is not if the entry may fall due meanwhile,
+    /// because its name then no longer prevents a duplicate. A replacement is never safe: a late attempt would
+    /// undo a newer replacement.
     fn is_repeatable(&self, timeout: Duration) -> bool {
         match (&self.naming, &self.timing) {
             (Naming::Made | Naming::Given(_), Timing::Repeating(_)) => true,

@@ -57,8 +57,8 @@ fn listen(kind: SignalKind) -> Result<Signal, CommandError> {
         .map_err(|error| CommandError::machine(format!("cannot listen for signals: {error}")))
 }
 
-/// As [`block_on`], for work that blocks on files or pipes. Its connections run on another thread,
-/// so that they answer the nodes' pings meanwhile.
+/// Runs asynchronous work that blocks on files or pipes, on this thread. The work's connections run on another
+/// thread, so that they answer the nodes' pings meanwhile.
 pub(crate) fn block_on_with_io<T>(
     work: impl Future<Output = Result<T, CommandError>>,
 ) -> Result<T, CommandError> {

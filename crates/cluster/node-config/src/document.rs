@@ -12,7 +12,8 @@ use super::keys::{Allowed, Fallback, FileSpec, KeySpec, SectionSpec, home};
 
 /// The most characters that an error shows of its location, and of its message.
 const SHOWN_CHARS_MAX: usize = 1024;
-/// Longer names are compared with no known one: the cost is quadratic, and no known name is as long.
+/// An unknown name longer than this gets no "did you mean" suggestion. Comparing names has quadratic cost, and
+/// no known name is this long.
 const COMPARED_BYTES_MAX: usize = 64;
 
 /// Why a configuration is refused: one line that says what to do.
@@ -29,7 +30,8 @@ impl ConfigError {
     }
 }
 
-/// Removes control characters and cuts: errors show keys, values and variables that may hold anything.
+/// Replaces control characters with spaces and truncates `text` to `SHOWN_CHARS_MAX` characters. Errors quote
+/// keys, values and variables, which may contain anything.
 fn one_line(text: &str) -> String {
     let shown = text.chars().take(SHOWN_CHARS_MAX);
     shown.map(|char| if char.is_control() { ' ' } else { char }).collect()
@@ -352,7 +354,8 @@ pub(super) fn variable(section: &str, key: &str) -> String {
     format!("WEIR_{}__{}", section.to_uppercase(), key.to_uppercase())
 }
 
-/// Names the known word that is most like `key`, or all of them where none is.
+/// A hint for an unknown `key`. Suggests the most similar word in `known`, or lists all known words if none is
+/// similar.
 pub(super) fn nearest(key: &str, known: &[&str]) -> String {
     let best = known
         .iter()

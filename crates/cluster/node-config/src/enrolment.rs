@@ -17,7 +17,8 @@ const NAME_BYTES_MAX: usize = 253;
 /// The value of `former_domain` which says that the nodes were reached by their names, without a domain.
 const NO_DOMAIN: &str = ".";
 
-/// A node's data is from a cluster in another domain. It may be a copy, which must not join that one.
+/// The node's data is from a cluster in another domain. The data may be a copy, and a copy must not join the
+/// original cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "has the data of the node at {stored}, and this is {own}. A copy must not start: restore a \

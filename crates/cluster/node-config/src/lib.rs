@@ -344,7 +344,8 @@ impl Node {
     }
 }
 
-/// An empty text is no zone: that is what a container gets for a label that is missing.
+/// Reads the node's zone. An empty value means no zone, because a container gets an empty value for a missing
+/// label.
 fn zone(section: &Section<'_>) -> Result<Option<Zone>, ConfigError> {
     let Some(found) = section.given("zone") else { return Ok(None) };
     let text = found.text()?;

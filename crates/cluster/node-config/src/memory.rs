@@ -12,13 +12,13 @@ const UNLIMITED_DEFAULT: u64 = 1024 * MIB;
 pub(crate) const BYTES_MIN: u64 = 64 * MIB;
 pub(crate) const BYTES_MAX: u64 = 1 << 40;
 
-/// What a node takes at rest.
+/// The memory that an idle node uses.
 const PROGRAM_BYTES: u64 = 64 * MIB;
 
 /// The smallest `limits.process_memory`.
 pub(crate) const PROCESS_BYTES_MIN: u64 = BYTES_MIN + PROGRAM_BYTES;
 
-/// What an overloaded node takes beyond `limits.memory`: see docs/limits.md.
+/// The memory that an overloaded node uses beyond `limits.memory`: see docs/limits.md.
 const OVERHEAD_BYTES: u64 = 384 * MIB;
 
 /// Version 1 of control groups has no word for "no limit", and shows a number close to 2^63.

@@ -54,7 +54,8 @@ trait StoredCheckpoint {
     fn keys(&self, after: Option<&[u8]>, limit: usize) -> Result<Vec<Bytes>, Error>;
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error>;
 
-    /// The bundle that has or had a block.
+    /// The bundle that contains `block`, and the block's position in it, even if the block is marked as
+    /// removed.
     fn bundle_of(&self, block: BlockKey) -> Result<Option<(Bundle, u8)>, Error> {
         let next = self.keys(Some(&layout::before(block)), 1)?;
         let bundle = next.first().and_then(|key| Bundle::of_key(key));
@@ -80,7 +81,7 @@ trait StoredCheckpoint {
         })
     }
 
-    /// At most `limit` keys of parts after `after`, with the blocks of each bundle in its place.
+    /// Lists at most `limit` part keys after `after`. Each bundle is listed as the keys of its live blocks.
     fn part_keys(&self, after: Option<&[u8]>, limit: usize) -> Result<Vec<Bytes>, Error> {
         // The first two keys may be those of a bundle that ends at `after`.
         let mut asked = limit.saturating_add(2);
@@ -97,7 +98,7 @@ trait StoredCheckpoint {
     }
 }
 
-/// The keys of the parts that are stored under these keys.
+/// Converts store keys to part keys: replaces each bundle's keys with the keys of its live blocks.
 fn unbundle(stored: Vec<Bytes>) -> impl Iterator<Item = Bytes> {
     let mut listed = None;
     stored.into_iter().flat_map(move |key| {
@@ -196,14 +197,15 @@ impl Bundled {
         Self { store, format, recent: Arc::default() }
     }
 
-    /// The parts that differ from `key` only in the number at its end, if it is a block's.
+    /// A view of the shard's current checkpoint, limited to the keys that begin with `key` without its last 8
+    /// bytes. In a block's key, those bytes are the block number.
     fn around<'a>(&'a self, shard: ShardId, key: &'a [u8]) -> CurrentCheckpoint<'a> {
         let prefix = &key[..key.len().saturating_sub(size_of::<u64>())];
         CurrentCheckpoint { store: &*self.store, shard, prefix }
     }
 
-    /// Replaces the bundled blocks among the keys that a switch removes by the stored keys that
-    /// become obsolete. Returns the new records of bundles that keep other blocks.
+    /// Replaces the keys of bundled blocks in `switch.removed` with the store keys that their removal makes
+    /// obsolete. Returns a new record of removed blocks for each changed bundle that still has live blocks.
     fn remove_blocks(&self, shard: ShardId, switch: &mut Switch) -> Result<Vec<Part>, Error> {
         let mut keys = std::mem::take(&mut switch.removed);
         keys.sort_unstable();
@@ -257,7 +259,8 @@ fn bundle(mut parts: &[Part]) -> Vec<Part> {
     stored
 }
 
-/// The bundle that the first parts make; `None` unless at least two of them fit into one.
+/// The bundle for the consecutive blocks at the start of `parts`. `None` unless at least two of them fit into
+/// one bundle.
 fn leading_bundle(parts: &[Part]) -> Option<Bundle> {
     let (first, rest) = parts.split_first()?;
     let mut bundle = Bundle { last: block_of_part(&first.key)?, blocks: 1, removed: 0 };

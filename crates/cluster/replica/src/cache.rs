@@ -41,7 +41,8 @@ const UNREAD_PART: usize = 8;
 const WINDOWS_PART: usize = 8;
 const PROBATION_PART: usize = 8;
 
-/// Readers may hold the budget divided by this outside the cache, while they are answered.
+/// The budget divided by this is the memory that readers may hold outside the cache while their queries are
+/// answered.
 const RESERVED_PART: usize = 4;
 
 /// A use of a value ends its probation only if it comes at least this long after the first use, because a
@@ -49,8 +50,8 @@ const RESERVED_PART: usize = 4;
 /// most one block per interval.
 const LATER: Duration = Duration::from_secs(1);
 
-/// The least size that a value counts with once it has left probation unpromoted. It keeps the
-/// memory for the keys of such values below a thirtieth of the budget.
+/// The minimum size charged for a value in the `dismissed` queue. It keeps the memory for that queue's keys
+/// below a thirtieth of the budget.
 const DISMISSED_BYTES_MIN: usize = 4096;
 
 /// A cache of values `V` by shard and key `K`, shared by all shards of a node.
@@ -68,8 +69,8 @@ struct CacheState<K, V> {
     unread: Queue<(ShardId, K), V>,
     windows: Windows<(ShardId, K), V>,
     probation: Queue<(ShardId, K), OnProbation<V>>,
-    /// The first use of values that have left probation unpromoted, as many as the cache could
-    /// hold. A replay empties probation faster than [`LATER`].
+    /// The time of first use of each value that was evicted from probation, for as many values as the cache
+    /// could hold. A replay evicts values from probation in less than [`LATER`], before they can be promoted.
     dismissed: Queue<(ShardId, K), Instant>,
     /// Dirty bytes of each shard.
     dirty: BTreeMap<ShardId, usize>,
@@ -246,7 +247,8 @@ impl<K: Ord + Copy, V: Clone> CacheState<K, V> {
         Some(value)
     }
 
-    /// Admits a value that was written or read ahead.
+    /// Looks for a value among the unread and read-ahead values. If it is there, records its use with `admit`
+    /// and returns it.
     fn begin_use(&mut self, key: (ShardId, K)) -> Option<V> {
         let ahead = || self.windows.get(&key).map(|(value, bytes)| (value.clone(), bytes));
         let (value, bytes) = self.unread.take(&key).or_else(ahead)?;

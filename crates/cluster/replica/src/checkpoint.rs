@@ -295,8 +295,8 @@ impl Checkpointer {
         Ok(if has_time && self.shrink()? { Step::Worked } else { step })
     }
 
-    /// Returns whether there was work. Damage breaks the replica that it belongs to, any other error
-    /// the first one.
+    /// Runs one step of shrinking the store's file, and returns whether there was work. Damage is reported to
+    /// the damaged shard's replica. Any other error is reported to the first open replica.
     fn shrink(&mut self) -> Result<bool, Broken> {
         let error = match self.shrinker.as_mut().map_or(Ok(false), Shrinker::step) {
             Ok(has_worked) => return Ok(has_worked),
@@ -450,7 +450,8 @@ impl Checkpointer {
         candidates.first().copied().or_else(|| self.fullest())
     }
 
-    /// If all shards together hold too much dirty data: the one that holds most.
+    /// The index of the shard with the most dirty data. `None` unless all shards together hold too much dirty
+    /// data.
     fn fullest(&self) -> Option<usize> {
         if !self.shards.iter().any(|watched| watched.replica.is_filling()) {
             return None;

@@ -37,7 +37,7 @@ const JOB_BYTES: u64 = 512 << 10;
 /// mostly read from the disk together then.
 const GAP_MAX: u64 = 16;
 
-/// What was fetched for earlier operations is dropped once it is larger than this.
+/// The values fetched for earlier operations are dropped once their total size exceeds this.
 const KEPT_BYTES_MAX: u64 = 2 * FORECAST_BYTES;
 
 /// Why an operation has no result.
@@ -54,7 +54,7 @@ pub struct Fetcher<'a> {
     source: Source,
     held: Held,
     reservation: Reservation,
-    /// How often it may still wait for a peer's copy of a lost part.
+    /// How many more times this fetcher may wait for a peer's copy of a lost part.
     waits_left: u32,
 }
 
@@ -101,8 +101,9 @@ impl<'a> Fetcher<'a> {
         self.with_held(operation).map_err(Unanswered::Broken)
     }
 
-    /// Decides on a failed fetch of a value that the state still needs, which means damage. The
-    /// value is fetched again if this succeeds.
+    /// Handles a failed fetch of a value that the state still needs, which indicates damage. If the damage is
+    /// in the archive and waits are left, pauses for a repair and returns `Ok`. The caller then fetches the
+    /// value again.
     async fn wait_for_repairing(&mut self, broken: Broken) -> Result<(), Unanswered> {
         let is_repairable = matches!(broken, Broken::Store(store::Error::ArchiveDamaged { .. }));
         if !is_repairable || self.waits_left == 0 {
@@ -165,7 +166,7 @@ fn jobs(missing: &Missing) -> Vec<Vec<Need>> {
     jobs
 }
 
-/// Whether a value lies shortly behind another one, which has the lower key.
+/// Whether `next` is close enough after `last` to count as consecutive. `last` must have the lower key.
 fn follows(last: Need, next: Need) -> bool {
     match (last, next) {
         (Need::Block(last), Need::Block(next)) => {

@@ -48,7 +48,7 @@ pub struct Fork {
     replica: Weak<Replica<Data>>,
     status: ForkStatus,
     new: ShardId,
-    /// The number under which parts are staged, and whether any are.
+    /// The checkpoint number under which the new shard's parts are staged.
     checkpoint: CheckpointNumber,
     has_staged: bool,
     copied_upto: Option<Bytes>,
@@ -198,7 +198,8 @@ impl Fork {
         may_grow
     }
 
-    /// Has the old shard write one checkpoint after the other, so that the one with the cut is small.
+    /// Requests another checkpoint whenever the old shard has changes, so that the checkpoint with the split's
+    /// cut is small. Also decides whether the fork is ready.
     fn request_checkpoints(&mut self, replica: &Replica<Data>) {
         let unsaved = replica.dirty();
         self.status.is_ready |= self.followed >= READY_CHECKPOINTS
@@ -255,14 +256,15 @@ impl Fork {
         Ok(())
     }
 
-    /// Stages a part and some that follow it without copying them, if they are archived. Returns the
-    /// key of the last one.
+    /// If the part at `key` is archived, stages it and some following parts for the new shard without copying
+    /// them. Returns the key of the last staged part.
     fn share(&self, replica: &Replica<Data>, key: &[u8]) -> Result<Option<Bytes>, Broken> {
         let Some(last) = last_fetched_key(key) else { return Ok(None) };
         Ok(replica.store.share(replica.shard, self.new, self.checkpoint, key..=&last[..])?)
     }
 
-    /// Copies some of a checkpoint's changes. Those of parts that are not copied yet are left out.
+    /// Copies one batch of a checkpoint's changes to the new shard. Skips changes to parts that the copy has
+    /// not reached yet.
     fn copy_changes(
         &mut self,
         replica: &Replica<Data>,

@@ -15,7 +15,7 @@ struct HoldTable {
     last_id: u64,
     /// The index of each hold, by its id.
     indices: BTreeMap<u64, u64>,
-    /// Holds by peer that has the snapshot and is catching up.
+    /// The hold of each peer that has installed its snapshot and is catching up.
     installed: BTreeMap<NodeId, Installed>,
 }
 

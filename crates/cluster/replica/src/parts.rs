@@ -55,7 +55,8 @@ pub fn with_all_parts<T>(
     })
 }
 
-/// Ends with the last page or with an error.
+/// Reads a shard's checkpoint parts with `prefix` from the store, page by page. The iterator ends after the
+/// last page or the first error.
 fn pages<'a>(
     store: &'a dyn Store,
     shard: ShardId,

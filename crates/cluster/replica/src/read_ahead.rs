@@ -13,7 +13,8 @@ use crate::state::Replica;
 /// The windows of a shard that are renewed at once.
 const RENEWALS_MAX: usize = 4;
 
-/// The fetches for one window: its first pages, their blocks with its last page, and the rest.
+/// The most fetches for one read-ahead window. The first gets the window's first pages, the second their blocks
+/// and the window's last page, and the third the rest.
 const FETCHES_MAX: usize = 3;
 
 /// Reads ahead for a replica's cursors whenever they need it, until the replica is dropped.

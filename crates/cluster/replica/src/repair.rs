@@ -86,7 +86,7 @@ pub fn failure_of(broken: &Broken) -> NodeError {
     }
 }
 
-/// The state machine's name for a log entry in its errors.
+/// The value of `what` in `Fault::Damaged` when the state machine cannot decode a log entry.
 pub(crate) const BATCH: &str = "batch";
 
 /// Whether a damage note is about a log entry. The first released version recorded an unknown log
@@ -221,7 +221,8 @@ pub enum RefillError {
     /// This node's disk is full. A move continues once the operator has freed disk space.
     #[error("this node's disk is full")]
     DiskFull,
-    /// A move continues once the shard is smaller, or this node has more room.
+    /// This node has too little memory for the shard. A move continues once the shard is smaller, or this node
+    /// has more free memory.
     #[error("this node has too little memory for the shard")]
     OutOfMemory,
     /// The received checkpoint is incomplete.

@@ -39,15 +39,16 @@ use writer::SnapshotWriter;
 /// that its parts outweigh the frame's overhead. One large part may exceed it.
 pub const CHUNK_BYTES: usize = 256 * 1024;
 
-/// Larger chunks are refused. The limit has room for the largest part behind others: a stream entry
-/// of 64 MiB, the configurable maximum, with its overhead.
+/// Larger chunks are refused. The limit allows a chunk to end with the largest possible part: a stream entry of
+/// 64 MiB, the configurable maximum, with its overhead.
 pub(crate) const CHUNK_BYTES_MAX: usize = 224 * 1024 * 1024;
 
 const VERSION: u8 = 1;
 const TAG_PARTS: u8 = 1;
 const TAG_END: u8 = 2;
 
-/// In the place of a key's length: a range of blocks to keep follows. No key is this long.
+/// A marker written instead of a key's length. It is followed by a range of blocks that the receiver must keep.
+/// No key is this long.
 const KEEP: u16 = u16::MAX;
 
 const CHECKSUM_BYTES: usize = 4;
@@ -71,7 +72,7 @@ pub enum SnapshotData {
 pub struct Pinned {
     pin: Box<dyn Pin>,
     hold: Hold,
-    /// The replica that a damaged part breaks.
+    /// The replica to which an error is reported if a part of the checkpoint is damaged.
     replica: Arc<Replica>,
 }
 

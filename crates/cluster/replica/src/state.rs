@@ -76,7 +76,7 @@ pub struct Replica<M: ?Sized = dyn ReplicaMachine> {
     format: InUse,
     fatal: OnBroken,
     broken: Once,
-    /// See [`Replica::take_longest_apply`].
+    /// The longest time taken to apply one log entry since the last [`Replica::take_longest_apply`].
     longest_apply: Mutex<Duration>,
     report_dirty: Box<dyn Fn(usize) + Send + Sync>,
     positions: watch::Sender<Positions>,
@@ -101,8 +101,8 @@ struct ReplicaState<M: ?Sized = dyn ReplicaMachine> {
     number_next: u64,
     staging_last: u64,
     closed: bool,
-    /// A log entry has failed halfway or is contradicted, and the node is about to end. Until then,
-    /// neither a checkpoint nor a reply may show what is applied.
+    /// Whether applying a log entry failed halfway, or a leader's log contradicts the applied entries. The node
+    /// is then about to stop. Until it does, no checkpoint or reply may expose the applied state.
     is_torn: bool,
     /// The next checkpoint is due at once.
     is_requested: bool,
@@ -508,8 +508,9 @@ impl Replica {
         Ok(true)
     }
 
-    /// A large shard takes seconds to switch and to load. Its old state goes on answering meanwhile,
-    /// from the old checkpoint, so that no thread waits for its lock.
+    /// Installs a staged snapshot as a data shard's checkpoint, and loads its state. This takes seconds for a
+    /// large shard. Meanwhile the old state answers from the old checkpoint, so that no thread waits for the
+    /// state's lock.
     fn replace_data(
         &self,
         source: &Source,

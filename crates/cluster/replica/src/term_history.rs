@@ -29,8 +29,8 @@ pub struct TermHistory {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Term {
     first: LogId,
-    /// Covers the term's first proposal. A node that has lost its vote may elect a second leader in a term,
-    /// whose log entries then have the same ids.
+    /// The checksum of the term's first proposal. A node that has lost its stored vote may elect a second
+    /// leader in a term. The log entries of both leaders then have the same ids.
     checksum: Option<u32>,
 }
 

@@ -25,7 +25,7 @@ pub struct Pending {
     answer: oneshot::Receiver<Outcome>,
     send_state: Option<SendState>,
     observer: Option<(Instant, u64, Observer)>,
-    /// Counts the reply until it is written.
+    /// Keeps the reply charged to the node's reply memory until the reply is written.
     _memory: Option<Arc<Mutex<MemoryShare>>>,
 }
 

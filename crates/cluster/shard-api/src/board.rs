@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::problem::{Problem, ProblemKind};
 
-/// An unsupported request is a problem for this time.
+/// An unsupported request is reported as a problem for this long after it was last seen.
 const RECENT: Duration = Duration::from_mins(15);
 
 /// The most kinds of unsupported requests that are remembered. Beyond that, the kind that was least recently

@@ -60,7 +60,7 @@ pub struct Publication {
 pub struct Bus {
     /// `None` in tests without peers.
     peers: Option<Arc<dyn BusPeers>>,
-    /// Locked while notices are delivered and sent, so that they keep the order that it has chosen.
+    /// Locked while notices are delivered and sent, so that they keep the order that the sequencer has chosen.
     sequencer: Mutex<Sequencer>,
     /// Notified when the sequencer holds notices back.
     held: Notify,

@@ -8,7 +8,7 @@ use crate::problem::{Problem, ProblemKind};
 /// A problem's text shows at most this many bytes of the name of a stream or group.
 const NAME_BYTES_SHOWN: usize = 100;
 
-/// The kinds whose causes name keys and groups, each between single quotes.
+/// The kinds of problems whose `cause` text contains names of keys and groups, each between single quotes.
 const NAMING_KEYS: [ProblemKind; 6] = [
     ProblemKind::MemoryFull,
     ProblemKind::MemoryLow,
@@ -81,12 +81,14 @@ pub fn cause_for(kind: &str, cause: &str, sees: impl Fn(Option<&[u8]>) -> bool) 
     if sees_all { cause.to_owned() } else { without_names + rest }
 }
 
-/// The name that [`name_shown`] was given, unless it may have been cut or escaped.
+/// Recovers the original name from the output of [`name_shown`]. `None` if the name may have been truncated or
+/// escaped.
 fn whole_name(shown: &str) -> Option<&[u8]> {
     (shown.len() < NAME_BYTES_SHOWN && !shown.contains('\\')).then_some(shown.as_bytes())
 }
 
-/// [`name_shown`] puts a backslash before each quote and each backslash in a name.
+/// Splits `text` at the first single quote that is not escaped. [`name_shown`] puts a backslash before each
+/// quote and each backslash in a name.
 fn split_at_closing_quote(text: &str) -> (&str, &str) {
     let mut is_escaped = false;
     let is_closing = |it: char| {

@@ -19,7 +19,8 @@ use crate::answer::ProposeError;
 /// that end, and a client may be slow to send the rest.
 const REFUSING_MIN: Duration = Duration::from_secs(1);
 
-/// How much longer a refused pipeline may go on. A connection that many threads share may never pause.
+/// A refused pipeline that continues for this long after `refuses_until` must be ended. The limit is needed
+/// because a connection that many threads share may never pause.
 const OVERDUE_AFTER: Duration = Duration::from_secs(2);
 
 /// Tracks the order and the failures of the writes of one connection or call. It is shared with the
@@ -32,7 +33,8 @@ struct Shared {
     /// The writes so far. It stays below 2 while the client waits for each reply.
     writes_count: AtomicUsize,
     is_crowded: AtomicBool,
-    /// Whether there are `refusals`. It saves each append the lock.
+    /// Whether `refusals` has any entries. Appends check this flag first, so that they usually need not take
+    /// the lock.
     is_refusing: AtomicBool,
     refusals: Mutex<BTreeMap<ShardId, FirstFailure>>,
 }

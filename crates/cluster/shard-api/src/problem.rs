@@ -20,7 +20,7 @@ pub const CLOCK_OFFSET_MAX_MS: u64 = 1000;
 /// A standby with more lag is behind. That is far more than an election or a restart of a leader adds.
 pub const STANDBY_LAG_MAX: Duration = Duration::from_secs(30);
 
-/// A text names this many shards or nodes, and counts the rest.
+/// The most shards or nodes that a problem's text lists. The rest are only counted.
 const NAMED_MAX: usize = 8;
 
 /// With fewer replicas, a shard stops when one of its nodes fails.
@@ -91,12 +91,14 @@ pub enum ProblemKind {
     PasswordFile,
     DiskFull,
     DiskShort,
-    /// The states of a node's shards have reached the first threshold of their memory.
+    /// The memory usage of a node's shard states has reached `MemoryLevel::Short`, the first level at which
+    /// writes can be refused.
     MemoryFull,
-    /// The states of a node's shards are approaching the first threshold of their memory.
+    /// The memory usage of a node's shard states is approaching `MemoryLevel::Short`.
     MemoryLow,
     Clock,
-    /// The clocks of a majority have jumped far ahead, and the stamps don't follow them yet.
+    /// The clocks of a majority of the nodes have jumped far ahead, and the shards' timestamps don't follow
+    /// them yet.
     ClockJump,
     /// The clock of a shard is far ahead of the nodes' clocks.
     ShardClock,
@@ -126,7 +128,8 @@ pub enum ProblemKind {
     RejectedEntry,
     /// An unfinished entry keeps retention from removing the finished ones behind it.
     RetentionHeld,
-    /// A group can block no more entries, so the keys further ahead in its stream get nothing.
+    /// A consumer group has reached its limit of blocked entries, so newer entries with other ordering keys are
+    /// not delivered.
     BlockedLimit,
     /// A stream forgets request ids so soon that a retry may be stored twice.
     RequestIdsDropped,
@@ -313,7 +316,7 @@ pub fn of_shard_clocks(shards: &[ShardStatus]) -> Option<Problem> {
     Some(ProblemKind::ShardClock.at(None, cause, next_step))
 }
 
-/// In seconds, or in days from one day on.
+/// Formats a duration in seconds, or in days if it is at least one day.
 fn span(ms: u64) -> String {
     const DAY_S: f64 = 86_400.0;
     match Duration::from_millis(ms).as_secs_f64() {

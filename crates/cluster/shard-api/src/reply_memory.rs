@@ -16,7 +16,7 @@ use crate::memory::{MemoryShare, MemoryTotal};
 /// memory.
 const MEMORY_PART: u64 = 8;
 
-/// A reply of this size is sent even when the memory is full.
+/// A reply of at most this size is sent even when the memory for replies is full.
 const SMALL_BYTES: usize = 16 << 10;
 
 /// The bytes that a node's unsent replies take, and the limit on those bytes.

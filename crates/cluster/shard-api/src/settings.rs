@@ -25,7 +25,8 @@ pub const COMPATIBILITY: &str = "compat-version";
 /// client sets it, and no backup has it.
 pub const LAST_BACKUP: &str = "last-backup";
 
-/// The names under which a [`RestoreRecord`] is kept, in the order of its fields, like [`LAST_BACKUP`].
+/// The names of the settings that store a [`RestoreRecord`], in the order of its fields. [`LAST_BACKUP`] is
+/// stored as a setting, too.
 const RESTORE: [&str; 4] =
     ["restore-backup", "restore-cluster", "restore-users", "restore-finished"];
 
@@ -66,7 +67,7 @@ impl RestoreRecord {
     }
 }
 
-/// The number of [`Compatibility::V7_2`].
+/// The value of the `COMPATIBILITY` setting that selects [`Compatibility::V7_2`].
 const V7_2: u64 = 702;
 
 /// Redis version whose reply format is used.

@@ -76,22 +76,24 @@ pub trait Shards: ClusterView {
     /// latency, up to the request deadline.
     fn write(&self, shard: ShardId, command: Command) -> Pending;
 
-    /// As [`Shards::write`], for the next command of a pipeline.
+    /// Proposes the next command of a client's pipeline, with the guarantees of [`Shards::write`]. Once a shard
+    /// has temporarily refused a write of the pipeline, it also refuses the pipeline's later appends.
     fn write_next(&self, pipeline: &Pipeline, shard: ShardId, command: Command) -> Pending;
 
     /// Runs a query behind a read barrier. The queries that one task sends to one shard see states
     /// in the order of the calls. One that waits for the disk may be overtaken by other tasks' queries.
     fn read(&self, shard: ShardId, query: Query) -> Pending;
 
-    /// As [`Shards::read`], but the reply is charged to [`Shards::reply_memory`] until the result is
-    /// dropped. While that memory is full, a large reply is refused.
+    /// Runs a query behind a read barrier, and charges the reply to [`Shards::reply_memory`] until the result
+    /// is dropped. While that memory is full, a large reply is refused. Queries are ordered as in
+    /// [`Shards::read`].
     fn read_reserving(&self, shard: ShardId, query: Query) -> Pending;
 
     /// The memory for the unsent replies of Redis clients.
     fn reply_memory(&self) -> &ReplyMemory;
 
-    /// As [`Shards::read_reserving`] on this node's own replica, without a barrier: the result may be
-    /// stale.
+    /// Runs a query on this node's own replica without a read barrier, so the result may be stale. The reply's
+    /// memory is charged as in [`Shards::read_reserving`].
     fn read_here(&self, shard: ShardId, query: Query) -> Pending;
 
     /// Wakes the caller when its read is worth repeating, or with the outcome of its standing read.
@@ -122,7 +124,7 @@ pub trait Shards: ClusterView {
     /// The bus on which clients publish to all nodes and listen; `None` where it isn't supported.
     fn bus(&self) -> Option<&Bus>;
 
-    /// What a planned stop waits for, after the ports have answered their clients.
+    /// The guards that a planned shutdown waits for, after the ports have answered their clients.
     fn stop_delays(&self) -> &StopDelays;
 }
 

@@ -100,7 +100,7 @@ impl Subscriber {
 /// still deliver entries until the leader knows that.
 #[derive(Debug)]
 pub struct Subscription {
-    /// `None` if it is never woken.
+    /// `None` for a subscription that is never woken.
     registration: Option<Registration>,
     observer: Option<fn(&Outcome)>,
 }

@@ -51,7 +51,7 @@ impl Unavailable {
 }
 
 impl From<Unavailable> for AdminError {
-    /// For a request that was not proposed.
+    /// Converts the error to a refusal. Use this only for a request that was not proposed.
     fn from(error: Unavailable) -> Self {
         Self::refused(error)
     }

@@ -23,7 +23,7 @@ use crate::disk::gauge::DiskGauge;
 use crate::local::groups::Groups;
 use crate::options::Options;
 
-/// Keys that are read from the store at once.
+/// The most part keys that are listed in one call to the store.
 const READ_KEYS: usize = 256;
 
 /// A shard as of one moment. Dropping it releases the checkpoint.
@@ -33,9 +33,10 @@ pub(crate) struct PinnedShard {
     replica: Arc<Replica>,
     pin: Box<dyn store::Pin>,
     exporter: Exporter,
-    /// Free bytes on the volume below which the backup ends if space is short.
+    /// The backup fails if space for appends is short and the volume has fewer free bytes than this.
     free_bytes_min: u64,
-    /// The keys of parts that are listed and not yet read, and the last listed one.
+    /// The keys of the parts that have been listed but not yet read. The next listing continues after the key
+    /// in `after`.
     listed: std::vec::IntoIter<Bytes>,
     after: Option<Bytes>,
 }

@@ -143,7 +143,8 @@ impl FatalSignal {
         });
     }
 
-    /// [`FatalSignal::raise`] for threads and hooks that may outlive the node. It does nothing then.
+    /// Returns a closure that calls [`FatalSignal::raise`], for threads and hooks that may outlive the node.
+    /// The closure does nothing once the node is gone.
     pub(crate) fn raiser(self: &Arc<Self>) -> impl Fn(FatalCause) + Clone + Send + Sync + use<> {
         let signal = Arc::downgrade(self);
         move |cause| {

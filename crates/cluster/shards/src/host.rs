@@ -178,7 +178,8 @@ impl PeerRequests {
         });
     }
 
-    /// Proposes a peer's command to the meta group. It may change users, which must then be spread.
+    /// Proposes a peer's command to the meta group. The command may change the users, so it goes through
+    /// `UserSync`, which sends such changes to the other nodes.
     fn propose(&self, call: IncomingCall) {
         let users = self.users.clone();
         shard_api::tasks::spawn(async move {

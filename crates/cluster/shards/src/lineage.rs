@@ -27,12 +27,12 @@ use crate::disk::data_dir::DataDir;
 use crate::fatal::FatalSignal;
 use crate::local::groups::Groups;
 
-/// The pause between two rounds of questions. A cluster whose network returns may accept writes for
-/// about this long before it learns of its fence.
+/// The pause between two rounds of asking other nodes which cluster they belong to. After its network recovers,
+/// a cluster may accept writes for about this long before it learns that it is fenced.
 const EVERY: Duration = Duration::from_secs(1);
 
-/// How long a node that has just started holds its proposals back for the first answers. That is
-/// enough for a handshake with another continent. Only a member that is silent uses it up.
+/// How long a newly started node delays its proposals while it asks the other members about a fence. This is
+/// enough for a handshake with another continent. The node waits the full time only if a member doesn't answer.
 const FIRST_ANSWERS_WAIT: Duration = Duration::from_secs(1);
 
 /// How long a connected member may take to save a lineage. It is told again in the next round.
@@ -125,8 +125,9 @@ impl LineageKeeper {
         members
     }
 
-    /// Saves the meta group's state. After a start, a node knows only the members of its last
-    /// checkpoint until a leader is elected, and that would be too late to ask them.
+    /// Requests a checkpoint of the meta group, so that the list of members is on disk. Until a leader is
+    /// elected, a restarted node knows only the members in its last checkpoint, and it must ask the members
+    /// about a fence before then.
     fn save_members(&self) {
         if let Ok(group) = self.groups.meta_group() {
             group.replica.request_checkpoint();

@@ -62,7 +62,7 @@ struct NodeParts {
     leader_transfers: LeaderTransfers,
     tasks: Tasks,
     stop_delays: StopDelays,
-    /// What [`ShardService::stop`] gave up waiting for.
+    /// Descriptions of the shutdown steps that timed out in [`ShardService::stop`].
     skipped: Mutex<Vec<String>>,
 }
 

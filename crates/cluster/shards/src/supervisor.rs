@@ -115,7 +115,8 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Updates what this node's frames tell about its disk and its clock.
+    /// Updates the disk state that this node reports to its peers. Resends the report if the clock has recently
+    /// jumped or if `Meta::is_spread` holds, because some peers otherwise get few frames from this node.
     fn inform_peers(&self, shards: &LocalShards) {
         shards.storage().measure_disk();
         self.router.set_pressed(shards.storage().is_pressed());

@@ -35,7 +35,7 @@ impl PeerCertificate {
     }
 }
 
-/// Calls a method of `AsyncRead` or `AsyncWrite` on either kind.
+/// Calls a method of `AsyncRead` or `AsyncWrite` on the inner stream, whether plain or encrypted.
 macro_rules! either {
     ($this:ident.$method:ident($($argument:expr),*)) => {
         match &mut $this.get_mut().0 {

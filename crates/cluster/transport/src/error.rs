@@ -106,7 +106,8 @@ pub enum ProbeError {
     /// Nothing accepts a connection there.
     #[error(transparent)]
     Silent(io::Error),
-    /// The name has no address, or what answers is not the node or refuses this one.
+    /// The host name doesn't resolve, the server at the address is not the expected node, or that node refuses
+    /// this one.
     #[error(transparent)]
     Wrong(#[from] DialError),
 }

@@ -8,7 +8,7 @@ use peer_proto::peer::{Frame as WireFrame, Greeting as WireGreeting, Message as 
 
 use crate::link::{Envelope, Frame, Greeting, Lane, Message};
 
-/// More than the longest host name with a port.
+/// An address in a greeting is ignored if it is longer than this. The longest host name with a port fits.
 const ADDRESS_BYTES_MAX: usize = 300;
 
 /// The first frame of a lane.

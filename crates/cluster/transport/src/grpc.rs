@@ -70,7 +70,7 @@ struct Shared {
     /// Accepted connections whose lanes are not all open yet.
     opening: Mutex<BTreeMap<(NodeId, u64), Arc<Connection>>>,
     dialling: Mutex<BTreeMap<NodeId, Dialling>>,
-    /// The address that greetings name.
+    /// This node's address, as announced to peers in its greetings.
     own_address: Mutex<Option<String>>,
     server: Mutex<Option<JoinHandle<()>>>,
     /// Number of refused greetings.
@@ -275,7 +275,7 @@ impl Shared {
         Caller { names: &self.names, tls: &self.tls, scale: self.scale }
     }
 
-    /// Serves the calls on an accepted socket. Each has a server of its own, because tonic keeps all
+    /// Serves the calls on an accepted socket. Each socket has its own server, because tonic keeps all
     /// connections of a server on one thread.
     fn serve(self: &Arc<Self>, socket: Socket) {
         let thread = socket.thread.clone();
@@ -460,8 +460,8 @@ impl Shared {
     }
 }
 
-/// The next frame of a peer that sends beats; `None` if it has stopped. Each beat has its own
-/// timeout: a node that was itself paused misses one beat, not all.
+/// Waits for the next frame from a peer that sends keep-alive beats; `None` after `BEATS_MISSED_MAX` missed
+/// beats. Each beat has its own timeout, so that a pause of this node counts as only one missed beat.
 async fn next_before_silence(
     frames: &mut Streaming<WireFrame>,
     scale: TimeoutScale,

@@ -142,8 +142,8 @@ pub trait Link: Send + Sync + 'static {
     /// Sets the peers to connect to, and their addresses.
     fn set_peers(&self, peers: BTreeMap<NodeId, String>);
 
-    /// Sets the address that this node's greetings name, those of probes too. A peer that dials this
-    /// node in vain tries that address next.
+    /// Sets the address that this node announces in its greetings, including the greetings of probes. A peer
+    /// that fails to reach this node at its known address tries the announced address next.
     fn set_own_address(&self, _address: Option<String>) {}
 
     /// The bytes that have arrived from a peer, by [`Lane::socket_number`]. Unlike whole frames, they show

@@ -15,7 +15,8 @@ pub const CATEGORIES: [&str; 22] = [
     "connection", "transaction", "scripting",
 ];
 
-/// Categories, the use of keys, and the commands that have both.
+/// The command table. Each row has ACL categories, the permission needed on keys, and the names of the commands
+/// to which both apply.
 #[rustfmt::skip]
 const TABLE: &[(&str, Permission, &str)] = &[
     ("admin fast dangerous", Permission::ANY, "lastsave role"),

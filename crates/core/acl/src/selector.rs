@@ -10,7 +10,8 @@ use crate::rule::{AcceptsOther, InvalidRule, check_target, has_space};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selector {
     all_commands: bool,
-    /// Whether a rule allows, and what it names. The last rule that matches decides.
+    /// The command rules, as (whether the rule allows, the command or category that it names). The last rule
+    /// that matches decides.
     commands: Vec<(bool, String)>,
     all_keys: bool,
     keys: Vec<(Vec<u8>, Permission)>,

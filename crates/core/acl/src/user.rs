@@ -11,7 +11,8 @@ use crate::selector::Selector;
 
 const FILE_LINE: &[u8] = b"password-file\n";
 
-/// Room for some hundred patterns. Each request of the user may be compared with all of them.
+/// Maximum size of a user's rules, enough for a few hundred patterns. It is limited because each request of the
+/// user may be compared with all patterns.
 const RULES_BYTES_MAX: usize = 16 << 10;
 
 /// The length of a SHA-256 hash in hexadecimal digits.
@@ -24,7 +25,8 @@ pub struct User {
     needs_no_password: bool,
     /// SHA-256 in hexadecimal digits.
     hashes: Vec<Vec<u8>>,
-    /// The passwords are those of the node's file: no rule has changed them.
+    /// Whether the user's passwords come from the node's password file. False once an ACL rule has changed
+    /// them.
     follows_file: bool,
     /// A flag for Redis's RESTORE. It has no effect, and is only reported if a rule has set it.
     sanitize: Option<&'static str>,

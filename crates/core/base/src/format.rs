@@ -143,7 +143,8 @@ pub enum Feature {
     MemoryLimits,
     /// Nodes tell each other their health, and send beats on the lane of log entries.
     Health,
-    /// An append says up to which of its numbered request ids the producer has its answers.
+    /// A producer that numbers its request ids can state in an append the number up to which it has received
+    /// all replies.
     NumberedAppends,
     /// The fifth edition of scripts, SDIFF, SINTER, SUNION and ZRANGESTORE.
     FifthEdition,

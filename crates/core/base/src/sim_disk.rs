@@ -32,7 +32,7 @@ struct Shared {
 struct World {
     names: BTreeMap<PathBuf, Arc<Inode>>,
     durable_names: BTreeMap<PathBuf, Arc<Inode>>,
-    /// The changes of names since the last sync of their directory, in order.
+    /// The file creations, renames and removals since the last sync of their directory, in order.
     pending_names: Vec<NameChange>,
     dirs: BTreeSet<PathBuf>,
     /// Counts the crashes and kills. Files that were opened before the last one are unusable.
@@ -64,7 +64,7 @@ impl NameChange {
         }
     }
 
-    /// Applies the change to `names`. Does nothing if the name doesn't exist there.
+    /// Applies the change to `names`. A rename or removal does nothing if the file is not in `names`.
     fn apply(&self, names: &mut BTreeMap<PathBuf, Arc<Inode>>) {
         match self {
             Self::Create(path, inode) => {
@@ -452,7 +452,8 @@ struct SimFile {
     /// The value of `World::life` when the file was opened.
     life: u64,
     writes: bool,
-    /// Exists as long as this handle. A lock has a weak reference to it.
+    /// A token that is dropped with this file handle. The file's lock holds a weak reference to the token, so
+    /// dropping the handle releases the lock.
     handle: Arc<()>,
 }
 

@@ -78,7 +78,7 @@ fn call_of(words: Args<'_>, script: &Script, now: Stamp) -> Result<Call, SyntaxE
     }
 }
 
-/// BLOCK is ignored, as in a transaction.
+/// Parses a script's call into a command or a query. BLOCK is ignored, as in a transaction.
 fn step_of(
     words: Args<'_>,
     spec: &Spec,
@@ -107,7 +107,8 @@ fn step_of(
     })
 }
 
-/// The value of a reply. It is written and parsed again, so that each shape is defined once.
+/// Converts the reply that `write` produces to a script value. The reply is encoded as RESP2 and parsed again,
+/// so that each reply's shape is defined in only one place.
 fn written(write: impl FnOnce(&mut Writer<'_>)) -> Value {
     let mut bytes = BytesMut::new();
     write(&mut Writer::new(&mut bytes, Protocol::Resp2));

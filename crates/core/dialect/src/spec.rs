@@ -103,7 +103,8 @@ impl Keys {
     }
 }
 
-/// The arguments that the number at position `at` announces; `None` if it is wrong.
+/// Reads a count from `args[at]`, and returns the `count * step` arguments after it. `None` if the count is
+/// invalid or too few arguments follow.
 fn counted(args: &[Bytes], at: usize, step: usize) -> Option<&[Bytes]> {
     let count = usize::try_from(resp::signed(args.get(at)?)?).ok()?;
     args[at + 1..].get(..count.checked_mul(step)?)

@@ -35,7 +35,8 @@ pub struct ReplyParser {
     open: Vec<Open>,
     /// The bytes of the input known to contain no line end.
     scanned: usize,
-    /// See [`ReplyParser::shallow`].
+    /// Whether the parser skips the items of an aggregate and returns a null for each
+    /// ([`ReplyParser::shallow`]).
     is_shallow: bool,
     /// The announced values that a shallow parser has yet to skip.
     unskipped: usize,
@@ -97,7 +98,8 @@ impl ReplyParser {
         }
     }
 
-    /// Skips the values inside the open aggregate. Returns it once all have arrived.
+    /// Skips the values inside the unfinished aggregate. Once all have arrived, returns the aggregate with a
+    /// null for each item.
     fn skip_items(&mut self, input: &mut BytesMut) -> Result<Option<Value>, ReplyError> {
         let mut rest = &input[..];
         while self.unskipped > 0
@@ -162,7 +164,8 @@ impl ReplyParser {
         }
     }
 
-    /// Parses a string of `bytes` bytes, which follows its line.
+    /// Parses the payload of a length-prefixed string: `bytes` bytes from offset `start`, just after the length
+    /// line.
     fn string(
         &mut self,
         input: &mut BytesMut,

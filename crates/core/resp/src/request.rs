@@ -104,7 +104,8 @@ pub enum Parsed {
 pub struct RequestParser {
     /// The bytes of the input that are parsed. The next line or bulk string starts here.
     at: usize,
-    /// The bytes of the input known to contain no line end behind `at`.
+    /// The input offset at which the search for a line end resumes. There is no line end between `at` and this
+    /// offset.
     scanned: usize,
     /// The number of arguments still missing; `None` between requests.
     args_left: Option<usize>,
@@ -265,7 +266,7 @@ impl RequestParser {
         Ok(true)
     }
 
-    /// The line that starts at `at`, without its `\n`. Moves `at` behind it.
+    /// Returns the range of the line that starts at `at`, without its `\n`. Advances `at` to the next line.
     fn line(
         &mut self,
         input: &[u8],

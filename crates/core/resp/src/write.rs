@@ -179,8 +179,8 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Writes a line that announces a length. A stream entry has five such lines, mostly short. Those get an
-    /// array of a fixed size, which is copied without a function call.
+    /// Writes a line that announces a length. A stream entry has five such lines, mostly short. For a length
+    /// below 1000, the line is built in a fixed-size array, which is copied without a function call.
     fn length(&mut self, kind: u8, length: usize) {
         let digit = |place: usize| b'0' + (length / place % 10) as u8;
         match length {

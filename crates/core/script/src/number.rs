@@ -1,7 +1,7 @@
 //! Lua's numbers, which are doubles: to text, from text, and their powers. The result is the same on
 //! every machine: only exactly rounded operations are used, and the sign of a NaN never shows.
 
-/// The significant digits of `tostring` and `..`.
+/// The number of significant digits with which Lua's `tostring` and `..` format a number.
 const TEXT_DIGITS: usize = 14;
 /// Whole numbers below this have at most [`TEXT_DIGITS`] digits.
 const SHORT_INTEGERS_END: f64 = 1e14;
@@ -55,9 +55,11 @@ pub(crate) fn general(number: f64, precision: usize) -> String {
 
 /// A text that reads back as the same number, as Redis 8 writes an argument of a call or a score.
 pub fn exact_text(number: f64) -> String {
-    /// With more zeros at its end or more decimal places, a number gets an exponent.
+    /// A number is written without an exponent if the power of ten of its last significant digit is in this
+    /// range: up to 6 decimal places, or up to 7 trailing zeros.
     const PLAIN_SCALES: std::ops::RangeInclusive<i32> = -6..=7;
-    /// A fraction whose exponent is this small never shows it.
+    /// A number whose decimal exponent is in this range is written without an exponent, however many decimal
+    /// places it has.
     const PLAIN_EXPONENTS: std::ops::RangeInclusive<i32> = -3..=3;
     if let Some(text) = not_finite(number) {
         return text;
@@ -92,9 +94,9 @@ fn scientific(number: f64, digits: usize) -> String {
     format!("{:.*e}", digits - 1, number.abs())
 }
 
-/// A magnitude in decimal digits.
+/// The absolute value of a number, as decimal digits and an exponent.
 struct Decimal {
-    /// At least one, and no needless zero at the end.
+    /// The significant digits. There is at least one, and needless trailing zeros are removed.
     digits: String,
     /// The power of ten of the first digit.
     exponent: i32,

@@ -325,7 +325,7 @@ impl Meta {
         self.hand_on(lost, new)
     }
 
-    /// Gives `new` the place of a lost node, and the places that the lost node was about to take.
+    /// Makes `new` the successor of the node `lost`, and of every node that `lost` was about to replace.
     fn hand_on(&mut self, lost: NodeId, new: NodeId) -> MetaReply {
         for node in self.nodes.values_mut() {
             if let NodeState::Leaving { replaced_by: successor }
@@ -350,7 +350,8 @@ impl Meta {
         new
     }
 
-    /// A repeated command gets the same node; one with other addresses is refused.
+    /// Answers a repeated command to replace `lost`. Returns the existing replacement `new` if the addresses
+    /// match, and refuses otherwise.
     fn replace_again(&self, lost: NodeId, new: NodeId, addresses: &Addresses) -> MetaReply {
         if self.nodes.get(&new).is_some_and(|node| node.addresses == *addresses) {
             return MetaReply::Node(new);

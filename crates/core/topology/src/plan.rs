@@ -10,10 +10,10 @@ use base::{NodeId, ShardId};
 use crate::meta::members::Nodes;
 use crate::meta::{Meta, NodeState};
 
-/// More voters would slow every change down. The other nodes are learners of the meta group.
+/// The most voters in the meta group, since more would slow every change down. The other nodes are learners.
 const META_VOTERS_MAX: usize = 5;
 
-/// Fewer voters survive no failure.
+/// The fewest voters that the plan aims for in the meta group. With fewer, the group survives no failure.
 const META_VOTERS_MIN: usize = 3;
 
 /// Plans the next moves: returns each shard whose wanted nodes should change, with its new wanted
@@ -95,8 +95,8 @@ impl Plan<'_> {
         self.active().iter().all(|node| self.meta.zone_of(*node).is_some())
     }
 
-    /// How many other replicas of a shard are in a node's zone, apart from the one that leaves. A
-    /// node without a zone has none beside it.
+    /// How many other replicas of a shard are planned in the zone of `node`, not counting the one on `leaving`.
+    /// It is 0 if `node` has no zone.
     fn neighbours(&self, shard: ShardId, node: NodeId, leaving: Option<NodeId>) -> usize {
         let Some(zone) = self.meta.zone_of(node) else { return 0 };
         let others = self.wanted[&shard].iter().filter(|it| **it != node && Some(**it) != leaving);
@@ -109,8 +109,8 @@ impl Plan<'_> {
         self.neighbours(shard, to, Some(from)).cmp(&self.neighbours(shard, from, None))
     }
 
-    /// The node in this state that should get a replica of a shard: a further one, or the one that
-    /// leaves another node.
+    /// Chooses the connected node in `state` that should get a replica of a shard. `from` is the node that
+    /// gives up the replica, or `None` for an additional replica.
     fn candidate(&self, shard: ShardId, state: NodeState, from: Option<NodeId>) -> Option<NodeId> {
         self.connected
             .difference(&self.wanted[&shard])
@@ -131,8 +131,8 @@ impl Plan<'_> {
         nodes.extend(to);
     }
 
-    /// Takes the votes of a shard from standbys, all in one move: votes in two regions slow every write
-    /// down. It waits for nodes that are down or joining if it would end with fewer voters without them.
+    /// Moves a shard's votes off all standbys in one move, because voters in two regions slow every write down.
+    /// The move is postponed if the shard would end with fewer voters because nodes are down or still joining.
     fn switch(&mut self, shard: ShardId) {
         let before = self.wanted[&shard].clone();
         for &standby in before.iter().filter(|it| self.meta.is_standby(**it)) {
@@ -180,8 +180,8 @@ impl Plan<'_> {
         }
     }
 
-    /// A shard that has lost a voter does not wait for a new one that is down, if another node can
-    /// step in.
+    /// If a shard has lost a voter, replaces each planned new voter that is down with another node, where one
+    /// is available.
     fn avoid_absent(&mut self, shard: ShardId) {
         let voters = &self.meta.placements()[&shard].voters;
         if !voters.iter().any(|it| self.state(*it).is_lost()) {
@@ -242,8 +242,8 @@ impl Plan<'_> {
         }
     }
 
-    /// The shard that should move next, from the fullest node that has one to the emptiest that
-    /// can take it.
+    /// The next move for balancing, as (shard, source, target). The source is the fullest node with a replica
+    /// that can move, and the target is the emptiest node that can take it.
     fn balancing_move(&self) -> Option<(ShardId, NodeId, NodeId)> {
         let mut loads: Vec<_> = self.active().iter().map(|it| (self.load(*it), *it)).collect();
         loads.sort_unstable();

@@ -56,7 +56,7 @@ pub enum MachineError {
     ClientPortEnded,
     #[error("a server for clients has failed: {0}; restart the node")]
     ClientPortPanicked(#[source] JoinError),
-    /// `parts` names those of the node that did not stop in time.
+    /// `parts` names the parts of the node that did not stop in time.
     #[error(
         "{data_dir}: stopped without waiting for parts that hang: {parts}; all acknowledged writes \
          are on disk, but check that disk"

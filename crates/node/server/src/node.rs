@@ -180,7 +180,8 @@ async fn open(
     }
 }
 
-/// Returns once the node is removed from its cluster, with a failure if it cannot note that.
+/// Waits until the node is removed from its cluster. Returns a failure if the removal cannot be recorded in the
+/// data directory.
 async fn removed(
     node: &shards::ShardService,
     enroller: Option<&Enroller<'_>>,

@@ -26,13 +26,14 @@ use super::limits::{FIRST_BYTE_TIMEOUT, RECEIVING_BYTES_MAX, WAITING_CALLS_MAX};
 /// would fail again.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// A socket that belongs to no thread yet, and its place among the port's connections.
+/// An accepted socket that is not yet registered with a thread's runtime, and its permit under the port's
+/// connection limit.
 pub(super) struct Accepted {
     socket: std::net::TcpStream,
     place: OwnedSemaphorePermit,
 }
 
-/// Accepts sockets without end. One above `connections_max` is closed at once.
+/// An endless stream of accepted sockets. A connection that would exceed `connections_max` is closed at once.
 pub(super) fn sockets(
     listener: TcpListener,
     connections_max: usize,
@@ -66,7 +67,7 @@ async fn next(listener: &TcpListener, places: &Arc<Semaphore>) -> Accepted {
 pub(super) struct Connection {
     stream: tls::Stream,
     linger: Linger,
-    /// See [`ConnectionInfo::sent_away`].
+    /// Cancelled to ask the client to reconnect. Shared with [`ConnectionInfo::sent_away`].
     pub(super) sent_away: CancellationToken,
     /// Cancels its token when the connection is dropped.
     pub(super) closed: DropGuard,
@@ -102,9 +103,9 @@ impl Connection {
 pub(super) struct ConnectionInfo {
     /// The client's address.
     pub(super) from: Option<SocketAddr>,
-    /// One permit for each call that may wait without end.
+    /// Limits the connection's calls that may wait indefinitely. Each such call holds one permit.
     pub(super) waiting_places: Arc<Semaphore>,
-    /// One permit for each byte of appends that may be incomplete.
+    /// Limits the bytes of append requests that the connection is still receiving. Each byte holds one permit.
     pub(super) receiving_bytes: Arc<Semaphore>,
     /// Cancel this to ask the client to connect anew. Its open calls go on.
     pub(super) sent_away: CancellationToken,

@@ -61,8 +61,8 @@ pub(super) fn responses(
     )
 }
 
-/// Waits for the results of a batch. Errors lose their texts once these exceed
-/// [`DETAILS_BYTES_MAX`].
+/// Waits for the results of a batch. The details of its errors share a budget of [`DETAILS_BYTES_MAX`]. An
+/// error whose details don't fit is returned without them.
 async fn results(
     service: &StreamsService,
     appends: Proposed,

@@ -30,14 +30,14 @@ use super::streams::Responses;
 /// How often a backup whose client is slow checks whether it may go on.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 
-/// A pinned shard, which is read as responses.
+/// Produces the responses of a backup from a pinned shard.
 trait Source: Send + 'static {
     type Response: Send + 'static;
 
     /// Whether the backup may go on.
     fn may_go_on(&self) -> Result<(), BackupError>;
 
-    /// `None` at the end. Blocks on the disk.
+    /// Reads the next response; `None` at the end of the backup. Blocks the thread on disk I/O.
     fn next_response(&mut self) -> Result<Option<Self::Response>, BackupError>;
 
     /// The final response.
@@ -63,7 +63,7 @@ impl Source for Box<dyn ShardBackup> {
     }
 }
 
-/// A shard without the spans that the client has.
+/// The source of an incremental backup of a shard. It omits the spans that the client already has.
 struct Increment {
     backup: Box<dyn ShardBackup>,
     exporter: IncrementExporter,

@@ -77,7 +77,8 @@ pub(super) fn producer(
     }
 }
 
-/// Adds a request's `answered` to its producer. Before format 15, the id stays an ordinary one.
+/// Copies a request's `answered` into its producer. Fails if `answered` is set and the request id is not a
+/// greater number. Before format 15, `answered` is dropped, so the id is treated as an ordinary request id.
 pub(super) fn numbered(
     producer: Option<Producer>,
     answered: Option<u64>,
@@ -91,19 +92,21 @@ pub(super) fn numbered(
     Ok(producer.map(|producer| Producer { answered, ..producer }))
 }
 
-/// The key of a request of the first release: the bytes are in `stream`, the text in `stream_text`.
+/// The stream key of a request type from the first release, which has the key as bytes in `stream` or as text
+/// in `stream_text`.
 pub(super) fn key_with_text_twin(bytes: Bytes, text: String) -> Result<Bytes, CallFailure> {
     let both = || CallFailure::invalid("TWO_STREAMS", "`stream` and `stream_text` are both set");
     stream_key(one_of(text, bytes).ok_or_else(both)?)
 }
 
-/// The key of any later request: the text is in `stream`, the bytes in `stream_bytes`.
+/// The stream key of a request type added after the first release, which has the key as text in `stream` or as
+/// bytes in `stream_bytes`.
 pub(super) fn key_with_bytes_twin(text: String, bytes: Bytes) -> Result<Bytes, CallFailure> {
     stream_key(name_with_bytes_twin("stream", "TWO_STREAMS", text, bytes)?)
 }
 
-/// The name in the field `field` or in its twin for bytes. If both are set, the error has this
-/// `reason`.
+/// A name that a request gives either as text in `field`, or in the matching bytes field. If both are set,
+/// fails with `reason`.
 pub(super) fn name_with_bytes_twin(
     field: &str,
     reason: &'static str,
@@ -116,7 +119,7 @@ pub(super) fn name_with_bytes_twin(
     one_of(text, Bytes::copy_from_slice(&bytes)).ok_or_else(both)
 }
 
-/// The value of twin fields; `None` if both are set.
+/// The value of whichever field is set, `text` or `bytes`; `None` if both are set.
 fn one_of(text: String, bytes: Bytes) -> Option<Bytes> {
     if text.is_empty() {
         Some(bytes)

@@ -102,7 +102,8 @@ pub(super) async fn send_away(
     response.map(|body| Body::new(http_body_util::BodyExt::map_frame(body, check)))
 }
 
-/// Runs a call. One that waits for entries ends at the next loss of the majority.
+/// Runs a call. A `Tail`, `Fetch` or `Consume` call ends with an error when this node next loses contact with
+/// the majority.
 async fn end_at_loss(cut_off: &CutOff, request: Request, next: Next) -> Response {
     let failure = match request.uri().path() {
         "/weir.v1.Streams/Tail" => CallFailure::refused(Code::Unavailable, REASON, MESSAGE),

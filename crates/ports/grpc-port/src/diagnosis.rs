@@ -33,7 +33,7 @@ pub(super) async fn of_peers(node: Option<&dyn Management>) -> v1::DiagnosePeers
     v1::DiagnosePeersResponse { peers: peers.collect() }
 }
 
-/// Takes the names of keys that the caller may not use out of problems.
+/// Hides key names in the causes of `problems` if the caller may not use those keys.
 pub(super) fn hide_keys<T>(request: &Request<T>, problems: &mut [v1::Problem]) {
     let Some(caller) = request.extensions().get::<Arc<Caller>>() else { return };
     for problem in problems {

@@ -60,8 +60,9 @@ impl GroupsService {
         }
     }
 
-    /// Sets the largest message that the node accepts. Whoever raised it above gRPC's default has
-    /// raised the limit of the consumers, too.
+    /// Sets the default size limit of responses to the largest message that the node accepts, but at least to
+    /// gRPC's default. An operator who raised the node's limit is assumed to have raised the consumers' limit
+    /// too.
     pub(super) fn accepting(self, message_bytes_max: usize) -> Self {
         Self { message_bytes_default: message_bytes_max.max(CLIENT_MESSAGE_BYTES), ..self }
     }

@@ -34,7 +34,8 @@ pub(super) struct Reading {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum CallKind {
-    /// Programs for earlier versions rely on an entry in each response.
+    /// A `Range` call. Empty pages need `allows_empty_pages`, because clients written for earlier versions rely
+    /// on an entry in each response.
     Range {
         allows_empty_pages: bool,
     },
@@ -121,7 +122,8 @@ impl Reading {
         self.search.has_filter().then_some(v1::Examined { count, last_id })
     }
 
-    /// The most bytes beside the entries, in a response that ends with this entry.
+    /// An upper bound of the bytes that a response needs in addition to its entries, if its last entry is
+    /// `last`.
     fn bytes_beside(&self, last: &v1::Entry) -> usize {
         let last_id = if self.search.has_filter() {
             Some(convert::id_message(EntryId::MAX))

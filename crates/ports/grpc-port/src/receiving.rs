@@ -32,7 +32,8 @@ pub(super) async fn charge(request: Request, next: Next) -> Response {
     }
 }
 
-/// A body that takes a permit of `room` for each byte until it is dropped, and fails without one.
+/// Wraps a request body so that each received byte holds a permit of `room` until the body is dropped. Reading
+/// fails if too few permits are left.
 fn charged(body: Body, room: Arc<Semaphore>) -> Body {
     let mut held: Option<OwnedSemaphorePermit> = None;
     Body::from_stream(body.into_data_stream().map(move |data| {

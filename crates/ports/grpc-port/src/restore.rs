@@ -24,7 +24,8 @@ use weir_proto::v1;
 use super::limits::RESTORE_PIECES_MAX;
 use super::users;
 
-/// What a request does, for the audit log; `None` if it only continues a key.
+/// Describes a restore request for the audit log. Returns `None` if the request has neither the last piece of a
+/// key nor the cluster's users and settings.
 pub(super) fn action(request: &v1::RestoreRequest) -> Option<String> {
     let mut finished: Vec<&[u8]> =
         request.pieces.iter().filter(|it| it.last).map(|it| &it.key[..]).collect();
@@ -77,8 +78,9 @@ pub(super) async fn run(
     Ok(v1::RestoreResponse { existing })
 }
 
-/// The keys that existed already. If only memory was lacking, the failure lists the indexes of the pieces to
-/// send again, and of those whose keys existed.
+/// Returns the keys that already existed, given the outcome of each piece. If pieces failed only for lack of
+/// memory, the error lists the indexes of the pieces to send again, and the indexes of the pieces whose keys
+/// existed.
 fn existing_keys(
     outcomes: Vec<(Bytes, Result<Reply<Entry>, CallFailure>)>,
 ) -> Result<Vec<Bytes>, CallFailure> {
@@ -131,7 +133,8 @@ pub(super) async fn record(
     Ok(v1::RecordRestoreResponse { record: backend.shards.settings().restore.map(message) })
 }
 
-/// Has the meta group keep facts about backups and restores, if the cluster's format allows it.
+/// Stores values about backups and restores in the meta group. Does nothing if the cluster's format is too old
+/// for them.
 pub(super) async fn record_in_meta_group(
     backend: &Backend,
     values: BTreeMap<String, u64>,

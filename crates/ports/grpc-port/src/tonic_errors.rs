@@ -31,7 +31,8 @@ const READS: &[&str] = &[
     "/weir.v1.Cluster/ListUsers",
 ];
 
-/// The methods with one request, whose size is that of its entries.
+/// The methods that take a single request with entries. If such a request is too large, the error names the
+/// size limit for entries.
 const WITH_ENTRIES: &[&str] =
     &["/weir.v1.Streams/Append", "/weir.v1.Streams/AppendAll", "/weir.v1.Streams/Schedule"];
 

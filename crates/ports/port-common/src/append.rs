@@ -113,8 +113,8 @@ pub async fn run(
     }
 }
 
-/// Proposes entries in their order, each by itself. With a `producer`, their positions are their
-/// request ids.
+/// Proposes one command for each entry, in order. With a `producer`, each entry's index in `entries` is its
+/// request id.
 fn propose_each(
     backend: &Backend,
     key: &Bytes,

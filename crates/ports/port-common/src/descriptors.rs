@@ -5,8 +5,8 @@ use std::os::fd::{AsFd, AsRawFd};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Descriptors that clients leave free. If the limit of the process is low, it is a quarter
-/// instead.
+/// The number of file descriptors that client connections must leave free. The reserve is at most a quarter of
+/// the process's limit.
 const RESERVED: u64 = 256;
 
 /// The kind of an incoming connection. It decides how many of the reserved file descriptors it may use.

@@ -61,7 +61,8 @@ pub trait Members: Send + Sync + 'static {
         member: Member,
     ) -> BoxStream<'static, Result<ReplaceStatus, ReplaceError>>;
 
-    /// Records a change of the nodes, or says in one line why not. The shards follow by themselves.
+    /// Records a membership change, or returns a one-line reason for the failure. The shards then adopt the
+    /// change automatically.
     fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>>;
 
     /// Enables the newest format that this node knows. Returns the format then in use, or the

@@ -40,7 +40,8 @@ impl Permit {
         Ok(permit)
     }
 
-    /// The same caller's permit for another operation. Only its steps are checked.
+    /// Returns a permit for the same caller and another operation. Unlike `Permit::new`, it checks nothing yet:
+    /// permissions are checked at each step.
     pub(crate) fn for_operation(&self, operation: Operation) -> Self {
         Self(self.0.as_ref().map(|(caller, _)| (Arc::clone(caller), operation)))
     }

@@ -15,7 +15,7 @@ use super::limits::{PAGE_BYTES, PAGE_ENTRIES_FIRST, PAGE_ENTRIES_MAX};
 /// A cursor's next query asks for at most this multiple of the number of entries in its last page.
 const PAGE_GROWTH_MAX: u64 = 16;
 
-/// About what an entry takes in a response beside its fields.
+/// The approximate size of an entry in a response, excluding its fields.
 const ENTRY_BYTES: usize = 16;
 
 /// A reader's position in a stream.
@@ -123,7 +123,8 @@ impl Cursor {
         self.query_count = next_count(entries);
     }
 
-    /// With `trimmed_up_to`, the page has a greater trimmed id in place of entries, if there is one.
+    /// Reads one page from `start` to `end`. If `trimmed_up_to` is given and a greater id has been trimmed, the
+    /// page has the greatest trimmed id and no entries.
     async fn query(
         &self,
         backend: &Backend,

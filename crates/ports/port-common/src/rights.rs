@@ -65,7 +65,7 @@ pub enum Step<'a> {
     ChangeDefaults(&'a DefaultsChange),
 }
 
-/// What a step demands of its caller.
+/// The permissions that a caller needs for one step of an operation.
 pub(crate) struct Demands<'a> {
     /// The caller must be allowed each operation with its objects.
     pub rights: Vec<(Operation, Vec<Object<'a>>)>,
@@ -141,7 +141,7 @@ pub(crate) fn demands(operation: Operation, step: Step<'_>) -> Demands<'_> {
     }
 }
 
-/// Adds what a command affects beyond its keys.
+/// Adds to `keys` the permissions that a command needs for its effects beyond its own keys.
 fn beyond_keys<'a>(keys: Demands<'a>, reach: Reach<'a>) -> Demands<'a> {
     match reach {
         Reach::Acknowledges(key) => keys.and(Operation::Acknowledge, [written(key)]),

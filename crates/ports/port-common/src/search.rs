@@ -10,7 +10,7 @@ use super::backend::Backend;
 use super::failure::CallFailure;
 use super::range::{Cursor, Page, entry_bytes};
 
-/// The most that one HTTP request examines. That takes some tens of milliseconds.
+/// The most entries that a search examines in one HTTP request. Examining them takes some tens of milliseconds.
 const REQUEST_ENTRIES_MAX: u64 = 20_000;
 const REQUEST_BYTES_MAX: usize = 16 << 20;
 

@@ -20,13 +20,15 @@ use crate::{Connection, Report, Slowest};
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause before a failed connection is opened again.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
-/// How often a connection without replies looks for turns that are due by a fixed rate.
+/// In a fixed-rate load, the longest that a connection waits for replies before it checks whether new turns are
+/// due.
 const RATE_TICK: Duration = Duration::from_millis(20);
-/// How often a connection without replies looks whether the load has ended.
+/// Without a fixed rate, the longest that a connection waits for replies before it checks whether the load has
+/// ended.
 const IDLE_TICK: Duration = Duration::from_secs(1);
 
-/// Checks a reply. The error is of the caller's type: a load knows no command, and only counts the
-/// errors by their texts, in [`Report::errors`].
+/// Checks a reply. The caller chooses the error type: the load generator knows nothing about commands, and only
+/// counts errors by their text, in [`Report::errors`].
 type Check = dyn Fn(&Value) -> Result<(), Box<dyn Error>>;
 
 /// Requests that are sent together, each with the check of its reply.
@@ -152,7 +154,7 @@ struct RunningLoad<'a> {
     start: Instant,
     /// The begin of the measurement.
     begin: Instant,
-    /// No turn begins later.
+    /// The time after which no new turn begins.
     end: Cell<Instant>,
     measured_until: Cell<Instant>,
     report: RefCell<Report>,
@@ -180,7 +182,7 @@ struct Pending {
     /// The first error.
     error: Option<Box<dyn Error>>,
     began: Instant,
-    /// Unanswered turns before it.
+    /// The number of turns that were unanswered on the connection when this turn began.
     behind: usize,
 }
 
@@ -219,8 +221,8 @@ impl RunningLoad<'_> {
         }
     }
 
-    /// The share of a connection in the turns that are due by the fixed rate. The connections take
-    /// turns.
+    /// How many turns have become due for connection `index` by `now`, at the fixed rate. Turns are assigned to
+    /// the connections round-robin.
     fn due(&self, index: usize, now: Instant) -> usize {
         let all = self.load.rate.unwrap_or(0.0) * (now - self.start).as_secs_f64();
         ((all + index as f64) / self.load.connections as f64) as usize
@@ -255,7 +257,7 @@ impl RunningLoad<'_> {
 }
 
 impl<L: Link> Lane<'_, L> {
-    /// Takes turns until the load ends.
+    /// Sends turns and handles their replies until the load has ended and no turn is pending.
     async fn drive(mut self) -> io::Result<()> {
         let tick = self.run.load.rate.map_or(IDLE_TICK, |_| RATE_TICK);
         loop {

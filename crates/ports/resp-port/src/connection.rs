@@ -81,7 +81,7 @@ struct Connection<S> {
 
     parser: RequestParser,
     input: BytesMut,
-    /// The input buffer may hold requests that had no room under the limits.
+    /// Whether the input buffer may hold requests that have not started because the connection reached a limit.
     has_buffered_requests: bool,
     /// The arguments of the latest request.
     args: Vec<Bytes>,
@@ -240,8 +240,8 @@ impl<S: Socket> Connection<S> {
         Ok(())
     }
 
-    /// Waits for the end of the readers that CLIENT KILL has just closed: a later append must not go to
-    /// them. Returns whether there were any.
+    /// Waits until the connections of the blocked clients that CLIENT KILL has just killed have ended, so that
+    /// a later append is not delivered to them. Returns whether there were such clients.
     async fn wait_for_killed(&mut self) -> bool {
         let killed = std::mem::take(&mut self.session.killed);
         if killed.is_empty() {
@@ -317,8 +317,8 @@ impl<S: Socket> Connection<S> {
             && !self.is_input_full()
     }
 
-    /// Whether an exclusive request is pending and the client has sent so much behind it that
-    /// nothing more is read. Until then, reading is how a disconnect is noticed.
+    /// Whether reading must stop because the input buffer has filled up behind a pending exclusive request.
+    /// Until then the connection keeps reading, in order to notice a disconnect.
     fn is_input_full(&self) -> bool {
         self.replies.has_exclusive() && self.input.len() >= limits::READ_BYTES_MAX
     }

@@ -16,8 +16,9 @@ pub(crate) const IN_FLIGHT_COUNT_MAX: usize = 1024;
 /// Bytes of one connection's unanswered requests. A larger request is served alone.
 pub(crate) const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
-/// The number of unanswered writes, and their bytes, that a node's connections divide equally while any
-/// connection is held back by its share. They keep a shard busy, and are too few to crowd its queue.
+/// The number of pending writes that a node's connections divide equally while any connection is held back by
+/// its share. `SHARED_BYTES` does this for their size. This many writes keep a shard busy, but do not crowd its
+/// queue.
 pub(crate) const SHARED_COUNT: usize = 2048;
 pub(crate) const SHARED_BYTES: usize = 2 << 20;
 
@@ -74,8 +75,9 @@ pub(crate) const WITHDRAW_WITHIN: Duration = Duration::from_secs(5);
 /// How long a stopping node waits for the replies of a connection.
 pub(crate) const DRAIN_WITHIN: Duration = Duration::from_secs(5);
 
-/// How long a stopping node still accepts requests on open connections. A client that is silent at
-/// that moment gets a last reply, and the end of the connection with it.
+/// How long a stopping node still accepts requests on open connections. A client that sends a request in this
+/// time gets its reply together with the end of the connection. A client that stays silent is disconnected
+/// afterwards.
 pub(crate) const DRAIN_ACCEPTING: Duration = Duration::from_millis(500);
 
 /// Smallest read from a socket. A pipeline of 100 small XADDs fits.

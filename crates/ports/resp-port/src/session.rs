@@ -115,8 +115,9 @@ impl ClientState {
         self.protocol == Protocol::Resp2 && self.is_subscriber
     }
 
-    /// Whether the client takes this node for a sentinel only. StackExchange.Redis sends SENTINEL
-    /// MASTERS on all its connections, but it names those on which it reads and writes.
+    /// Whether the client uses this connection only for Sentinel: it has sent SENTINEL MASTERS, and has set no
+    /// client or library name. StackExchange.Redis sends SENTINEL MASTERS on all its connections, but sets a
+    /// name on its data connections.
     pub(crate) fn is_with_sentinel(&self) -> bool {
         let info = self.client.info();
         self.has_asked_for_masters && info.name.is_empty() && info.library_name.is_empty()

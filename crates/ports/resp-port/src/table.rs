@@ -326,7 +326,8 @@ static XDEFAULTS: &[Row] = &[
     row("SET",          -3, Keys::None, MANAGES,  Handler::Defaults(xdefaults::set), &xdefaults::SET),
 ];
 
-/// Sorts rows and their subcommands by name, and names the container in each.
+/// Sorts rows and their subcommands by name, and sets each subcommand's `container` to the name of its parent
+/// command.
 fn arranged(rows: impl Iterator<Item = Row>, container: Option<&'static str>) -> &'static [Row] {
     let mut rows = Vec::from_iter(rows);
     rows.sort_by_key(|row| row.spec.name);

@@ -46,7 +46,7 @@ enum Handler {
 struct Route {
     method: Method,
     pattern: &'static str,
-    /// The parameters of its query.
+    /// The names of the query parameters that the route accepts.
     params: &'static [&'static str],
     handler: Handler,
 }
@@ -176,7 +176,8 @@ fn methods_of(path: &str) -> String {
 }
 
 impl Route {
-    /// `None` if the path has another pattern.
+    /// Extracts the stream key and the group name from `path`. Returns `None` if the path does not match this
+    /// route's pattern.
     fn names_in(&self, path: &str) -> Option<Names> {
         let mut names = Names::default();
         let mut segments = path.split('/');

@@ -44,11 +44,11 @@ pub(super) async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, peer: Pee
     }
 }
 
-/// A stream whose writes time out, and whose end lingers: a refusal must reach a client that still
-/// sends its body.
+/// A socket with a write timeout and a lingering close. Lingering lets an error response reach a client that is
+/// still sending its request body.
 struct Socket<S> {
     stream: S,
-    /// Runs while a write waits for the client.
+    /// The timer for the write timeout. It runs while a write waits for the client to read.
     stall: Option<Pin<Box<Sleep>>>,
     linger: Linger,
 }

@@ -46,13 +46,15 @@ const ASSETS: [(&str, &str, &str); 3] = [
     ("icon.svg", "image/svg+xml", include_str!("console/assets/icon.svg")),
 ];
 
-/// A page that takes longer shows the cluster's problems instead. A failover takes less.
+/// The time limit for building a page. After it, the console shows the cluster's problems instead. The limit is
+/// longer than a failover.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The largest body of a login form. It is small because unauthenticated clients send it.
 const LOGIN_BYTES_MAX: usize = 16 << 10;
 
-/// Room for a selection and the rest of its form. A field takes far more memory than its text.
+/// The most fields in a form: enough for `ITEMS_MAX` selected items and the form's other fields. The number is
+/// limited because a parsed field takes far more memory than its text.
 const FORM_FIELDS_MAX: u64 = ITEMS_MAX as u64 + 100;
 
 /// The pages that may read streams at once. Each may hold the entries of a search.
@@ -73,7 +75,7 @@ enum Route {
     Visit(Task),
 }
 
-/// What only a known caller may ask for.
+/// A console request that requires an authenticated caller.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Task {
     Show(View),
@@ -306,7 +308,7 @@ fn no_such_page() -> CallFailure {
     CallFailure::refused(Code::NotFound, "NO_SUCH_PATH", "there is no such page")
 }
 
-/// The page for a failure. If the cluster is at fault, it has the problems.
+/// Renders the error page. For a server error, the page also lists the cluster's problems.
 fn failed(failure: &CallFailure, problems: &[ProblemFigures]) -> Page {
     let status = status_of(failure);
     let body = html! {

@@ -19,8 +19,9 @@ pub(super) const HEADERS: [(&str, &str); 4] = [
     ("cross-origin-resource-policy", "same-origin"),
 ];
 
-/// Refuses a change that a page of another origin has caused. Browsers send `Sec-Fetch-Site` only to
-/// HTTPS and localhost, and `Origin` with every POST. A request with neither is a program's.
+/// Refuses a change that a page of another origin has caused. Browsers send `Sec-Fetch-Site` only to HTTPS and
+/// localhost, and `Origin` with every POST. A request with neither header is not from a browser, and is
+/// allowed.
 pub(super) fn check_origin(headers: &HeaderMap, hosts: &[String]) -> Result<(), CallFailure> {
     let is_own = match (text(headers, "sec-fetch-site"), text(headers, header::ORIGIN.as_str())) {
         (Some(site), _) => matches!(site, "same-origin" | "none"),
@@ -36,8 +37,8 @@ pub(super) fn check_origin(headers: &HeaderMap, hosts: &[String]) -> Result<(), 
     Err(CallFailure::refused(Code::PermissionDenied, "FOREIGN_ORIGIN", message))
 }
 
-/// Another port of the same host is another origin. `hosts` count, too, since a proxy may have replaced
-/// the header `Host`.
+/// Whether the host and port of `origin` match the `Host` header or one of `hosts`. `hosts` is needed because a
+/// proxy may have replaced the header.
 fn is_own_origin(origin: &str, headers: &HeaderMap, hosts: &[String]) -> bool {
     let Some((_, authority)) = origin.split_once("://") else { return false };
     let asked = text(headers, header::HOST.as_str());

@@ -57,8 +57,8 @@ impl Listener {
         }
     }
 
-    /// Closes the oldest spare connection if all are taken. A health check is done in a moment, so
-    /// that one most likely belongs to a silent client.
+    /// Closes the oldest spare connection if all are taken. Health checks finish quickly, so the oldest
+    /// connection most likely belongs to a client that sends nothing.
     fn make_room_for_spare(&mut self) {
         self.spares.retain(|task| !task.is_finished());
         if self.spares.len() >= SPARE_CONNECTIONS_MAX

@@ -39,8 +39,8 @@ pub(super) fn not_open(pages: &Pages) -> Response {
     }
 }
 
-/// What a ready node says. A full disk leaves the status code at 200: clients must still reach the
-/// node to read, acknowledge and trim, and no other node would accept more than this one.
+/// The body of a ready node's response to a readiness probe. A full disk leaves the status code at 200: clients
+/// must still reach the node to read, acknowledge and trim, and no other node would accept more than this one.
 fn serving_text(diagnosis: &Diagnosis) -> String {
     let concerns_it = |it: &&Problem| {
         it.kind == ProblemKind::AppendsRefused
@@ -91,8 +91,9 @@ pub(super) fn not_ready_reason(status: &NodeStatus) -> String {
     }
 }
 
-/// The reply to a client that may not read the metrics. They need the permission for INFO. The last
-/// known users count, because metrics matter most when the node is cut off.
+/// The response to a client that may not read the metrics; `None` if it may. Reading them needs the permission
+/// for INFO. The check uses this node's last known copy of the users, because metrics matter most when the node
+/// is cut off.
 fn rejection(pages: &Pages, from: SocketAddr, headers: &HeaderMap) -> Option<Response> {
     if pages.is_trusted && pages.access.revision() == 0 {
         return None;

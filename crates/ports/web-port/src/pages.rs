@@ -31,8 +31,8 @@ pub struct Pages {
     pub stopping: CancellationToken,
     /// Has a receiver for each running request of the API and the console.
     running: watch::Sender<()>,
-    /// Held while the peers are asked for a probe. Probes need no login, so that bounds the work
-    /// that strangers can cause on other nodes.
+    /// Held while a probe fetches the peers' metrics. Probes need no login, so this lock bounds the work that
+    /// unauthenticated clients can cause on other nodes.
     asking_peers: Arc<Mutex<()>>,
     pub(super) connections_max: usize,
     /// Whether `/metrics` needs no password as long as the cluster has no users. Monitoring that
@@ -150,8 +150,8 @@ impl Pages {
         Some(Facts { logins_failed, ..self.ask(Facts::of).await? })
     }
 
-    /// `None` while the node opens its data. It asks on another thread, because the node blocks while
-    /// a shard loads a snapshot, and `/healthz` must still answer.
+    /// Calls `question` on the node; `None` while the node opens its data. The call runs on another thread,
+    /// because the node blocks while a shard loads a snapshot, and `/healthz` must still answer.
     async fn ask<T: Send + 'static>(&self, question: fn(&dyn Management) -> T) -> Option<T> {
         let node = self.opened.get()?.node.clone();
         tokio::task::spawn_blocking(move || question(&*node)).await.ok()

@@ -38,7 +38,8 @@ fn unavailable(reason: &str) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response()
 }
 
-/// Names this node's own backlog before the shards without a leader, which are not its fault.
+/// Why this node is out of service. Shards in which it is catching up take precedence over shards without a
+/// leader, which are not this node's fault.
 fn out_of_service_reason(status: &NodeStatus) -> String {
     let behind = status.shards.iter().filter(|it| it.leader.is_some() && !it.is_caught_up());
     let behind: Vec<ShardId> = behind.map(|it| it.shard).collect();
@@ -125,8 +126,9 @@ fn why_unfit(
     (!is_caught_up).then_some("has not caught up")
 }
 
-/// Takes nodes out until all that are left reach each other, as after a new address they may not. The
-/// one that lacks the most connections goes first. Returns each with the reason.
+/// Removes nodes from `nodes` until the remaining ones all reach each other. Connections may be missing after
+/// an address change. The node that lacks the most connections is removed first. Returns each removed node with
+/// the reason.
 fn take_unconnected(
     nodes: &mut Vec<NodeId>,
     figures: &BTreeMap<NodeId, Figures>,

@@ -24,7 +24,7 @@ use super::bodies::{Bodies, Received, TOO_BIG};
 use super::guard;
 use super::limits::{BODIES_SHARE, BODY_ROOM_BYTES, SHORT_REQUESTS_SHARE};
 
-/// What the configuration says of the API and the console.
+/// The configuration of the API and the console.
 #[derive(Clone, Debug)]
 pub(super) struct Settings {
     pub(super) node: NodeId,

@@ -63,7 +63,8 @@ impl Store for Archive {
         self.list_keys(shard, prefix, after, limit)
     }
 
-    /// Leaves out the parts of series, wherever they are: those are only ever read one by one.
+    /// Omits the parts that belong to a series, whether stored or archived. Such parts are only ever read one
+    /// by one.
     fn parts(
         &self,
         shard: ShardId,

@@ -11,7 +11,8 @@ use crate::layout::records::{EXTENTS, Extent, FILES, Listing, SCRUB, ScrubPositi
 use crate::layout::{FileId, Malformed};
 use crate::series::{Series, before_prefix};
 
-/// Most walks need one extent. Longer ones double the keys that they list at once, up to this.
+/// The most keys that an iteration over extents lists at once. Most iterations need only one extent, so the
+/// batch starts small and doubles up to this limit.
 const KEYS_MAX: usize = 256;
 
 /// The records of a pinned checkpoint of the wrapped store.

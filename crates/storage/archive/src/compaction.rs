@@ -6,21 +6,23 @@ use std::time::Duration;
 use crate::inventory::Usage;
 use crate::options::Options;
 
-/// Rewriting a file that is half garbage writes no more than it frees.
+/// A file is worth compacting once at most this percentage of it is live. Rewriting a file that is half garbage
+/// writes no more than it frees.
 const SPARSE_PERCENT: u64 = 50;
 
-/// On a disk that is running full, space is worth more writing.
+/// The live percentage at or below which a file is compacted while disk space is short. Freeing space then
+/// justifies more writes.
 const SPARSE_PERCENT_IF_SHORT: u64 = 90;
 
-/// Fewer short extents in a row are left alone.
+/// The fewest consecutive short extents that compaction merges.
 const MERGED_MIN: usize = 8;
 
 /// An extent is merged only into one that is this many times as large. A byte is then rewritten
 /// at most five times on its way from a single block to an extent that is no longer short.
 const GROWTH_MIN: u64 = 4;
 
-/// Whether a time is at least `age` ago. A time in the future was taken from a wrong clock, and
-/// must not put anything off.
+/// Whether `time_ms` is at least `age` ago. Also true for a time in the future, which came from a wrong clock
+/// and must not delay any work.
 pub(crate) fn is_older(time_ms: u64, age: Duration, now_ms: u64) -> bool {
     now_ms.checked_sub(time_ms).is_none_or(|ago_ms| Duration::from_millis(ago_ms) >= age)
 }

@@ -11,15 +11,15 @@ const LEVEL: i32 = 1;
 /// Divisor of a frame's size: compression that saves less than 1/32 of the frame was not worth the attempt.
 const SAVED_PART_MIN: usize = 32;
 
-/// The most frames that are left as they are between two attempts. This limits the space that is
-/// lost when the content changes.
+/// The most frames that are stored uncompressed between two attempts at compression. This limits the wasted
+/// space when the content becomes compressible.
 const SKIPPED_MAX: u32 = 31;
 
 /// Compresses frames with zstd. After each frame that fails to shrink, it stores about twice as many
 /// frames uncompressed as before, up to `SKIPPED_MAX`, and then tries again.
 pub(crate) struct Compressor {
     trying: zstd::bulk::Compressor<'static>,
-    /// At its lowest level zstd only copies.
+    /// Encodes the frames that skip compression. It uses zstd's lowest level, which only copies the bytes.
     copying: zstd::bulk::Compressor<'static>,
     /// The frames to skip after the last attempt, and how many of them are left.
     skipped: u32,

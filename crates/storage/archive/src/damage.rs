@@ -26,7 +26,7 @@ pub(crate) struct DamageList(Mutex<Found>);
 #[derive(Default)]
 struct Found {
     by_file: BTreeMap<(ShardId, FileId), FileDamage>,
-    /// Shards with a damaged file whose other extents nobody has looked at.
+    /// Shards with a newly found damaged file whose other extents have not been checked yet.
     to_examine: BTreeSet<ShardId>,
     /// Damaged files that were found since the start.
     found_count: u64,

@@ -39,7 +39,8 @@ struct ShardNeeds {
     epoch: u64,
     /// The number of holds that began in each epoch.
     holds: BTreeMap<u64, usize>,
-    /// Files that the shard no longer lists, with the last epoch in which it did. Each has a claim.
+    /// Files that the shard no longer lists, each with the last epoch in which it was listed. A claim keeps
+    /// each file until all holds from that epoch or earlier have ended.
     retired: VecDeque<(u64, FileId)>,
     listed_count: usize,
 }

@@ -22,7 +22,7 @@ use crate::numbers::Numbers;
 /// The first byte of each frame, table and record.
 const VERSION: u8 = 1;
 
-/// Why bytes are not what was written.
+/// Why a stored frame, table or record is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Malformed {
     #[error("it fails its checksum")]

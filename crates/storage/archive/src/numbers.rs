@@ -52,7 +52,7 @@ impl Numbers {
         self.end_of_range(number).is_some()
     }
 
-    /// How many numbers of the set are below `number`, which must be in the set for a result.
+    /// How many numbers of the set are below `number`; `None` if `number` is not in the set.
     pub(crate) fn position(&self, number: u64) -> Option<u64> {
         let mut before = 0;
         for range in self.ranges() {

@@ -18,7 +18,7 @@ use crate::recent::Recent;
 /// Memory for the frames that were read last, whose next parts are usually read next.
 const FRAMES_BYTES: usize = 2 << 20;
 
-/// What a cached table takes beside its bytes.
+/// The memory overhead of one cached table.
 const TABLE_OVERHEAD_BYTES: usize = 200;
 
 /// A stripe of at most this size is read together with its table, in one read.
@@ -49,7 +49,8 @@ pub(crate) struct StripeReader {
     files: Arc<Files>,
     tables: Recent<Place, Arc<Table>>,
     frames: Recent<Place, Arc<Vec<u8>>>,
-    /// One for each thread that has read at the same time.
+    /// A pool of idle decompressors. It grows to the highest number of threads that have decompressed at the
+    /// same time.
     decompressors: Mutex<Vec<Decompressor<'static>>>,
 }
 

@@ -19,7 +19,8 @@ use crate::series::Series;
 /// Bytes that are collected for one write.
 const WRITE_BYTES: usize = 1 << 20;
 
-/// Bytes between two syncs. A sync of a whole file would keep the disk from the journal for long.
+/// Bytes written between two syncs. Syncing a whole file at once would occupy the disk and delay the journal
+/// for a long time.
 const SYNC_BYTES: u64 = 8 << 20;
 
 /// An archive file that is being written. If the writer is dropped, the file is deleted later.
@@ -30,7 +31,7 @@ pub(crate) struct FileWriter {
     frame_bytes: u64,
     stripe_bytes: u64,
     compressor: Compressor,
-    /// Bytes that follow the `written` ones.
+    /// Buffered bytes that are yet to be written to the file, at the offset `written`.
     unwritten: Vec<u8>,
     written: u64,
     synced: u64,
@@ -106,7 +107,7 @@ impl FileWriter {
         Ok(())
     }
 
-    /// The parts of each stripe that are to be listed.
+    /// For each stripe, its series and the numbers of its live parts. A checkpoint will list only these parts.
     pub(crate) fn live_mut(&mut self) -> impl Iterator<Item = (Series, &mut Numbers)> {
         let open = self.open.as_mut().map(|open| (open.table.series, &mut open.live));
         self.extents.iter_mut().map(|extent| (extent.series, &mut extent.live)).chain(open)

@@ -8,7 +8,8 @@ use streams::restore::Piece;
 
 use crate::record::{MAGIC, Manifest, Record, VERSION, VERSION_DEFAULTS};
 
-/// Above the largest part of a checkpoint. A damaged length must not exhaust the memory.
+/// The largest record that is accepted, so that a damaged length can't exhaust the memory. The limit exceeds
+/// the largest part of a checkpoint.
 const RECORD_BYTES_MAX: u32 = 256 << 20;
 
 /// Why a backup cannot be read. The text names the section.

@@ -10,13 +10,15 @@ use object_store::{BackoffConfig, Certificate, ClientOptions, RetryConfig};
 use crate::error::SetupError;
 use crate::objects::cause;
 
-/// Eight uploads of 8 MiB share a link of 5 Mbit/s within this time. `AWS_TIMEOUT` sets another.
+/// The timeout of one request. It is long enough for eight parallel uploads of 8 MiB over a link of 5 Mbit/s.
+/// `AWS_TIMEOUT` overrides it.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The library's own retries are silent, so they are few. They spare a long listing a new start.
+/// How often `object_store` itself retries a request. These retries are few because the user is not told of
+/// them. They keep a long listing from starting over after one failed request.
 const SILENT_RETRIES: usize = 2;
 
-/// Variables that name credentials only together.
+/// A pair of environment variables that provides credentials only if both are set.
 const KEYS: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 const WEB_IDENTITY: [&str; 2] = ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"];
 const POD_IDENTITY: [&str; 2] =
@@ -72,7 +74,8 @@ pub(crate) fn clients(
 }
 
 impl Variables {
-    /// Values lose the line break with which they often come out of a file.
+    /// Keeps the `AWS_*` variables that are not empty. Trims their values, because a value from a file often
+    /// ends with a line break.
     fn new(all: impl IntoIterator<Item = (String, String)>) -> Self {
         let trimmed = all.into_iter().map(|(name, value)| (name, value.trim().to_owned()));
         Self(
@@ -114,7 +117,8 @@ impl Variables {
         }
     }
 
-    /// Refuses what would not fit into a URL or a header: the library panics on it.
+    /// Refuses variables whose values are invalid in a URL or an HTTP header, because `object_store` panics on
+    /// such values.
     fn check_texts(&self) -> Result<(), SetupError> {
         for (name, value) in &self.0 {
             let (is_valid, expected) = match name.as_str() {

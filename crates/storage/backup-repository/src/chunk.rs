@@ -63,7 +63,7 @@ impl fmt::Display for ChunkId {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cuts {
     bytes_min: usize,
-    /// The mean distance from `bytes_min` to the end.
+    /// The mean number of bytes by which a chunk exceeds `bytes_min`.
     bytes_mean: u64,
     bytes_max: usize,
 }

@@ -31,8 +31,7 @@ pub struct Loss {
 pub(crate) struct Losses(BTreeMap<ChunkId, Loss>);
 
 impl Losses {
-    /// Returns the record of what a damaged chunk has cost, creating it if needed. The caller adds the
-    /// keys.
+    /// Returns the `Loss` record of a damaged chunk, creating it if needed. The caller adds the affected keys.
     pub(crate) fn by(&mut self, Flaw { chunk, damage }: Flaw) -> &mut Loss {
         self.0.entry(chunk).or_insert_with(|| Loss {
             chunk,

@@ -28,10 +28,10 @@ const ATTEMPTS_MAX: u32 = 13;
 /// The most objects that S3 deletes in one request.
 const DELETED_AT_ONCE: usize = 1000;
 
-/// The library's words for a request to the wrong region.
+/// The text in an `object_store` error that indicates a request to the wrong region.
 const REDIRECT: &str = "redirect without LOCATION";
 
-/// The words of rustls for a reply in plain HTTP.
+/// The text in a rustls error that indicates that the server replied in plain HTTP.
 const NO_TLS: &str = "InvalidContentType";
 
 /// An object in a folder.
@@ -197,12 +197,13 @@ async fn if_present<T>(
     }
 }
 
-/// The library has the status of most responses only in its text.
+/// Parses the HTTP status code from an error's message. For most responses, `object_store` provides the code
+/// nowhere else.
 fn status_of(error: &object_store::Error) -> Option<u16> {
     error.to_string().split_once("status code: ")?.1.get(..3)?.parse().ok()
 }
 
-/// Whether a server has answered, and would answer the same again.
+/// Whether the error is permanent, so that a retry would fail in the same way.
 fn is_refusal(error: &object_store::Error) -> bool {
     let text = error.to_string();
     match status_of(error) {

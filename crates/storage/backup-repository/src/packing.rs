@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 
-/// As in the archive: higher levels gain little, and would be slower than a network.
+/// The zstd compression level, which the archive also uses. Higher levels gain little, and would be slower than
+/// the network.
 const LEVEL: i32 = 1;
 
 /// Compresses `plain` with zstd; `None` if the result would not be shorter.

@@ -153,7 +153,7 @@ impl Repository {
     }
 }
 
-/// Nobody knows which chunks an unreadable manifest needs.
+/// Fails if any backup's manifest is unreadable, because it is then unknown which chunks that backup needs.
 fn check_readable(listing: &Listing) -> Result<(), Error> {
     match listing.unreadable.first() {
         Some((name, damage)) => Err(in_the_way(name, damage.of(manifest::object_of(name)))),

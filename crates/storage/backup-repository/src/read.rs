@@ -41,16 +41,16 @@ pub struct BackupReader {
     pub spans: Spans,
     repository: Repository,
     walk: Walk,
-    /// Empty for all keys.
+    /// The keys to read. An empty set selects all keys.
     only: BTreeSet<Bytes>,
     /// The size of each chunk that exists.
     sizes: BTreeMap<ChunkId, u64>,
     /// The shard of `steps` and `pieces`.
     shard: u32,
-    /// The steps of wanted keys that are not yet pieces.
+    /// The steps of the selected keys that `read_batch` has not yet converted into pieces.
     steps: VecDeque<Step>,
     is_key_wanted: bool,
-    /// The key of the next step, also if it is lost.
+    /// The key to which the next step belongs, even if that key is left out because of damage.
     key: Option<Bytes>,
     pieces: Pieces,
     losses: Losses,
@@ -60,7 +60,7 @@ pub struct BackupReader {
 #[derive(Default)]
 struct Pieces {
     complete: VecDeque<Piece>,
-    /// `None` while the parts of a lost key go by.
+    /// The piece that is being filled; `None` while the parts of a lost key are skipped.
     open: Option<Piece>,
     open_bytes: usize,
 }
@@ -132,7 +132,7 @@ impl BackupReader {
         self.steps.extend(self.is_key_wanted.then_some(step));
     }
 
-    /// Turns some steps into pieces.
+    /// Takes the next batch from `steps`, downloads its spans, and adds the resulting parts to `pieces`.
     async fn read_batch(&mut self) -> Result<(), Error> {
         let mut batch = Vec::new();
         let mut places = Vec::new();
@@ -186,7 +186,8 @@ impl BackupReader {
         self.losses.by(flaw).keys.extend(self.key.clone());
     }
 
-    /// The parts of each of some spans that follow each other in one chunk.
+    /// Reads adjacent spans of one chunk with a single request. Returns each span's parts, or the damage that
+    /// makes the span unreadable.
     async fn read_spans(&self, places: &[Place]) -> Result<Vec<Result<Parts, Flaw>>, Error> {
         let (Some(first), Some(last)) = (places.first(), places.last()) else {
             return Ok(Vec::new());
@@ -237,7 +238,7 @@ impl Pieces {
         self.open_bytes += bytes;
     }
 
-    /// Leaves the open key unfinished, and takes back its pieces that are still here.
+    /// Abandons the current key: discards its open piece, and its complete pieces that are still queued.
     fn drop_key(&mut self) {
         let Some(open) = self.open.take() else { return };
         self.complete.retain(|piece| piece.key != open.key);

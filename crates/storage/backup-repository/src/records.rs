@@ -27,7 +27,8 @@ use crate::packing::{compress, decompress};
 /// The first byte of a compressed chunk of an outline.
 const PACKED_OUTLINE: u8 = 4;
 
-/// What a chunk of places with plain lengths begins with, where others have a fingerprint.
+/// The marker at the start of a chunk of `Place` records that include `plain_length`. A chunk without that
+/// field starts with a span's fingerprint instead.
 const PLAIN_LENGTHS: &[u8; 16] = b"WEIR PLACES 2\0\0\0";
 
 /// Where a span, a block of a key's bulk data, is stored: its chunk and its position in the chunk.

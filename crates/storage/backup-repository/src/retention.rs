@@ -16,7 +16,8 @@ pub struct Retention {
     pub within: Option<Duration>,
 }
 
-/// A gap between two backups counts this long at most, unless the series usually has longer ones.
+/// The most that one gap between two backups adds to a backup's age. `gap_ms_max` raises this limit for a
+/// series whose gaps are usually long.
 const GAP_MS: u64 = 2 * 86_400_000;
 
 impl Retention {
@@ -42,7 +43,8 @@ fn gaps_ms<'a>(backups: impl Iterator<Item = &'a Backup>) -> Vec<u64> {
     times_ms.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).collect()
 }
 
-/// Twice the usual gap. A longer one may be a clock that has jumped, which must age nothing.
+/// The most that one gap adds to a backup's age: twice the usual gap, but at least `GAP_MS`. A longer gap may
+/// come from a clock jump, which must not make backups expire.
 fn gap_ms_max(mut gaps_ms: Vec<u64>) -> u64 {
     gaps_ms.sort_unstable();
     let usual_ms = (gaps_ms.len() / 2).checked_sub(1).map_or(0, |at| gaps_ms[at]);

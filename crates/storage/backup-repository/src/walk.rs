@@ -33,7 +33,8 @@ pub(crate) enum Step {
 pub(crate) struct Walk {
     repository: Repository,
     backup: Backup,
-    /// The shard of the next steps. The other fields are about it, once `outline` is set.
+    /// The shard that is being read. Once `outline` is set, `outline`, `places` and `damaged_places` describe
+    /// this shard.
     shard: u32,
     /// The chunks that are not yet read.
     outline: Option<VecDeque<ChunkId>>,

@@ -22,7 +22,7 @@ use crate::records::{Place, count, pack_outline, put_outline, put_place, put_spa
 use crate::repository::Repository;
 use crate::usage::needed_for;
 
-/// How often a backup shows prunes that it makes progress.
+/// How often a running backup signals its progress, so that a prune doesn't treat it as abandoned.
 const ALIVE_EVERY: Duration = Duration::from_secs(60);
 
 /// Spans are uploaded again if they fill less than this part of their chunk, so that it can be deleted.
@@ -47,8 +47,8 @@ pub struct Writer {
     usable: HashMap<Sum, (ChunkId, u64)>,
     /// The spans in usable chunks.
     places: HashMap<Fingerprint, Place>,
-    /// The usable spans by the shard in which they were last seen, and whether keys have stayed in their
-    /// shards since.
+    /// The spans of the earlier backup that this one builds on, by their shard in that backup.
+    /// `has_same_shards` says whether keys still belong to the same shards.
     spans_by_shard: HashMap<usize, Vec<Fingerprint>>,
     has_same_shards: bool,
     uploads: JoinSet<Result<(), Error>>,
@@ -64,7 +64,8 @@ pub struct ShardWriter<'a> {
     totals: Totals,
     /// The next chunk of the outline.
     outline: Vec<u8>,
-    /// The next chunk with spans, and its spans with their ranges and checksums.
+    /// The chunk of spans that is being filled. `unplaced` has the fingerprint, byte range and checksum of each
+    /// span in it.
     spans: Vec<u8>,
     unplaced: Vec<(Fingerprint, Range<usize>, u32)>,
     /// The shard's spans in their order, and their lengths before compression.
@@ -118,7 +119,8 @@ impl Writer {
         self.backup.manifest.id
     }
 
-    /// Learns the chunks of the repository, and the spans of the most similar backup.
+    /// Finds the data that need not be uploaded again: the repository's usable chunks, and the spans of the
+    /// most similar earlier backup.
     async fn build_on(
         &mut self,
         earlier: &[Backup],

@@ -33,7 +33,7 @@ pub struct DiskError {
     pub source: io::Error,
 }
 
-/// The action of every sync. Marks errors that must not be retried.
+/// The `doing` text of the error for a failed sync. It marks errors that must not be retried.
 const SYNCING: &str = "syncing";
 
 impl DiskError {

@@ -10,15 +10,15 @@ pub const SEGMENT_BYTES_MIN: u64 = 4 * 1024;
 /// one, large enough that the file's length changes seldom.
 pub(crate) const FILL_BYTES: u64 = 1024 * 1024;
 
-/// No zeros are written ahead of batches of this size. Writing their bytes twice would cost more than
-/// making a new length durable does.
+/// No zeros are written ahead once the average batch has at least this size. Writing each byte twice would then
+/// cost more than syncing the file's new length.
 pub(crate) const LARGE_BATCH_BYTES: usize = 128 * 1024;
 
 /// Recycled segment files kept for reuse. Each new segment takes one; more would only occupy disk.
 pub(crate) const SPARES_MAX: usize = 2;
 
-/// If at least this many segments are unneeded, they are recycled at once instead of when the next
-/// one begins: on a full disk no write would begin it.
+/// If at least this many segments are unneeded, they are recycled at once instead of when the next segment
+/// begins. On a full disk, no write would begin the next segment.
 pub(crate) const FREE_EARLY_MIN: u64 = 4;
 
 /// A log keeps committed entries in memory only while its cache is smaller than this. They are
@@ -40,6 +40,6 @@ pub(crate) const WITNESS_INTERVAL: Duration = Duration::from_millis(100);
 /// that a slow disk isn't kept busy with it.
 pub(crate) const WITNESS_PAUSE_FACTOR: u32 = 49;
 
-/// How many items of a batch's shard list are searched for a shard: enough for the shards of a node
-/// that take turns, few enough to cost nothing with many shards.
+/// How many of the last items in a batch's `ends` are searched for a shard. The limit covers a node's shards
+/// when they submit in turn, and keeps the search cheap with many shards.
 pub(crate) const END_SEARCH_MAX: usize = 16;

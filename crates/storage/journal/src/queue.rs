@@ -46,8 +46,8 @@ impl Batch {
         self.bytes.is_empty() && self.callbacks.is_empty()
     }
 
-    /// Records a shard's last entry. Shards often take turns, so the expected index is tried first;
-    /// then a short search keeps the list short.
+    /// Records a shard's last entry in `ends`. Shards often submit in turn, so the index `next_end` is tried
+    /// first. Otherwise the last `END_SEARCH_MAX` items are searched, to avoid a duplicate item.
     fn set_end(&mut self, shard: ShardId, id: Option<LogId>) {
         let is = |at: &usize| self.ends.get(*at).is_some_and(|(known, _)| *known == shard);
         let end = self.ends.len();

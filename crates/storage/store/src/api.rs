@@ -95,8 +95,8 @@ pub trait Pin: Send + Sync + 'static {
     fn keys(&self, after: Option<&[u8]>, limit: usize) -> Result<Vec<Bytes>, Error>;
     /// The value of one of its parts.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error>;
-    /// If a part is archived: the key of the last part of a run without gaps that begins with it.
-    /// More may follow that one. Far quicker than listing those keys.
+    /// If the part is archived, returns the last key of a run of consecutive archived parts that starts with
+    /// it. More archived parts may follow the run. This is far quicker than listing the keys.
     fn archived_until(&self, _key: &[u8]) -> Result<Option<Bytes>, Error> {
         Ok(None)
     }
@@ -186,8 +186,8 @@ pub trait Store: Send + Sync + 'static {
         Ok(None)
     }
 
-    /// The size from which consecutive blocks of a [`Store::put`] are archived at once; `None` while
-    /// none are.
+    /// The minimum size at which a run of consecutive blocks in a [`Store::put`] goes directly to the archive;
+    /// `None` unless the stored and archived parts together exceed the budget of the store.
     fn long_stripe_bytes(&self) -> Option<u64> {
         None
     }
@@ -222,8 +222,8 @@ pub trait Store: Send + Sync + 'static {
         Ok(ShrinkStep::default())
     }
 
-    /// Records durably that the store may hold what this format of the cluster allows. Programs that
-    /// can't read that then refuse the store, instead of taking it for damaged.
+    /// Records durably that the store may hold data of this cluster format. A program that can't read the
+    /// format then refuses the store, instead of treating it as damaged.
     fn raise_format(&self, _: Format) -> Result<(), Error> {
         Ok(())
     }

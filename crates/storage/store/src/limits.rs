@@ -9,8 +9,8 @@ pub const PUT_PARTS_MAX: usize = 256;
 /// Sweeping keeps up with writes if [`crate::Store::sweep`] is called once per this many parts written.
 pub const PARTS_PER_SWEEP: usize = 64;
 
-/// Parts, and bytes of their values, at which a page of [`crate::Store::parts`] ends: a caller that
-/// reads a whole checkpoint holds little of it at a time.
+/// The most parts in one page of [`crate::Store::parts`]. The size of their values is limited too, so a caller
+/// that reads a whole checkpoint holds little of it at a time.
 pub(crate) const PAGE_PARTS_MAX: usize = 1024;
 pub(crate) const PAGE_BYTES_MAX: usize = 1 << 20;
 
@@ -41,7 +41,8 @@ pub(crate) const VALUE_BYTES_MAX: usize = 6_000;
 const VALUE_OVERHEAD_BYTES: usize = 300;
 const _: () = assert!(20 * (VALUE_BYTES_MAX + VALUE_OVERHEAD_BYTES) < SEGMENT_BYTES / 4);
 
-/// Escaped key, kind, terminator, version and the index's overhead.
+/// The most bytes that a key takes in sled: the escaped part key, its kind, terminator and version, and the
+/// index's overhead.
 const SLED_KEY_BYTES_MAX: usize = 2 * (PART_KEY_BYTES_MAX + 1) + 32;
 const _: () = assert!(320 * SLED_KEY_BYTES_MAX < SEGMENT_BYTES / 4);
 
@@ -67,7 +68,7 @@ pub(crate) const RECORD_BYTES: u64 = 256;
 /// seven threads.
 pub(crate) const UNFLUSHED_BYTES_MAX: usize = 4 * SEGMENT_BYTES;
 
-/// Bytes that sled may write for the key of a chunk. Every ninth splits a page, and each split may
+/// Bytes that sled may write when a chunk's key is reserved. Every ninth key splits a page, and each split may
 /// move a full page out of a segment that is being cleaned.
 pub(crate) const RESERVATION_WRITES: usize = 14 << 10;
 
@@ -77,11 +78,12 @@ pub(crate) const CHUNK_WRITES: usize = 8 << 10;
 /// The bytes that sled may write to remove a chunk: pages are written again as they shrink and merge.
 pub(crate) const REMOVAL_WRITES: usize = 32 << 10;
 
-/// The bytes that a batch counts as: it causes two writes, however small it is.
+/// The bytes that a sled batch is charged against `UNFLUSHED_BYTES_MAX`. A batch causes two writes, however
+/// small it is.
 pub(crate) const BATCH_WRITES: usize = 2 * SEGMENT_BYTES;
 
-/// Keys that one call to sweep removes or inspects: more than [`PARTS_PER_SWEEP`] parts make
-/// obsolete. Takes some 40 ms, during which no other write runs.
+/// The most keys that one call to `sweep` removes or inspects. This exceeds the number of keys that
+/// [`PARTS_PER_SWEEP`] parts make obsolete. A call takes some 40 ms, during which no other write runs.
 pub(crate) const SWEEP_KEYS_MAX: usize = 256;
 const _: () = assert!(SWEEP_KEYS_MAX >= 4 * PARTS_PER_SWEEP);
 
@@ -111,8 +113,8 @@ pub(crate) const COPY_WAITS_MAX: u32 = 600;
 /// checkpoints that it follows.
 pub const ROOM_PER_LIVE: u64 = 2;
 
-/// With this much disk space for each stored byte, the parts can be moved to other files, and the
-/// rest still be copied.
+/// The disk space per stored byte that counts as ample. It is enough to move parts to other files and still
+/// copy the rest of the store.
 pub(crate) const AMPLE_ROOM_PER_STORED: u64 = 3;
 
 /// Bytes of an old store that one step frees. A file system may take seconds for many gigabytes.

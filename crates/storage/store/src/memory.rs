@@ -245,7 +245,8 @@ impl Memory {
     }
 }
 
-/// One store, whatever the directory, and the stores that were set aside from it.
+/// Every directory opens the same store, except that a path returned by `set_aside` opens the store that was
+/// set aside.
 impl Stores for Memory {
     fn open(&self, dir: &Path) -> Result<Arc<dyn Store>, Error> {
         let aside = self.lock().aside.get(dir).cloned();

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
 
-/// The provider that the application has installed, or else that of this crate's features. `None`
-/// if that does not run on this processor.
+/// The crypto provider that the application has installed, or else the one that this crate's features select.
+/// `None` if the latter is needed but does not run on this processor.
 pub(super) fn chosen() -> Option<Arc<CryptoProvider>> {
     match CryptoProvider::get_default() {
         Some(installed) => Some(Arc::clone(installed)),

@@ -42,7 +42,7 @@ struct Call {
     /// Bounded by the credit: there are no settlements without deliveries.
     requests: UnboundedSender<v1::ConsumeRequest>,
     responses: Streaming<v1::ConsumeResponse>,
-    /// The credit that the node has left, as far as its responses have arrived.
+    /// The credit granted to the node, minus the credit used by the deliveries received so far.
     granted: Credit,
     /// Whether the node takes credit back on request. Older nodes ignore that.
     can_stop: bool,
@@ -171,7 +171,7 @@ impl Task {
         self.unanswered.push_back(settlement);
     }
 
-    /// Sends the unanswered settlements from this position on, and the credit that is free.
+    /// Sends the settlements in `unanswered` from index `position` on, and grants the node all free credit.
     fn send_from(&self, position: usize, call: &mut Call) {
         let mut unsent = self.unanswered.range(position..).map(|it| it.message.clone());
         loop {
@@ -247,7 +247,8 @@ impl Call {
     }
 }
 
-/// The next response of a call whose requests have not ended.
+/// Receives the next response of a call whose request stream is still open. It is an error if the node ends the
+/// call.
 async fn next_response(
     responses: &mut Streaming<v1::ConsumeResponse>,
 ) -> Result<v1::ConsumeResponse, Status> {

@@ -18,7 +18,8 @@ use crate::{Client, Detail, Error, limits};
 pub(super) enum CallKind {
     /// By a call with a deadline, before which the node answers for the shards that work.
     Single,
-    /// By the call that stays open, which is cheaper. It begins with this batch if it is `None`.
+    /// The batch uses a call that stays open between batches, which is cheaper. With `None`, this batch opens
+    /// that call.
     Open(Option<Box<Call>>),
 }
 

@@ -16,13 +16,15 @@ use crate::{Append, Detail, EntryId, Error, random};
 pub(super) const BATCH_APPENDS: usize = 1000;
 const BATCH_BYTES: usize = 256 << 10;
 
-/// The tags and lengths of a field in a message.
+/// The bytes added to each field's size for its protobuf tags and length prefixes.
 const FIELD_BYTES: usize = 8;
 
-/// The least time for an attempt. A shard without a leader holds up the other streams of its batch for this time.
+/// The base timeout of an attempt, unless recent batches were slow. A shard without a leader delays the other
+/// streams of its batch for this time.
 const ATTEMPT_MIN: Duration = Duration::from_secs(1);
 
-/// Half of the time for which a stream remembers numbered ids. With a longer timeout, ids are ordinary ones.
+/// The longest timeout with which the producer uses numbered request ids: half of the time for which a stream
+/// remembers them. With a longer timeout it uses ordinary request ids.
 const NUMBERED_TIMEOUT_MAX: Duration = Duration::from_secs(300);
 
 pub(super) type Outcome = Result<EntryId, Error>;
@@ -59,7 +61,7 @@ impl Waiting {
 pub(super) struct Batch {
     pub(super) appends: Vec<Waiting>,
     pub(super) failures_count: u32,
-    /// The time for the next attempt.
+    /// The timeout of the next attempt.
     limit: Duration,
     /// When the last attempt began.
     pub(super) sent_at: Instant,
@@ -120,8 +122,8 @@ impl Queue {
         !self.ready.is_empty()
     }
 
-    /// Takes appends of the ready streams, and numbers them. A large one is alone, since a node refuses a
-    /// message that is too large as a whole.
+    /// Builds a batch from the appends of the ready streams, and gives each append the next request id. A large
+    /// append gets its own batch, because a node refuses an oversized message as a whole.
     pub(super) fn next_batch(&mut self) -> Batch {
         let now = Instant::now();
         let answered = (self.timeout <= NUMBERED_TIMEOUT_MAX).then_some(self.last_number);
@@ -194,7 +196,8 @@ impl Queue {
         (!batch.appends.is_empty()).then_some(batch)
     }
 
-    /// The stream has made no progress, so the time that its appends have waited counts against them.
+    /// Handles a stream that has made no progress. The timeout of each queued append now counts from when it
+    /// was submitted, and the appends that are past their deadline fail.
     fn time_out(&mut self, stream: &Bytes, cause: &Error) {
         let Some(waiting) = self.by_stream.get_mut(stream) else { return };
         waiting.iter_mut().for_each(|it| it.deadline = Some(it.called_at + self.timeout));

@@ -23,7 +23,8 @@ pub(super) struct Runs {
     running: HashMap<Id, Run>,
     /// The earliest time at which a running handler's delivery may need its ack wait extended.
     extend_at: Option<Instant>,
-    /// The delivery count and the time of each success, until its acknowledgement is confirmed.
+    /// The entries whose handler has succeeded but whose acknowledgement is not confirmed yet, each with its
+    /// delivery count and the time of the success.
     unconfirmed: BTreeMap<EntryId, (u64, Instant)>,
     /// The acknowledgements in flight. Each yields its entry's id if it has taken effect.
     acknowledgements: FuturesUnordered<BoxFuture<'static, Option<EntryId>>>,
@@ -179,8 +180,8 @@ fn next_extension(receipt: &Receipt) -> Option<Instant> {
     Some(Instant::now() + receipt.ack_wait? / 3)
 }
 
-/// Runs a handler with a time limit. The limit is counted in parts, so that another handler which blocks the
-/// runtime uses up only one part of it.
+/// Runs a handler with a time limit. The limit is split into consecutive shorter timeouts, so that another
+/// handler which blocks the runtime uses up only one of them.
 pub(super) async fn within(
     limit: Option<Duration>,
     handler: impl Future<Output = Verdict>,

@@ -72,7 +72,7 @@ impl Appends {
     }
 }
 
-/// Why an append does not count. The report lists these by their texts.
+/// Why an append counts as failed. The report lists these errors by their messages.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 enum ReplyError {
     /// The server's error reply.

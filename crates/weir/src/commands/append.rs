@@ -39,7 +39,7 @@ pub(crate) fn run(args: &cli::Append) -> Result<(), CommandError> {
     })
 }
 
-/// `None` if the entries come from stdin.
+/// The entry's fields from the command line; `None` if the entries come from stdin.
 fn fields_in_arguments(args: &cli::Append) -> Result<Option<Fields>, CommandError> {
     let (pairs, rest) = args.fields.as_chunks::<2>();
     if let [name] = rest {
@@ -106,7 +106,8 @@ async fn append_input(client: &Client, args: &cli::Append) -> Result<(), Command
     }
 }
 
-/// Waits for the next result and its place. Reports a delay of the cluster, but not one of stdin.
+/// Waits for the next append's result, and returns it with the entry's place in the input. Prints a note if the
+/// cluster is slow, but not while it waits for stdin.
 async fn next_result(
     client: &Client,
     results: &mut (impl Stream<Item = Result<EntryId, Error>> + Unpin),
@@ -149,7 +150,7 @@ struct Summary {
 struct FailedRange {
     first: Place,
     last: Place,
-    /// The number of results up to the last one.
+    /// The position of this range's last entry among all results, counted from 1.
     last_result: u64,
     error: Error,
 }
@@ -209,7 +210,8 @@ impl Summary {
 }
 
 impl FailedRange {
-    /// Names the entries, and says if they may have been appended.
+    /// Describes where these entries are in the input, such as `lines 3 to 7`. Also says if their outcome is
+    /// unknown.
     fn place(&self) -> String {
         let place = match (self.first, self.last) {
             (Place::Line(first), Place::Line(last)) if first != last => {

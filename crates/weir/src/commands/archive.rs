@@ -139,7 +139,7 @@ fn text_of(lost: &LostEntries) -> String {
     }
 }
 
-/// Prints all failures but the last, which ends the command.
+/// Prints all failures except the last, and returns the last as the command's error.
 fn last_of(mut failures: Vec<CommandError>) -> Result<(), CommandError> {
     let last = failures.pop();
     for failure in failures {

@@ -17,8 +17,8 @@ use crate::out;
 
 const PARTIAL_FILE: &str = "partial";
 
-/// A backup leaves an eighth of its volume free, or this much: more than a node on the same volume
-/// needs by default.
+/// A backup leaves this many bytes free, or an eighth of its volume if that is less. This is more than a node
+/// on the same volume needs by default.
 const RESERVE_BYTES: u64 = 3 << 30;
 const RESERVE_DIVISOR: u64 = 8;
 
@@ -56,12 +56,13 @@ impl BackupDir {
         Ok(())
     }
 
-    /// Begins the next file. The files have the data of all users, and the hashes of their passwords.
+    /// Creates the backup's next file under a temporary name. Only the owner may read it, because a backup has
+    /// the data of all users and the hashes of their passwords.
     pub(super) fn create(&self) -> io::Result<File> {
         File::options().write(true).create(true).truncate(true).mode(0o600).open(self.partial())
     }
 
-    /// Gives the file of [`BackupDir::create`] its name, durably.
+    /// Syncs the temporary file from [`BackupDir::create`], and durably renames it to `name`.
     pub(super) fn keep(&self, name: &Path) -> Result<(), CommandError> {
         let keep = || {
             File::open(self.partial())?.sync_all()?;

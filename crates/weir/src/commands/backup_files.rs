@@ -43,7 +43,7 @@ pub(super) struct Source {
     reader: SectionReader<BufReader<Box<dyn Read>>>,
 }
 
-/// The error for a repository that is named as a plain directory.
+/// The error for a repository that the user gave as a plain path instead of a `file://` URL.
 pub(super) fn repository_without_url(path: &Path) -> CommandError {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     CommandError::request(format!("this is a repository: name it as file://{}", path.display()))

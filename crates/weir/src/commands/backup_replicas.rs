@@ -14,8 +14,8 @@ use crate::cli::backup::Backup;
 use crate::command_error::CommandError;
 use crate::out;
 
-/// How often the replicas of a shard are tried in turn, and the pause in between: a failover fits
-/// in.
+/// How many rounds of attempts are made over a shard's replicas. With `ROUND_PAUSE` between them, the rounds
+/// outlast a failover.
 const ROUNDS: u32 = 3;
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
 
@@ -35,7 +35,8 @@ pub(super) async fn connect(args: &Backup) -> Result<(Client, Manifest), Command
     Ok((client, manifest))
 }
 
-/// Tells a node that a backup of all keys is complete, for its metrics. The backup is good without that.
+/// Tells a node that a backup of all keys is complete, for the node's metrics. The backup is valid even if this
+/// call fails.
 pub(super) async fn report(client: &Client, manifest: &Manifest) {
     if !manifest.streams.is_empty() {
         return;

@@ -107,7 +107,8 @@ async fn back_up(
     pruned.map_err(|failed| failed.with_context("the backup is complete, but the prune has failed"))
 }
 
-/// Ends work at Ctrl-C or SIGTERM, so that the backup can take its marker away.
+/// Runs `work`, and cancels it with an error on Ctrl-C or SIGTERM. The backup can then remove its marker from
+/// the repository.
 async fn unless_stopped<T>(
     signals: &mut Option<StopSignals>,
     work: impl Future<Output = Result<T, CommandError>>,

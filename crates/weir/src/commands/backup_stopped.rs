@@ -38,8 +38,8 @@ pub(super) fn run(args: &Backup) -> Result<(), CommandError> {
     })
 }
 
-/// Reads the directories and reports on them. `copy` gets the nodes, the manifest, and a verdict for
-/// the last line.
+/// Reads the data directories of stopped nodes and prints the findings. Then calls `copy` with the nodes, the
+/// manifest, and the verdict for the report's last line.
 pub(super) fn with_nodes(
     args: &Backup,
     copy: impl FnOnce(&StoppedNodes, Manifest, Verdict) -> Result<(), CommandError>,
@@ -65,7 +65,8 @@ fn concerns(finding: &Finding, streams: &[String]) -> bool {
     streams.is_empty() || streams.iter().any(|stream| *stream == entries.key)
 }
 
-/// A backup of stopped nodes is never continued: other directories may be named the next time.
+/// Fails if `to` already has a backup, or part of one. A backup of stopped nodes is never resumed, because the
+/// next run may be given different data directories.
 fn refuse_used(to: &Path) -> Result<(), CommandError> {
     if !is_pipe(to) && (to.join(MANIFEST_FILE).exists() || shard_file(to, 0).exists()) {
         Err(CommandError::request(format!(

@@ -167,7 +167,8 @@ impl Issuer {
         self.sign_both(files::node_dir(&self.dir, node), node, host, &[])
     }
 
-    /// As [`Issuer::sign_node`], for nodes by name, which share their files.
+    /// Prepares one set of certificates and keys, which all nodes that are configured by name share. Returns
+    /// the directory of these files.
     fn sign_every_node(&mut self, hosts: &[String]) -> Result<PathBuf, CommandError> {
         let (first, others) = hosts.split_first().expect("--by-name requires --hosts");
         self.sign_both(self.dir.join("nodes"), tls::EVERY_NODE, first, others)

@@ -32,7 +32,8 @@ pub(super) async fn connect(args: &Cluster) -> Result<Client, CommandError> {
     Ok(client)
 }
 
-/// As [`connect`], and returns the clusters that were not chosen.
+/// Connects to the cluster that `choice` selects among those at the given addresses. Returns the client and the
+/// clusters that were not chosen.
 pub(super) async fn connect_choosing(
     args: &Cluster,
     choice: Choice,

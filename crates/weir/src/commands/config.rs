@@ -63,7 +63,7 @@ fn init(args: &Init) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Recommends a number of shards: one for each thread of each group of replicas.
+/// Recommends a number of shards: the threads of all nodes, divided by the number of replicas per shard.
 fn shards_advice(chosen: u16, nodes: usize, replicas: usize, cores: usize) -> String {
     let useful = (cores::default_threads(cores) * nodes.max(replicas)).div_ceil(replicas);
     let limit = "MULTI, RENAME and COPY need their keys in one shard";

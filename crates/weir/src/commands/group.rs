@@ -141,7 +141,8 @@ fn changed_dead_letter(
     Some((changes.max_deliver.unwrap_or(count), named.unwrap_or(stream)))
 }
 
-/// `None` if no control is named, so that the group keeps those that it has at that moment.
+/// Applies `changes` to a group's controls. Returns `None` if `changes` sets no control, so that the update
+/// leaves the group's current controls untouched.
 fn changed_controls(mut controls: Controls, changes: &cli::PolicyChanges) -> Option<Controls> {
     let cli::PolicyChanges { order_by, unordered, max_pending, jitter, .. } = changes;
     if order_by.is_none() && !unordered && max_pending.is_none() && jitter.is_none() {
@@ -154,7 +155,8 @@ fn changed_controls(mut controls: Controls, changes: &cli::PolicyChanges) -> Opt
     Some(controls)
 }
 
-/// `None` if no quota changes, so that the group keeps those that it has at that moment.
+/// Applies `changes` to a group's quotas. Returns `None` if no quota changes, so that the update leaves the
+/// group's current quotas untouched.
 fn changed_quotas(before: Quotas, changes: &cli::PolicyChanges) -> Option<Quotas> {
     let mut quotas = before.clone();
     if changes.no_fair_by {

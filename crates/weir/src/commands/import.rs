@@ -209,7 +209,7 @@ fn endpoint(side: Side, address: &str, login: &Login) -> Result<Endpoint, Comman
     })
 }
 
-/// How the options for the login at a server begin.
+/// The prefix of the command-line options for logging in to the source or the target.
 fn option_prefix(side: Side) -> &'static str {
     match side {
         Side::Source => "--from-",

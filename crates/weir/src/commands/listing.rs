@@ -46,7 +46,7 @@ pub(super) fn print_rows<R: Row>(rows: &[R], json: bool) {
     }
 }
 
-/// Prints what a command did to how many entries.
+/// Prints the number of entries for each action of a command, as `verb: count` lines or as JSON.
 pub(super) fn print_counts(counts: &[(&str, u64)], json: bool) {
     if json {
         out::print(counts.iter().copied().collect::<Value>())

@@ -254,7 +254,7 @@ fn replaced(old: u64, new: u64) -> String {
     format!("node {new} has replaced node {old} in every shard")
 }
 
-/// Shows the progress until no shard moves and `waits_for` names nothing. Returns the last status.
+/// Shows the progress until no shard is moving and `waits_for` returns `None`. Returns the last status.
 async fn watch(
     client: &Client,
     waits_for: impl Fn(&NodeStatus) -> Option<String>,
@@ -323,7 +323,7 @@ fn leaving(status: &NodeStatus, id: u64) -> Option<String> {
     if has_left { None } else { Some(format!("node {id} is leaving")) }
 }
 
-/// Names an active node that is down. Shards are not spread anew meanwhile.
+/// A message about an active node that is down, if there is one. Shards are not rebalanced while it is down.
 fn absent(status: &NodeStatus) -> Option<String> {
     let node = status
         .nodes

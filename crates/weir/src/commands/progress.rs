@@ -14,7 +14,7 @@ const BAR_DELAY: Duration = Duration::from_secs(1);
 /// How often the bar is redrawn.
 const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Single entries are drawn in steps of this many, because each draw reads the clock.
+/// `add` draws the bar only once per this many entries, because each draw reads the clock.
 const ENTRIES_PER_DRAW: u64 = 64;
 
 /// Counts processed entries, or other things.

@@ -64,7 +64,8 @@ async fn check(mut input: Input) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Makes every check that needs no change. A dry run prints the result, and returns `None`.
+/// Chooses the backup, and runs every check that is possible without changing the cluster. A dry run prints the
+/// result, and returns `None`.
 async fn prepare<'a>(
     args: &'a Restore,
     origin: Origin,

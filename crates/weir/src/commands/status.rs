@@ -364,7 +364,8 @@ impl View {
 }
 
 impl ArchiveView {
-    /// Under load the store is often beyond its budget by a file or two, which is not worth a line.
+    /// The least backlog of data to archive for which the status prints a note. Under load the store often
+    /// exceeds its budget by a file or two, which is not worth reporting.
     const NOTED_BYTES: u64 = 256 << 20;
 
     fn of(survey: &Survey, node: u64) -> Option<Self> {

@@ -148,7 +148,7 @@ fn check_store(
     Ok(report)
 }
 
-/// Checks the files that the copy of the store lists.
+/// Checks the archive files that `copy`, a copy of the store, refers to.
 fn check_archive(
     dir: &Path,
     copy: store::Sled,

@@ -82,7 +82,8 @@ fn lost(history: &History, stored: &BTreeMap<u64, u32>, progress: &Counts) -> us
     all.filter(|n| !stored.contains_key(n) || !progress.counted.contains_key(n)).count()
 }
 
-/// The number of entries that are in the streams or were counted more than once.
+/// The number of entries stored more than once, plus the number of entries that the workers counted more than
+/// once.
 fn doubled(stored: &BTreeMap<u64, u32>, progress: &Counts) -> usize {
     let twice = |times: &BTreeMap<u64, u32>| times.values().filter(|times| **times > 1).count();
     twice(stored) + twice(&progress.counted)

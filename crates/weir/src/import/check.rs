@@ -20,7 +20,7 @@ use super::survey::Info;
 /// Commands that only Redis's replicas and sentinels send. No application needs them.
 const BETWEEN_SERVERS: [&str; 5] = ["psync", "replconf", "replicaof", "slaveof", "sync"];
 
-/// Lines for people.
+/// The lines of the check's report: what Weir would refuse, and what could not be checked.
 #[derive(Default)]
 pub(crate) struct Findings {
     pub(crate) refused: Vec<String>,
@@ -140,7 +140,7 @@ impl Findings {
 /// What the keys of database 0 add up to.
 #[derive(Default)]
 struct Keys {
-    /// The number of keys, and the first, by what Weir would refuse.
+    /// For each reason why Weir would refuse a key: the number of such keys, and the first of them.
     refused: BTreeMap<String, (u64, Bytes)>,
     strings_bytes: usize,
     collections_bytes: usize,

@@ -14,7 +14,8 @@ use super::reply;
 use super::server::{Request, Server, request, word};
 use super::values::NO_EXPIRY;
 
-/// A page of the largest items that Weir stores must fit into one of its replies.
+/// The number of list items read per request. A page must fit into one reply of Weir even if every item has the
+/// maximum size.
 const LIST_PAGE_ITEMS: usize = 30;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -22,7 +22,8 @@ pub(crate) struct Summary {
     /// Pending entries that the source has deleted. They are not copied, since there is nothing to
     /// deliver.
     pending_gone: u64,
-    /// Pending entries whose copy has fewer deliveries: see [`reply::Pending::below`].
+    /// The number of pending entries whose delivery count was lowered to below the target's `MAXDELIVER`: see
+    /// [`reply::Pending::below`].
     pending_lowered: u64,
 }
 
@@ -177,7 +178,8 @@ impl Comparison<'_> {
         Err(self.differs(what, original, copy, Cause::Changed))
     }
 
-    /// Compares names. `surplus` is the cause if the target has one more.
+    /// Fails if the source and the target have different sets of names. `surplus` is the cause to report for a
+    /// name that only the target has.
     fn names(
         &self,
         what: &str,

@@ -192,7 +192,8 @@ impl Copier<'_> {
         self.flush().await
     }
 
-    /// Must follow the pending entries: deleting a consumer drops those that it still owns.
+    /// Copies a group's consumers. Must run after the pending entries are copied, because deleting a consumer
+    /// drops the pending entries that it still owns.
     async fn copy_consumers(&mut self, group: &[u8]) -> Result<(), ImportError> {
         let originals = self.source.consumers(self.key, group).await?;
         let copies = self.target.consumers(self.key, group).await?;

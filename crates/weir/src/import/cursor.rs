@@ -13,8 +13,8 @@ use super::server::{Request, Server, request, word};
 /// The most items of a page, and the most requests that are sent together.
 pub(super) const PAGE_ITEMS_MAX: usize = 500;
 
-/// The size that a page aims at, and the size at which a transaction is full. A node accepts a
-/// transaction of 16 MiB beyond its largest entry.
+/// The target size of a page, and the size at which a transaction is sent. A node accepts a transaction up to
+/// 16 MiB larger than its entry size limit.
 pub(super) const PAGE_BYTES: usize = 4 << 20;
 
 /// The items of the first page, whose sizes are not known yet.

@@ -36,7 +36,7 @@ impl ErrorReply {
         Self { code: code.to_owned(), text: text.to_owned() }
     }
 
-    /// Whether the user lacks the right to a key, and not that to the command.
+    /// Whether the server denied access to a key, as opposed to a command.
     pub(super) fn denies_key(&self) -> bool {
         self.code == "NOPERM" && self.text.contains("to access")
     }
@@ -110,7 +110,7 @@ pub(crate) enum Cause {
     SurplusGroup,
     /// The target lacks an entry below its last one, where nothing can be appended.
     Gap,
-    /// One id has different fields, which no write can cause.
+    /// The source and the target have different fields under the same entry id, which no later write can cause.
     OtherContent,
 }
 

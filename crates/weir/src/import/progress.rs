@@ -50,7 +50,7 @@ pub(crate) enum Omission {
     FieldExpiry,
 }
 
-/// A step of an import. Each count includes the earlier ones of its kind.
+/// A progress event of an import. Counts are running totals, not increments.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Step<'a> {
     /// This key has something that is not copied.

@@ -183,7 +183,8 @@ impl Server {
         }
     }
 
-    /// As [`Self::keys`], without those that the user may not read. Redis lists them all the same.
+    /// The sorted keys of a type that match `pattern` and that the user may read. Redis also lists unreadable
+    /// keys; these are added to `denied_keys`.
     pub(super) async fn readable_keys(
         &mut self,
         of_type: &str,

@@ -21,8 +21,8 @@ fn types_of(kind: ValueKind) -> Vec<(&'static str, Option<CollectionType>)> {
     }
 }
 
-/// Copies the keys of a kind that match `pattern`, and returns them. It stops at a key that has
-/// another value at the target, unless it `replaces` those.
+/// Copies the keys of a kind that match `pattern`, and returns them. Fails at a key that has a different value
+/// at the target, unless `replaces` is set.
 pub(crate) async fn copy_values(
     source: &mut Server,
     target: &mut Server,

@@ -20,7 +20,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a node may take beyond its request timeout to stop after SIGTERM. Then it is killed.
 const STOP_MARGIN: Duration = Duration::from_secs(20);
 
-/// The search for free ports tries base ports this far apart, and gives up after this many steps.
+/// The distance between the base ports that the search for free ports tries. `BASE_STEPS_MAX` limits the
+/// search.
 const BASE_STEP: u16 = 1000;
 const BASE_STEPS_MAX: u16 = 50;
 

@@ -13,8 +13,8 @@ use tokio::time::timeout;
 
 use super::{http, running};
 
-/// A port may take a command's timeout divided by this to answer a probe, and at least
-/// [`REPLY_TIMEOUT_MIN`]. The protocol of a slower one stays unknown.
+/// A probe's timeout is the command's timeout divided by this, and at least [`REPLY_TIMEOUT_MIN`]. The protocol
+/// of a port that answers later stays unknown.
 const TIMEOUT_PART: u32 = 16;
 const REPLY_TIMEOUT_MIN: Duration = Duration::from_millis(300);
 

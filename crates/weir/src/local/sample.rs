@@ -36,7 +36,7 @@ const REVIEW_DELAY: Duration = Duration::from_secs(300);
 
 const DELIVERIES_MAX: u32 = 3;
 
-/// What a worker takes for an entry. Shipping falls behind at the crest of the wave of orders.
+/// How long a shipping worker takes for one entry. Shipping falls behind when the rate of orders peaks.
 const SHIPPING_TIME: Duration = Duration::from_millis(110);
 const ANALYTICS_TIME: Duration = Duration::from_millis(5);
 const MAILING_TIME: Duration = Duration::from_millis(40);
@@ -131,7 +131,8 @@ fn by_customer() -> Policy {
         .controls(Controls::default().order_by("customer").jitter_percent(20))
 }
 
-/// Some orders succeed only at their second delivery, and block their customers until then.
+/// The loyalty worker's handler. Some orders succeed only at their second delivery, and block later orders of
+/// the same customer until then.
 fn reward(order: &Entry, deliveries: u64) -> Verdict {
     let fails = deliveries == 1 && order_number(order).is_multiple_of(RETRIED_EVERY);
     if fails { Verdict::Retry } else { Verdict::Ack }
@@ -148,7 +149,8 @@ fn mailing_time(email: &Entry) -> Duration {
     if hangs { HANGING_TIME } else { MAILING_TIME }
 }
 
-/// Fails some orders, but none that comes back by a redrive. `failed` has those that were given up.
+/// The billing worker's handler, which fails some orders. `failed` records the orders that became dead letters,
+/// so that they succeed after a redrive.
 fn bill(entry: &Entry, deliveries: u64, failed: &mut BTreeSet<u64>) -> Verdict {
     let order = order_number(entry);
     if failed.remove(&order) {

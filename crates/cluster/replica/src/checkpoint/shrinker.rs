@@ -14,7 +14,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// After a step of shrinking, other work gets this multiple of the step's duration, if it needs the time.
 const OTHERS_SHARE: u32 = 2;
 
-/// The longest that the next checkpoint waits for the copy to follow the last one.
+/// The longest time that the next checkpoint waits for the store's smaller copy to catch up with the previous
+/// checkpoint.
 const CATCH_UP_MAX: Duration = Duration::from_secs(3);
 
 /// The archive needs a moment to find out that it has history to move.
@@ -61,7 +62,7 @@ pub struct Shrinker {
     status: ShrinkStatus,
     /// When the next step is due, although there is other work.
     due_at: Duration,
-    /// Until then the next checkpoint waits, as long as the copy is behind.
+    /// While the store's smaller copy is behind, the next checkpoint waits, at most until this time.
     catch_up_until: Duration,
     was_in_checkpoint: bool,
     copying_since: Option<Duration>,

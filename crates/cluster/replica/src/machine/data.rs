@@ -65,7 +65,7 @@ pub struct Data {
     expired: u64,
     /// Replaces the log's timestamps. Set only by a planted defect.
     own_clock: Option<Arc<dyn Clock>>,
-    /// The state of the store's checkpoint, if it need not be loaded.
+    /// The state that a split has built. The first `load` uses it instead of reading the store's checkpoint.
     forked: Option<Box<State>>,
 }
 
@@ -242,8 +242,8 @@ impl Data {
             || self.state.has_defaults()
     }
 
-    /// Whether the shard has keys under older rules than these. Any log entry switches the rules, so an idle
-    /// shard needs one for that alone.
+    /// Whether the shard has keys and uses rules older than `rules`. Any log entry switches the rules, so an
+    /// idle shard needs an extra log entry to switch.
     fn has_rules_before(&self, rules: Rules) -> bool {
         self.state.rules() < rules && self.state.keys_count() > 0
     }

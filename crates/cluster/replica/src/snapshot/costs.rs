@@ -28,10 +28,10 @@ const BLOCK_BYTES: u64 = 1024;
 /// The numbers of blocks that the tests use.
 const SIZES: [u64; 2] = [512, 5120];
 
-/// What a snapshot without blocks takes at most.
+/// The largest size of a snapshot without blocks.
 const OVERHEAD_BYTES: u64 = 2048;
 
-/// The blocks that an interruption may cost because they wait for a put.
+/// The most bytes of blocks that an interrupted transfer loses because they are not yet written to the store.
 const WAITING_BYTES: u64 = PUT_PARTS_MAX as u64 * BLOCK_BYTES;
 
 /// Budgets with which all blocks stay in sled, and with which all go to the archive.
@@ -105,7 +105,8 @@ impl Node {
         Self::start(self.storage, self.budget_bytes)
     }
 
-    /// Until a transfer has been interrupted, sled keeps no blocks for the next one.
+    /// Interrupts one transfer if this node keeps its blocks in sled. Such a node uses its inbox only after a
+    /// transfer has been interrupted.
     fn begin_to_use_inbox(&self, from: &Self) {
         if self.budget_bytes == IN_SLED {
             drop(self.receive_some(from, 2 * WAITING_BYTES));
@@ -128,7 +129,7 @@ impl Node {
         (snapshot.snapshot.reader().unwrap().keeping(known), writer)
     }
 
-    /// Receives at least so many bytes of a snapshot, and not its end.
+    /// Receives at least `bytes` bytes of a snapshot, and leaves the transfer unfinished.
     fn receive_some(&self, from: &Self, bytes: u64) -> SnapshotWriter {
         let (mut reader, mut writer) = self.begin(from);
         let mut sent = 0;
@@ -167,7 +168,7 @@ impl Node {
     }
 }
 
-/// The most bytes that so many blocks take in chunks.
+/// The most bytes needed to send a snapshot with this number of blocks.
 fn bytes_of(blocks: u64) -> u64 {
     blocks * BLOCK_BYTES * 105 / 100 + OVERHEAD_BYTES
 }

@@ -36,9 +36,10 @@ pub struct Inbox {
     added_bytes: u64,
     /// The log index of the snapshot that is arriving.
     position: u64,
-    /// A transfer has staged blocks outside the inbox, and none was installed since.
+    /// Whether a transfer has staged a long run of blocks outside the inbox since a snapshot was last
+    /// installed.
     was_bypassed: bool,
-    /// An interruption has cost blocks that had arrived.
+    /// Whether an interrupted transfer lost received blocks because they had bypassed the inbox.
     has_lost_blocks: bool,
 }
 

@@ -13,8 +13,8 @@ use streams::{block_of_part, block_part_key};
 
 use crate::runtime::types::{DecodeError, FieldReader};
 
-/// The most ranges that a receiver names of its checkpoint, and again of its inbox. Both lists
-/// together fit into one message of 12 MB. Other blocks are sent again.
+/// The most block ranges that a receiver reports for its checkpoint. The same limit applies to its inbox. Both
+/// lists together fit into one message of 12 MB. Blocks that are not reported are sent again.
 pub(super) const RANGES_MAX: usize = 250_000;
 
 const RANGE_BYTES: usize = 24;

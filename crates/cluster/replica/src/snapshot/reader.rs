@@ -17,7 +17,8 @@ use crate::runtime::types::DecodeError;
 /// Where a chunk of items has their count.
 const COUNT_AT: Range<usize> = 2..6;
 
-/// Ranges to keep at which a chunk is complete. They take few bytes, but time to find.
+/// A chunk ends once it lists this many ranges of blocks for the receiver to keep. Such ranges take few bytes,
+/// but finding them takes time.
 const KEEPS_MAX: usize = 256;
 
 /// Room for the part that completes a chunk, if it is an ordinary block.

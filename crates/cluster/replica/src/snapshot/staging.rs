@@ -24,7 +24,8 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Changes the shard in the store, between the changes of its replica.
+    /// Runs `change` on the store. If the shard has a replica, holds its `writing` lock so that their writes
+    /// don't overlap.
     fn change<T>(&self, change: impl FnOnce(&dyn Store) -> T) -> T {
         let _writing = self.replica.as_ref().map(|replica| replica.writing.lock());
         change(&*self.store)

@@ -12,7 +12,7 @@ use super::ranges::{BlockRange, BlockRanges, RANGES_MAX};
 /// Keys that are read from a pinned checkpoint at once.
 const READ_KEYS: usize = 256;
 
-/// Runs of archived blocks that are passed at once.
+/// The most runs of archived blocks that one call of `extend_by_archived` adds to a range.
 const RUNS_MAX: usize = 16;
 
 /// A position among the keys of a pinned checkpoint.

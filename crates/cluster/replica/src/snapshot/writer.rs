@@ -42,7 +42,7 @@ pub struct SnapshotWriter {
     copied: Batch,
     /// Blocks that arrived since the inbox was last saved.
     unsaved: Vec<BlockRange>,
-    /// Blocks that the store has and the snapshot lacks.
+    /// Blocks that are already in this node's store, and must still be added to the staged snapshot.
     to_keep: VecDeque<Stored>,
     last_key: Option<Bytes>,
     count: u64,
@@ -263,7 +263,7 @@ impl SnapshotWriter {
         Ok(())
     }
 
-    /// Where the first blocks of a range are stored.
+    /// Finds the first blocks of `range` in the inbox, or else in the old checkpoint.
     fn find_start(&self, range: BlockRange) -> Option<Stored> {
         let find = |shard, blocks: &BlockRanges| {
             let found = blocks.containing(range.block(range.first))?;
@@ -301,7 +301,8 @@ impl SnapshotWriter {
         Ok(())
     }
 
-    /// Puts long runs of blocks into the inbox, if that wants them, and stages the other parts.
+    /// Writes the batch of received parts. Long runs of blocks go into the inbox if it admits them. All other
+    /// parts are staged.
     fn write_received(&mut self) -> Result<(), SnapshotError> {
         let mut parts = self.received.take();
         let StagedParts { target, inbox, .. } = &mut self.staged;
@@ -357,7 +358,8 @@ impl SnapshotWriter {
         Ok(())
     }
 
-    /// Shares the first blocks of a range, or else copies one. Returns the number of the last.
+    /// Adds the first blocks of `stored` to the snapshot by sharing their archived copy. If none can be shared,
+    /// copies one block. Returns the number of the last block added.
     fn keep_start(&mut self, stored: Stored) -> Result<u64, SnapshotError> {
         let Stored { shard, range } = stored;
         let shared = self.staged.target.share(shard, range);
@@ -372,8 +374,8 @@ impl SnapshotWriter {
         Ok(range.first)
     }
 
-    /// The error for a block that is to be kept, and is missing or can't be read. The replica may have
-    /// removed it since it was named. An inbox that has lost it is deleted.
+    /// The error for a block that must be kept, but is missing or unreadable. The replica may have removed the
+    /// block after it was reported to the sender. Deletes the inbox if the block is missing or damaged there.
     fn keeping_failed(&mut self, shard: ShardId, error: Option<store::Error>) -> SnapshotError {
         let StagedParts { target, inbox, .. } = &mut self.staged;
         let inbox = inbox.as_deref_mut().filter(|inbox| inbox.id() == shard);

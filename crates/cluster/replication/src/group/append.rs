@@ -46,7 +46,7 @@ pub(crate) struct Target {
     pub timeout: Duration,
     /// The local replica, whose log entries are sent.
     pub replica: Arc<Replica>,
-    /// Stays empty unless the requests are heartbeats.
+    /// Keeps the session open between heartbeats. Always empty for other requests.
     pub(super) idle: IdleSession,
 }
 
@@ -55,9 +55,11 @@ pub(crate) struct AppendStream<S> {
     target: Target,
     session: Option<OpenSession>,
     input: Option<S>,
-    /// `None` for heartbeats, and for the meta group, whose commits other nodes wait for.
+    /// Delays requests that only announce a commit. `None` for heartbeats, and for the meta group, because
+    /// other nodes wait for its commits.
     notice: Option<CommitNotice>,
-    /// `None` for heartbeats, and for the meta group.
+    /// Batches log entries while the follower is not needed for the majority. `None` for heartbeats, and for
+    /// the meta group.
     spare: Option<Spare>,
     in_flight: VecDeque<usize>,
     in_flight_bytes: usize,

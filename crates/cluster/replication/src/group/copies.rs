@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use shard_api::problem::CopyStatus;
 use tokio::time::Instant;
 
-/// A rate covers between one and two of these spans.
+/// The transfer rate is averaged over a period of one to two times this duration.
 const RATE_SPAN: Duration = Duration::from_secs(5);
 
 /// Tracks the progress of the newest incoming checkpoint copy of each shard.

@@ -31,11 +31,12 @@ use crate::group::shard::{LeaderContact, RaftGroup, Times};
 use crate::peers::router::Router;
 use crate::peers::router::call::{Content, Method};
 
-/// Time between two inquiries: the voters lose their leader at slightly different times.
+/// How often a follower asks the other voters whether they have lost the leader too. Voters notice the loss at
+/// slightly different times.
 const ASK_EVERY: Duration = Duration::from_millis(10);
 
-/// The first pause after a peer is gone, which the voters notice almost together. It doubles up to
-/// [`ASK_EVERY`].
+/// The first pause between inquiries after a peer is gone. It is short because all voters notice that at almost
+/// the same time. The pause doubles up to [`ASK_EVERY`].
 const ASK_AGAIN_FIRST: Duration = Duration::from_millis(1);
 
 /// How long an inquiry that has a result waits for the remaining voters.
@@ -147,7 +148,7 @@ impl Elector {
         Ok(timeout)
     }
 
-    /// Whether openraft's timer may have run out. This node then starts no election beside it.
+    /// Whether openraft's election timer may have expired. This node then leaves the election to openraft.
     fn is_left_to_timer(&self, silence: Duration) -> bool {
         let (timeout, lease) = self.times.election;
         silence > lease + timeout
@@ -186,7 +187,8 @@ impl Elector {
         Ok(Some(Following { vote, silence, account }))
     }
 
-    /// This node's account of the leader that has this vote.
+    /// Reports whether this node has lost the leader that was elected with `vote`. Reports no loss if this node
+    /// does not follow that leader.
     async fn account(&self, group: &RaftGroup, vote: Vote) -> Result<Account, Fatal<TypeConfig>> {
         let following = self.following(group).await?.filter(|it| it.vote == vote);
         Ok(following.map(|it| it.account).unwrap_or_default())
@@ -202,7 +204,8 @@ impl Elector {
         Ok(self.account(group, decode_vote(head)?).await?.encode().into())
     }
 
-    /// Asks the other followers for their accounts, and returns the election that these call for.
+    /// Asks the other followers whether they have lost the leader. Returns the election that their replies
+    /// justify, if any.
     async fn inquire(&self, group: &RaftGroup, following: &Following) -> Option<Election> {
         let me = self.router.me().node;
         let leader = NodeId(following.vote.leader_id.voted_for);
@@ -223,7 +226,8 @@ impl Elector {
         found
     }
 
-    /// A voter that gives no account counts as having its leader.
+    /// Asks `voter` whether it has lost the leader. A voter without a valid reply counts as still having the
+    /// leader.
     async fn ask(&self, group: &RaftGroup, voter: NodeId, vote: &Vote) -> Account {
         let timeout = self.times.election.0;
         let call = self.router.call(voter, group.shard, Method::Loss, encode_vote(vote), timeout);

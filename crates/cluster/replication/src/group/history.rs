@@ -42,8 +42,8 @@ pub struct HistoryCheck {
     is_contradicted: AtomicBool,
 }
 
-/// What the sender of a message is to this replica. Only a replica without a working leader can be
-/// contradicted, so a returning node never ends the nodes of the majority that has worked without it.
+/// How a message's sender relates to this replica's working leader. Only a replica without a working leader can
+/// be contradicted. So a returning node never stops the nodes of the majority that continued without it.
 #[derive(PartialEq, Eq)]
 enum Sender {
     /// A leader of an earlier term than the working one. openraft refuses its message, and tells it so.
@@ -117,7 +117,8 @@ impl HistoryCheck {
         Ok(())
     }
 
-    /// Notes a message with this vote. Fails for a rival, and after a contradiction.
+    /// Classifies the sender of a message by its `vote`, and records the message unless the sender is deposed.
+    /// Fails if the sender is a rival leader, or if this replica's history has been contradicted.
     fn hear(&self, group: &RaftGroup, vote: Vote) -> Result<Sender, ServeError> {
         let mut heard = self.heard.lock();
         let sender = self.judge(group, vote, *heard);
@@ -144,8 +145,8 @@ impl HistoryCheck {
         }
     }
 
-    /// `ids` are in the leader's log, and committed up to `committed`. One that is not committed proves
-    /// nothing, since its leader may be deposed.
+    /// Checks `ids` from the leader's log against this replica's history. A conflicting id at or below
+    /// `committed` stops the node. An uncommitted id proves nothing, since its leader may be deposed.
     fn check_ids(
         &self,
         group: &RaftGroup,
@@ -199,7 +200,8 @@ impl History {
         }
     }
 
-    /// A leader has every log entry of its own term.
+    /// Whether the leader's history contradicts `applied`. That includes an applied entry of the leader's own
+    /// term beyond the end of its log, since a leader has every log entry of its term.
     fn contradicts(&self, applied: &TermHistory) -> bool {
         let is_lacked =
             |id: LogId| Some(id.leader_id.term) == self.leading_term && id.index > self.last_index;

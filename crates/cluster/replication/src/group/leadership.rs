@@ -81,7 +81,7 @@ impl Leadership {
         since.elapsed() < 2 * self.lease
     }
 
-    /// Whether another node that was elected is connected, and may have a majority.
+    /// Whether this node is connected to `leader`, which is another node, and to a majority of the voters.
     fn is_reached(&self, leader: NodeId, metrics: &Metrics) -> bool {
         let voters: Vec<NodeId> = metrics.membership_config.voter_ids().map(NodeId).collect();
         self.router.is_connected(leader) && self.router.reaches_majority(&voters)

@@ -55,7 +55,7 @@ pub(crate) struct Client {
     peer: NodeId,
     shard: ShardId,
     lane: Lane,
-    /// See [`Network::timeout`].
+    /// The timeout of a heartbeat, a vote or a leadership transfer, copied from [`Network::timeout`].
     timeout: Duration,
     followers: Followers,
     idle: IdleSession,

@@ -171,8 +171,8 @@ impl Refills {
     }
 }
 
-/// Opens a checkpoint at or above an index. Creates one if there is none. `body` is that of the first
-/// request.
+/// Opens a checkpoint at or above the log index `at_least`, and creates one if necessary. `body` comes from the
+/// peer's first request, and lists the blocks that the peer already has.
 async fn open(
     replica: &Arc<Replica>,
     at_least: u64,

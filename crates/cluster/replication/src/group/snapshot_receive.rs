@@ -63,7 +63,7 @@ struct Transfer {
     called_at: Mutex<Instant>,
 }
 
-/// What a sender has announced.
+/// A `SnapshotBegin` call, with which a sender announces a snapshot.
 #[derive(Clone, PartialEq)]
 struct Begin {
     from: NodeId,

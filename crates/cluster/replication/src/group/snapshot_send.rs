@@ -128,7 +128,8 @@ impl Follower<'_> {
         Ok(began.elapsed())
     }
 
-    /// Repeats a call for as long as the follower is busy. It carries at most `bytes`.
+    /// Repeats a call for as long as the follower is busy. `bytes` is the most that the call transfers, and
+    /// extends its timeout.
     async fn call(
         &self,
         method: Method,

@@ -29,8 +29,8 @@ const FAR: Range<Duration> = Duration::from_millis(50)..Duration::from_secs(1);
 /// the last save.
 const SAVE_EVERY: Duration = Duration::from_secs(5);
 
-/// How long a peer that has a snapshot may go without catching up, before its log entries are given
-/// up.
+/// How long a peer that has received a snapshot may make no progress in catching up. After that, log entries
+/// are no longer kept for it.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How many chunks the next call of a transfer should carry, given that the previous call carried

@@ -13,8 +13,8 @@ use streams::memory::{MemoryKind, NodeMemory};
 
 use crate::peers::router::Router;
 
-/// Divisor of the room below the first threshold. The shards share a quarter of it for their next log
-/// entries, since each can have three in flight.
+/// The free memory below the first threshold, divided by this, is the budget that all shards share for their
+/// next log entries. It is a quarter because each shard can have three entries in flight.
 const ENTRIES_PART_OF_ROOM: u64 = 4;
 
 /// Divisor of the memory limit. The result is the least memory for the next log entries, which applies when a
@@ -64,8 +64,8 @@ impl MemoryGauge {
         self.router.is_connected(node).then_some(reported)
     }
 
-    /// The room of a shard that this node leads. Every voter must apply everything, so it is that of the
-    /// fullest connected one. `None` while the cluster's format allows no restrictions.
+    /// The memory available to a shard that this node leads. Every voter must apply every log entry, so the
+    /// fullest connected voter sets the limit. `None` while the cluster's format has no memory limits.
     pub(crate) fn headroom(&self, voters: impl FnOnce() -> Vec<NodeId>) -> Option<Headroom> {
         if !self.router.format.has(Feature::MemoryLimits) {
             return None;

@@ -12,7 +12,7 @@ pub(crate) struct Patience {
 }
 
 impl Patience {
-    /// Makes the patience last for at least `by` from now on.
+    /// Makes this node tolerate a silent leader for at least `by` from now.
     pub(crate) fn extend(&self, by: Duration) {
         let mut until = self.until.lock();
         *until = Some(Instant::now() + by).max(*until);

@@ -59,7 +59,7 @@ impl Replied {
         self.bytes >= ANSWER_BYTES
     }
 
-    /// Limits and counts a reply.
+    /// Applies the size limit to `reply`, and adds its size to the byte counts.
     fn add(&mut self, mut reply: Reply<Entry>) -> Reply<Entry> {
         let bytes = limit_size(&mut reply);
         self.bytes += bytes;

@@ -41,8 +41,8 @@ pub enum Reads {
 /// well.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A round first asks only the voters that completed the last one, and after this time the others.
-/// So a slow voter delays one round, by this much.
+/// A round first asks only the voters whose replies completed the previous round. It asks the others after this
+/// delay. So a slow voter delays only one round, and only by this much.
 const ASK_ALL_AFTER: Duration = Duration::from_millis(5);
 
 /// A log entry that this node has committed and applied as the leader of `term`.

@@ -29,17 +29,18 @@ pub struct BlockCheck {
     group: DataGroup,
     archive: Arc<Archive>,
     format: InUse,
-    /// What each log entry in flight does, the oldest first.
+    /// The effects of each log entry that is proposed but not yet applied, oldest first.
     in_flight: VecDeque<Unapplied>,
     /// `None` while the shard has no known damage.
     patient_until: Option<Instant>,
 }
 
-/// Where a request stands in a log entry.
+/// The position of a client's request within a log entry.
 struct Place {
     run: usize,
     command: usize,
-    /// The index among joined appends, each of which is judged alone.
+    /// The index of the append within a `Command::AddEach`, whose appends are checked separately. `None` for
+    /// other commands.
     append: Option<usize>,
 }
 
@@ -88,7 +89,8 @@ impl BlockCheck {
         self.in_flight.pop_front();
     }
 
-    /// The places of the commands to refuse, and what all commands do.
+    /// Returns the positions of the commands that need a lost block, and the effects of the batch's commands
+    /// for the checks of later log entries.
     fn check(&mut self, batch: &Batch, damaged: BTreeSet<StreamNumber>) -> (Vec<Place>, Unapplied) {
         if damaged.is_empty() {
             self.patient_until = None;

@@ -70,7 +70,7 @@ struct PendingWrite {
     bytes: usize,
     /// Bytes charged to the budget.
     charged_bytes: usize,
-    /// See [`Command::requests_count`]. It stays when the command is replaced.
+    /// The original command's [`Command::requests_count`]. It does not change when the command is replaced.
     requests_count: usize,
     waiter: Option<oneshot::Sender<Outcome>>,
     send_state: SendState,
@@ -98,7 +98,8 @@ enum CallResult {
         call: u64,
         outcome: ReadOutcome,
     },
-    /// This node's replica answers the reads of a call, and those without a reply are cold.
+    /// The replies from this node's replica to a call's reads. A `None` reply marks a cold read, which must
+    /// wait for data from the store.
     ColdReads {
         call: u64,
         replies: Vec<Option<Reply<Entry>>>,
@@ -139,7 +140,8 @@ pub struct Gateway {
     pace: Pace,
     backlog: Backlog,
     reads: ReadQueue,
-    /// See [`Gateway::splits`]. `None` before the first request, when the node may have no map.
+    /// How many times the shard has been split, cached by [`Gateway::splits`]. `None` before the first request,
+    /// when the node may have no shard map.
     splits: Option<u16>,
     /// Whether the shard has refused a request because of a split.
     is_map_outdated: bool,
@@ -504,14 +506,15 @@ impl Gateway {
         self.reads.expire(now);
     }
 
-    /// Must follow the removal of writes that were never sent.
+    /// Recomputes `requests_count`. Must be called after removing writes that were never sent.
     fn count_requests(&mut self) {
         self.requests_count = self.writes.iter().map(|write| write.requests_count).sum();
     }
 }
 
 impl PendingWrite {
-    /// Fails a write that has no answer yet, and leaves only its number to be sent.
+    /// Fails a write that has no answer yet. Replaces its command with `Command::Void`, because its sequence
+    /// number must still be sent.
     fn expire(&mut self) {
         let Some(waiter) = self.waiter.take() else { return };
         let error =

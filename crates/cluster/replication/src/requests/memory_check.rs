@@ -19,13 +19,14 @@ impl<'a> MemoryCheck<'a> {
         Self { group, headroom: gauge.headroom(|| group.voters()), bytes: 0 }
     }
 
-    /// Whether the log entry may add so much that further commands should wait for the next one.
+    /// Whether the commands checked so far exceed the log entry's memory budget. Further commands should then
+    /// wait for the next log entry.
     pub(crate) fn is_spent(&self) -> bool {
         self.headroom.is_some_and(|it| self.bytes > it.log_entry_bytes)
     }
 
-    /// Gives a run's commands their restrictions, and cuts off those that should wait. A gateway sends the
-    /// commands again for which it gets no reply.
+    /// Sets the memory restrictions of a run's commands, and truncates the run once the log entry's memory
+    /// budget is exceeded. The gateway gets no reply to the removed commands, and sends them again.
     pub(crate) fn restrict(&mut self, run: &mut CommandRun) {
         run.restrictions.clear();
         let Some(headroom) = self.headroom else { return };

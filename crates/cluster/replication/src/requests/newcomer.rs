@@ -24,7 +24,7 @@ use crate::peers::router::call::{Content, Method};
 /// A probe takes up to 2 s each for the lookup and the connection, and 4 s for the greeting.
 const TIMEOUT: Duration = Duration::from_secs(9);
 
-/// More targets than a cluster has nodes.
+/// The most targets in one probe request. No cluster has this many nodes.
 const TARGETS_MAX: usize = 128;
 
 /// The first byte of a request.
@@ -56,7 +56,7 @@ enum ProbeFailure {
     Wrong(String),
 }
 
-/// What one node has found out about some others.
+/// The result of one node's probes of other nodes.
 #[derive(Debug, PartialEq, Eq)]
 struct Finding {
     is_connected: bool,
@@ -124,8 +124,8 @@ pub async fn check_peers(
     }
 }
 
-/// Fails if a member could not reach the new node. That may pass by itself, unless the node is
-/// connected to a member, and therefore runs.
+/// Fails if a member could not reach the new node. If the new node is connected to any member, it is running,
+/// and is refused. Otherwise the failure may be temporary.
 fn check_reached(findings: &[(NodeId, Finding)]) -> Result<(), Unreached> {
     let is_running = findings.iter().any(|(_, found)| found.is_connected);
     for (_, found) in findings {

@@ -21,13 +21,13 @@ const SILENT_MAX: Duration = Duration::from_millis(1500);
 #[derive(Clone, Copy, Debug)]
 struct Sign {
     leader: NodeId,
-    /// When the replica looked.
+    /// When the replica checked that the shard was in service.
     looked_ms: u64,
-    /// When it had last heard from the leader and a majority.
+    /// When the replica had last heard from the leader and a majority, as of `looked_ms`.
     heard_ms: u64,
 }
 
-/// What one replica has seen of its shard. Pure.
+/// One replica's observations of its shard's availability. Does no I/O and reads no clock.
 #[derive(Default)]
 struct History {
     last_sign: Option<Sign>,
@@ -84,7 +84,8 @@ impl OutageWatch {
         group.replica.with(|data| data.state().unknown_part(outage))
     }
 
-    /// For how long nothing has shown that the shard is in service; `None` if it is not.
+    /// The time since this node last heard from both the leader and a majority; zero on the leader itself.
+    /// `None` if the shard is not in service.
     fn silence(&self, group: &DataGroup, leader: NodeId) -> Option<Duration> {
         let me = self.router.me().node;
         if leader == me {

@@ -212,7 +212,8 @@ impl Proposer {
         fail(runs, RequestError::NotLeader(None));
     }
 
-    /// The rules for the next log entry: those of the cluster's format, until the shard has them.
+    /// The rules that the next log entry switches the shard to, as allowed by the cluster's format. Returns the
+    /// default value if the shard already uses them.
     fn new_rules(&mut self) -> Rules {
         let allowed = Rules::of(self.format.get());
         if self.rules < allowed {

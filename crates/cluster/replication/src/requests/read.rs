@@ -15,7 +15,8 @@ use crate::requests::answer::{Answerer, Replied};
 use crate::requests::barrier::{Barrier, Position};
 use crate::requests::queued::{ReadReply, ReadRequest};
 
-/// A limit that takes all requests that have arrived. Each gateway has one in flight.
+/// A limit for `recv_many` that is high enough to take all queued requests. Each gateway has at most one
+/// request in flight.
 const ALL: usize = usize::MAX >> 1;
 
 /// Answers the reads of one shard until all senders of `requests` are dropped.
@@ -96,8 +97,8 @@ impl ReadServer {
         }
     }
 
-    /// Answers the rest of a request with a cold query in a task of its own, so that other nodes'
-    /// requests don't wait for the store.
+    /// Spawns a task that answers a request's remaining queries, after one needed data from the store. This way
+    /// other nodes' requests don't wait for the store.
     fn reply_later(
         &self,
         one: ReadRequest,

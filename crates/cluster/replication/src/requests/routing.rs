@@ -158,8 +158,8 @@ impl Table {
         });
     }
 
-    /// Sends commands in the place of a write, in its turn, and answers it once all are answered. If one
-    /// fails, the others may have taken effect.
+    /// Sends the commands in `parts` instead of the write `whole`, using that write's `Turn`. Answers `whole`
+    /// with the merged replies once all have arrived. If one part fails, the others may have taken effect.
     fn send_parts(
         &self,
         whole: Request,
@@ -196,7 +196,8 @@ impl Table {
     }
 }
 
-/// The sum of counts, or OK. If a part is refused, the others may have taken effect.
+/// Merges the replies to the parts of a write into the sum of their counts, or OK. If a part was refused, the
+/// outcome is unknown, because the others may have taken effect.
 fn merged(replies: Vec<Reply<Entry>>) -> Outcome {
     let mut total = Reply::Ok;
     for reply in replies {

@@ -24,12 +24,12 @@ use crate::requests::shard::Shard;
 /// The longest pause between searches while work can become due; the same as in Redis.
 const TICK: Duration = Duration::from_millis(100);
 
-/// The pauses between the searches that visit every stream once take at most this long together.
-/// It bounds how long an entry outlives KEEP-MS.
+/// Visiting every stream once may take several searches. This is the longest total pause between those
+/// searches. It bounds how long an entry outlives KEEP-MS.
 const ROUND: Duration = Duration::from_secs(1);
 
-/// The pause in which the shard serves its clients while streams wait to be examined for their
-/// defaults.
+/// The pause between searches while more streams must be checked against the defaults. It lets the shard serve
+/// its clients.
 const BREATH: Duration = Duration::from_millis(1);
 
 /// The result of one search.

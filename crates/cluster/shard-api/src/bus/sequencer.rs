@@ -9,14 +9,15 @@ use tokio::time::Instant;
 
 use super::message::{BusMessage, MessagePosition, Notice};
 
-/// A script's message that a barrier has awaited for this time counts as lost. It outlasts a failover.
+/// How long a barrier waits for a script's message before the message counts as lost. This is longer than a
+/// failover takes.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// A wait also ends when one sender's held notices reach this size, which is half of a link's queue.
 const HELD_BYTES_MAX: usize = 8 << 20;
 
-/// An older barrier is not sent. Its messages have long arrived, and a node that has started since would
-/// wait for them in vain.
+/// A barrier older than this is not sent. The messages that it waits for arrived long ago, and a node that has
+/// started since then would never receive them.
 const BARRIER_AGE_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
@@ -28,7 +29,8 @@ pub(super) struct Sequencer {
     live: BTreeSet<ShardId>,
     /// The barriers to send before this node's next plain message, each with the time of its reply.
     unsent_barriers: BTreeMap<ShardId, (MessagePosition, Instant)>,
-    /// By sender. Between two calls, each queue begins with a barrier that has not been passed.
+    /// The notices and barriers that are held back, by sender. Between calls to the sequencer, each queue
+    /// begins with a barrier that still waits for its message.
     held: BTreeMap<NodeId, HeldQueue>,
 }
 
@@ -37,7 +39,7 @@ impl Sequencer {
         self.passed.0.get(&shard).copied()
     }
 
-    /// What this node broadcasts for a plain message.
+    /// The messages to broadcast for a plain notice: the recent unsent barriers, followed by the notice.
     pub(super) fn outgoing(&mut self, notice: Notice, now: Instant) -> Vec<BusMessage> {
         let barriers = std::mem::take(&mut self.unsent_barriers).into_values();
         let recent = barriers.filter(|(_, answered_at)| now < *answered_at + BARRIER_AGE_MAX);
@@ -71,8 +73,8 @@ impl Sequencer {
         }
     }
 
-    /// Takes a script's message from this node's replica. It stands in for the copy that a failed leader
-    /// has not sent.
+    /// Handles a script's message that this node's replica has applied, and returns the notices to deliver.
+    /// This delivers the message even if the leader failed before sending it.
     pub(super) fn applied(&mut self, position: MessagePosition, notice: Notice) -> Vec<Notice> {
         if !self.live.contains(&position.shard) || self.passed.includes(position) {
             return Vec::new();

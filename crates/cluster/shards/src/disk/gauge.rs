@@ -90,8 +90,8 @@ impl DiskGauge {
         volumes.map(|it| it.free_bytes).min().unwrap_or(u64::MAX)
     }
 
-    /// The free bytes and the size of the volume with data that has the smallest share left; 0 if
-    /// the disk reports none.
+    /// The free bytes and the size of the data volume with the smallest fraction of free space. A value that
+    /// the disk doesn't report is 0.
     pub(crate) fn fullest_volume(&self) -> (u64, u64) {
         let archive = Volume::of(&*self.disk, &self.options.data_dir.join(ARCHIVE_DIR));
         let volumes = volume::for_appends(&self.options, &*self.disk).chain(archive);
@@ -101,7 +101,7 @@ impl DiskGauge {
         fullest.map_or((0, 0), |it| (it.free_bytes, known_size(&it)))
     }
 
-    /// The archive's directory, if it has a volume of its own that takes no further file.
+    /// The archive's directory, if it is on a separate volume that is too full for another archive file.
     pub(crate) fn full_archive_volume(&self) -> Option<PathBuf> {
         let dir = self.options.data_dir.join(ARCHIVE_DIR);
         let free_bytes = self.disk.free_bytes(&dir).ok()?;

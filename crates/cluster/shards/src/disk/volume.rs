@@ -19,8 +19,9 @@ use crate::options::Options;
 
 const MIB: u64 = 1 << 20;
 
-/// Divisors of the volume's size. Each result is at most the value in [`Options::default`]: from 8
-/// GiB on, only `disk_free_min` differs from it.
+/// The volume's size is divided by these constants to fit the options to the volume. Each result is capped at
+/// its value in [`Options::default`]. On a volume of 8 GiB or more, only `disk_free_min` can differ from its
+/// default.
 const DISK_FREE_MIN_PART: u64 = 10;
 const SEGMENT_PART: u64 = 128;
 const BALLAST_PART: u64 = 16;
@@ -48,7 +49,7 @@ fn bytes_of(disk: &dyn Disk, dir: &Path) -> Option<u64> {
     bytes.filter(|bytes| *bytes > 0)
 }
 
-/// What a file system reports of itself.
+/// The free space and the size that a file system reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Volume {
     pub(super) free_bytes: u64,

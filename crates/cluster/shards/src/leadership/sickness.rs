@@ -33,7 +33,7 @@ impl SickTransfers {
         self.back_off.is_resting()
     }
 
-    /// Must be called after each sample of health.
+    /// Transfers leaderships to healthier nodes, with a back-off. Must be called after each health sample.
     pub(crate) fn step(&mut self, shards: &LocalShards) {
         if self.router.is_silence_expected() || is_planted(Bug::SickLeaderStays) {
             return;

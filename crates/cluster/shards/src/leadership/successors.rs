@@ -100,7 +100,8 @@ impl Successors {
         candidates.retain(|it| Some(fitness(*it)) == best);
     }
 
-    /// Whether a peer would lead no worse than this node, and has not lately given up leaderships as sick.
+    /// Whether a peer is at least as fit to lead as this node, and has not recently given up leaderships
+    /// because of poor health.
     pub(super) fn is_as_healthy(&self, group: &RaftGroup, peer: NodeId) -> bool {
         let health = self.router.health();
         let voters = group.voters();
@@ -109,8 +110,8 @@ impl Successors {
             || is_planted(Bug::BalancingUndoes)
     }
 
-    /// The connected voter with the most log entries, among those that accept more. Any other voter
-    /// could not become leader, and the attempt would only cost an election.
+    /// The connected voter with the most log entries, among the voters that currently accept new log entries.
+    /// Any other voter could not become leader, and the attempt would only cost an election.
     pub(super) fn most_advanced(&self, group: &RaftGroup) -> Option<NodeId> {
         let metrics = group.metrics();
         let replication = metrics.replication.as_ref()?;

@@ -24,8 +24,8 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time between two requests for the same transfer at shutdown.
 const HAND_OVER_EVERY: Duration = Duration::from_millis(100);
 
-/// A follower that leads this many shards fewer than this node gets one. With a smaller difference,
-/// a transfer would only reverse it.
+/// A leadership is transferred for balance only to a follower that leads at least this many fewer shards than
+/// this node. With a smaller difference, a transfer would only reverse the imbalance.
 const IMBALANCE_MIN: usize = 2;
 
 /// The leader of each shard, as far as this node knows.

@@ -39,7 +39,7 @@ impl MemorySurvey {
     }
 }
 
-/// Surveys the shards, tells the gauge, and returns what the peers should know.
+/// Measures the shards' memory usage, records it in `gauge`, and returns the report for the peers.
 pub(crate) fn measure(groups: &Groups, gauge: &MemoryGauge) -> MemoryReport {
     let held_bytes = gauge.state.rounded(gauge.state.held_bytes());
     // Below a percent, nothing is worth the locks of all shards.
@@ -56,8 +56,8 @@ pub(crate) fn measure(groups: &Groups, gauge: &MemoryGauge) -> MemoryReport {
     MemoryReport { total, shards: shards.filter(|(_, bytes)| *bytes > 0).collect() }
 }
 
-/// While memory is low, asks for the checkpoints that may free a percent of it: a changed stream can be
-/// evicted only after one.
+/// While memory is low, requests a checkpoint of each shard where that may free enough: 1 % of the memory
+/// limit, divided by the number of state machines. A changed stream can be evicted only after a checkpoint.
 pub(crate) fn save_if_low(groups: &Groups, gauge: &MemoryGauge) {
     if gauge.own().level() < MemoryLevel::Low {
         return;

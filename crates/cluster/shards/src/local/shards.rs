@@ -36,10 +36,11 @@ use crate::local::starters::{GatewayStarter, GroupStarter};
 use crate::local::storage::{OpenReplica, Storage};
 use crate::tasks::Tasks;
 
-/// How long the remains of a panicked group may take to end.
+/// How long to wait for pending log appends to be answered after a group is shut down, for example after a
+/// panic.
 const REMAINS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Time limit for the end of the groups and the checkpointer together.
+/// Total time limit for stopping the Raft groups and the checkpointer at shutdown.
 const ENDS_WITHIN: Duration = Duration::from_secs(7);
 
 /// Keeps the state of each shard on this node, and starts and stops its group.
@@ -69,8 +70,8 @@ pub(crate) struct LocalShard {
     /// None for the meta group.
     subscriber: Option<Subscriber>,
     presence: Mutex<Presence>,
-    /// The archived parts that its log needs, if their loss is all that keeps its group from
-    /// starting.
+    /// The keys of the archived parts that are needed to apply the shard's log. Set only if the loss of such
+    /// parts is the sole reason why the shard's group cannot start.
     needed_parts: Mutex<Vec<Bytes>>,
     /// Held while a replica is copied, started or deleted.
     pub(crate) filling: tokio::sync::Mutex<()>,
@@ -213,7 +214,7 @@ impl LocalShards {
         }
     }
 
-    /// Opens the replica of a data shard whose group does not run, and starts none.
+    /// Opens the replica of a data shard whose Raft group is not running, without starting the group.
     pub(crate) async fn load_stopped(&self, shard: ShardId) -> Result<Arc<Replica<Data>>, Broken> {
         self.storage.load_replica(shard).await
     }
@@ -279,7 +280,7 @@ impl LocalShards {
         self.threads.of(shard).within(start).await
     }
 
-    /// The map that this node knows, if it has this data shard.
+    /// The shard map that this node knows; `None` if there is no map, or if the map doesn't contain `shard`.
     fn map_with(&self, shard: ShardId) -> Option<ShardMap> {
         let map = match self.map() {
             Some(map) => map,
@@ -361,7 +362,8 @@ impl LocalShards {
         by_id.entry(shard).or_insert_with(|| self.new_shard(shard, Presence::Empty)).clone()
     }
 
-    /// A shard with the tasks that serve this node's clients.
+    /// Creates a `LocalShard`. For a data shard, also starts the gateway and the subscriptions that serve this
+    /// node's clients.
     fn new_shard(&self, shard: ShardId, presence: Presence) -> Arc<LocalShard> {
         let running = watch::Sender::new(None);
         let (gateway, subscriber) = if shard.is_meta() {

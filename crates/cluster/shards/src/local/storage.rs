@@ -148,8 +148,8 @@ impl Storage {
         self.shrinking.get()
     }
 
-    /// Opens a shard's replica. `forked` is the state of its first checkpoint, if a split has just
-    /// made it.
+    /// Opens a shard's replica. If a split has just created the shard, `forked` is the state of its first
+    /// checkpoint.
     pub(super) fn open_replica(
         &self,
         shard: ShardId,
@@ -206,7 +206,8 @@ impl Storage {
         !matches!(self.store.root(shard), Ok(None))
     }
 
-    /// For a shard without a log: whether the store has the remains of a copy for a split.
+    /// Whether the store has an unfinished copy that a split made for this shard. A damaged root also counts as
+    /// such a copy, so call this only for a shard without a log.
     pub(super) fn has_unfinished_fork(&self, shard: ShardId) -> bool {
         match self.store.root(shard) {
             Ok(root) => root.as_ref().is_some_and(is_unfinished_fork),
@@ -223,7 +224,8 @@ impl Storage {
         Ok(())
     }
 
-    /// Why the node ends after an error of the store. Damage is recorded for the next start.
+    /// Converts an error of the store to the fatal error that ends the node. Records any damage for the next
+    /// start.
     pub(crate) fn failed(&self, shard: ShardId, error: store::Error) -> FatalCause {
         self.data_dir.record_damage(shard, &error.into())
     }

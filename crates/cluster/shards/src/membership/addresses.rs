@@ -54,7 +54,8 @@ impl AddressBook {
         members
     }
 
-    /// This node's own state of the meta group if that knows this node, or else a peer's.
+    /// The meta group's state from this node's replica, if that state lists this node. Otherwise prefers the
+    /// state that a peer has sent.
     fn best_meta(&self) -> Option<Arc<Meta>> {
         match self.groups.meta() {
             Some(own) if own.state_of(self.me).is_some() => Some(own),

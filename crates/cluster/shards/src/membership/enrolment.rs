@@ -35,8 +35,8 @@ pub enum EnrolError {
     NotAdded(#[source] AdminError),
 }
 
-/// Admits the node at these addresses, unless that was done before. With `may_replace`, it takes the
-/// place of a member that has its address.
+/// Admits the node at these addresses, unless it is already admitted. With `may_replace`, the new node replaces
+/// a member that has the same peer address.
 pub(crate) async fn enrol(
     groups: &Groups,
     router: &Router,

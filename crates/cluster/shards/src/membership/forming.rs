@@ -142,7 +142,8 @@ impl Formation {
         self.wait_for_map().await
     }
 
-    /// Waits until this node has drawn, adopted or joined a cluster's id.
+    /// Waits until this node has a cluster id. The node generates the id as the founder, adopts it from the
+    /// founder, or gets it by joining a formed cluster.
     async fn get_identity(&self) -> Result<Identity, FatalCause> {
         let mut logged = None;
         loop {
@@ -159,8 +160,8 @@ impl Formation {
         }
     }
 
-    /// Asks all other nodes how far they are, on behalf of an empty node, and takes the step that
-    /// follows from their replies.
+    /// Runs on a node without data. Asks all other nodes for their `Stage`, and joins or founds a cluster if
+    /// their replies allow it. Returns an obstacle if an operator must act.
     async fn probe_peers(&self) -> Result<Option<Obstacle>, FatalCause> {
         let replies = self.call_all(FormingRequest::Status).await;
         let is_formed = replies.values().any(|reply| reply.is_formed());
@@ -244,8 +245,8 @@ impl Formation {
         self.groups.meta()?.map()
     }
 
-    /// Initialises this node's part of the groups. The listed nodes take turns, so that leaders are
-    /// spread.
+    /// Initialises the Raft groups that are assigned to this node. Groups are assigned round-robin to the
+    /// listed nodes, so that leaders are spread.
     async fn initialize_groups(&self) {
         let members: Vec<NodeId> = self.options.members.keys().copied().collect();
         let formed_with = self.map().map_or(u16::MAX, |map| map.formed_with());

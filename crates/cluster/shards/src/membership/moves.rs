@@ -150,7 +150,8 @@ impl Mover {
         self.successors.caught_up(group).into_iter().find(|voter| wanted.contains(voter))
     }
 
-    /// `near` are the followers that have caught up.
+    /// Makes the next change to the group's membership, or records the move as finished if no change is left.
+    /// `near` has the followers that have caught up.
     async fn advance(&self, group: &RaftGroup, term: u64, near: &Nodes) -> Result<(), MoveDelay> {
         // This node has led since before it read the placement. No other leader can therefore have
         // finished a later move, and no later leader will work on an earlier one.
@@ -195,7 +196,8 @@ impl Mover {
         Ok(())
     }
 
-    /// First adds learners, then exchanges the voters, and at last removes the former ones.
+    /// Chooses the group's next membership change. A move first adds learners, then replaces the voters, and
+    /// finally removes the nodes that are no longer wanted.
     fn next_change(
         &self,
         group: &RaftGroup,

@@ -54,7 +54,8 @@ impl Relocation {
         tokio::join!(self.keep_announcing(), self.keep_registered());
     }
 
-    /// Goes on after the addresses are registered, because a peer that was down may not know them.
+    /// Regularly announces this node's address to the peers that should have dialled it. Continues after the
+    /// addresses are registered, because a peer that was down may not know them.
     async fn keep_announcing(&self) {
         loop {
             sleep(EVERY).await;
@@ -71,8 +72,8 @@ impl Relocation {
         }
     }
 
-    /// The peers that should have dialled this node, each with its registered address and the one in
-    /// the configuration: they may have moved at the same time.
+    /// The peers that should dial this node but are not connected. Each is listed with both its registered and
+    /// its configured address, because it may have moved at the same time as this node.
     fn absent_diallers(&self, meta: &Meta) -> BTreeSet<(NodeId, String)> {
         let registered = meta.peer_addresses();
         let mut listed = self.options.peer_addresses();

@@ -81,8 +81,9 @@ impl MemberRounds {
         }
     }
 
-    /// A node that was down when it was replaced hears nothing from the meta group, and no peer dials
-    /// it. So a node without any connection greets its peers, until one refuses it for that reason.
+    /// Waits until a peer refuses this node because it was replaced, and returns that peer. Greets the peers
+    /// whenever this node has no connection: a node that was down when it was replaced hears nothing from the
+    /// meta group, and no peer dials it.
     async fn refusing_peer(&self) -> NodeId {
         loop {
             sleep(GREET_EVERY).await;

@@ -37,7 +37,8 @@ use super::replay;
 use super::stopped_nodes::StoppedNodes;
 use crate::disk::lineage_file;
 
-/// Only a vote and a position for each shard are written. The node begins a segment of its own size.
+/// The segment size of the journal that a promotion writes. It is small because the journal holds only a vote
+/// and a position for each shard. The node later begins a segment of its usual size.
 const SEGMENT_BYTES: u64 = 1 << 20;
 
 /// The result of reading a stopped node's directory before a promotion. The directory is locked, and
@@ -218,8 +219,8 @@ impl Promotion {
         Ok(cluster)
     }
 
-    /// Deletes inboxes, unfinished copies and the shards that are left out. Their blocks have numbers that
-    /// will be used anew.
+    /// Deletes inboxes, unfinished copies and the shards that are not in the promotion's plan, because their
+    /// block numbers will be reused.
     fn forget_unplanned(&self) -> Result<(), store::Error> {
         let store = &self.directory.store;
         let is_kept = |id: &ShardId| id.is_meta() || self.plan.slots.contains_key(id);

@@ -86,7 +86,8 @@ fn plan_with_all(
     Ok(Plan { meta: meta.clone().promoted(survivor), slots })
 }
 
-/// Repeats the splits whose new shards are there. A shard's first slot never changes.
+/// Rebuilds the shard map from `first_map` by repeating each split whose new shard is in `shards`. A shard's
+/// first slot never changes, so it shows where the split was made.
 fn map_of(
     first_map: &ShardMap,
     shards: &BTreeMap<ShardId, Standing>,
@@ -114,7 +115,8 @@ fn learn(survivor: &mut Survivor, shard: &Standing) {
     }
 }
 
-/// How a shard gets the slots that the new map gives it.
+/// Decides how to make a shard's slots match the new map: keep them, cut them, or continue a split. A split
+/// that continues is recorded in `survivor`.
 fn fit(
     survivor: &mut Survivor,
     shard: ShardId,

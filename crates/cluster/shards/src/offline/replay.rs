@@ -29,13 +29,13 @@ use super::repair::repair;
 /// A replay writes a checkpoint when this much has changed, which bounds its memory.
 const DIRTY_BYTES_MAX: usize = 64 << 20;
 
-/// The keys that a [`Finding::Unconfirmed`] names.
+/// The most keys that a [`Finding::Unconfirmed`] lists.
 const KEYS_NAMED_MAX: usize = 5;
 
 /// Memory for the blocks, and for the streams, of the one shard that is being replayed.
 const CACHE_BYTES: usize = 64 << 20;
 
-/// What one directory has of a shard.
+/// One directory's replica of a shard, as a possible source for the replay.
 struct Candidate<'a> {
     /// The directory's index in the list of all directories.
     at: usize,
@@ -56,7 +56,7 @@ struct Replayed<M> {
     /// The commands beyond the last log entry that is known to be committed, and some of their keys.
     unconfirmed: usize,
     unconfirmed_keys: Vec<Bytes>,
-    /// What was written off because no directory can read it.
+    /// The stream entries that were written off because no directory can read them.
     lost: Vec<LostEntries>,
 }
 
@@ -67,7 +67,7 @@ struct Saved {
     header: Bytes,
 }
 
-/// What a replay knows from outside its own directory.
+/// The inputs of a replay that come from outside the directory being replayed.
 struct Surroundings<'a> {
     meta: &'a Meta,
     /// The last log entry that is known to be committed.
@@ -228,8 +228,9 @@ impl<'a> Candidate<'a> {
         self.checkpoint.as_ref()?.snapshot.last_log_id.map(to_journal)
     }
 
-    /// Lost blocks are written off as late as possible, so that earlier writes have the results that
-    /// their clients got: before the first log entry that needs one, or else at the end.
+    /// Loads the checkpoint into `machine`, applies the log, and saves the result. Lost blocks are written off
+    /// just before the first log entry that needs one, or else at the end. Earlier writes thus have the same
+    /// results that their clients got.
     fn replay<M: ReplicaMachine>(
         &self,
         machine: M,

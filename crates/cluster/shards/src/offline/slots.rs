@@ -30,7 +30,7 @@ struct ShardSlots {
     departed: Option<(Slots, SlotState)>,
 }
 
-/// What a shard has of a slot.
+/// Whether a shard owns a slot or, if a split has moved the slot away, which of its keys the shard still has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SlotState {
     Owned,
@@ -85,7 +85,8 @@ impl Sources {
         (owned.start().0..end).any(|slot| self.of(SlotId(slot)) != Some(shard))
     }
 
-    /// A split gives slots to a shard with a higher id, so the highest id has the newest keys.
+    /// For each slot, chooses the shard with the highest id among those that have the slot. That shard has the
+    /// newest keys, because a split gives slots to a shard with a higher id.
     fn choose(shards: &BTreeMap<ShardId, ShardSlots>) -> Self {
         let source = |slot| {
             shards.iter().rev().find_map(|(shard, it)| Some((*shard, it.state_of(SlotId(slot))?)))
@@ -97,7 +98,8 @@ impl Sources {
         self.0[usize::from(slot.0)].map(|(shard, _)| shard)
     }
 
-    /// The slots that are missing, or older than their split.
+    /// The findings for slot ranges that are missing, or that are read from the shard which had them before a
+    /// split.
     pub(super) fn findings(&self, map: &ShardMap, meta: &Meta) -> Vec<Finding> {
         let with_owner = |(slot, source)| (SlotId(slot), map.shard_of_slot(SlotId(slot)), source);
         let all: Vec<_> = (0..SLOTS_COUNT).zip(self.0.iter().copied()).map(with_owner).collect();

@@ -27,7 +27,7 @@ use super::finding::Finding;
 use super::replay;
 use super::slots::Sources;
 
-/// Keys of parts that are listed at once.
+/// The most part keys that are listed in one call to the store.
 const LISTED_KEYS: usize = 256;
 
 /// A cluster's data as some of its stopped nodes have it.
@@ -182,7 +182,8 @@ impl StoppedNodes {
     }
 }
 
-/// Reads a part if the exporter wants it. Returns the piece that ends before it.
+/// Reads a part and adds it to the exporter, if the exporter wants it. Returns the previous piece if this part
+/// begins a new one.
 fn add_part(
     exporter: &mut Exporter,
     store: &dyn Store,

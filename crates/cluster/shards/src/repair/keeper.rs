@@ -120,8 +120,8 @@ impl ReplicaKeeper {
         }
     }
 
-    /// All shards of the cluster. Copies at a limited rate come last: repairs must not wait for
-    /// them.
+    /// All shards of the cluster, with the shards that are moving to this node last. Moves are copied at a
+    /// limited rate, and repairs must not wait for them.
     fn in_order(&self, shards: &LocalShards) -> Vec<ShardId> {
         let meta = shards.meta().unwrap_or_default();
         let is_arriving = |shard: &ShardId| {
@@ -239,8 +239,8 @@ impl ReplicaKeeper {
         Ok(())
     }
 
-    /// The term and index since which this node's replica has not counted. `None` unless the meta
-    /// group confirms now that the shard is elsewhere.
+    /// The term and index of a log entry from which on this node's replica doesn't count towards the shard's
+    /// quorum. `None` unless the meta group confirms now that this node no longer holds the shard.
     async fn moved_away_since(&self, shard: ShardId) -> Option<(u64, u64)> {
         let meta = self.groups.current_meta().await.ok()?;
         if meta.holds(self.me, shard) {
@@ -258,8 +258,8 @@ impl ReplicaKeeper {
         Ok(())
     }
 
-    /// Deletes the damage notes, the store that was set aside and the archive's strays. Call it once
-    /// every damaged shard has been refilled.
+    /// Deletes the damage notes and the store that was set aside, and allows the archive to delete its stray
+    /// files. Call this once every damaged shard has been refilled.
     fn delete_remains(&self, shards: &LocalShards) -> Result<(), FatalCause> {
         let storage = shards.storage();
         if storage.had_damage_notes() {

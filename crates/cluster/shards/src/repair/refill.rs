@@ -33,7 +33,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// gives a transfer up.
 const RENEW_EVERY: Duration = Duration::from_secs(10);
 
-/// A move asks for the chunks of at most this part of a second at once, so that its rate is even.
+/// A move divides each second's allowance of bytes among at least this many requests, so that its rate is even.
+/// A request always asks for at least one chunk.
 const REQUESTS_PER_SECOND_MIN: u64 = 4;
 
 const MICROS_PER_SECOND: u64 = 1_000_000;
@@ -69,8 +70,8 @@ impl Refill<'_> {
         Err(first_error.unwrap_or(RefillError::NoPeer))
     }
 
-    /// Ends a copy that is no longer needed. A move also waits for disk space, whereas the repair of
-    /// a voter goes on.
+    /// Fails if the shard is no longer placed on this node. For a move, also fails if this node lacks disk
+    /// space or memory. The repair of a voter continues despite such a shortage.
     fn check_wanted(&self) -> Result<(), RefillError> {
         let Self { me, shard, .. } = *self;
         let meta = self.shards.meta().unwrap_or_default();
@@ -192,7 +193,8 @@ struct Source<'a> {
     shard: ShardId,
     /// This node's log begins after the entry with this index.
     at_least: u64,
-    /// Whether the cluster's format lets blocks be kept, and a reply have several chunks.
+    /// Whether the cluster's format allows this node to keep the blocks that it has already received, and
+    /// allows several chunks in one reply.
     keeps_blocks: bool,
     /// The number of the next request, and how many chunks it asks for.
     number: u64,
@@ -201,7 +203,8 @@ struct Source<'a> {
 }
 
 impl<'a> Source<'a> {
-    /// The next chunks; none after the last. The first request names the `known` blocks.
+    /// Fetches the next chunks from the peer. The result is empty after the last chunk. In the first request,
+    /// `known` lists the blocks that this node already has.
     async fn fetch(&mut self, known: Option<Bytes>) -> Result<Vec<Bytes>, RefillError> {
         let Self { router, peer, shard, at_least, number, .. } = *self;
         let count = u8::try_from(self.count).expect("a request asks for few chunks");
@@ -222,8 +225,8 @@ impl<'a> Source<'a> {
         Ok(reply.body)
     }
 
-    /// Keeps the peer's transfer open, however long this node takes to write. It never ends: the next
-    /// request for chunks finds out about a failure.
+    /// Keeps the peer's transfer open, however long this node takes to write. The future never completes and
+    /// ignores errors, because the next request for chunks detects a failure.
     fn renew(&self) -> impl Future<Output = Infallible> + use<'a> {
         let Self { router, peer, shard, keeps_blocks, .. } = *self;
         async move {

@@ -122,7 +122,8 @@ impl Repairer<'_> {
         Ok(())
     }
 
-    /// Returns false if parts are lost that no peer has supplied.
+    /// Repairs the lost archived parts of a running replica from peers. Returns false if some parts are still
+    /// lost.
     async fn repair_running(&self, shards: &LocalShards, shard: ShardId) -> Result<bool, Broken> {
         let storage = shards.storage();
         // What was repaired stays on the list until a checkpoint has it.
@@ -223,7 +224,8 @@ impl Repairer<'_> {
         Ok(if moved_on.is_empty() { Remedy::Waits } else { Remedy::CopyFrom(moved_on) })
     }
 
-    /// The peers whose checkpoints have removed or changed one of these parts, and have lost none.
+    /// The peers whose checkpoints have removed or changed at least one of the parts in `keys`. A peer that has
+    /// lost any of these parts is left out.
     async fn moved_on(
         &self,
         storage: &Storage,
@@ -245,13 +247,15 @@ impl Repairer<'_> {
         Ok(moved_on)
     }
 
-    /// A peer's answers for the first keys; `None` if there is no good reply.
+    /// Asks a peer for the parts with these keys. The answers may cover only a prefix of `keys`. `None` if the
+    /// call fails or the reply doesn't decode.
     async fn ask(&self, peer: NodeId, shard: ShardId, keys: &[Bytes]) -> Option<Vec<Answer>> {
         let reply = self.router.call(peer, shard, Method::Parts, encode_request(keys), TIMEOUT);
         decode_reply(keys, reply.await.ok()?).ok()
     }
 
-    /// Asks the peers for all that is known to be lost. Returns the blocks that none has supplied.
+    /// Asks the peers for all parts that the replica is known to have lost. Returns the blocks that no peer has
+    /// supplied.
     async fn repair(
         &self,
         storage: &Storage,
@@ -316,8 +320,8 @@ async fn lost_keys(storage: &Storage, shard: ShardId, after: Bytes) -> Result<Ve
     Ok(storage.offload().run(move || archive.lost_keys(shard, &after, KEYS_MAX)).await?)
 }
 
-/// A replica's entries in some blocks. Empty if a page has turned out to be lost, too: the next round
-/// has it among the blocks.
+/// Describes the stream entries that the replica had in the lost `blocks`. Empty if an index page turns out to
+/// be lost, too. The next round of repair then includes that page.
 async fn entries_in(
     storage: &Storage,
     replica: &Arc<Replica<Data>>,
@@ -335,7 +339,7 @@ async fn entries_in(
     }
 }
 
-/// Keeps the parts from a peer that are right for this replica.
+/// Checks the parts in a peer's `answers` against this replica's state, and returns the parts that match.
 async fn own_parts(
     storage: &Storage,
     replica: &Arc<Replica<Data>>,
@@ -358,7 +362,8 @@ async fn own_parts(
     storage.offload().run(check).await
 }
 
-/// Gives parts to the archive, and returns their keys; none if the disk is full.
+/// Passes replacements for lost parts to the archive, and returns their keys. Returns no keys if the disk is
+/// full.
 async fn take(storage: &Storage, shard: ShardId, parts: Vec<Part>) -> Result<Vec<Bytes>, Broken> {
     let archive = storage.archive().clone();
     let take = move || match archive.repair(shard, &parts) {

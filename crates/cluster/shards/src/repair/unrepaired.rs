@@ -12,7 +12,7 @@ pub(crate) struct Unrepaired {
     pub(crate) blocks: Vec<LostBlocks>,
     /// The stream entries that this replica had in the lost `blocks`.
     pub(crate) entries: Vec<LostEntries>,
-    /// The peers that have answered for all of the blocks, and have none.
+    /// The peers that have confirmed that they can supply none of the lost `blocks`.
     pub(crate) confirmed_by: BTreeSet<NodeId>,
     /// The index of the last log entry that the replica can apply, if its group is stopped because it
     /// cannot apply the next entry.

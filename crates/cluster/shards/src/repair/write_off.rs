@@ -32,10 +32,10 @@ use crate::repair::unrepaired::Unrepaired;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// How far a node's replica of a shard gets in the log.
+/// How far a node's replica of a shard has applied the log, and whether it is stuck there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Position {
-    /// It waits for a peer's checkpoint.
+    /// The node is waiting for a peer's checkpoint of the shard.
     NoReplica,
     Running(u64),
     Stuck(u64),

@@ -38,7 +38,7 @@ use crate::split::state::{BUSY, progress, under_way};
 /// The first byte of a request.
 const VERSION: u8 = 1;
 
-/// A voter that needs longer to tell its stage is not waited for.
+/// Timeout for asking a voter for its `ForkStage`. The split doesn't wait for a voter that answers more slowly.
 const CALL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A node's progress in creating its replica of the new shard of a split.

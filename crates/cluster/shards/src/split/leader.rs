@@ -99,7 +99,8 @@ impl<'a> SplitLeader<'a> {
         BUSY
     }
 
-    /// Whether the voters have reached a stage: all that answer, or a majority for some time.
+    /// Whether enough voters have reached the stage `wanted`. A majority is always required. The other voters
+    /// that answer, and the standbys, are then awaited for at most `STRAGGLERS_TIMEOUT`.
     async fn are_voters_ready(
         &mut self,
         group: &DataGroup,

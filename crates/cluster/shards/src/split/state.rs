@@ -25,7 +25,8 @@ pub(super) fn progress(group: &DataGroup, split: &Split) -> SplitProgress {
     group.replica.with(|data| data.state().split_progress(split.number))
 }
 
-/// This node's copy for a split, if it is making one.
+/// The status of this node's copy of the data for the split's new shard; `None` if this node is making no such
+/// copy.
 pub(crate) fn fork_of(shards: &LocalShards, split: &Split) -> Option<ForkStatus> {
     let fork = shards.group(split.shard)?.replica.fork_status()?;
     (fork.number == split.number).then_some(fork)

@@ -32,8 +32,8 @@ struct Moment {
     wall_ms: u64,
 }
 
-/// The wall clock counts as set if it has moved by more than this against the monotonic clock. A smaller
-/// difference comes from reading the two clocks one after the other.
+/// The wall clock is considered to have been adjusted if it has moved by more than this relative to the
+/// monotonic clock. A smaller difference comes from reading the two clocks one after the other.
 const CLOCKS_APART_MS: u64 = 100;
 
 impl LagMeter {
@@ -80,7 +80,8 @@ impl LagMeter {
         }
     }
 
-    /// Returns false if a leader does not answer, or if this node lacks a shard.
+    /// Waits until every replica on this node has caught up with its leader. Returns false if a leader does not
+    /// answer, or if this node lacks a shard.
     async fn catch_up_with_all(&self) -> bool {
         let groups = self.groups.all();
         let asked = try_join_all(groups.iter().map(|group| catch_up(&self.router, group))).await;
@@ -90,7 +91,8 @@ impl LagMeter {
         asked.is_ok() && map.is_some_and(|map| map.shards().all(was_asked))
     }
 
-    /// A follower applies log entries before it has synced them. A failure ends the node.
+    /// Syncs the journal, because a follower applies log entries before it has synced them. Returns whether
+    /// that succeeded. A failed sync ends the node.
     async fn sync(&self) -> bool {
         let Some(storage) = self.groups.storage() else { return false };
         replica::log::sync(storage.journal()).await.is_ok()

@@ -72,7 +72,8 @@ impl SplitGuard {
         self.groups.get(shard).is_some_and(|group| group.replica.checkpoint().is_some())
     }
 
-    /// Whether a shard comes from a split of which this node lacks the cut, or the new shard.
+    /// Whether this node has missed the split that created `new`: it lacks the new shard, or its replica of the
+    /// old shard has not been cut. False if no split created `new`.
     fn has_missed(&self, map: &ShardMap, new: ShardId) -> bool {
         let Some((old, (cut, _))) = map.parent_of(new).zip(map.slots_of(new)) else { return false };
         !self.has(new) || !self.is_cut(old, cut)
@@ -110,7 +111,8 @@ fn is_split_from(map: &ShardMap, new: ShardId, old: ShardId) -> bool {
     std::iter::successors(map.parent_of(new), |it| map.parent_of(*it)).any(|it| it == old)
 }
 
-/// A log entry that does not decode is left to the replica, which ends the node.
+/// The split steps in a log entry. Empty if the entry does not decode: the replica handles that error by ending
+/// the node.
 fn split_steps(entry: &Entry) -> Vec<SplitStep> {
     let EntryPayload::Normal(proposal) = &entry.payload else { return Vec::new() };
     let runs = Batch::decode(&proposal.0).map(|batch| batch.runs).unwrap_or_default();

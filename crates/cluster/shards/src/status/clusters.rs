@@ -42,7 +42,7 @@ fn fenced(successor: &Successor) -> Problem {
     ProblemKind::Fenced.at(None, cause, next_step)
 }
 
-/// Another cluster runs on nodes of the cluster from which this one was promoted.
+/// The problem to report if another cluster runs on nodes of the cluster from which this one was promoted.
 fn at_former_nodes(lineage: &Lineage, foreign_node: ForeignNode, nodes: &[NodeId]) -> Problem {
     let ForeignNode { cluster, is_fenced } = foreign_node;
     let nodes = named("node", nodes);

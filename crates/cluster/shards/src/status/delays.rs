@@ -15,8 +15,8 @@ const STUCK_AFTER: Duration = Duration::from_secs(30);
 /// Tracks for how long the shard moves to this node, and its copy for a split, have made no progress.
 #[derive(Default)]
 pub(super) struct Delays {
-    /// The shards that are moving to this node, with the most bytes that a copy of each has had. A
-    /// copy that starts again and again makes no progress.
+    /// The shards that are moving to this node, each with the most bytes that any attempt to copy it has
+    /// reached. Using the maximum means that a copy which keeps restarting doesn't count as progress.
     arriving: Option<Unchanged<BTreeMap<ShardId, u64>>>,
     fork: Option<Unchanged<ForkStatus>>,
 }
@@ -28,7 +28,7 @@ struct Unchanged<T> {
 }
 
 impl<T: PartialEq> Unchanged<T> {
-    /// Notes the present value, or that there is none.
+    /// Stores `value` in `known`, and resets `since` only if the value has changed. `None` clears `known`.
     fn observe(known: &mut Option<Self>, value: Option<T>) {
         if known.as_ref().map(|known| &known.value) != value.as_ref() {
             *known = value.map(|value| Self { value, since: Instant::now() });

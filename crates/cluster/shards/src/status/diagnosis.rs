@@ -143,7 +143,8 @@ impl Diagnoser {
         }
     }
 
-    /// The entries that hold back others in the replicas of this node, by kind.
+    /// The stream entries that hold back the delivery or removal of other entries in this node's replicas,
+    /// sorted by kind of obstacle.
     fn obstacles(&self) -> Vec<Obstacle> {
         let now = Stamp { now_ms: self.clock.median_ms() };
         let mut all = Vec::new();
@@ -154,7 +155,8 @@ impl Diagnoser {
         all
     }
 
-    /// A member without a connection. Only the node that dials knows why.
+    /// The problem to report if the member `peer` is not connected. The reason is included only if this node is
+    /// the one that dials.
     fn unreachable(&self, status: &NodeStatus, peer: &PeerStatus) -> Option<Problem> {
         if peer.connected || peer.state.is_lost() || peer.state.is_new() {
             return None;
@@ -185,7 +187,7 @@ impl Diagnoser {
         None
     }
 
-    /// Data shards without space for appends.
+    /// The problem to report if data shards refuse appends for lack of disk space.
     fn refused_appends(&self, placements: &[ShardPlacement]) -> Option<Problem> {
         let mut full: Vec<ShardId> = placements.iter().map(|it| it.shard).collect();
         full.retain(|shard| !shard.is_meta() && self.intake.full_voter(*shard).is_some());
@@ -199,7 +201,8 @@ impl Diagnoser {
         Some(ProblemKind::AppendsRefused.at(None, cause, "free disk space on the full nodes"))
     }
 
-    /// This node's replicas that should run, and wait for a peer's checkpoint.
+    /// The problem to report if replicas that should run on this node are damaged and wait for a peer's
+    /// checkpoint.
     fn damage(&self, shards: &LocalShards, meta: &Meta) -> Option<Problem> {
         let unrepaired = self.keeper.unrepaired.all();
         let mut damaged = all_shards(meta);
@@ -223,7 +226,8 @@ impl Diagnoser {
         ))
     }
 
-    /// A node that was admitted, and is absent or was found unreachable.
+    /// The problem to report if an admitted node has not connected, or cannot join because it was found
+    /// unreachable.
     fn stuck_join(&self, peer: &PeerStatus) -> Option<Problem> {
         if !peer.state.is_new() {
             return None;
@@ -287,7 +291,7 @@ impl Diagnoser {
         )
     }
 
-    /// This node's copy for a split, if it waits.
+    /// The problem to report if this node's copy for a split waits for disk space or makes no progress.
     fn stuck_split(&self, shards: &LocalShards, meta: &Meta) -> Option<Problem> {
         let split = meta.split()?;
         let fork = fork_of(shards, &split)?;

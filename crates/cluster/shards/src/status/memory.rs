@@ -9,7 +9,8 @@ use streams::memory::{LargeKey, MemoryKind, MemoryLevel, NodeMemory};
 
 use crate::local::memory::MemorySurvey;
 
-/// The problem of a node whose memory is low. `survey` is that of this node, whose keys can be named.
+/// The problem to report if the memory of `peer` is low. `survey` always describes the local node, and supplies
+/// the names of the largest keys.
 pub(super) fn of_node(
     status: &NodeStatus,
     peer: &PeerStatus,
@@ -85,8 +86,8 @@ fn largest_keys(node: NodeId, keys: &[LargeKey]) -> String {
     )
 }
 
-/// Names the streams that forget request ids sooner than their users may expect. Only a shard's leader does,
-/// so that each is named once.
+/// Reports the streams that forget request ids sooner than their users may expect. Covers only the shards that
+/// this node leads, so that each stream is reported once.
 pub(super) fn of_dropped_ids(status: &NodeStatus) -> impl Iterator<Item = Problem> {
     let next_step = if status.format.has(Feature::RulesV15) {
         "spread its appends over more streams. If retries always come sooner, say so with IDMP-DURATION of XCFGSET"

@@ -149,8 +149,8 @@ impl StatusReader {
             && !status.health.serves_less(me)
     }
 
-    /// Whether a replica lacks a leader because none could serve it, and not because it has yet to
-    /// hear from one.
+    /// Whether a replica has no leader because no working leader is available. False if the replica may simply
+    /// not have heard from its leader yet.
     fn has_no_working_leader(&self, replica: &ShardStatus) -> bool {
         let Some(leaderless) = replica.leaderless else { return false };
         let has_waited = replica.committed_index > 0 || leaderless >= FIRST_LEADER_WAIT;
@@ -222,6 +222,7 @@ impl StatusReader {
         }
     }
 
+    /// The leader, the voters and any move of each shard. With `is_full`, includes moves that are only planned.
     /// `own` has this node's replicas, ordered by shard.
     fn placements(&self, meta: &Meta, own: &[ShardStatus], is_full: bool) -> Vec<ShardPlacement> {
         let planned =

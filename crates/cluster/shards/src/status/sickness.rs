@@ -11,7 +11,8 @@ pub(crate) fn problems(health: &Health) -> Vec<Problem> {
     health.vitals.keys().flat_map(of_node).flatten().collect()
 }
 
-/// A link is blamed on the end with more stalled links, or on both.
+/// The problem to report if `node` is blamed for a stalled link. Of a link's two nodes, the one with more
+/// stalled links is blamed. In a tie, both are.
 fn stalled_links(health: &Health, node: NodeId) -> Option<Problem> {
     let stalled = |of: NodeId| {
         health

@@ -12,7 +12,7 @@ use crate::disk::gauge::DiskGauge;
 use crate::local::storage::Storage;
 use crate::repair::unrepaired::Unrepaired;
 
-/// A text names this many ranges of lost entries, and counts the rest.
+/// The most ranges of lost entries that a problem's text lists. The remaining entries are only counted.
 const RANGES_NAMED_MAX: usize = 3;
 
 const REPAIR_OR_WRITE_OFF: &str = "start all nodes, and check its disk. If no replica has the entries, \

@@ -7,7 +7,8 @@ use replication::group::shard::RaftGroup;
 use shard_api::LEASE;
 use tokio::time::Instant;
 
-/// What is added to a lease for clocks that run at different speeds: a tenth.
+/// The lease time is divided by this to get the margin for clock drift, which the leader adds before it
+/// considers a lease expired.
 const DRIFT_PART: u32 = 10;
 
 #[derive(Default)]

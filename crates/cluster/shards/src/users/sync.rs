@@ -26,11 +26,12 @@ use crate::users::leases::Leases;
 const RENEW_EVERY: Duration = Duration::from_millis(500);
 const RETRY_EVERY: Duration = Duration::from_millis(20);
 
-/// How long a node that starts without users waits to hear of any. After that it serves clients, so
-/// that a lone node of a cluster without users can be inspected.
+/// How long a node that starts without users waits to learn whether the cluster has any. After that it serves
+/// clients, so that a lone node of a cluster without users can be inspected.
 const FIRST_WAIT: Duration = Duration::from_secs(2);
 
-/// How long users that this node has applied wait for the leader's message about them.
+/// After applying a change of the users, this node waits this long for the leader to send the same change. It
+/// then adopts the users from its own replica.
 const SPREAD_WAIT: Duration = Duration::from_millis(100);
 
 /// Keeps the users that this node knows current.

@@ -43,7 +43,7 @@ impl Connection {
         &self.queues[lane.number()]
     }
 
-    /// Notes the counter of the socket that carries a lane.
+    /// Registers `received` as the counter of received bytes for the socket that carries `lane`.
     pub(super) fn count_with(&self, lane: Lane, received: &ByteCount) {
         self.received[lane.socket_number()].get_or_init(|| received.clone());
     }

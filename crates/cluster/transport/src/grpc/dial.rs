@@ -69,8 +69,9 @@ fn set_failure(shared: &Shared, peer: NodeId, failure: Option<DialError>) {
     }
 }
 
-/// Connects to a peer at its known address, or else at one that it has announced. The known one comes
-/// first, so that this node never prefers a copy of a running peer. The error is that of the known one.
+/// Connects to a peer at its known address, or else at an address that it has announced. The known address is
+/// tried first, so that this node never prefers a clone of a running peer. If both fail, returns the error for
+/// the known address.
 async fn reach_anywhere(
     shared: &Arc<Shared>,
     peer: NodeId,

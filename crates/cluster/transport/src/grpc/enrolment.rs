@@ -19,8 +19,8 @@ use crate::enrolment::{Answer, Answerer, Applicant, Obstacle, Purpose, Question}
 use crate::error::DialError;
 use crate::frames::{cluster_bytes, cluster_of};
 
-/// A member that is asked for an id calls the applicant back, catches up with the meta group, and
-/// commits a change. The question is repeated after this time, which does no harm.
+/// Timeout for a request for a node id. The answering member must call the applicant back, catch up with the
+/// meta group, and commit a change. After a timeout the request is retried, which is safe.
 const ENROL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Holds the object that answers enrolment questions for this node, once it has been set.

@@ -25,8 +25,9 @@ impl Threads {
         Self { for_sockets: for_sockets.iter().cloned().map(Arc::new).collect(), main }
     }
 
-    /// A thread with the fewest sockets. Each peer opens a quiet socket and then a busy one, so every other
-    /// round goes backwards: otherwise half of the threads would get all busy sockets.
+    /// Returns a thread with the fewest sockets. Ties go to the first thread in one round of assignments, and
+    /// to the last thread in the next. Each peer opens a quiet socket and then a busy one, so a fixed order
+    /// would give all busy sockets to half of the threads.
     pub(super) fn least_used(&self) -> Thread {
         let by_use = self.for_sockets.iter().enumerate().min_by_key(|(at, thread)| {
             let round = Arc::strong_count(thread);

@@ -9,8 +9,8 @@ use crate::protocol::arguments::{Args, integer, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
 use crate::spec::{Doc, DocGroup};
 
-/// Later than any clock. A relative time must stay below the largest number when this is added to
-/// it.
+/// An upper bound on any clock reading, in Unix milliseconds. A relative expiry time plus this bound must fit
+/// an `i64`.
 const CLOCK_MS_MAX: i64 = 1 << 43;
 
 pub static EXPIRE: Doc = Doc {

@@ -100,12 +100,12 @@ pub(crate) fn many_expiring(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(command(pairs, options.condition, options.expiry, SetReply::Flag))
 }
 
-/// SETEX and PSETEX, whose time stands between key and value.
+/// Builds the command for SETEX or PSETEX, whose arguments are `key time value`.
 fn expiring(args: Args<'_>, expiry: Expiry) -> Command {
     command(&[args[1].clone(), args[3].clone()], Condition::Always, Some(expiry), SetReply::Ok)
 }
 
-/// The arguments behind the command's name, if each key has its value.
+/// Returns the key-value pairs after the command's name. Fails if the last key has no value.
 fn pairs<'a>(name: &str, args: Args<'a>) -> Result<Args<'a>, SyntaxError> {
     if args.len() % 2 == 1 { Ok(&args[1..]) } else { Err(SyntaxError::Arity(name.to_owned())) }
 }

@@ -50,7 +50,7 @@ pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(Command::AddAll(add))
 }
 
-/// Splits `count` names with their values from the rest.
+/// Splits `texts` into its first `count` field-value pairs and the remaining arguments.
 fn counted_pairs<'a>(
     count: &[u8],
     texts: &'a [Bytes],

@@ -35,7 +35,7 @@ pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(Command::Claim(claim))
 }
 
-/// Parses one option. Returns how many arguments behind its name belong to it.
+/// Parses one option into `claim`. Returns how many arguments it consumed after the option's name.
 fn take(claim: &mut Claim, option: &[u8], behind: Args<'_>) -> Result<usize, SyntaxError> {
     if is_word(option, "FORCE") {
         claim.force = true;

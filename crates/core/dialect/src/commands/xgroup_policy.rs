@@ -125,8 +125,8 @@ fn policy(edition: Edition, mut rest: &[Bytes]) -> Result<Option<Policy>, Syntax
     }
 }
 
-/// The syntax to show for a wrong option. A number is one value too many for the `previous` option, and
-/// an unknown word gets all options.
+/// The syntax to show in the error for an invalid option. If `option` starts with a digit, it is taken as an
+/// extra value of `previous`, whose syntax is shown. For an unknown word, the syntax of all options is shown.
 fn form_of(option: &[u8], previous: &[u8]) -> String {
     let meant = if option.first().is_some_and(u8::is_ascii_digit) { previous } else { option };
     let has_it =

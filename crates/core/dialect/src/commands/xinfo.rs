@@ -6,7 +6,7 @@ use crate::protocol::arguments::{Args, integer, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
 use crate::spec::{Doc, DocGroup};
 
-/// Redis's default for COUNT: items of each list.
+/// Redis's default for the COUNT of XINFO STREAM FULL: the most items in each list of the reply.
 const FULL_COUNT_DEFAULT: u64 = 10;
 
 pub static DOC: Doc = Doc {

@@ -117,7 +117,7 @@ impl<'a> Options<'a> {
         }
     }
 
-    /// Parses one option. Returns how many arguments behind its name belong to it.
+    /// Parses one option. Returns how many arguments it consumed after the option's name.
     fn take(
         &mut self,
         option: &[u8],

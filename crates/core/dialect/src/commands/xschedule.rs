@@ -83,7 +83,7 @@ pub(crate) fn schedule_in(edition: Edition, args: Args<'_>) -> Result<Command, S
     }
 }
 
-/// Parses the `rest` of the arguments, behind the time.
+/// Builds the XSCHEDULE command from `rest`, the arguments that follow the time option.
 fn entry(
     edition: Edition,
     args: Args<'_>,

@@ -64,8 +64,8 @@ impl TrimOptions {
         }
     }
 
-    /// Combines the options. `missing` is the error if the command requires them and there are
-    /// none.
+    /// Validates the options and combines them into a `Trim`. A command that requires MAXLEN or MINID passes
+    /// `missing`, the error to return if neither was given.
     pub(crate) fn finish(self, missing: Option<SyntaxError>) -> Result<Option<Trim>, SyntaxError> {
         let Self { keep, approximate, limit, references } = self;
         let references = references.unwrap_or_default();

@@ -95,7 +95,7 @@ pub(crate) static ZREVRANGEBYSCORE: Doc = Doc {
     complexity: "O(log N + M) for M members",
 };
 
-/// What the ends of a range are.
+/// Whether the bounds of a range are ranks, scores or member names.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum By {
     Rank,
@@ -107,7 +107,7 @@ pub(crate) fn any(args: Args<'_>) -> Result<Query, SyntaxError> {
     read(args, None, None)
 }
 
-/// Behind its target, ZRANGESTORE has the arguments of ZRANGE, except for WITHSCORES.
+/// Parses ZRANGESTORE. After the destination key it takes the arguments of ZRANGE, except for WITHSCORES.
 pub(crate) fn store(args: Args<'_>) -> Result<Command, SyntaxError> {
     let Query::Collection { key: source, reading, .. } = any(&args[1..])? else {
         return Err(SyntaxError::Syntax);

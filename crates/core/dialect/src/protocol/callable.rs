@@ -13,7 +13,8 @@ use streams::scripting::{Edition, Effect};
 
 use super::error::{Echo, SyntaxError};
 
-/// The commands by their paths, each with the first edition that has it and the most that it may do.
+/// The commands that scripts may call. Each row has the first script edition that allows the commands, their
+/// strongest possible effect, and their paths, such as `xinfo|groups`.
 const TABLE: &[(Edition, Effect, &str)] = &[
     (
         Edition::First,

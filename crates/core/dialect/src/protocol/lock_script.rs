@@ -38,7 +38,8 @@ pub enum LockAction {
     Extend,
     /// Adds to the lock's time to live if the script's last argument is 0; otherwise replaces that time.
     ExtendOrReplace,
-    /// As [`ExtendOrReplace`], unless the new time to live is not positive.
+    /// Adds to the lock's time to live or replaces it, like [`ExtendOrReplace`]. The time to live stays
+    /// unchanged if the result would not be positive.
     ExtendOrKeep,
     /// Returns the lock's remaining time to live.
     Lifetime,

@@ -197,7 +197,8 @@ fn entries(out: &mut Writer<'_>, found: &[Entry]) {
     each(out, found, entry);
 }
 
-/// The beginning of a list of entries. The connection writes the others when they arrive.
+/// Writes the array header for all entries of a reply, followed by the `first` entries. The connection writes
+/// the remaining `others_count` entries when they arrive.
 fn first_entries(out: &mut Writer<'_>, first: &[Entry], others_count: u64) {
     out.array(first.len() + others_count as usize);
     first.iter().for_each(|it| entry(out, it));

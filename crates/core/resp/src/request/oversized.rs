@@ -14,7 +14,7 @@ pub(super) struct Oversized {
     /// The request's first argument, the command name, truncated; empty if that argument is itself too
     /// large.
     pub(super) name: Bytes,
-    /// Its size, as far as it has been announced.
+    /// The request's size in bytes, according to the lengths that it has announced so far.
     bytes: usize,
 }
 
@@ -74,7 +74,8 @@ impl RequestParser {
         Ok(true)
     }
 
-    /// The length of the next bulk string, whose line is discarded.
+    /// Parses and discards the length line of the next bulk string. Returns the length, or `None` if the line
+    /// is incomplete.
     fn next_discarded(
         &mut self,
         input: &mut BytesMut,

@@ -135,7 +135,7 @@ impl Builder {
         Ok(())
     }
 
-    /// Only strings have methods, so `text:name(..)` is `string.name(text, ..)`.
+    /// Compiles the method call `text:name(..)` as `string.name(text, ..)`, since only strings have methods.
     fn method_call(
         &mut self,
         primary: &PrimaryExpression<Word>,
@@ -176,7 +176,8 @@ impl Builder {
         }
     }
 
-    /// An error in an argument is not caught: Lua evaluates arguments before it calls `pcall`.
+    /// Compiles a call of `pcall`. An error in an argument is not caught, because Lua evaluates the arguments
+    /// before it calls `pcall`.
     fn pcall(&mut self, arguments: &[Expression<Word>]) -> Compiled {
         let Some((function, arguments)) = arguments.split_first() else {
             return self.refuse(Construct::CallOfValue);

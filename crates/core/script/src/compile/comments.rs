@@ -1,7 +1,8 @@
 //! `--[=== x ===]` is a short comment in Lua: only `[`, any number of `=` and another `[` begin a long
 //! one. The lexer of `ottavino` takes every `--[=` for the beginning of a long comment.
 
-/// Replaces the `[` that begins a short comment by a space. Strings stay as they are.
+/// Returns a copy of the source in which a space replaces the `[` of each short comment that starts with `--[`.
+/// The lexer could otherwise mistake the comment for a long one. String literals are unchanged.
 pub(super) fn with_plain_short_comments(source: &[u8]) -> Vec<u8> {
     let mut copy = source.to_vec();
     let mut at = 0;

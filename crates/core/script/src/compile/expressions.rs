@@ -115,7 +115,8 @@ impl Builder {
         Ok(())
     }
 
-    /// The left operand is on the stack.
+    /// Compiles a binary operator and its right operand. The code that pushes the left operand must already be
+    /// emitted.
     fn binary(&mut self, operator: BinaryOperator, right: &Expression<Word>) -> Compiled {
         let operator = match operator {
             BinaryOperator::And => return self.short_circuit(Op::And, right),
@@ -205,7 +206,8 @@ impl Builder {
         Ok(())
     }
 
-    /// Pushes a variable. The fields after it only serve to name it in an error.
+    /// Emits the instruction that pushes the variable `name`. `fields` is used only for the error if `name` is
+    /// not a variable.
     fn variable(&mut self, name: &Word, fields: &[SuffixPart<Word>]) -> Compiled {
         self.line = name.line;
         let slot = match self.lookup(name) {

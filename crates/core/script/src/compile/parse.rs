@@ -26,7 +26,8 @@ impl AsRef<[u8]> for Word {
     }
 }
 
-/// Makes the words of a script, in the order of its text.
+/// The parser's string interner. It creates a `Word` for each name or string in source order, and gives it the
+/// next line number from `lines`.
 #[derive(Default)]
 struct Words {
     lines: std::vec::IntoIter<u32>,
@@ -52,8 +53,9 @@ pub(super) fn line_of(number: LineNumber) -> u32 {
     number.0 as u32 + 1
 }
 
-/// Replaces the letters of `\x`, `\z` and `\u`, so that the lexer refuses them exactly where they
-/// are escapes. In a comment, in a long string or after an escaped backslash it sees no difference.
+/// Returns a copy of the source with `\x`, `\z` and `\u` replaced by `\?`, so that the lexer refuses these
+/// escapes. The replacement causes no error where they are not escapes: in a comment, in a long string or after
+/// an escaped backslash.
 fn with_new_escapes_invalid(source: &[u8]) -> Vec<u8> {
     let mut copy = source.to_vec();
     for (at, pair) in source.windows(2).enumerate() {

@@ -183,7 +183,7 @@ impl Builder {
         Ok(())
     }
 
-    /// A block that goes back to the top of its loop, and that `break` leaves.
+    /// Compiles a loop's body, followed by a jump back to `top`. Each `break` in the body jumps past the loop.
     fn loop_body(&mut self, top: Address, body: &Block<Word>) -> Compiled {
         let outer_breaks = self.breaks.replace(Vec::new());
         self.block(body)?;
@@ -229,7 +229,7 @@ impl Builder {
         self.declare_all(variables)
     }
 
-    /// As in Lua, everything is evaluated before anything is assigned.
+    /// Compiles an assignment. As in Lua, all expressions are evaluated before any target is assigned.
     fn assignment(&mut self, statement: &AssignmentStatement<Word>) -> Compiled {
         let targets = &statement.targets;
         if targets.len() > TARGETS_MAX {

@@ -15,8 +15,8 @@ use crate::value::Value;
 pub(super) const STATUS_FIELD: &str = "ok";
 pub(super) const ERROR_FIELD: &str = "err";
 
-/// The fields that make a table one of RESP3's own types in Redis. Such a result is refused, since
-/// an empty list in its place would be a wrong answer.
+/// The table fields that make Redis return a script's result as a RESP3 type, such as a map. Weir refuses such
+/// a result, because converting the table to an empty list would give a wrong reply.
 const RESP3_FIELDS: [(&str, Type); 5] = [
     ("double", Type::Number),
     ("big_number", Type::Text),

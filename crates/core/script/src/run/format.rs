@@ -8,9 +8,10 @@ use super::item::{FRACTION_STEPS, Item};
 use crate::number;
 use crate::template::{self, Conversion, Directive, Padding, Piece};
 
-/// The steps for a directive, whose text is allocated, padded and copied.
+/// The steps charged for each directive of `string.format`, whose output is allocated, padded and copied.
 const DIRECTIVE_STEPS: usize = 20;
-/// The steps for each digit of a fraction that a directive asks for.
+/// The steps charged for each digit of a `%f` or `%g` directive. The digit count is the precision or the length
+/// of the formatted number, whichever is greater.
 const DIGIT_STEPS: usize = 8;
 
 pub(super) fn format(args: &mut Arguments) -> Outcome<Item> {

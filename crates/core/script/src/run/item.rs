@@ -9,14 +9,16 @@ use super::budget::Budget;
 use super::error::Abort;
 use crate::number;
 
-/// The steps for writing a short integer, and for allocating its text.
+/// The steps charged for formatting an integer of at most 14 digits, and for allocating its text.
 const INTEGER_STEPS: usize = 4;
 /// The steps charged for formatting a number that is not a short integer, which can need arithmetic on
 /// long integers.
 pub(super) const FRACTION_STEPS: usize = 100;
-/// Reading a number costs a step for each byte, up to as many digits as can decide its rounding.
+/// Parsing a number is charged one step per byte, up to this limit: the most digits that can affect its
+/// rounding.
 const DIGITS_MAX: usize = 800;
-/// A number with more digits than fit 64 bits can need arithmetic on long integers to be read.
+/// The most decimal digits that always fit 64 bits. Parsing a longer number can need big-integer arithmetic,
+/// and is charged extra.
 const SHORT_DIGITS_MAX: usize = 19;
 const LONG_READING_STEPS: usize = 400;
 

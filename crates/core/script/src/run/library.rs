@@ -14,7 +14,8 @@ use crate::program::Builtin;
 /// The steps for a call, which allocates its arguments and its results.
 const CALL_STEPS: usize = 4;
 
-/// Calls a function from a line of the script, and returns its results.
+/// Calls a built-in function with the arguments `items`, and returns its results. `line` is the source line of
+/// the call.
 pub(super) fn call(
     builtin: Builtin,
     items: Vec<Item>,
@@ -130,7 +131,7 @@ fn with_case(args: &mut Arguments, change: fn(&[u8]) -> Vec<u8>) -> Outcome<Item
     Ok(Item::Text(change(&text).into()))
 }
 
-/// The result shares the memory of the whole string.
+/// Implements `string.sub`. The result shares the memory of the original string.
 fn substring(args: &mut Arguments) -> Outcome<Item> {
     let text = args.text(1)?;
     let length = text.len() as i64;
@@ -207,7 +208,8 @@ fn status_reply(args: &mut Arguments) -> Outcome<Item> {
     }
 }
 
-/// The first word of the message is its code. A message of one word gets the code `ERR`.
+/// Implements `redis.error_reply`. The first word of the message is the error code. A message of one word gets
+/// the code `ERR`.
 fn error_reply(args: &mut Arguments) -> Outcome<Item> {
     let [Item::Text(message)] = args.items.as_slice() else {
         return misused_reply(args.heap);
@@ -220,7 +222,8 @@ fn error_reply(args: &mut Arguments) -> Outcome<Item> {
     Ok(args.heap.new_record(ERROR_FIELD, text)?)
 }
 
-/// Redis returns this error as a value, instead of raising it.
+/// The error for wrong arguments to `redis.status_reply` or `redis.error_reply`. As in Redis, it is returned as
+/// a value instead of being raised.
 fn misused_reply(heap: &mut Heap) -> Outcome<Item> {
     Ok(heap.new_record(ERROR_FIELD, "ERR wrong number or type of arguments".into())?)
 }

@@ -48,7 +48,7 @@ pub(super) struct Machine<'a> {
     /// The variables by slot. Those beyond its end are nil.
     locals: Vec<Item>,
     loops: BTreeMap<Slot, Loop>,
-    /// Where each function that is under way returns to.
+    /// The return address of each active function call, the innermost last.
     returns: Vec<usize>,
     handlers: Vec<Handler>,
 }
@@ -227,7 +227,8 @@ impl<'a> Machine<'a> {
         Ok(())
     }
 
-    /// The results of a function are already where its arguments were.
+    /// Returns from the current function, or ends the script if no function is active. A function's results
+    /// need not be moved: they are already on the stack in place of its arguments.
     fn leave(&mut self) -> Outcome<Option<Pause>> {
         if let Some(address) = self.returns.pop() {
             self.stack.unmark()?;
@@ -256,7 +257,7 @@ impl<'a> Machine<'a> {
         self.call(vec![command.into()], arguments, on_error)
     }
 
-    /// Pauses the run for the command that begins with `words`.
+    /// Pauses the script to call a Redis command, which consists of `words` followed by `arguments`.
     fn call(
         &mut self,
         mut words: Vec<Bytes>,
@@ -287,7 +288,8 @@ impl<'a> Machine<'a> {
         Ok(())
     }
 
-    /// Hands a failure to the innermost `pcall`. If none catches it, returns the end of the run.
+    /// Passes a failure to the innermost `pcall`. If no `pcall` catches it, returns the `Pause` that ends the
+    /// script with the error.
     fn fail(&mut self, failure: Failure) -> Option<Pause> {
         let mut is_limit = failure.is_limit();
         let message = self.raise(failure).unwrap_or_else(|abort| {
@@ -299,7 +301,8 @@ impl<'a> Machine<'a> {
         Some(if is_limit { Pause::OverLimit(error) } else { Pause::End(Value::Error(error)) })
     }
 
-    /// Returns the code and the message of an error that no `pcall` catches.
+    /// Unwinds to the innermost `pcall` and returns `None`. If there is no `pcall`, returns the error's code
+    /// and message. An `Abort` is never caught.
     fn raise(&mut self, failure: Failure) -> Result<Option<Bytes>, Abort> {
         let error = match failure {
             Failure::Abort(abort) => return Err(abort),

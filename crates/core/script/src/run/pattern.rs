@@ -12,18 +12,18 @@ use crate::limits::PATTERN_DEPTH_MAX;
 
 const ESCAPE: u8 = b'%';
 
-/// As in Lua.
+/// The most captures in one pattern, as in Lua.
 const CAPTURES_MAX: usize = 32;
 
-/// How many bytes of a pattern are tried in one step.
+/// The number of pattern bytes that the matcher may test against the text for one step of the script's budget.
 const TRIES_PER_STEP: usize = 4;
 
 #[derive(Clone)]
 enum Capture {
-    /// It begins here, and its end is not known yet.
+    /// A capture that begins at this offset of the text, and whose end is not known yet.
     Open(usize),
     Closed(Range<usize>),
-    /// `()`
+    /// A position capture, `()`, which matched at this offset of the text.
     Position(usize),
 }
 
@@ -127,7 +127,7 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// Whether the text has a byte of a class at a position.
+    /// Whether the text's byte at offset `at` exists and belongs to the character class `class`.
     fn has(&mut self, at: usize, class: &[u8], budget: &mut Budget) -> Result<bool, Abort> {
         self.charge(class.len(), budget)?;
         Ok(self.text.get(at).is_some_and(|byte| is_in_class(*byte, class)))
@@ -206,7 +206,8 @@ impl<'a> Matcher<'a> {
         Ok(matched)
     }
 
-    /// `%bxy`: the position behind the `close` that balances an `open` at this position.
+    /// Matches `%bxy`. If the text has `open` at `start`, returns the offset after the `close` that balances
+    /// it.
     fn balanced(
         &mut self,
         start: usize,
@@ -233,7 +234,8 @@ impl<'a> Matcher<'a> {
         Ok(None)
     }
 
-    /// `%f[set]`: the position, if the set begins there. Zero bytes surround the text.
+    /// Matches the frontier `%f[set]`: the byte at `at` must be in the set, and the previous byte must not.
+    /// Bytes outside the text count as zero. Returns `at` if the frontier matches, and the rest of the pattern.
     fn frontier<'p>(
         &mut self,
         at: usize,
@@ -250,7 +252,7 @@ impl<'a> Matcher<'a> {
         Ok(((!is_in_class(before, set) && is_in_class(next, set)).then_some(at), behind))
     }
 
-    /// `%1` to `%9`: the position behind a repetition of that capture.
+    /// Matches a back-reference, `%1` to `%9`, at offset `at`. Returns the offset after the match.
     fn repeated(&mut self, at: usize, digit: u8, budget: &mut Budget) -> Outcome<Option<usize>> {
         let index = digit.checked_sub(b'1').map(usize::from);
         let range = match index.and_then(|index| self.captures.get(index)) {
@@ -264,7 +266,7 @@ impl<'a> Matcher<'a> {
     }
 }
 
-/// The class at the start of a pattern that is not empty, and what follows it.
+/// Splits `pattern` into its first character class and the rest. `pattern` must not be empty.
 fn split_class(pattern: &[u8]) -> Result<(&[u8], &[u8]), BadPattern> {
     let mut end = match pattern {
         [ESCAPE] => return Err(BadPattern::EndsWithEscape),
@@ -307,7 +309,8 @@ fn is_in_set(byte: u8, mut set: &[u8]) -> bool {
     }
 }
 
-/// An upper-case letter stands for all bytes that its lower-case one doesn't.
+/// Whether `byte` is in the character class that `letter` names, such as `%d`. An upper-case letter names the
+/// complement of the class.
 fn is_in_named_class(byte: u8, letter: u8) -> bool {
     let is_in_lower = match letter.to_ascii_lowercase() {
         b'a' => byte.is_ascii_alphabetic(),

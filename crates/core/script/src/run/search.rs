@@ -13,7 +13,7 @@ use super::item::{Item, TableId};
 use super::pattern::Matcher;
 use crate::number::until_zero;
 
-/// A pattern without any of these is a plain text.
+/// The special characters of Lua patterns. A pattern without any of them is plain text.
 const SPECIAL: &[u8] = b"^$*+?.([%-";
 
 /// A pattern, and whether it began with `^`. As in Lua 5.1, it ends at a zero byte.
@@ -98,7 +98,8 @@ pub(super) fn first_match(args: &mut Arguments) -> Outcome<Vec<Item>> {
     Ok(if captures.is_empty() { vec![Item::Text(text.slice(found))] } else { captures })
 }
 
-/// The third argument, which counts from 1 or from the end, as an offset into the text.
+/// Converts the third argument, the start position of a search, to an offset into `text`. The position counts
+/// from 1, or from the end if it is negative.
 fn start_of(args: &mut Arguments, text: &[u8]) -> Outcome<usize> {
     let length = text.len() as i64;
     let position = args.integer_or(3, 1)?;
@@ -107,9 +108,9 @@ fn start_of(args: &mut Arguments, text: &[u8]) -> Outcome<usize> {
 }
 
 enum Replacement {
-    /// `%1` in it stands for a capture.
+    /// A replacement string, in which `%1` to `%9` stand for captures.
     Template(Bytes),
-    /// A table with the text for each first capture.
+    /// A table that maps the first capture of a match to its replacement.
     Table(TableId),
 }
 

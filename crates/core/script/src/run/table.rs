@@ -11,7 +11,8 @@ use crate::number;
 
 /// The bytes that are charged for an empty table, and for each item of its list.
 pub(super) const ITEM_BYTES: usize = 64;
-/// The bytes that are charged for a node of the map of fields, and the fewest fields that it holds.
+/// The bytes charged for each B-tree node of a table's `fields`. One node is charged per `NODE_FIELDS` fields,
+/// the fewest that a node holds.
 const NODE_BYTES: usize = 1024;
 const NODE_FIELDS: usize = 5;
 
@@ -127,7 +128,8 @@ impl Table {
         self.settle_end();
     }
 
-    /// Drops the nils at the end of the list, and moves the fields that continue it into it.
+    /// Drops the trailing nils of `list`. Then moves values from `fields` to `list` for as long as `fields` has
+    /// the list's next index as a key.
     fn settle_end(&mut self) {
         while self.list.last().is_some_and(Item::is_nil) {
             self.list.pop();
@@ -144,8 +146,8 @@ impl Table {
         listed.chain(self.fields.iter().map(|(key, item)| (key.clone(), item)))
     }
 
-    /// The pair with the next greater key, and how many nils of the list were passed in search of it. `key` need
-    /// not be in the table, so a script may clear the fields that it has visited.
+    /// Returns the first key-value pair after `key`, and the number of nils in `list` that the search skipped.
+    /// `key` need not be in the table, so a script may clear the fields that it has visited.
     pub(super) fn pair_after(&self, key: Option<&Key>) -> (Option<(Key, Item)>, usize) {
         let start = match key {
             None | Some(Key::Integer(..=0)) => 0,

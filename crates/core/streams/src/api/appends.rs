@@ -14,7 +14,8 @@ use super::command::{Add, AddId, Producer, Trim};
 use super::number::{read_number, write_number};
 use super::texts::{Texts, encoded_bytes, write_texts};
 
-/// Larger commands gain nothing more, and their first replies come later.
+/// The most appends in one batch. A larger batch is no more efficient, and delays the replies to its first
+/// appends.
 const COUNT_MAX: usize = 64;
 const BYTES_MAX: usize = 128 << 10;
 
@@ -29,7 +30,7 @@ pub struct Appends {
     keys: PerKey<Bytes>,
     count: usize,
     encoded: Bytes,
-    /// One item for each append. Empty if all are plain.
+    /// The options of each append. Empty if all appends have the default options.
     options: Vec<AddOptions>,
 }
 
@@ -92,7 +93,8 @@ impl Appends {
     where
         T: Iterator<Item: AsRef<[u8]>> + Clone,
     {
-        /// Room for the three numbers before an append's texts.
+        /// The bytes reserved for an append's header: the index of its key, the number of its field names and
+        /// values, and their encoded size.
         const HEAD_BYTES: usize = 6;
         let bytes = appends.clone().map(|(_, texts)| HEAD_BYTES + encoded_bytes(texts)).sum();
         let mut encoded = Vec::with_capacity(bytes);
@@ -144,7 +146,7 @@ impl Appends {
         &self.keys
     }
 
-    /// The options of each append. Empty if all are plain.
+    /// The options of each append. Empty if all appends have the default options.
     pub(crate) fn options(&self) -> &[AddOptions] {
         &self.options
     }
@@ -186,7 +188,8 @@ impl Appends {
         self.by_place().map(|(place, fields)| (&self.keys[place], fields))
     }
 
-    /// As [`Appends::iter`], but yields the index of each key in `keys` instead of the key.
+    /// Iterates over the appends in order. Yields the index of each append's key in `keys`, and the append's
+    /// fields.
     pub(crate) fn by_place(&self) -> impl Iterator<Item = (usize, Texts<&[u8]>)> + Clone {
         let mut rest = &self.encoded[..];
         std::iter::from_fn(move || take_append(&mut rest))

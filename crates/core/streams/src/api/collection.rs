@@ -361,9 +361,9 @@ pub enum Shape {
     Set,
     /// Each name is followed by its content.
     Map,
-    /// As a map, but the order matters and names may repeat.
+    /// Each name is followed by its content. Unlike in `Map`, the order matters and names may repeat.
     Pairs,
-    /// A step of a scan, and the position of the next one: 0 at the end.
+    /// One page of a scan. `next` is the cursor for the next page, or 0 at the end.
     Step {
         next: u64,
     },
@@ -391,7 +391,7 @@ impl Value {
 /// What a command has done to a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CollectionEvent {
-    /// Fields, scores or an item were set, or members added.
+    /// Hash fields, sorted-set scores or a list item were set, or members were added.
     Put(CollectionType),
     FieldIncremented,
     DecimalIncremented,

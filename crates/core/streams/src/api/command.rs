@@ -39,8 +39,8 @@ pub enum Command {
     Add(Add),
     /// XADD with IFLAST: refused unless this is the stream's last id.
     AddIfLast { last_id: EntryId, add: Add },
-    /// Several XADD of a pipeline. [`Reply::of_append`](super::reply::Reply::of_append) divides the
-    /// reply.
+    /// Several pipelined XADD requests, joined into one command.
+    /// [`Reply::of_append`](super::reply::Reply::of_append) extracts each request's reply.
     AddEach(Appends),
     /// XADDALL. The reply has the ids of the entries.
     AddAll(AddAll),
@@ -104,7 +104,7 @@ pub enum Command {
     /// XGROUP REDRIVE: the dead letters with these ids become pending again in the groups that gave
     /// them up.
     Redrive { key: Bytes, ids: Vec<EntryId>, add_missing: bool },
-    /// As [`Command::Redrive`], for a range of ids.
+    /// Redrives the dead letters in a range of ids: they become pending again in the groups that gave them up.
     RedriveRange(RedriveRange),
     /// Restores one piece of a key from a backup. The key appears, complete, when its last piece is
     /// applied. The reply is 1, or 0 if the key exists. `attempt` is the same for all pieces of one
@@ -153,7 +153,8 @@ pub enum Command {
     /// is their number, or [`Reply::Crons`](super::reply::Reply::Crons) if the command stopped at an
     /// entry with CRON.
     ScheduleDue { key: Bytes },
-    /// As [`Command::ScheduleDue`], with the next times for entries with CRON.
+    /// Appends the scheduled entries that are due, like [`Command::ScheduleDue`]. `times` supplies the next due
+    /// times for entries with CRON.
     CronsDue { key: Bytes, times: Vec<CronTime> },
     /// WATCH: returns a number for each key. A key keeps its number until the key changes.
     Watch { keys: Vec<Bytes> },
@@ -331,11 +332,11 @@ impl Nack {
 /// How releasing an entry changes its delivery count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NackMode {
-    /// The last delivery doesn't count.
+    /// SILENT: the latest delivery is not included in the entry's delivery count.
     Silent,
-    /// The last delivery counts.
+    /// FAIL: the latest delivery stays in the entry's delivery count.
     Fail,
-    /// The count becomes the greatest possible one: further deliveries are pointless.
+    /// FATAL: the entry's delivery count is set to the maximum, because further deliveries are pointless.
     Fatal,
 }
 

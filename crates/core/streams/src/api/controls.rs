@@ -8,10 +8,10 @@ use super::quotas::QuotaUsage;
 /// For how long a group delivers nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Pause {
-    /// XGROUP RESUME, or a group that runs.
+    /// The group is not paused. XGROUP RESUME requests this state.
     #[default]
     None,
-    /// From now on, for this many milliseconds.
+    /// The group is paused for this many milliseconds from now.
     ForMs(u64),
     UntilResumed,
 }
@@ -63,8 +63,8 @@ pub enum ObstacleKind {
     /// The entry is pending in a group with PROTECT, and is older than twice KEEP-MS. It keeps retention from
     /// removing the entries after it.
     HoldsRetention,
-    /// The entry is the first blocked one of the largest key, in a group that can block no more entries. The
-    /// group doesn't see the entries of other keys that lie further ahead.
+    /// The group is at or near its limit of blocked entries, and this is the first blocked entry of its largest
+    /// ORDERBY or FAIRBY key. At the limit, the group cannot reach later entries of other keys.
     FillsGroup,
 }
 

@@ -6,7 +6,8 @@ use std::fmt;
 const PLACES: usize = 17;
 const UNITS_OF_ONE: u128 = 10u128.pow(PLACES as u32);
 
-/// A number that is not 0 overflows before this many zeros are appended to it.
+/// A bound on the zeros to append to a number's digits. Any non-zero `i128` overflows with fewer zeros than
+/// this.
 const ZEROS_MAX: i64 = 40;
 
 /// A number with 17 decimal places, between about -1.7e21 and 1.7e21.
@@ -59,7 +60,7 @@ fn leading_number(digits: &[u8], count: i64) -> Option<i128> {
     number.checked_add((digit_at(count) >= 5).into())
 }
 
-/// As in Redis, without an exponent and without zeros at the end of the fraction.
+/// Formats the number as Redis does: without an exponent, and without trailing zeros in the fraction.
 impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let sign = if self.units < 0 { "-" } else { "" };

@@ -25,7 +25,7 @@ pub trait Dialect: Sync {
 pub enum Call {
     Step(Box<Step>),
     Publish(Message),
-    /// The call needs no state, or is malformed: this is its value.
+    /// The call needs no state, or is malformed. The script gets this value as the call's result.
     Answered(Value),
     /// The call exceeds a limit that Redis doesn't have: this is the error.
     OverLimit(Bytes),

@@ -59,9 +59,11 @@ pub enum Refusal {
     OutOfMemory(NodeId),
     /// The producer of a numbered append has already added an entry with a higher number.
     Overtaken,
-    /// As [`StringRefusal::Full`], with the limit that a setting has put in place of the default.
+    /// The shard's strings would exceed `bytes_max`, a configured limit. For the default limit, the refusal is
+    /// [`StringRefusal::Full`].
     StringsFull { bytes_max: u64 },
-    /// As [`CollectionRefusal::Full`], with the limit that a setting has put in place of the default.
+    /// The shard's collections would exceed `bytes_max`, a configured limit. For the default limit, the refusal
+    /// is [`CollectionRefusal::Full`].
     CollectionsFull { bytes_max: u64 },
     /// A policy would have both ORDERBY and FAIRBY.
     FairBesideOrder,
@@ -208,8 +210,8 @@ impl Refusal {
         }
     }
 
-    /// [`Refusal::NoGroup`] with copies of the names. A command's names are slices of a whole
-    /// batch, and the reply may be kept for long.
+    /// Builds [`Refusal::NoGroup`] with copies of the names. A command's names are slices of a whole batch,
+    /// which a long-lived reply would otherwise keep in memory.
     pub(crate) fn no_group(key: &[u8], group: &[u8]) -> Self {
         Self::NoGroup { key: Bytes::copy_from_slice(key), group: Bytes::copy_from_slice(group) }
     }

@@ -37,8 +37,8 @@ pub(crate) fn matches_with_steps(pattern: &[u8], text: &[u8], case: Case) -> (bo
     (is_match == Some(true), steps)
 }
 
-/// [`matches_with_steps`] for selecting the names of a listing. From rules V13 on, a match that runs
-/// out of steps is refused, so that no name is silently left out.
+/// Returns whether a name in a listing matches the pattern, and the number of steps used. From rules V13 on, a
+/// match that runs out of steps is refused, so that no name is silently left out.
 pub(crate) fn selects(pattern: &[u8], name: &[u8], rules: Rules) -> Result<(bool, usize), Refusal> {
     if !rules.has(Behaviour::WholeReplies) {
         return Ok(matches_with_steps(pattern, name, Case::Sensitive));
@@ -48,7 +48,8 @@ pub(crate) fn selects(pattern: &[u8], name: &[u8], rules: Rules) -> Result<(bool
     Ok((is_match.ok_or(Refusal::PatternTooSlow)?, steps))
 }
 
-/// Whether the pattern matches, unless the steps run out, and how many it took.
+/// Returns whether the pattern matches `text`, and the number of steps used. The first value is `None` if the
+/// match runs out of steps.
 fn matches_within(
     pattern: &[u8],
     text: &[u8],
@@ -109,7 +110,8 @@ fn one(pattern: &[u8], byte: u8, case: Case) -> (bool, usize) {
     }
 }
 
-/// [`one`] for a class, given the pattern behind its `[`.
+/// Returns whether `byte` matches a character class, and how many bytes of `pattern` the class takes. `pattern`
+/// starts after the class's `[`.
 fn class(pattern: &[u8], byte: u8, case: Case) -> (bool, usize) {
     let byte = case.of(byte);
     let negated = pattern.first() == Some(&b'^');

@@ -22,7 +22,7 @@ pub enum MemoryKind {
     Groups,
     Consumers,
     Pending,
-    /// What ORDERBY and FAIRBY keep: mostly the blocked entries and the queues of their keys.
+    /// The state of ORDERBY and FAIRBY: mostly the blocked entries and the queues of their keys.
     Blocked,
     Schedules,
     Strings,
@@ -162,7 +162,8 @@ impl Default for KeySizes {
 }
 
 impl KeySizes {
-    /// The sum to which a key of this size belongs.
+    /// The total of the histogram bucket for a key that uses `key_bytes` bytes. There is one bucket for each
+    /// power of two.
     pub(crate) fn sum_for(&mut self, key_bytes: usize) -> &mut usize {
         &mut self.0[key_bytes.ilog2() as usize]
     }
@@ -187,7 +188,7 @@ impl KeySizes {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemoryLevel {
     Ample,
-    /// The status warns.
+    /// The status shows a warning, but nothing is refused yet.
     Low,
     /// The first threshold: new keys and groups are refused, and growth of the largest keys.
     Short,
@@ -251,8 +252,9 @@ impl NodeMemory {
         Self { held_bytes: self.held_bytes.saturating_add(bytes), ..self }
     }
 
-    /// Whether a key is among the largest. If its main kind of memory differs from the node's, the key must
-    /// also take an eighth of the limit: it may be the stream to which workers append their results.
+    /// Whether a key counts as one of the largest. If the key's main kind of memory differs from the node's,
+    /// the key must also use at least an eighth of the memory limit. This spares a stream to which workers may
+    /// be appending their results.
     pub(crate) fn is_large(&self, key: &Footprint) -> bool {
         let bytes = key.lasting() as u64;
         bytes >= self.large_key_bytes

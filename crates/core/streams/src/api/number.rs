@@ -1,6 +1,6 @@
 //! Numbers as LEB128: 7 bits a byte, low bits first, the top bit set if more bytes follow.
 
-/// Passes the bytes of a number to `put`.
+/// Encodes `value` as a varint, and passes each byte to `put`.
 #[inline]
 pub(crate) fn write_number(mut value: u64, mut put: impl FnMut(u8)) {
     while value >= 0x80 {
@@ -16,8 +16,8 @@ pub(crate) fn number_len(value: u64) -> usize {
     bits.div_ceil(7)
 }
 
-/// The number at the start of a slice, and its length. Only the shortest encoding of a number is
-/// valid.
+/// Decodes the varint at the start of `bytes`, and returns its value and its encoded length. Only the shortest
+/// encoding of a number is valid.
 #[inline]
 pub(crate) fn read_number(bytes: &[u8]) -> Option<(u64, usize)> {
     match *bytes {
@@ -27,7 +27,8 @@ pub(crate) fn read_number(bytes: &[u8]) -> Option<(u64, usize)> {
     }
 }
 
-/// Kept apart, so that the cases of one and two bytes are short enough to be inlined.
+/// The slow path of `read_number`. It is a separate function so that the code for varints of one and two bytes
+/// is short enough to be inlined.
 #[inline(never)]
 fn read_long_number(bytes: &[u8]) -> Option<(u64, usize)> {
     let mut value = 0u64;

@@ -18,8 +18,8 @@ pub enum Query {
     Length { key: Bytes },
     /// XRANGE, XREVRANGE. Both ends are included; the range is empty if `start > end`.
     Range { key: Bytes, start: EntryId, end: EntryId, count: Option<u64>, reverse: bool },
-    /// As `Range`, unless an id above `trimmed_up_to` was trimmed. The reply is then `Reply::Ids` with the
-    /// greatest trimmed id.
+    /// Reads a range of entries, like `Range`. If an id above `trimmed_up_to` was trimmed, the reply is instead
+    /// `Reply::Ids` with the greatest trimmed id.
     RangeUnlessTrimmed {
         key: Bytes,
         start: EntryId,

@@ -34,7 +34,8 @@ pub enum Receiver {
     /// The entries arrive in a reply of their own.
     #[default]
     OwnReply,
-    /// The entries arrive together with entries of other reads, so the read leaves out last deliveries.
+    /// The entries arrive together with entries of other reads. The read therefore skips any entry that is due
+    /// for its last allowed delivery, which must arrive alone.
     SharedReply,
     /// The entries arrive in a `Consume` call, which lasts over many reads. The group tracks the call's
     /// open deliveries. A call has no id before its first delivery.
@@ -63,7 +64,7 @@ impl CallId {
         NonZeroU64::new(number).map(Self)
     }
 
-    /// The opposite of [`CallId::of`].
+    /// The id as a number, or 0 for `None`. This is the inverse of [`CallId::of`].
     pub(crate) fn number(id: Option<Self>) -> u64 {
         id.map_or(0, |id| id.0.get())
     }

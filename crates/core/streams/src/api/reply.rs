@@ -59,7 +59,8 @@ pub enum Reply<E> {
     /// XREAD, XREADGROUP: streams in the caller's order. A stream without entries is left out,
     /// unless it was read from a consumer's history.
     Streams(Vec<(Bytes, Vec<E>)>),
-    /// XREADGROUP with CLAIM: as `Streams`, and each entry reports its previous delivery.
+    /// XREADGROUP with CLAIM: the entries by stream, as in `Streams`, each with details of its previous
+    /// delivery.
     Deliveries(Vec<(Bytes, Vec<Delivery<E>>)>),
     /// XAUTOCLAIM.
     AutoClaimed { next: EntryId, claimed: Claimed<E>, deleted: Vec<EntryId> },
@@ -117,8 +118,8 @@ pub enum Reply<E> {
     Transaction(Vec<Reply<E>>),
     /// EVAL: the items of the one value that the script returned, or of the error that ended it.
     Script(Vec<Item>),
-    /// As `Script`, for one that has published. The client's node publishes the messages that the replica
-    /// has not taken.
+    /// The result of a script that has published messages. `items` is the script's value, as in `Script`. The
+    /// client's node publishes any `messages` that the replica has not removed to publish them itself.
     Publishing { items: Vec<Item>, messages: Vec<Message> },
     /// A reply that already contains the fields of its entries. Range reads produce this form directly.
     /// Other replies are resolved early if a shard split, or a later step of their transaction, may

@@ -75,7 +75,7 @@ impl<E> Reply<E> {
         }
     }
 
-    /// The size of everything but the entries of [`Reply::each_entry`].
+    /// The size of the reply, excluding the entries that [`Reply::each_entry`] visits.
     fn listed_bytes(&self) -> usize {
         let listed = match self {
             Self::Ok
@@ -203,7 +203,7 @@ impl Query {
 }
 
 impl Value {
-    /// What the value adds to the size of its reply.
+    /// The approximate number of bytes that the value adds to the size of its reply.
     pub(crate) fn approximate_bytes(&self) -> usize {
         ITEM_BYTES + self.text_bytes()
     }

@@ -18,7 +18,8 @@ use super::texts::Texts;
 pub(super) const OVERHEAD: usize = 64;
 pub(super) const ID: usize = 16;
 
-/// What a value takes besides its text. Otherwise many empty values would count as nothing.
+/// The bytes charged for each value in addition to its text. Without this charge, any number of empty values
+/// would have size 0.
 const SLICE: usize = size_of::<Bytes>();
 
 /// A list argument of a request, whose size is found by visiting its elements.

@@ -3,7 +3,8 @@
 
 use bytes::Bytes;
 
-/// Upper bounds of the encoded numbers and lengths: of a piece, and of each of its parts.
+/// An upper bound on the bytes of a piece's encoded numbers and lengths. `PART_HEAD_BYTES` is the corresponding
+/// bound for each of its parts.
 const HEAD_BYTES: usize = 64;
 const PART_HEAD_BYTES: usize = 16;
 

@@ -24,19 +24,20 @@ pub enum Rules {
 /// Something that `apply` does differently from some version of the rules on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Behaviour {
-    /// A policy's limit and delays hold on every path that delivers, except XCLAIM.
+    /// A policy's delivery limit and delays apply to every command that delivers entries, except XCLAIM.
     PolicyOnEveryPath,
-    /// A redelivery that is an entry's last comes alone in its reply.
+    /// If a redelivery is an entry's last allowed delivery, the reply contains no other entry.
     LastDeliveryAlone,
     /// An entry for which no retry follows is given up without a delay.
     GiveUpWithoutDelay,
-    /// A dead letter has one story, which replaces any earlier one.
+    /// A dead letter has only one story (the fields that record its origin and cause). A new story replaces any
+    /// that the entry already has.
     SingleStory,
     /// A redrive deletes a dead letter only if its entry will be delivered.
     SafeRedrives,
     /// Groups count the entries that were removed before they handled them.
     CountedLosses,
-    /// KEEP-MS removes single entries, and only those whose ids are times.
+    /// KEEP-MS removes individual entries instead of whole blocks, and only entries whose ids are timestamps.
     AgeOfSingleEntries,
     /// The cost of a COPY does not count for later commands.
     CopyChargedOnce,
@@ -48,37 +49,43 @@ pub enum Behaviour {
     PauseDelaysIdleness,
     /// A rejected entry leaves the pending list once its stream no longer has it.
     RemovedRejectsLeave,
-    /// A redrive that appends an entry anew appends the later ones of its key, too.
+    /// If a redrive appends an entry as a new one, it also appends the later redriven entries with the same
+    /// ordering key, so that they keep their order.
     RedriveKeepsKeyOrder,
-    /// A limit refuses a request, instead of shortening a reply that can't say so.
+    /// A request that exceeds a limit is refused if its reply has no way to show that it was truncated.
     WholeReplies,
-    /// A transaction or script ends at the first limit that it meets, and a large one is undone.
+    /// A transaction or script stops at the first limit that it hits. If the transaction or script is large,
+    /// its changes are then rolled back.
     WholeCompounds,
     /// Scripts have larger budgets, and a log entry runs only as many as fit into one budget.
     LargeScriptBudgets,
-    /// An exact trim with ACKED or DELREF is refused if it would have to end early. It reads only
-    /// the blocks of which a group refers to some entries, but not to all.
+    /// An exact trim with ACKED or DELREF is refused if the read limit would end it early. The trim reads a
+    /// block only if a group refers to some, but not all, of the block's entries.
     WholeTrims,
     /// A scan of a collection ends, however many elements are added meanwhile.
     FiniteScans,
     /// A stream is not idle while one of its dead letters exists.
     DeadLettersDelayIdleness,
-    /// A pending entry keeps the reason of any settlement.
+    /// A pending entry stores the reason given in any kind of settlement. Under earlier rules, the reason for a
+    /// rejection went only into the dead letter.
     KeptReasons,
     /// Expiries and restores allow for a shard clock that is, or was, far ahead.
     ClockAheadGuards,
     /// A restore may exceed the limits of strings and collections as far as a script may.
     RestoreMayOvershoot,
-    /// A group tracks the open deliveries of each call, and gives out last deliveries by them. A retry
-    /// needs a free place under MAXPENDING, and yields to new entries.
+    /// A group tracks the open deliveries of each `Consume` call, and uses them to decide which call may get an
+    /// entry's last allowed delivery. A retry needs a free place under MAXPENDING, and lets new entries go
+    /// first.
     MarkedDeliveries,
-    /// Owners keep the ACKWAIT of their delivery.
+    /// If a group's ACKWAIT is shortened, added or removed, deliveries in progress keep the timeout that their
+    /// consumers were given.
     PromisedAckWait,
-    /// Owners get a grace period after an outage.
+    /// After an outage, consumers get a grace period before their deliveries time out.
     GraceAfterOutage,
     /// With FAIRBY, a retry uses the turn of its key.
     RetriesTakeTurns,
-    /// A pending entry that has left its stream counts against no bound.
+    /// A pending entry that was removed from its stream no longer counts against the group's limits, such as
+    /// MAXPENDING.
     RemovedEntriesFreeBounds,
     /// Extending a delivery resets the idle time of its consumer.
     ExtensionSeesConsumer,
@@ -88,21 +95,25 @@ pub enum Behaviour {
     FullBacklogMovesClock,
     /// A collection with few elements is charged less.
     SmallCollections,
-    /// Streams keep request ids as fingerprints, keep young ones beyond their number, and lose expired
-    /// ones in upkeep.
+    /// Streams store request ids as fingerprints. They keep recent ids even beyond the limit on the number of
+    /// ids. Upkeep removes expired ids.
     IdFingerprints,
     /// The state's hash uses the checksum of each long list of a group, instead of hashing all its items.
     SummedGroups,
-    /// A group examines a bounded number of its calls and of their deliveries for each decision.
+    /// For each decision, a group examines only a bounded number of its `Consume` calls and of their
+    /// deliveries.
     BoundedCallSearch,
-    /// A trim with ACKED passes over the blocks whose entries are all unfinished in one group.
+    /// A trim with ACKED skips a block if all its entries are pending in one group, or all are blocked in one
+    /// group.
     TrimSkipsUnfinished,
     /// The work of every command counts against the budget of its log entry.
     AllCommandsCount,
-    /// An entry whose deliveries are given back uncounted lets new entries go first, as a failing entry does.
-    /// A snoozed entry takes no place under MAXPENDING.
+    /// An entry that is released without counting the delivery lets new entries go first, as a failing entry
+    /// does. If such an entry must wait or was released this way before, it is snoozed: it takes no place under
+    /// MAXPENDING.
     WaitingJobsYield,
-    /// Between two deliveries that must be alone, a reader gets new entries.
+    /// After a delivery that must be alone in its reply, the group delivers new entries, if it has any, before
+    /// the next such delivery.
     RoundBetweenIsolated,
     /// Replicas publish the messages of scripts, in the order of the log. Replies no longer carry them.
     ReplicasPublish,
@@ -190,8 +201,8 @@ impl Rules {
         }
     }
 
-    /// What the rules add to the hash of a state, so that states under different rules differ: an
-    /// arbitrary word for each version up to this one.
+    /// The words that are added to a state's hash, so that states under different rules have different hashes.
+    /// There is one arbitrary word for each version up to this one.
     pub(crate) fn hash_words(self) -> impl Iterator<Item = &'static str> {
         Self::ALL.into_iter().filter(move |rules| *rules <= self).map(|rules| match rules {
             Self::V1 => "",

@@ -89,8 +89,8 @@ impl Repeat {
     }
 }
 
-/// Unix times in seconds since 2001. As milliseconds they lie before 1974, so the entry would be
-/// appended at once.
+/// The AT values that look like Unix times in seconds, for dates from 2001 on. Read as milliseconds they lie
+/// before 1974, so the entry would be appended at once.
 const UNIX_SECONDS: Range<u64> = 1_000_000_000..100_000_000_000;
 
 /// Error: the due time of XSCHEDULE AT looks like seconds, not milliseconds. The client must correct
@@ -183,7 +183,7 @@ impl Naming {
 }
 
 impl ScheduledPage {
-    /// The size of the names, the fields and the rules.
+    /// The total bytes of the scheduled entries' names, fields and rules of repetition.
     pub(crate) fn text_bytes(&self) -> usize {
         let rule_bytes = |it: &Scheduled| it.repeat.as_ref().map_or(0, Repeat::bytes);
         self.entries

@@ -28,14 +28,16 @@ pub struct Script {
 /// The keys that the calls of a script may name. Replicas know no users, so the client's node chooses it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyScope {
-    /// The only scope before the fifth edition.
+    /// The script may use only its declared keys. This is the only scope before the fifth edition.
     Declared,
-    /// All keys in the slots of the declared ones, which no split separates.
+    /// The script may use any key in the slot of a declared key. A shard split never separates the keys of a
+    /// slot.
     Slots,
-    /// All keys of the shard, while it is the only one.
+    /// The script may use any key of the shard, as long as the cluster has only one shard.
     Shard,
-    /// The leader has narrowed a wider scope to the declared keys, because the shard has lost blocks. Any
-    /// other key ends the script as a limit does, so that it does not stop halfway.
+    /// The leader has narrowed a wider scope to the declared keys, because the shard has lost blocks. Using any
+    /// other key is handled as hitting a limit, so that the script's changes can be rolled back instead of
+    /// staying half done.
     Confined,
 }
 
@@ -57,7 +59,8 @@ pub enum Edition {
     /// From format 12 on, scripts may also use collections, PUBLISH, patterns and JSON. When they call
     /// XSCHEDULE, it refuses the options of XADD.
     Second,
-    /// From format 13 on: quotas, EVERY and REASON. An error in a policy shows the right form.
+    /// From format 13 on, scripts may also use quotas, EVERY and REASON. The error for a malformed policy shows
+    /// the correct syntax.
     Third,
     /// From format 14 on: lists, HINCRBYFLOAT, NOOVERLAP, LARGEST, and DEADLETTER without MAXDELIVER. A
     /// variable may name PUBLISH or SPUBLISH, and a call of an unknown command ends the run.
@@ -157,6 +160,6 @@ pub enum ScriptRefusal {
     Undecodable,
     /// The call publishes to a channel that is not among the script's.
     ChannelDenied,
-    /// The interpreter or the dialect has met a limit, and has worded this error.
+    /// The script exceeded a limit of the interpreter or the dialect. This is the error message.
     OverLimit(Bytes),
 }

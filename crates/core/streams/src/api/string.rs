@@ -169,7 +169,8 @@ pub enum Extension {
     Replace,
     /// The time to live grows by the given time, unless the lock never expires.
     Add,
-    /// As `Add`, for a negative time. The time to live stays unchanged if none of it would be left.
+    /// Adds the given negative time to the time to live, unless the lock never expires. The time to live stays
+    /// unchanged if the result would not be positive.
     Shorten,
 }
 

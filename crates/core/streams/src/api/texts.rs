@@ -40,7 +40,7 @@ impl<B: AsRef<[u8]>> Texts<B> {
         self.encoded.as_ref()
     }
 
-    /// Whether the bytes are as many texts as the count says, and nothing else.
+    /// Whether `encoded` contains exactly `count` texts and no other bytes.
     pub(super) fn is_whole(&self) -> bool {
         self.iter().count() == self.count && encoded_bytes(self.iter()) == self.encoded_bytes()
     }

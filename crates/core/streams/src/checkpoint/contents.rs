@@ -30,7 +30,7 @@ use crate::data::timetable::page::{self, Kind};
 use crate::data::timetable::record::{Fields, Record};
 use crate::encoding::Encoded;
 
-/// The blocks whose entries are hashed one by one: about 100,000 entries, in 2.4 MB.
+/// The most blocks for which the hash of each entry is kept: about 100,000 entries, in 2.4 MB.
 const DETAILED_BLOCKS_MAX: usize = 1000;
 
 /// Hashes of one stream's contents. They take about a hundredth of the stream's size.
@@ -40,7 +40,7 @@ pub struct Contents {
     blocks: BTreeMap<EntryId, BlockState>,
     /// The id and the hash of each entry of some blocks, deleted entries included.
     details: BTreeMap<EntryId, Vec<(EntryId, u64)>>,
-    /// Blocks that begin above this id get no details.
+    /// Blocks that begin above this id are left out of `details`.
     detailed_until: Option<EntryId>,
     first_id: Option<EntryId>,
     groups: BTreeMap<GroupNumber, (Bytes, GroupContents)>,
@@ -51,7 +51,7 @@ pub struct Contents {
 
 #[derive(Clone, Copy, Debug)]
 struct BlockState {
-    /// `None` for the open block.
+    /// The checksum of a sealed block; `None` for the open block.
     checksum: Option<u64>,
     live_count: u16,
     /// Bit n is set if the entry at position n is deleted.

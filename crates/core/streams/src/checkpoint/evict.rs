@@ -19,8 +19,8 @@ use crate::shard::stub::Stub;
 
 use super::load::Loader;
 
-/// The streams that one call of [`State::evict`] examines, besides those owed for loads: about a
-/// millisecond of work.
+/// The most streams that one call of [`State::evict`] examines: about a millisecond of work. The limit grows by
+/// two for each stream loaded since the previous call.
 const STEPS: usize = 1000;
 
 impl State {

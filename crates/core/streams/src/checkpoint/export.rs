@@ -23,7 +23,8 @@ use crate::data::timetable::record;
 pub struct Exporter {
     /// The keys to export. If the set is empty, all keys are exported.
     only: BTreeSet<Bytes>,
-    /// The prefix of the current key's parts, and its piece that is not complete yet.
+    /// For the key that is being exported: the prefix of its checkpoint parts, and the piece that is being
+    /// filled.
     open: Option<(Bytes, Piece)>,
     open_bytes: usize,
 }
@@ -81,7 +82,8 @@ pub(super) fn stays_behind(part: PartKey) -> bool {
     }
 }
 
-/// The key of a piece's part in the stream with this number.
+/// Builds the checkpoint key for a part of a backup piece: the prefix of `stream`, followed by the part's
+/// `name`.
 pub(super) fn part_key(stream: StreamNumber, name: &[u8]) -> Bytes {
     [&stream_prefix(stream), name].concat().into()
 }
@@ -102,7 +104,8 @@ pub(crate) fn part_named(name: &[u8]) -> Option<PartKey> {
     PartKey::decode(&part_key(StreamNumber(0), name))
 }
 
-/// What a part of a piece needs. An invalid part needs nothing new: every program refuses it.
+/// The feature that a cluster needs to restore this part of a backup piece. An invalid part needs only
+/// `Feature::Restore`, because every version of Weir refuses it.
 fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
     let Some(part) = part_named(name) else {
         return Feature::Restore;

@@ -20,11 +20,11 @@ use crate::data::stream::Stream;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
 
-/// The pages that a checkpoint folds beyond those that its changes account for: some milliseconds of
-/// work.
+/// The most index pages that a checkpoint folds in addition to the number that commands have filled or unfolded
+/// since the previous checkpoint. They take a few milliseconds.
 const SPARE_PAGES_MAX: usize = 64;
 
-/// The unchanged streams that a checkpoint visits.
+/// The most unchanged streams that one checkpoint visits to fold their indexes.
 const VISITS_MAX: usize = 256;
 
 /// Whether some bytes can take the place of a damaged page.
@@ -98,7 +98,8 @@ impl State {
         Ok(if given == Some(expected) { PageCheck::Expected } else { PageCheck::Differs })
     }
 
-    /// The summary of a page. Its stream may be evicted, being restored or departed.
+    /// Looks up the summary of a folded index page. Also searches streams that are evicted, are being restored,
+    /// or have departed in a shard split.
     fn folded_page(
         &self,
         blocks: &dyn Blocks,

@@ -39,11 +39,12 @@ const VERSION_LOSSES: u8 = 4;
 const VERSION_PAUSE: u8 = 5;
 /// The version of a group that knows its last dead letter.
 const VERSION_DEAD_LETTER: u8 = 6;
-/// The version of a group with MAXBACKLOG that has entries ahead.
+/// The encoding version of a group that has MAXBACKLOG and unread entries.
 const VERSION_BACKLOG: u8 = 7;
-/// The version of a group with calls or a grace period.
+/// The encoding version of a group that stores state about `Consume` calls, or a grace period after an outage.
 const VERSION_CALLS: u8 = 8;
-/// The version of a group that owes new entries a round. It has the fields of version 8.
+/// The encoding version of a group with `owes_round` set: new entries go before its next delivery that must be
+/// alone in a reply. It has the fields of version 8.
 const VERSION_ROUND: u8 = 9;
 
 pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {

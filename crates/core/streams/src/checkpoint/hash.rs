@@ -124,7 +124,7 @@ const DRAIN_BYTES: usize = 16 << 10;
 
 /// Collects a few kilobytes before it hashes them: hashing number by number is slow.
 struct Hasher {
-    /// `None` leaves all bytes in the buffer.
+    /// The running hash. If it is `None`, nothing is hashed and all bytes stay in `buffer`.
     hash: Option<Box<Xxh3Default>>,
     /// Whether a stream's sealed blocks are represented by the sum of their hashes.
     sums_blocks: bool,
@@ -133,8 +133,8 @@ struct Hasher {
     buffer: Vec<u8>,
 }
 
-/// Hashes long texts where they are. A kept reply can contain many megabytes of entries, and the
-/// shard waits while it is hashed.
+/// Hashes long texts without copying them into the buffer. A kept reply can contain many megabytes of entries,
+/// and the shard waits while it is hashed.
 impl Put for Hasher {
     fn put_u8(&mut self, value: u8) {
         self.buffer.push(value);
@@ -260,7 +260,8 @@ impl Hasher {
         }
     }
 
-    /// A stream without sealed blocks adds the same bytes under all rules.
+    /// Hashes the number of sealed blocks and the sum of their hashes. The sum is omitted if there are no
+    /// sealed blocks, so that such a stream adds the same bytes under all rules.
     fn summed_blocks(&mut self, count: u64, sum: u64) {
         self.buffer.put_number(count);
         if count > 0 {

@@ -76,7 +76,7 @@ impl Restoring {
         Some(())
     }
 
-    /// The parts that wait for the last piece.
+    /// The parts of the pieces received so far that are kept until the last piece arrives.
     pub(crate) fn kept_parts(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
         let pieces = self.pieces.iter().filter_map(|it| restore_values::read_restored(it).ok());
         pieces.flat_map(|(_, _, piece)| piece.parts)
@@ -91,7 +91,8 @@ impl Restoring {
         piece.parts.pop().map(|(name, _)| name)
     }
 
-    /// Adds a sealed block, and returns what the index must say about it.
+    /// Decodes and adds a sealed block. Returns the entry that the stream's index must have for the block, or
+    /// `None` if the block is malformed.
     fn add_block(&mut self, number: BlockNumber, value: &Bytes) -> Option<IndexEntry> {
         // A copy: the value is a slice of a whole batch.
         let block = Arc::new(Block::decode(&Bytes::copy_from_slice(value)).ok()?);
@@ -104,7 +105,7 @@ impl Restoring {
         Some(entry)
     }
 
-    /// Adds a chunk of loose entries to the index.
+    /// Decodes a chunk of index entries that are not folded into a page, and adds them to the block index.
     fn add_entries(&mut self, value: &Bytes) -> Option<()> {
         for entry in index_values::read_index_chunk(value).ok()? {
             if !self.blocks.index.has_place_for(&entry.into()) {
@@ -132,7 +133,8 @@ impl Restoring {
         Some(())
     }
 
-    /// Notes that the index names a block, which comes earlier or later.
+    /// Records that the index refers to a block, by subtracting the entry's hash from the restore's `balance`.
+    /// `add_block` adds the same hash, so the block may arrive before or after its index entry.
     fn expect_block(&mut self, entry: IndexEntry) {
         if let Some(progress) = &mut self.progress {
             progress.balance = progress.balance.wrapping_sub(entry.without_deletions().hash());
@@ -205,7 +207,7 @@ fn has_parts_of_stream(record: &Stream) -> bool {
     !record.groups.is_empty() || record.timetable.is_some() || record.idempotence.is_used()
 }
 
-/// Whether numbers differ from each other and are below the next one.
+/// Whether all `numbers` are distinct and below the counter `next`, and `next` is below `COUNTER_MAX`.
 fn are_below(mut numbers: impl Iterator<Item = u64>, next: u64) -> bool {
     let mut seen = BTreeSet::new();
     next < COUNTER_MAX && numbers.all(|number| number < next && seen.insert(number))

@@ -17,10 +17,12 @@ use crate::data::part_key::{
     PartKey, block_part_key, last_block_key, page_part_key, stream_prefix,
 };
 
-/// Keys that are listed at once. Few, because a listing that runs into a stream's blocks is wasted.
+/// The most part keys in one listing of the store. It is small, because the export discards the listed keys of
+/// a stream's blocks.
 const LISTED_KEYS: usize = 64;
 
-/// Chunks of summaries that are listed at once. Most streams have none.
+/// The most keys in one listing of a stream's summary chunks. It is small, because most streams have no such
+/// chunks.
 const LISTED_SUMMARY_CHUNKS: usize = 4;
 
 /// The most steps of one read, so that its caller can stop a backup that finds little to send.
@@ -92,7 +94,7 @@ impl IncrementExporter {
         Ok(Some(items))
     }
 
-    /// The next key. Of a stream's blocks, only the first is returned.
+    /// The key of the next part to examine. Skips the keys of all blocks of a stream except the first.
     fn next_key<S: StoredParts>(&mut self, stored: &S) -> Result<Option<Bytes>, S::Error> {
         if self.listed.is_empty() {
             self.listed = stored.keys(self.after.as_deref(), LISTED_KEYS)?.into();
@@ -152,7 +154,8 @@ impl IncrementExporter {
 }
 
 impl OpenStream {
-    /// Completes the index. Its loose entries precede the blocks in a checkpoint; its summaries follow.
+    /// Reads the stream's page summaries, and lists the pages whose blocks must be exported. In a checkpoint
+    /// the summaries follow the blocks, while the loose index entries precede them and are already read.
     fn begin_blocks<S: StoredParts>(&mut self, stored: &S) -> Result<(), S::Error> {
         let number = self.number;
         let is_summary = |key: &Bytes| matches!(PartKey::decode(key), Some(PartKey::SummaryChunk(stream, _)) if stream == number);
@@ -205,7 +208,8 @@ impl OpenStream {
         Ok(short_spans(&blocks, known))
     }
 
-    /// The item for the parts with these keys. Reads them unless they are known.
+    /// Builds the `Item::Span` for the parts with these keys. If the receiver already has `fingerprint`, the
+    /// parts are not read and the item contains none.
     fn span<S: StoredParts>(
         &self,
         stored: &S,

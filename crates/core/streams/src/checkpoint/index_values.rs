@@ -21,7 +21,7 @@ use crate::encoding::primitives::{Decoder, Put};
 
 const VERSION: u8 = 1;
 
-/// The size of the largest page's blocks.
+/// The greatest possible total size of the blocks of one index page.
 const PAGE_BYTES_MAX: u64 = PAGE_BLOCKS * u32::MAX as u64;
 
 pub(super) fn put_index_chunk(

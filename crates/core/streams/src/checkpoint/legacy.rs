@@ -7,14 +7,14 @@ use bytes::Bytes;
 use super::export::part_named;
 use super::pending_values;
 use crate::api::restore::Piece;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::groups::group::Group;
 use crate::data::part_key::PartKey;
 use crate::data::stream::Stream;
 use crate::data::timetable::record;
 
 impl Piece {
-    /// Whether the oldest program with these rules refuses the piece on arrival.
+    /// Whether the oldest version of Weir that supports `rules` would refuse this piece on arrival.
     pub(crate) fn is_too_new_for(&self, rules: Rules) -> bool {
         let of_part = |(name, value): &(Bytes, Bytes)| match part_named(name) {
             Some(PartKey::TurnChunk(..) | PartKey::RateChunk(..) | PartKey::ReasonChunk(..)) => {
@@ -33,8 +33,8 @@ impl Piece {
 }
 
 impl Stream {
-    /// Whether the oldest program with these rules refuses the stream at its last piece, when it reads
-    /// the records of keys and groups.
+    /// Whether the oldest version of Weir that supports `rules` would refuse to restore this stream. It would
+    /// do so at the last piece, when it reads the records of keys and groups.
     pub(crate) fn is_too_new_for(&self, rules: Rules) -> bool {
         let of_group = |group: &Group| match Rules::of(group.feature(Feature::Restore).since()) {
             needed if needed >= Rules::V13 => needed,
@@ -45,6 +45,6 @@ impl Stream {
         let version = entries.map(|(_, pending)| pending_values::version_for(pending)).max();
         Rules::of(pending_values::feature_of(version).since()) > rules
             || self.groups.values().any(|group| of_group(group) > rules)
-            || (self.max_trimmed_id.is_some() && rules < Rules::V15)
+            || (self.max_trimmed_id.is_some() && !rules.has(Behaviour::RecordedTrims))
     }
 }

@@ -69,7 +69,8 @@ pub struct Loader {
     open_timetable: Option<TimetableLoader>,
     /// The streams evicted so far; `None` if all streams stay in memory.
     stubs: Option<Stubs>,
-    /// Set if some of the keys have departed in a split.
+    /// The shard's counters at the cut of a split. Set only if the checkpoint still has keys that departed in
+    /// that split.
     at_cut: Option<Counters>,
     /// The keys that are being restored under rules V11. Their indexes follow as parts.
     restored_keys: BTreeMap<StreamNumber, Bytes>,
@@ -210,7 +211,7 @@ impl Loader {
         Ok(state)
     }
 
-    /// The stream to which the last parts belong. Fails if they contradict each other.
+    /// Completes and returns the stream that is being loaded, if any. Fails if its parts contradict each other.
     pub(super) fn finish_stream(&mut self) -> Result<Option<Stream>, Fault> {
         let Some(mut stream) = self.open.take() else { return Ok(None) };
         if let Some(timetable) = self.open_timetable.take() {
@@ -222,7 +223,8 @@ impl Loader {
         checked(stream).map(Some)
     }
 
-    /// As [`Loader::finish_stream`], for a stream whose parts lacked the block index: it gets `index`.
+    /// Completes and returns the stream that is being loaded, using `index` because its parts lacked the block
+    /// index. Fails if the parts contradict each other.
     pub(super) fn finish_stream_with(&mut self, index: Index) -> Result<Option<Stream>, Fault> {
         self.open.take().map(|stream| checked(stream.with_index(index))).transpose()
     }
@@ -376,7 +378,7 @@ fn load_keys(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> 
     if is_in_order { Ok(()) } else { Err(damaged("key chunk out of order")) }
 }
 
-/// Loads the parts of a stream whose value is a single number.
+/// Loaders for the checkpoint parts that hold a single number.
 impl Stream {
     fn load_touched(&mut self, value: &Bytes) -> Result<(), Fault> {
         self.touched_ms = Some(values::read_lone_number(value, "touched")?);

@@ -35,7 +35,8 @@ const VERSION_TOKENS: u8 = 3;
 const VERSION_MARKS: u8 = 4;
 const VERSION_SNOOZES: u8 = 5;
 
-/// In the hash, this and the numbers just below it announce optional parts. No consumer has such a number.
+/// In the hashed bytes of a pending entry, this number marks an entry without an owner. The numbers just below
+/// it mark other optional fields. No consumer has such a number.
 const NO_CONSUMER: u64 = u64::MAX;
 
 pub(crate) fn put_pending_chunk(chunk: &[(EntryId, Pending)]) -> Bytes {
@@ -127,7 +128,8 @@ pub(super) fn version_for(pending: &Pending) -> u8 {
     }
 }
 
-/// The three numbers that every entry has.
+/// The three numbers that are encoded for every pending entry. With an owner: consumer, delivery time and
+/// delivery count. Without one: due time, last consumer plus 1 (0 if unknown) and delivery count.
 fn numbers_of(pending: &Pending) -> [u64; 3] {
     match pending.state {
         PendingState::Delivered(it) => [it.consumer.0, it.since_ms, it.deliveries],

@@ -18,14 +18,17 @@ use crate::data::part_key::PartKey;
 /// What is left of one key. Give it all pieces by [`Salvage::survey`], and then by [`Salvage::mend`].
 #[derive(Debug, Default)]
 pub struct Salvage {
-    /// The number of entries that the stream had, without those that are found.
+    /// The stream's recorded length minus the entries found so far. After the first pass, this is the number of
+    /// lost entries.
     unfound_count: u64,
     present: BlockSet,
-    /// The loose entries of the index. They come before their blocks, and are judged at the end.
+    /// The loose index entries. They precede their blocks in the backup, so they are checked against `present`
+    /// only at the last piece.
     loose: Vec<IndexEntry>,
     /// The blocks that are present, and in the index.
     kept: BlockSet,
-    /// The entries of the blocks that are only in the index, each with the number of its last block.
+    /// The lost entries of each run of consecutive blocks that are in the index but missing from the backup,
+    /// with the number of the run's last block.
     gaps: Vec<(BlockNumber, LostEntries)>,
     /// The number of the next mended piece.
     number_next: u64,
@@ -153,7 +156,7 @@ impl Salvage {
         }
     }
 
-    /// `None` unless the ids of all lost entries are known.
+    /// The id of the last lost entry. `None` if nothing is lost, or if `gaps` does not cover all lost entries.
     fn last_lost(&self) -> Option<EntryId> {
         let known_count: u64 = self.gaps().map(|gap| gap.count).sum();
         self.gaps().map(|gap| gap.last).max().filter(|_| known_count == self.unfound_count)

@@ -100,7 +100,7 @@ impl PageTotals {
         })
     }
 
-    /// The fingerprint of the part that has the page itself.
+    /// The fingerprint of the part that stores the index page, as opposed to the page's blocks.
     pub(super) fn index_fingerprint(&self) -> Fingerprint {
         self.fingerprint(INDEX_PAGE)
     }

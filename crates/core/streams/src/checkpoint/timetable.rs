@@ -44,8 +44,7 @@ impl Stream {
         timetable.parts.frozen.append(&mut unsaved.added);
     }
 
-    /// Moves the parts with the stream's scheduled entries that the last checkpoint contains out of the
-    /// state and into `released`.
+    /// Moves the timetable parts that the last checkpoint contains from the stream into `released`.
     pub(super) fn release_timetable(&mut self, released: &mut Released) {
         let Some(timetable) = &mut self.timetable else { return };
         timetable.parts.frozen_bytes = 0;
@@ -73,13 +72,14 @@ fn checkpoint_map(map: &mut PagedMap, key: impl Fn(u64) -> Bytes, parts: &mut Ch
 #[derive(Debug)]
 pub(super) struct TimetableLoader {
     timetable: Timetable,
-    /// What the summaries must add up to.
+    /// The saved numbers of entries and (`names_count`) of names. The loaded page summaries must add up to
+    /// them.
     entries_count: u64,
     names_count: u64,
 }
 
 impl TimetableLoader {
-    /// Adds a part to the loader of a stream's timetable, which begins with the counters.
+    /// Adds a timetable part to `loader`. The first part must be the counters, which create the loader.
     pub(super) fn add(
         loader: &mut Option<Self>,
         stream: StreamNumber,

@@ -32,19 +32,21 @@ const VERSION: u8 = 1;
 
 const PAGE_KINDS: [Kind; 2] = [Kind::Entries, Kind::Names];
 
-/// What a restore keeps of a page.
+/// The metadata that a restore keeps for one timetable page, to assemble the timetable later.
 struct Digest {
     kind: Kind,
     summary: Summary,
     last: Bytes,
     sequence_max: u64,
-    /// The greatest number among the page and the parts with its long fields, and their size.
+    /// The greatest part number among the page and the parts that hold its entries' long fields. `bytes` is the
+    /// total size of the page and these parts.
     number_max: u64,
     bytes: u64,
 }
 
 impl Restoring {
-    /// Adds a page or long fields; `None` if they are invalid. Returns the digest, if it is a page.
+    /// Adds a timetable part to the restore: a page, or an entry's long fields. Returns `None` if the part is
+    /// invalid. The inner value is the encoded digest, if the part is a page.
     pub(super) fn add_timetable_part(
         &mut self,
         number: u64,

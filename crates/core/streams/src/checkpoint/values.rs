@@ -35,16 +35,17 @@ use crate::encoding::primitives::{Decoder, Put};
 use crate::shard::session::Session;
 
 pub(super) const VERSION: u8 = 1;
-/// The version of a stream with producers.
+/// The encoding version of a stream part that includes the settings and counters for producers' ids.
 const VERSION_PRODUCERS: u8 = 2;
-/// The version of a stream with a retention. It describes producers, too.
+/// The encoding version of a stream part that includes a retention, after the fields of `VERSION_PRODUCERS`.
 const VERSION_RETENTION: u8 = 3;
 
 /// The version of a stream part that describes a string.
 const VERSION_STRING: u8 = 4;
 /// The version of a stream part that describes a collection.
 const VERSION_COLLECTION: u8 = 5;
-/// The version of a stream that was trimmed. It describes producers and a retention, too.
+/// The encoding version of a stream part that includes the greatest trimmed id, after the fields of
+/// `VERSION_RETENTION`.
 const VERSION_TRIMMED: u8 = 6;
 
 /// The version byte of an encoded value, if it is a known version up to `newest`. Otherwise returns the

@@ -44,7 +44,8 @@ impl ApplyContext<'_> {
         Ok(Reply::Entries(taken.into_iter().map(|id| stream.entry_ref(id)).collect()))
     }
 
-    /// Refuses a claim that would read too much: its reply has no cursor, and would seem complete.
+    /// Refuses a claim that would exceed the read budget. The reply has no cursor, so a partial result would
+    /// look complete.
     fn check_claim(&self, claim: &Claim) -> Result<(), Stop> {
         let Some(stream) = self.state.stream(&claim.key) else { return Ok(()) };
         let Some(group) = stream.groups.get(&claim.group) else { return Ok(()) };
@@ -155,7 +156,8 @@ struct Found {
     next: EntryId,
     claimed: Vec<EntryId>,
     deleted: Vec<EntryId>,
-    /// The idle entries that have had their last delivery. The caller gives them up.
+    /// The idle entries that have had their last allowed delivery. The caller moves them to the dead-letter
+    /// stream.
     exhausted: Vec<GivenUp>,
 }
 
@@ -299,8 +301,8 @@ pub(super) fn admits_entry(
     Ok(stream.locate(blocks, id)?.is_none_or(|span| budget.admit(&span)))
 }
 
-/// [`admits_entry`] for an id of a list that may have duplicates. `named` collects the ids seen so far, and a
-/// repeated id is charged again.
+/// Whether the budget allows reading the block that contains `id`, for a command that may name an id twice.
+/// `named` collects the ids seen so far, and a repeated id is charged again.
 fn admits_named(
     stream: &Stream,
     blocks: &dyn Blocks,

@@ -12,7 +12,8 @@ use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
 
-/// The work of one step, which then takes a few milliseconds. A clamped time counts as 1.
+/// The most units of work in one step of clamping, which limits the step to a few milliseconds. Each clamped
+/// time is one unit.
 const WORK_MAX: usize = 2000;
 
 /// The work charged for each stream, whether it is evicted or not: some replicas have to load it, and all
@@ -59,7 +60,8 @@ impl ApplyContext<'_> {
         Ok(Reply::Count(lowering.unclamped.is_some().into()))
     }
 
-    /// Clamps up to `times_max` times, and returns their number. Without any, the stream is unchanged.
+    /// Clamps up to `times_max` stored times of a stream, and returns how many. If no time needs clamping, the
+    /// stream does not count as changed.
     fn clamp_stream(&mut self, number: StreamNumber, times_max: usize) -> Result<usize, Fault> {
         let Some(key) = self.state.listed_as(number).map(|it| it.to_key()) else { return Ok(0) };
         self.state.load_key(self.blocks, &key)?;

@@ -31,11 +31,12 @@ pub(super) struct Plan {
 
 pub(super) enum Edit {
     Put(Puts),
-    /// The names of elements that exist.
+    /// Removes the elements with these names, which must exist.
     Remove(Vec<Bytes>),
 }
 
-/// The elements that a command puts. Of one that it names twice, the last content stays.
+/// The elements that a command inserts or overwrites. If the command names an element twice, the last content
+/// wins.
 #[derive(Default)]
 pub(super) struct Puts {
     /// In the order in which they were first named.

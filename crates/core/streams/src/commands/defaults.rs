@@ -20,8 +20,8 @@ use crate::shard::state::State;
 use super::context::{ApplyContext, Outcome};
 use super::story::ReadStory;
 
-/// The longest interval between checks of an idle stream that only its dead letters keep from being deleted.
-/// Removing them changes another stream, so nothing else would prompt a check.
+/// The longest interval between checks of an idle stream that is kept only because its dead letters still
+/// exist. The dead letters are in another stream, so their removal does not trigger a check.
 const DEAD_LETTERS_CHECK_MS: u64 = 600_000;
 
 impl ApplyContext<'_> {
@@ -36,7 +36,8 @@ impl ApplyContext<'_> {
         Ok(Reply::Ok)
     }
 
-    /// Deletes a stream if it is idle now: much may have happened since the leader found it so.
+    /// Deletes a stream if it is still idle. The stream may have changed since the leader proposed the
+    /// deletion.
     pub(super) fn delete_idle(&mut self, key: &Bytes) -> Outcome {
         let Some(stream) = self.state.stream(key) else { return Ok(Reply::Count(0)) };
         let idle_ms = self.state.idle_from_ms(self.blocks, stream.number, self.now_ms)?;

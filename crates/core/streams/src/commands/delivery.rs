@@ -123,7 +123,7 @@ impl Group {
             .then_some(*pending)
     }
 
-    /// Changes the pending entry. The caller moves a dead letter afterwards.
+    /// Applies `action` to a pending entry. If the entry becomes a dead letter, the caller moves it afterwards.
     fn settle(
         &mut self,
         rules: Rules,

@@ -33,8 +33,8 @@ pub(crate) fn scans_max(entries_max: u64) -> usize {
     usize::try_from(scans_max).unwrap_or(usize::MAX)
 }
 
-/// Whether a pending entry is ahead of its group, which was moved back. The group comes to it as a
-/// new entry, so it isn't delivered again before that.
+/// Whether a pending entry must not be retried because the group's position was moved back before it. The group
+/// will read it again as a new entry.
 pub(super) fn is_ahead(group: &Group, rules: Rules, id: EntryId) -> bool {
     id > group.last_id && (group.strict_deadlines(rules).is_some() || group.waits_for_pending())
 }
@@ -51,7 +51,7 @@ pub(crate) fn history(
         .copied()
 }
 
-/// The index of the first stream from which the read would begin with an entry's last delivery.
+/// The index in `read.streams` of the first stream whose first delivery would be an entry's last allowed one.
 pub(super) fn stream_with_last(view: View<'_>, read: &ReadGroup) -> Option<usize> {
     let begins_with_last = |(key, from): &(Bytes, ReadFrom)| {
         first_fate(view, key, read, *from) == Some(Fate::DeliverLast)
@@ -62,7 +62,8 @@ pub(super) fn stream_with_last(view: View<'_>, read: &ReadGroup) -> Option<usize
     read.streams.iter().position(begins_with_last)
 }
 
-/// The fate of the first pending entry that a read delivers, in a group that gives entries up.
+/// The fate of the first pending entry that the read would deliver from `key`. `None` if there is no such
+/// entry, or the group has no dead-letter stream.
 fn first_fate(view: View<'_>, key: &[u8], read: &ReadGroup, from: ReadFrom) -> Option<Fate> {
     let group = view.group(key, &read.group)?;
     group.dead_letter_key().filter(|_| !group.is_held(view.now_ms()))?;
@@ -124,7 +125,7 @@ pub(crate) fn would_deliver(view: View<'_>, read: &ReadGroup) -> Result<bool, Re
         || read.streams.iter().any(has_other_effect))
 }
 
-/// The time from which any stream that a read names with `>` has something for it.
+/// The earliest time at which the read has work to do in any stream that it names with `>`.
 pub(crate) fn ready_ms(view: View<'_>, read: &ReadGroup) -> Option<u64> {
     let new = read.streams.iter().filter(|(_, from)| *from == ReadFrom::New);
     new.filter_map(|(key, _)| view.prospect(key, &read.group)?.of(read).next_ms()).min()

@@ -162,7 +162,8 @@ impl Policy {
         PolicyPatch::of(stated, |option| is_known(option.row().feature)).applied_to(self) == *self
     }
 
-    /// A copy that doesn't share the memory of a whole batch.
+    /// A copy whose names have their own allocations, so that it does not keep the buffer of a whole batch
+    /// alive.
     fn compact(&self) -> Self {
         let mut copy = self.clone();
         for (option, value) in self.options() {

@@ -170,20 +170,21 @@ struct ReadingConsumer<'a> {
     streams: usize,
     consumer: ConsumerNumber,
     offer: Offer,
-    /// Whether the read leaves out entries that must be alone in a reply, so that other entries get a round
-    /// between two such deliveries.
+    /// Whether the read skips entries that must be alone in a reply. This gives other entries a turn (a
+    /// *round*) between two such deliveries.
     is_round: bool,
-    /// The places of MAXPENDING that are left for entries which no worker holds.
+    /// How many more entries workers may hold under MAXPENDING.
     free_places: u64,
-    /// What the memory of the nodes still allows.
+    /// How many more entries the read may make pending or blocked, under the leader's memory restriction.
     intake: Intake,
     rules: Rules,
     now_ms: u64,
-    /// The entries that the read came to after their last delivery. The caller gives them up.
+    /// The pending entries found by this read that have had their last allowed delivery. The caller moves them
+    /// to the dead-letter stream.
     exhausted: Vec<GivenUp>,
     /// Whether the read has delivered an entry that must be alone in the reply.
     has_last: bool,
-    /// How many of its entries were delivered before.
+    /// The number of entries in this read that are redeliveries.
     redelivered: usize,
     /// How many entries the read has put into the group's order.
     keys_read: usize,
@@ -194,7 +195,8 @@ impl ReadingConsumer<'_> {
         Prospect::new(self.stream, self.group, self.rules, self.now_ms)
     }
 
-    /// What the group offers the read now.
+    /// Which deliveries the group allows this read now. With `is_round`, excludes those that must be alone in a
+    /// reply.
     fn current_offer(&self, read: &ReadGroup) -> Offer {
         let offer = self.group.offer(self.rules, read.receiver, self.now_ms);
         if self.is_round { offer.without_isolated() } else { offer }
@@ -291,7 +293,7 @@ impl ReadingConsumer<'_> {
         self.group.changed = true;
     }
 
-    /// Whether the read may deliver this entry and `more_bytes` with it.
+    /// Whether the reply has room for this entry plus `more_bytes`. If so, charges both to the read's budget.
     fn admit(&mut self, id: EntryId, more_bytes: u64) -> Result<bool, Fault> {
         let bytes = if self.budget.limits_bytes() {
             self.stream.resp_bytes(self.blocks, id)?.unwrap_or(resp_size::deleted(id))

@@ -42,7 +42,7 @@ impl Missing {
 enum Found {
     /// No entry, or the dead letter of a group that isn't to be redriven.
     Nothing,
-    /// An entry without a story.
+    /// An entry that is not a dead letter: it has no valid `Story` fields.
     Other,
     DeadLetter(ReadStory),
 }
@@ -202,7 +202,7 @@ impl ApplyContext<'_> {
     }
 }
 
-/// The stream, the group and the key under which a dead letter is ordered; `None` if it is not.
+/// The source stream, the group and the hash of the ORDERBY key of a dead letter; `None` if it has no such key.
 fn queue_of(origin: &ReadStory, group: &Group) -> Option<(Bytes, Bytes, u64)> {
     let field = group.policy.as_ref().filter(|policy| policy.keeps_order())?.key_field()?;
     let Key::Hash(hash) = group.key_for(origin.fields.value(field)) else { return None };

@@ -118,8 +118,8 @@ impl Stream {
         Ok(if existed { Deleted::Done } else { Deleted::Missing })
     }
 
-    /// The groups that may deliver more once a deletion has removed its references. They need an
-    /// event of their own: a deletion of entries that are gone already has none.
+    /// The groups that may deliver more once DELREF has removed `ids` from their pending entries. Each needs
+    /// its own event, because deleting entries that are already gone emits no event.
     fn groups_waiting_for(&self, ids: &[EntryId], references: References) -> BTreeSet<Bytes> {
         if references != References::Delete {
             return BTreeSet::new();

@@ -11,7 +11,8 @@ use crate::shard::dirty;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    /// Ids that fit the new bounds stay.
+    /// Applies XCFGSET: sets how long the stream remembers producers' ids, and how many. Ids within the new
+    /// limits are kept.
     pub(super) fn configure_producers(
         &mut self,
         key: &Bytes,

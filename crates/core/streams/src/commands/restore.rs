@@ -56,7 +56,7 @@ impl ApplyContext<'_> {
         Ok(Reply::Count(1))
     }
 
-    /// Returns the stream if this is its last piece.
+    /// Adds a piece to a restore. If it is the last piece, returns the assembled and validated stream.
     fn add_piece(&self, restoring: &mut Restoring, piece: &Piece) -> Result<Option<Stream>, Stop> {
         if piece.is_too_new_for(self.state.rules) {
             return Err(Refusal::NotRestorable.into());

@@ -12,11 +12,11 @@ use crate::data::groups::prospect::Next;
 use crate::shard::state::State;
 use crate::shard::view::View;
 
-/// In one of the largest keys, a consumer gets new entries until it holds so many. A worker that
-/// acknowledges stays below that, and a reader that doesn't is stopped.
+/// While memory is short, a consumer of one of the largest streams gets new entries only until it has this many
+/// pending. A worker that acknowledges stays below the limit, and a reader that doesn't is stopped.
 pub(crate) const WINDOW_ENTRIES: u64 = 1000;
 
-/// The groups of a stream that are examined for a script, which doesn't say which one it reads.
+/// The most groups of a stream that are examined for a script. A script does not declare which group it reads.
 pub(crate) const SCRIPT_GROUPS_MAX: usize = 100;
 
 impl State {
@@ -36,7 +36,7 @@ impl State {
         self.restriction = Some(restriction);
     }
 
-    /// The refusal of a command, or of a transaction with a step, that the restriction doesn't allow.
+    /// Returns a refusal if the leader's memory restriction forbids the command, or any step of a transaction.
     pub(crate) fn check_restriction(
         &mut self,
         blocks: &dyn Blocks,

@@ -107,7 +107,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Loads the evicted streams that a command names. XADD loads its own, and DEL needs none.
+    /// Loads the evicted streams that a command names. Skips XADD, which loads its stream itself, and DEL,
+    /// which needs no loaded stream.
     fn load_named(&mut self, command: &Command) -> Result<(), Fault> {
         if self.state.evicted.len() == 0
             || matches!(command, Command::Add(_) | Command::DeleteKeys { .. })

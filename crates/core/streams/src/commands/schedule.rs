@@ -26,16 +26,17 @@ use super::context::{ApplyContext, Outcome};
 /// How early the planted defect [`Bug::ScheduledEarly`] appends entries.
 const PLANTED_EARLY_MS: u64 = 500;
 
-/// How long an entry with CRON is put off if the leader knows no next time. Another leader may.
+/// How long an entry with CRON is postponed if the leader can't compute its next due time. A later leader may
+/// be able to.
 const CRON_RETRY_MS: u64 = 60_000;
 
 /// What a step does with an entry that is due.
 #[derive(Clone, Copy)]
 enum Handling {
     Append,
-    /// Appends it, and schedules it again for this time.
+    /// Appends the entry, and schedules it again for the given time.
     Repeat(u64),
-    /// Moves it to this time.
+    /// Postpones the entry to the given time, without appending it.
     PutOff(u64),
 }
 
@@ -118,8 +119,8 @@ impl ApplyContext<'_> {
         Ok(Reply::Count(1))
     }
 
-    /// Appends the first entries that are due, as many as one step may. It stops at an entry with CRON
-    /// for which `times` has nothing.
+    /// Appends the earliest due entries, up to the limit of one step. Stops at an entry whose CRON expression
+    /// is missing from `times`.
     pub(super) fn schedule_due(&mut self, key: &Bytes, times: &[CronTime]) -> Outcome {
         let due = self.due_records(key)?;
         let mut finished = Vec::new();
@@ -160,7 +161,8 @@ impl ApplyContext<'_> {
         Ok(if needed.is_empty() { Reply::Count(handled) } else { Reply::Crons(needed) })
     }
 
-    /// `None` if the entry needs a time from the leader.
+    /// Decides how to handle a due entry. `None` if its CRON expression is missing from `times`, so that the
+    /// leader must first supply the next due time.
     fn handling_of(&self, record: &Record, times: &[CronTime]) -> Option<Handling> {
         let reached_ms = reached_ms(self.stamp);
         Some(match &record.repeat {
@@ -211,7 +213,8 @@ impl ApplyContext<'_> {
         Ok(listing.records)
     }
 
-    /// Counts a skipped time if the entry has NOOVERLAP, and a group has yet to finish its last append.
+    /// Whether to skip this occurrence of an entry with NOOVERLAP, because a group has not finished the
+    /// previously appended entry. If so, increments the record's `skipped_count`.
     fn skip_overlap(&self, key: &[u8], record: &mut Record) -> Result<bool, Fault> {
         let Guard::NoOverlap { last_id: Some(last_id), skipped_count } = &mut record.guard else {
             return Ok(false);
@@ -267,13 +270,14 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// A position behind all entries that are due at the same time. Its `seq` comes from the shard's
-    /// counter, so a made name never names a later entry, not even after DEL.
+    /// Allocates a timetable position after all entries that are due at `due_ms`. Its `seq` comes from the
+    /// shard's counter, so a name generated from the position is never reused, not even after DEL.
     fn take_position(&mut self, due_ms: u64) -> EntryId {
         EntryId::new(due_ms, self.state.take_number().0)
     }
 
-    /// A position, and its name, which no client has given to another entry.
+    /// Allocates a timetable position and generates an entry name from it. Skips names that a client has
+    /// already given to another entry.
     fn make_name(&mut self, key: &[u8], due_ms: u64) -> Result<(EntryId, Bytes), Fault> {
         loop {
             let position = self.take_position(due_ms);
@@ -334,7 +338,8 @@ fn guard_of(schedule: &Schedule, replaced: Option<&Record>) -> Guard {
     }
 }
 
-/// What the next checkpoint would write of a timetable. A page counts once, however often it changes.
+/// The size of a timetable's changes that the next checkpoint must write. A page counts once, however often it
+/// changes.
 fn charge_of(timetable: &Timetable) -> Dirty {
     let unsaved = &timetable.parts.unsaved;
     let parts = unsaved.added.len() + unsaved.removed.len();

@@ -8,7 +8,7 @@ use crate::api::limits::DELIVERIES_MAX;
 use crate::api::rules::{Behaviour, Rules};
 use crate::api::texts::Texts;
 
-/// The names of the fields, in this order.
+/// The names of the fields that are added to a dead letter, in the order in which they are stored.
 const NAMES: [&str; 6] =
     ["weir-stream", "weir-id", "weir-group", "weir-consumer", "weir-deliveries", "weir-reason"];
 

@@ -45,7 +45,8 @@ impl ApplyContext<'_> {
         Ok(Reply::Count(trimmed))
     }
 
-    /// The trim as it applies to a stream: with an explicit LIMIT, and clear of blocked entries.
+    /// The effective trim for the stream `key`: its LIMIT is explicit, and its MINID is lowered where blocked
+    /// entries must be kept.
     pub(super) fn in_effect(&self, key: &[u8], trim: &Trim) -> Trim {
         let mut trim = trim.with_limit(&self.state.settings);
         // An evicted stream has no blocked entries.
@@ -88,8 +89,8 @@ impl Trim {
         }
     }
 
-    /// What to do with the first section if `length` entries remain and `removed` were removed. If
-    /// a page is to be removed, so is each of its blocks in turn.
+    /// Decides how to trim the first section, if `length` entries remain and `removed` were removed. Removes a
+    /// whole page only if deciding block by block would remove all its blocks.
     fn decide(&self, head: &Section, length: u64, removed: u64) -> Head {
         let live = head.live();
         let (done, whole) = match self.keep {

@@ -18,7 +18,7 @@ impl ApplyContext<'_> {
 }
 
 impl State {
-    /// The number of a key's stream: the one it has, or a new one. `None` if the key doesn't exist.
+    /// The WATCH number of a key. Assigns a new number if the key has none. `None` if the key doesn't exist.
     fn watch(&mut self, key: &Bytes) -> Option<u64> {
         let stream = self.stream(key)?;
         if stream.watched.is_some() {

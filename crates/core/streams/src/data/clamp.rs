@@ -27,9 +27,9 @@ pub(crate) struct Lowering {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clamp {
     now_ms: u64,
-    /// The latest time that stays, of something that has happened.
+    /// The time of a past event, such as a delivery, is clamped if it is later than this.
     past_ms: u64,
-    /// The latest time of a retry that stays.
+    /// The due time of a retry, or the end of a grace period, is clamped if it is later than this.
     retry_ms: u64,
 }
 

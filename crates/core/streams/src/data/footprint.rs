@@ -20,7 +20,7 @@ const PAGE_BYTES: usize = PAGE_BLOCKS as usize * size_of::<(EntryId, BlockMeta)>
 const PART_KEY_BYTES: usize = 32;
 
 impl Stream {
-    /// The key's memory at its last count.
+    /// The key's memory usage when it was last measured.
     pub(crate) fn footprint(&self) -> Footprint {
         let kind = match self.value {
             None => MemoryKind::Keys,
@@ -30,7 +30,8 @@ impl Stream {
         self.counted.whole.with(kind, self.counted_bytes)
     }
 
-    /// Counts a key that was loaded, copied or restored, with all its groups.
+    /// Measures from scratch the memory usage of a key that was loaded, copied or restored, including all its
+    /// groups.
     pub(crate) fn count_anew(&mut self) {
         if let Some(body) = &mut self.body {
             body.groups.values_mut().for_each(|group| group.counted = None);
@@ -68,7 +69,7 @@ impl Body {
         self.counted.whole = self.counted.groups + self.own_footprint();
     }
 
-    /// The memory without that which the groups own.
+    /// The stream's memory usage, excluding the memory that its groups own.
     pub(crate) fn own_footprint(&self) -> Footprint {
         let open_bytes = self.tail.as_ref().map_or(0, |tail| tail.open.memory_bytes());
         Footprint::default()

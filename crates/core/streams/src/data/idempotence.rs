@@ -25,10 +25,11 @@ const _: () = assert!(
     "an id that earlier rules remember is guaranteed"
 );
 
-/// How long expired ids may wait for younger ones, so that upkeep doesn't load a stream for each of them.
+/// How long upkeep may delay removing an expired id, to remove younger ids with it. This avoids loading the
+/// stream once for each id.
 const EXPIRY_SLACK_MS: u64 = 60_000;
 
-/// The times of timers are rounded up to this, so that few appends move one.
+/// The time of an `IdTimer` is rounded up to a multiple of this, so that few appends have to move the timer.
 const TIMER_STEP_MS: u64 = 1000;
 
 /// The producers' ids that a stream remembers.
@@ -53,8 +54,8 @@ pub(crate) struct Idempotence {
 /// When the leader's upkeep has to visit a stream's ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct IdTimer {
-    /// If set, the visit is due once this tier's lifetime has passed since `ms`, by the settings of the
-    /// shard. Those may change while the stream is evicted. Otherwise it is due at `ms`.
+    /// If set, the timer is due at `ms` plus this tier's lifetime under the shard's settings, which may change
+    /// while the stream is evicted. If `None`, the timer is due at `ms`.
     pub(crate) after: Option<Tier>,
     pub(crate) ms: u64,
 }
@@ -80,7 +81,7 @@ impl Idempotence {
             + self.fingerprints().map_or(0, FingerprintIds::len)
     }
 
-    /// What the ids are charged, which is the same on all replicas.
+    /// The bytes charged for the remembered ids. The result is the same on all replicas.
     pub(crate) fn bytes(&self) -> u64 {
         self.texts().map_or((self.len() * REQUEST_ID_BYTES) as u64, |ids| ids.bytes)
     }
@@ -94,7 +95,7 @@ impl Idempotence {
         }
     }
 
-    /// Forgets that checkpoints contain any of the ids.
+    /// Marks all ids as not yet saved, so that the next checkpoint writes them.
     pub(crate) fn mark_unsaved(&mut self) {
         if let Some(ids) = &mut self.texts {
             ids.additions = ids.additions.copy();
@@ -197,7 +198,8 @@ pub(crate) struct IdChange<'a> {
 }
 
 impl<'a> IdChange<'a> {
-    /// Begins a change. If the rules have fingerprints, first replaces the texts of ids by them.
+    /// Begins a change. If the rules use fingerprints, first converts the ids that are stored as texts to
+    /// fingerprints.
     pub(crate) fn begin(
         ids: &'a mut Idempotence,
         settings: &'a ShardSettings,

@@ -67,7 +67,7 @@ const TOUCHED: u8 = 20;
 const EXPIRY: u8 = 60;
 const WATCH: u8 = 61;
 
-/// Sorts behind the numbers of all pieces.
+/// The last byte of the key of a restore's progress part. It makes that key sort after the keys of all pieces.
 const PROGRESS: u8 = 255;
 
 const GROUP_META: u8 = 1;

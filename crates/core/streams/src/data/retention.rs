@@ -19,8 +19,8 @@ use super::stream::Stream;
 /// The most blocks that one step removes: less than a millisecond of work.
 pub(crate) const BLOCKS_MAX: usize = 1000;
 
-/// The most pages whose blocks one step removes under rules V11. A step thus ends with a page,
-/// and need not fetch it.
+/// The most index pages whose blocks one step removes under rules V11. Counting pages makes a step end at a
+/// page boundary, so it need not fetch the page.
 const PAGES_MAX: usize = 4;
 
 /// Limits how much one step of retention removes. The result doesn't depend on which index pages are
@@ -52,8 +52,8 @@ impl StepLimit {
     }
 }
 
-/// How far an id may be from the clock if it is a time. Counters and times in seconds lie before
-/// this range, times in microseconds behind it.
+/// How far an id may lie behind the clock, or (`AHEAD_MS_MAX`) ahead of it, to count as a time in milliseconds.
+/// Counters and times in seconds fall below this range, and times in microseconds above it.
 const AGE_MS_MAX: u64 = 20 * 365 * 86_400_000;
 const AHEAD_MS_MAX: u64 = 86_400_000;
 

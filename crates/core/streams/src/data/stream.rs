@@ -76,7 +76,8 @@ pub(crate) struct Unsaved {
     pub(crate) sealed: Vec<BlockNumber>,
     /// The keys of parts of earlier checkpoints that are obsolete.
     pub(crate) removed: Vec<Bytes>,
-    /// See [`Stream::take_freed_bytes`].
+    /// The size of the stored blocks that were removed since the last checkpoint or call of
+    /// [`Stream::take_freed_bytes`].
     pub(crate) freed_bytes: u64,
     /// The number of index entries that unfolding pages has brought into memory, and whose memory the
     /// shard has not charged yet.
@@ -96,7 +97,8 @@ pub(crate) struct Counted {
 }
 
 impl Counted {
-    /// Takes a group that is about to change out of the sum, until the next count.
+    /// Subtracts the memory of a group that is about to change from `groups`, and lists the group to be
+    /// measured again.
     pub(crate) fn note_change(&mut self, name: &Bytes, group: &mut Group) {
         if let Some(bytes) = group.counted.take() {
             self.groups = self.groups - bytes.into();
@@ -297,7 +299,8 @@ impl Stream {
         self.locate(blocks, id)?.map_or(Ok(None), |span| self.find_in(blocks, &span, id, read))
     }
 
-    /// As [`Stream::find`], in the block that [`Stream::locate`] has returned.
+    /// Finds an entry in the block `span`, which [`Stream::locate`] has returned. Returns the result of `read`
+    /// for the entry; `None` if the entry doesn't exist.
     pub(crate) fn find_in<T>(
         &self,
         blocks: &dyn Blocks,

@@ -65,7 +65,7 @@ const ADD_WITH_PRODUCER: u8 = 40;
 const ALL_WITH_PRODUCER: u8 = 1;
 const ALL_WITHOUT_PRODUCER: u8 = 0;
 
-/// The bits of a producer's form, which say what follows its name and its id.
+/// The flags of a producer's form: the byte that says which optional fields follow the producer's name and id.
 const HAS_FORMER_NAME: u8 = 1;
 const HAS_ANSWERED: u8 = 2;
 const FORM_MAX: u8 = HAS_FORMER_NAME | HAS_ANSWERED;
@@ -90,7 +90,7 @@ impl Producer {
     }
 }
 
-/// Among joined appends, the form follows the name and the id.
+/// The encoding of a producer in joined appends, where the form byte follows the name and the id.
 impl Encoded for Producer {
     fn put(&self, to: &mut impl Put) {
         to.put_bytes(&self.name);
@@ -109,7 +109,8 @@ impl Encoded for Producer {
     }
 }
 
-/// In a command of its own, the producer's form comes first, added to `first_form`.
+/// Writes the producer of an append that is not joined with others. The first byte is `first_form` plus the
+/// producer's form.
 fn put_producer(to: &mut impl Put, producer: &Producer, first_form: u8) {
     to.put_tagged(first_form + producer.form(), &[&producer.name, &producer.id]);
     producer.put_rest(to);
@@ -364,7 +365,8 @@ records! {
     ValueLimits { strings_bytes, collections_bytes }
 }
 
-/// Without `value_limits`, which follow wherever a tag or a version announces them.
+/// Encodes the settings without `value_limits`. Those limits follow separately if the enclosing tag or version
+/// says so.
 impl Encoded for ShardSettings {
     fn put(&self, to: &mut impl Put) {
         self.numbers().into_iter().for_each(|number| to.put_number(number));

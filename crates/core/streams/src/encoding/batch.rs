@@ -33,9 +33,10 @@ use super::primitives::{Decoder, Put};
 const VERSION: u8 = 1;
 /// The version of a batch in which a run skips sequence numbers.
 const VERSION_SKIPS: u8 = 2;
-/// The version of a batch in which a run knows of splits.
+/// The version of a batch in which a run was routed to a shard that had been split: its `splits` is above 0.
 const VERSION_SPLITS: u8 = 3;
-/// The version of a batch in which a run has a seat, or that begins rules after V12.
+/// The version of a batch in which a run has a seat (it belongs to a standing read), or that switches the shard
+/// to rules later than V12.
 const VERSION_SEATS: u8 = 7;
 /// The version of a batch that tells of an outage.
 const VERSION_OUTAGE: u8 = 8;

@@ -75,7 +75,8 @@ pub(super) fn read_pending(
     Ok(list)
 }
 
-/// A summary behind one of two tags, which says whether it describes producers.
+/// Writes a tag and a stream's summary. The tag is `extended` if the summary describes producers, and `plain`
+/// otherwise.
 pub(super) fn put_summary(to: &mut impl Put, [plain, extended]: [Tag; 2], summary: &StreamSummary) {
     to.put_tag(if summary.idempotence.is_some() { extended } else { plain });
     to.put_number(summary.length);

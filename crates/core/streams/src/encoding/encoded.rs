@@ -32,8 +32,8 @@ macro_rules! records {
     )*};
 }
 
-/// Encodes an enum as one byte, the number of the variant, followed by the variant's fields in the
-/// listed order. The text is the fault for any other number. A number is never reused.
+/// Encodes an enum as one byte, the number of the variant, followed by the variant's fields in the listed
+/// order. `$unknown` is the fault message for decoding any other number. A number is never reused.
 macro_rules! numbered {
     ($($name:ident $(<$item:ident>)?, $unknown:literal {
         $($number:literal => $variant:ident $(($inner:ident))? $({ $($field:ident),* })?,)*

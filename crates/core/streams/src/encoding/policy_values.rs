@@ -24,13 +24,14 @@ records! {
     Retention { age_ms, bytes, entries }
 }
 
-/// The flags in a policy. Before controls, their byte was the truth value of PROTECT.
+/// The flags in an encoded policy. In formats without controls, the flags byte was just the boolean for
+/// PROTECT.
 const PROTECTS: u8 = 1;
 const CONTROLS_FOLLOW: u8 = 2;
 const QUOTAS_FOLLOW: u8 = 4;
 const FURTHER_FOLLOW: u8 = 8;
 
-/// The options that have no fixed place.
+/// The policy's options that have no fixed position in the encoding. They are written as a list at its end.
 fn further_options(policy: &Policy) -> Vec<(PolicyOption, Value)> {
     let is_further = |option: PolicyOption| match option {
         PolicyOption::DeadLetter => policy.has_lone_dead_letter(),

@@ -105,7 +105,7 @@ pub(crate) struct Decoder {
 }
 
 impl Decoder {
-    /// A reader at the start of `bytes`. Faults name `what`.
+    /// Creates a decoder at the start of `bytes`. `what` names the data in faults.
     pub(crate) fn new(bytes: Bytes, what: &'static str) -> Self {
         Self { bytes, at: 0, what }
     }
@@ -140,7 +140,7 @@ impl Decoder {
         self.bytes.get(self.at).copied()
     }
 
-    /// Reads a tag that can only be this one.
+    /// Reads a tag, and fails unless it is `tag`.
     pub(crate) fn expect_tag(&mut self, tag: impl Into<u8>) -> Result<(), Fault> {
         if self.u8()? == tag.into() { Ok(()) } else { Err(self.damaged("unexpected tag")) }
     }

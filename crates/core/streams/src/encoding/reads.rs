@@ -22,11 +22,12 @@ numbered! {
 /// The tags of a group read's forms.
 pub(super) struct ReadTags<T> {
     pub(super) plain: T,
-    /// With MAXCOUNT, MAXSIZE or CLAIM.
+    /// The tag of a read with MAXCOUNT, MAXSIZE or CLAIM.
     pub(super) limited: T,
-    /// With [`Receiver::SharedReply`], and the fields of the limited form.
+    /// The tag of a read with [`Receiver::SharedReply`]. It has the same fields as the `limited` form.
     pub(super) deferring: T,
-    /// With the fields of the limited form, and the id of a call or 0.
+    /// The tag of a read with `Receiver::Call`. It has the fields of the `limited` form, followed by the id of
+    /// the call or 0.
     pub(super) in_call: T,
 }
 

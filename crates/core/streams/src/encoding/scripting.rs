@@ -80,7 +80,8 @@ pub(super) fn read_script(from: &mut Decoder, edition: Edition) -> Result<Script
     })
 }
 
-/// The items of one value. Their number follows from the lengths of its lists.
+/// Writes the items of one script value, without a count. The decoder derives the count from the lengths of the
+/// value's lists.
 pub(super) fn put_items(to: &mut impl Put, items: &[Item]) {
     items.iter().for_each(|item| item.put(to));
 }

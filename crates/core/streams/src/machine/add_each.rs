@@ -64,7 +64,8 @@ impl State {
         Ok(Applied { reply: Reply::Transaction(replies), events })
     }
 
-    /// The stream of a key, if it is in memory, is neither expired nor closed, and has neither a bound nor a watcher.
+    /// The number of a key's stream, if an append to it needs no further check. The stream must be in memory,
+    /// not expired, not closed by the leader's restriction and not watched, and must have no `bounds`.
     fn ready_stream(&self, key: &Bytes) -> Option<StreamNumber> {
         let stream = self.loaded(key)?;
         let needs_check = stream.value.is_some()
@@ -76,8 +77,8 @@ impl State {
         (!needs_check).then_some(stream.number)
     }
 
-    /// Appends without any further check. `None` if the options have work to do, or if the stream has no
-    /// id left.
+    /// Appends an entry without any further check. Returns `None` and appends nothing if the options need more
+    /// than a plain append, such as a trim that may remove entries, or if the stream has no id left.
     fn append_to(
         &mut self,
         number: StreamNumber,

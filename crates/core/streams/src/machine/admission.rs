@@ -63,8 +63,8 @@ impl State {
         }
     }
 
-    /// The memory of the evicted streams that a command loads. It is no reason for a refusal, since a
-    /// refused command loads them, too.
+    /// The memory of the evicted streams that a command loads. This memory never causes a refusal, since a
+    /// refused command loads the streams too.
     fn loaded_bytes(&self, command: &Command) -> u64 {
         if self.evicted.len() == 0 || matches!(command, Command::DeleteKeys { .. }) {
             return 0;
@@ -77,7 +77,8 @@ impl State {
     }
 }
 
-/// The verdict on one command, as it is being made.
+/// Checks one command against the node's free memory, and collects the bytes granted to the command and its
+/// restriction.
 struct Judge<'a> {
     state: &'a State,
     headroom: &'a Headroom,
@@ -136,8 +137,9 @@ impl<'a> Judge<'a> {
         });
     }
 
-    /// Counts bytes, unless the node has reached the level `ceiling`. A command may cross into that level by
-    /// one percent of the limit, so that the status shows the level at which the next ones are refused.
+    /// Grants `bytes` to the command if they fit below the memory level `ceiling`, and returns whether they
+    /// fit. A command may cross into that level by one percent of the limit, so that the status shows the level
+    /// at which later commands are refused.
     fn grant(&mut self, bytes: u64, ceiling: MemoryLevel) -> bool {
         let memory = &self.headroom.memory;
         let room = memory.room_below(ceiling);
@@ -199,7 +201,8 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Judges data that goes to any of several keys.
+    /// Checks whether memory allows adding `bytes` that may go to any of `keys`. Each key is charged an equal
+    /// share.
     fn spread(&mut self, keys: &[Bytes], bytes: u64) {
         keys.iter().for_each(|key| self.data(key, bytes.div_ceil(keys.len() as u64), None));
     }

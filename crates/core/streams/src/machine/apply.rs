@@ -66,7 +66,7 @@ impl State {
         self.restriction = restriction;
     }
 
-    /// Applies a command, and leaves it to the caller to update the account of memory.
+    /// Applies a command. The caller must update the shard's memory accounting afterwards.
     pub(super) fn apply_uncounted(
         &mut self,
         dialect: Option<&dyn Dialect>,

@@ -17,27 +17,28 @@ use crate::data::values::collection::size;
 use crate::queries::info::NODES_BLOCKS_PAGED_MAX;
 use crate::shard::state::State;
 
-/// An element that is put, which moves its neighbours in three indexes.
+/// The steps charged for putting an element into a collection, which moves its neighbours in three indexes.
 const PUT_STEPS: usize = 100;
-/// An element that is removed, or an entry that is delivered, claimed, acknowledged or deleted.
+/// The steps charged for removing an element, or for delivering, claiming, acknowledging or deleting an entry.
 pub(super) const CHANGE_STEPS: usize = 60;
-/// An element that is found by its name in a collection too large for the processor's caches. Undoing its
-/// change takes as long again.
+/// The steps charged for finding an element by name in a collection too large for the processor's caches.
+/// Undoing the element's change takes as long again.
 const UNCACHED_STEPS: usize = 250;
 const CACHED_ELEMENTS_MAX: usize = 32_768;
-/// A name or value that a read of a collection returns. Each is copied twice on its way into the script.
+/// The steps charged for each name or value that a read of a collection returns. Each is copied twice on its
+/// way into the script.
 const RETURN_STEPS: usize = 8;
-/// A pending entry that is only looked at.
+/// The steps charged for examining a pending entry without changing it.
 const VISIT_STEPS: usize = 4;
-/// An entry that a group with FAIRBY blocks, or lets go.
+/// The steps charged for each entry that a group with FAIRBY blocks or unblocks.
 const BLOCK_STEPS: usize = 8;
-/// An entry of the block index that is looked at.
+/// The steps charged for examining an entry of the block index.
 const INDEX_STEPS: usize = 2;
-/// The search for the beginning of a range.
+/// The steps charged for finding the start of a range.
 const SEEK_STEPS: usize = 60;
-/// A scheduled entry, whose pages are written anew.
+/// The steps charged for scheduling or unscheduling an entry, which rewrites its pages.
 const SCHEDULE_STEPS: usize = 250;
-/// The first use of an undeclared key, which some replicas may have to load.
+/// The steps charged for the first use of an undeclared key, which some replicas may have to load.
 pub(super) const UNDECLARED_KEY_STEPS: usize = 100;
 /// The bytes of a string that are hashed or copied in one step.
 const STRING_BYTES_PER_STEP: usize = 1024;
@@ -175,12 +176,13 @@ impl State {
     }
 }
 
-/// An ordinary call covers one change.
+/// The extra steps charged for `count` changes. The cost of an ordinary call already includes the first change.
 fn steps_of_changes(count: usize) -> usize {
     CHANGE_STEPS * count.saturating_sub(1)
 }
 
-/// A trim with ACKED that had to keep the first entry has looked at the pending ones behind it, too.
+/// The extra steps charged for a trim with ACKED that had to keep the stream's first entry. Such a trim has
+/// also examined the later pending entries. Other trims cost nothing extra.
 fn steps_of_trim(stream: &Stream, trim: &Trim) -> usize {
     let first = stream.first_id();
     if trim.references != References::Acked

@@ -34,7 +34,8 @@ use super::fetch_forecast::FetchForecast;
 /// How far commands that are proposed, and not yet applied, may move the readers of streams.
 #[derive(Clone, Debug, Default)]
 pub struct Unapplied {
-    /// The entries of appends with MAXLEN, each of which moves the cut.
+    /// The number of unapplied appends with a trim, by stream. Each one moves the point at which MAXLEN cuts
+    /// the stream.
     added: BTreeMap<StreamNumber, u64>,
     read: BTreeMap<(StreamNumber, GroupNumber), u64>,
 }
@@ -247,7 +248,8 @@ impl FetchForecast<'_> {
         }
     }
 
-    /// Adds the blocks that a removal below an id reads to count what groups with a policy lose.
+    /// Adds the blocks that are read when the entries below `end` are removed, to count the entries that each
+    /// group with a policy loses.
     fn add_counted(&mut self, stream: &Stream, end: EntryId) {
         let affected = stream.groups_up_to(Criterion::Affected, end.previous().unwrap_or(end));
         for (_, group) in affected.filter(|(_, group)| group.policy.is_some()) {
@@ -261,7 +263,7 @@ impl FetchForecast<'_> {
         }
     }
 
-    /// `added` entries may be appended before the trim is applied.
+    /// Adds the blocks that a trim may read. Up to `added` entries may be appended before the trim is applied.
     fn add_trim(&mut self, ahead: &CommandOutlook<'_>, stream: &Stream, trim: &Trim, added: u64) {
         let trim = trim.with_limit(&ahead.state.settings);
         let end = match stream.keeping_blocked(trim.keep) {
@@ -389,7 +391,7 @@ impl FetchForecast<'_> {
         self.add_unknown(stream, group);
     }
 
-    /// Adds the entries whose keys a group has yet to read.
+    /// Adds the entries whose ordering keys the group does not know yet, at most `ORDER_SCAN_MAX`.
     fn add_unknown(&mut self, stream: &Stream, group: &Group) {
         let unknown = group.order.iter().flat_map(|order| order.unknown());
         self.add_entries(stream, unknown.take(ORDER_SCAN_MAX as usize));
@@ -436,7 +438,8 @@ impl<'a> CommandOutlook<'a> {
     }
 }
 
-/// The id behind which a command counts the entries, for a group with MAXBACKLOG.
+/// If a command recounts the backlog of a group with MAXBACKLOG, returns the id after which it counts the
+/// entries.
 fn recounted_after(stream: &Stream, command: &Command) -> Option<EntryId> {
     let bound_of = |name: &Bytes| stream.groups.get(name)?.backlog_max();
     let position_of = |name: &Bytes| stream.groups.get(name).map(|group| group.last_id);

@@ -40,7 +40,7 @@ pub(super) struct Compound<'a> {
     /// The changes so far, in order.
     events: Vec<Event>,
     has_changed: bool,
-    /// What scripts have handled since the last lasting change.
+    /// The bytes that scripts have received since the last change that cannot be undone.
     handled_bytes: u64,
     /// How far the command was at its savepoint. The mark stays if the savepoint is given up, so that no
     /// command gets a second savepoint.
@@ -48,7 +48,8 @@ pub(super) struct Compound<'a> {
     charges_before: Charges,
     /// Whether a restricted script has read, claimed or acknowledged entries of a group.
     is_worker: bool,
-    /// The streams of scripts that were full at the start, and have not taken an append since.
+    /// The keys of scripts' streams whose backlog was full at the start, and that have not accepted an append
+    /// since.
     full: BTreeSet<Bytes>,
 }
 
@@ -99,8 +100,9 @@ impl<'a> Compound<'a> {
         }
     }
 
-    /// Does for an undeclared key what was done for the declared ones before the command began. It loads the key
-    /// first, so that nothing depends on whether this replica has evicted it.
+    /// Prepares an undeclared key as the declared keys were prepared before the command: expires it if due,
+    /// notes a full backlog, and applies the leader's restriction. It loads the key first, so that nothing
+    /// depends on whether this replica has evicted it.
     pub(super) fn admit(&mut self, key: &Bytes) -> Result<(), Fault> {
         self.state.load_key(self.blocks, key)?;
         let now_ms = self.state.clock.now_ms;
@@ -250,7 +252,7 @@ impl<'a> Compound<'a> {
         }
     }
 
-    /// The point to which the command can return.
+    /// The mark to which the command can roll back; `None` if there is no savepoint or it was given up.
     fn valid_mark(&self) -> Option<Mark> {
         self.mark.filter(|_| self.state.savepoint.is_some())
     }

@@ -20,7 +20,8 @@ use crate::shard::state::State;
 
 use super::upkeep::{WORK_MAX, work_of_retaining};
 
-/// The work that loading a stream counts as. A search thus loads a hundred, in some milliseconds.
+/// The units of work charged for loading a stream. One search therefore loads at most a hundred streams, which
+/// takes some milliseconds.
 const LOAD_WORK: usize = 20;
 
 /// A stream is examined again this long after a proposal, which may get lost, or after a failed read.
@@ -86,13 +87,13 @@ impl State {
     }
 }
 
-/// One search, and what it has found.
+/// One search for streams that the prefix defaults must trim or delete, with the commands found so far.
 struct Search<'a> {
     blocks: &'a dyn Blocks,
     now_ms: u64,
     ignores_age: bool,
     due: DefaultsDue,
-    /// See [`WORK_MAX`].
+    /// The work charged to this search so far, which [`WORK_MAX`] limits.
     work: usize,
 }
 
@@ -101,7 +102,8 @@ impl Search<'_> {
         self.now_ms.saturating_add(RETRY_MS)
     }
 
-    /// Proposes what is due in a stream. Returns when to examine it again, unless it changes.
+    /// Proposes a trim or the deletion of a stream, if its prefix defaults require one now. Returns when to
+    /// examine the stream again if it does not change before then.
     fn examine(&mut self, state: &mut State, number: StreamNumber) -> Result<Option<u64>, Fault> {
         let Some(listed) = state.listed_as(number) else { return Ok(None) };
         self.due.examined_count += 1;
@@ -132,7 +134,8 @@ impl Search<'_> {
         Ok(idle_ms.into_iter().chain(retained_ms).min())
     }
 
-    /// `limits` is the part of `retention` that counts now.
+    /// Proposes a trim if the stream exceeds `limits`, the limits of `retention` that are enforced now. Returns
+    /// when to examine the stream again.
     fn examine_retention(
         &mut self,
         state: &State,
@@ -151,7 +154,8 @@ impl Search<'_> {
         Ok(Some(self.propose(command, work_of_retaining(stream, from))))
     }
 
-    /// When KEEP-MS must remove the oldest entry whose id is a time; `None` if it can remove none.
+    /// The time at which KEEP-MS must remove the oldest entry whose id counts as a timestamp; `None` if KEEP-MS
+    /// can remove no entry.
     fn overdue_ms(&self, stream: &Stream, retention: Retention) -> Result<Option<u64>, Fault> {
         let Some((age_ms, head)) = retention.age_ms.zip(stream.head()) else { return Ok(None) };
         let first_time = EntryId::new(*times_around(self.now_ms).start(), 0);

@@ -24,7 +24,7 @@ use crate::shard::state::State;
 
 use super::scheduled::listed_parts;
 
-/// About the memory of a page of an index, and of an evicted stream.
+/// The approximate memory of an index page. `STREAM_BYTES` is the estimate for loading an evicted stream.
 const PAGE_BYTES: u64 = 12 << 10;
 const STREAM_BYTES: u64 = 16 << 10;
 
@@ -196,7 +196,7 @@ impl<'a> FetchForecast<'a> {
         }
     }
 
-    /// Adds the blocks in which groups stand whose lag has to be counted.
+    /// Adds the block with the last delivered id of each group whose lag is unknown and has to be counted.
     fn add_unknown_lags<'g>(&mut self, stream: &Stream, groups: impl Iterator<Item = &'g Group>) {
         for group in groups.filter(|group| stream.lag(group).is_none()) {
             if self.bytes >= READ_BYTES_MAX {
@@ -216,7 +216,8 @@ impl<'a> FetchForecast<'a> {
         }
     }
 
-    /// [`FetchForecast::add_range`] along a walk in the direction of the read.
+    /// Adds the blocks and index pages of `range`, for [`FetchForecast::add_range`]. `walk` must go in the
+    /// direction of the read.
     fn follow(
         &mut self,
         stream: &Stream,
@@ -295,7 +296,7 @@ impl Stretch {
         self.last = section.last();
     }
 
-    /// The stretch once it has its full length.
+    /// Marks the stretch as having reached the requested length, and limits `middle` to `last`.
     fn complete(self) -> Self {
         Self { middle: self.middle.min(self.last), is_short: false, ..self }
     }
@@ -310,7 +311,8 @@ impl Stream {
         }
     }
 
-    /// The section with the first entry from an id on, if reading it may need the store.
+    /// The section with the first entry at or after `from`, if reading that section may need a fetch from the
+    /// store.
     pub(super) fn stored_section(&self, from: EntryId) -> Option<Section> {
         if from > self.last_id {
             return None;

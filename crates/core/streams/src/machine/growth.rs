@@ -13,7 +13,8 @@ use crate::data::part_key::PartKey;
 use crate::shard::evictable::is_evictable;
 use crate::shard::state::State;
 
-/// The memory of a new stream, of its first group, and of a consumer or a pending or blocked entry.
+/// The estimated memory of a new stream. `GROUP_BYTES` is the estimate for its first group, and `ITEM_BYTES`
+/// for a consumer or a pending or blocked entry.
 pub(super) const KEY_BYTES: u64 = 1 << 10;
 pub(super) const GROUP_BYTES: u64 = 8 << 10;
 pub(super) const ITEM_BYTES: u64 = 200;
@@ -22,7 +23,8 @@ pub(super) const ITEM_BYTES: u64 = 200;
 const CHUNK_ITEMS_MAX: u64 = 128;
 
 impl State {
-    /// What a command with a demand for data adds; 0 if it only replaces what is there.
+    /// The estimated bytes of memory that a command which stores data adds; 0 if it only replaces existing
+    /// data.
     pub(super) fn added_bytes(&self, command: &Command) -> u64 {
         match command {
             Command::String(command) => self.added_to_strings(command),
@@ -58,7 +60,8 @@ impl State {
         written.saturating_sub(replaced) as u64
     }
 
-    /// The parts of a key stay encoded until its last piece, and then take several times their size.
+    /// The estimated memory that restoring `piece` adds. The last piece is also charged for the key's earlier
+    /// parts: they stay encoded until then, and take several times their size once decoded.
     fn restored_bytes(&self, piece: &Piece) -> u64 {
         let earlier = self.restoring.get(&piece.key).filter(|_| piece.is_last);
         let parts =

@@ -8,7 +8,7 @@ use crate::api::memory::{Footprint, MemoryKind};
 use crate::data::stream::Stream;
 use crate::shard::state::State;
 
-/// No pending or blocked entry, consumer or group takes less memory.
+/// A lower bound of the memory of one pending entry, blocked entry, consumer or group.
 const ITEM_BYTES_MIN: usize = 50;
 
 impl State {

@@ -13,7 +13,8 @@ use crate::shard::listed::Listed;
 use crate::shard::state::State;
 use crate::shard::view::View;
 
-/// A read fills the group, and then delivers some of its blocked entries. So between reads it is never quite full.
+/// The number of blocked entries at which a group is reported as full. A read blocks entries up to the limit
+/// and then delivers some of them, so between reads the group is always a little below the limit.
 const NEARLY_FULL: u64 = ORDER_BLOCKED_MAX - ORDER_SCAN_MAX;
 
 impl State {

@@ -19,7 +19,8 @@ impl State {
         self.reply_bytes_by(blocks, reply, |_, span| span.bytes)
     }
 
-    /// As [`State::reply_bytes`], but `charge` decides how many bytes each block counts.
+    /// The bytes charged for a reply: its own size, plus `charge` for each block that holds its entries. See
+    /// [`State::reply_bytes`].
     pub(super) fn reply_bytes_by(
         &self,
         blocks: &dyn Blocks,

@@ -62,7 +62,8 @@ impl State {
         commands
     }
 
-    /// Commands for the first of these streams, up to [`WORK_MAX`].
+    /// Commands that append the due scheduled entries of the streams in `due`, in that order, until their work
+    /// reaches [`WORK_MAX`]. Skips each command for which `has_room` returns false.
     fn serve(
         &self,
         due: impl Iterator<Item = StreamNumber>,

@@ -178,7 +178,8 @@ impl RunningScript<'_, '_> {
         }
     }
 
-    /// [`Compound::meet`] for a limit of the interpreter or the dialect.
+    /// Halts a script that has hit a limit of the interpreter or the dialect, through [`Compound::meet`].
+    /// Before rules V13, returns the error as a value instead.
     fn meet(&self, error: Bytes) -> Result<Value, Halt> {
         self.compound.meet(Refusal::Script(ScriptRefusal::OverLimit(error.clone())))?;
         Ok(Value::Error(error))
@@ -201,7 +202,8 @@ impl RunningScript<'_, '_> {
         Reply::Count(0)
     }
 
-    /// Each step of matching is charged as a byte. `*` allows even a name that is too long to match.
+    /// Whether one of the script's channel patterns allows `channel`. Each matching step is charged to the
+    /// script as one byte. The pattern `*` allows even a name that is too long to match.
     fn may_publish_to(&mut self, channel: &[u8]) -> bool {
         self.script.channels.iter().flatten().any(|pattern| {
             let (is_match, steps) = glob::matches_with_steps(pattern, channel, Case::Sensitive);

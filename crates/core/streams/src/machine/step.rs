@@ -65,8 +65,8 @@ impl State {
         })
     }
 
-    /// Adds the blocks that a command has removed to the space that a checkpoint would free, and
-    /// charges the pages that it has unfolded for that.
+    /// Adds the size of the blocks that a command has removed to the space that a checkpoint would free. Also
+    /// counts the index pages that the removal unfolded as dirty bytes.
     fn count_freed(&mut self, events: &[Event]) {
         for event in events {
             if let Event::Trimmed { key } | Event::Deleted { key } = event
@@ -79,8 +79,8 @@ impl State {
         }
     }
 
-    /// Restores the numbers that WATCH returned for streams, if the command has changed nothing.
-    /// Access to a stream that may change it removes its number in advance.
+    /// Restores the streams' WATCH numbers if the command has changed nothing. Mutable access to a stream
+    /// clears its WATCH number in advance.
     fn restore_watched(&mut self, applied: &Applied) {
         if applied.is_without_effect() {
             self.keep_watched();

@@ -25,11 +25,12 @@ use crate::shard::state::State;
 
 const ITEM: u64 = ITEM_BYTES as u64;
 
-/// What a script of a transaction is expected to cost.
+/// The estimated bytes that a script in a transaction returns or copies, in addition to its input.
 const SCRIPT_BYTES: u64 = 4096;
 
 impl State {
-    /// Whether the steps of a transaction may return or copy much, or have an argument that is too long.
+    /// Whether the steps of a transaction may return or copy at least `large_transaction_bytes`, or have an
+    /// argument that is too long.
     pub(super) fn are_large(&self, blocks: &dyn Blocks, steps: &[Step]) -> Result<bool, Fault> {
         let mut bytes = 0u64;
         for step in steps {
@@ -130,7 +131,8 @@ impl State {
         }
     }
 
-    /// The members that ZRANGESTORE copies, taken to be of mean size.
+    /// The number of members that ZRANGESTORE copies, and their bytes, estimated from the source's mean member
+    /// size.
     pub(super) fn stored_size(&self, request: &StoreRange) -> Size {
         let StoreRange { source, range, from, skipped, count, .. } = request;
         let Some(set) = self.loaded(source).and_then(Stream::collection) else {
@@ -200,7 +202,7 @@ impl State {
         })
     }
 
-    /// The size of the blocks that a range reads, until that makes a transaction large.
+    /// The size of the blocks that a range reads. Counting stops once it reaches `large_transaction_bytes`.
     fn range_bytes(&self, blocks: &dyn Blocks, key: &[u8], range: RangeRead) -> Result<u64, Fault> {
         let Some(stream) = self.loaded(key).filter(|_| range.start <= range.end) else {
             return Ok(0);
@@ -237,7 +239,7 @@ impl State {
         }
     }
 
-    /// The size of some elements of mean size in a reply.
+    /// The size of `count` elements in a reply, estimated from the collection's mean element size.
     fn elements_bytes(&self, key: &[u8], count: impl FnOnce(&Collection) -> u64) -> u64 {
         let Some(collection) = self.loaded(key).and_then(Stream::collection) else { return 0 };
         let all_bytes = collection.size().bytes + collection.len() * ITEM_BYTES;
@@ -271,7 +273,7 @@ fn pending_count(stream: &Stream, group: &[u8]) -> u64 {
     stream.groups.get(group).map_or(0, |group| group.pending.len() as u64)
 }
 
-/// The size of some entries of mean size in a reply.
+/// The size of `count` entries in a reply, estimated from the stream's mean entry size.
 fn entries_bytes(stream: &Stream, count: u64) -> u64 {
     times_mean(count, stream.blocks_bytes() + ITEM * stream.length, stream.length)
 }

@@ -84,7 +84,8 @@ impl Compound<'_> {
 }
 
 impl State {
-    /// Whether every watched stream still has its number, and every missing key is still missing.
+    /// Whether every watched stream still has the number that WATCH returned, and every watched key that was
+    /// missing is still missing.
     fn is_unchanged(&self, watched: &[(Bytes, Option<u64>)]) -> bool {
         let number = |key| self.stream(key).map(|stream| stream.watched);
         watched.iter().all(|(key, expected)| number(key) == expected.map(Some))

@@ -30,12 +30,12 @@ const STREAMS_MAX: usize = 1000;
 /// The most entries that one command gives up: their blocks are read and their fields copied.
 const GIVEN_UP_MAX: usize = 100;
 
-/// A search ends once its commands, their entries and their blocks are this many together. They
-/// share a log entry, which then takes a few milliseconds to apply.
+/// A search ends once the total number of its commands, their entries and their blocks reaches this limit. The
+/// commands share a log entry, which then takes a few milliseconds to apply.
 pub(super) const WORK_MAX: usize = 2000;
 
-/// The blocks of the entries that one search gives up are limited to what a command may read, divided by this
-/// number.
+/// The entries that one search gives up share a budget for reading their blocks. That budget is the read limit
+/// of one command, divided by this number.
 const BLOCKS_SHARE: usize = 8;
 
 /// The most groups that one search examines in a stream, and in all streams together.
@@ -51,8 +51,8 @@ pub struct UpkeepPosition {
     lost: Round,
 }
 
-/// A search continues behind the last stream and wraps around, so that every stream has its turn. It does
-/// the same with the groups of each stream.
+/// The position of a round-robin search. Each search continues after the last examined stream and wraps around,
+/// so that every stream has its turn. The groups of each stream take turns in the same way.
 #[derive(Clone, Debug, Default)]
 struct Round {
     last_stream: Option<StreamNumber>,
@@ -69,7 +69,8 @@ impl Round {
         state.upkeep_behind(self.last_stream)
     }
 
-    /// Examines the next groups of a stream. Returns whether the search may go on, as `examine` does.
+    /// Calls `examine` for the next groups of a stream. Returns `false` if the search must end: `examine`
+    /// returned `false`, or `GROUPS_MAX` is reached.
     fn visit(&mut self, stream: &Stream, mut examine: impl FnMut(&Bytes, &Group) -> bool) -> bool {
         self.last_stream = Some(stream.number);
         let last = self.last_groups.remove(&stream.number);
@@ -167,14 +168,14 @@ pub(super) fn work_of_retaining(stream: &Stream, from: EntryId) -> usize {
     1 + blocks_count.min(BLOCKS_MAX)
 }
 
-/// One search, and what it has found.
+/// One search for upkeep that is due, with the commands found so far.
 struct Search<'a> {
     view: View<'a>,
     blocks: &'a dyn Blocks,
     commands: Vec<Command>,
-    /// See [`WORK_MAX`].
+    /// The work charged to this search so far, which [`WORK_MAX`] limits.
     work: usize,
-    /// The blocks of the entries to give up.
+    /// The budget for reading the blocks of the entries that this search gives up.
     copied: BlockBudget,
     /// The pending entries that were looked up in their streams.
     examined: usize,
@@ -216,7 +217,7 @@ impl Search<'_> {
         Ok(aged.end().next().filter(|_| is_overdue))
     }
 
-    /// Finds the entries that a group gives up, and whether it has entries of deleted consumers, unknown
+    /// Proposes upkeep for a group if it has entries to give up, entries of deleted consumers, unknown ordering
     /// keys, or a pause that is over.
     fn find_given_up(&mut self, stream: &Stream, name: &Bytes, group: &Group) -> Result<(), Fault> {
         let ids = self.given_up_in(stream, group)?;
@@ -249,8 +250,9 @@ impl Search<'_> {
         Ok(ids)
     }
 
-    /// Finds entries that are due and no longer exist. Of the entries that wait for a reader it
-    /// examines the longest overdue. Parked ones count if they hold back others.
+    /// Finds pending entries that are due but no longer exist in the stream. Among the entries that wait for a
+    /// reader, it examines the longest overdue. It also examines parked entries if they hold back other
+    /// entries.
     fn find_lost(&mut self, stream: &Stream, name: &Bytes, group: &Group) -> Result<(), Fault> {
         let Some(deadlines) = group.deadlines(self.view.rules()) else { return Ok(()) };
         let due = deadlines.due(is_retry, self.view.now_ms());

@@ -10,7 +10,7 @@ use crate::api::reply::Reply;
 use crate::data::groups::group::Group;
 use crate::shard::state::State;
 
-/// This many joined appends take as long as one item.
+/// The number of joined appends that count as one item of work.
 const APPENDS_PER_ITEM: usize = 8;
 
 /// The items that a command costs even if it is refused.
@@ -22,7 +22,7 @@ pub(super) fn base_items(command: &Command) -> u64 {
 }
 
 impl State {
-    /// The items that are known before a command runs.
+    /// The part of a command's work that is known before it runs, in items.
     pub(super) fn items_before(&self, command: &Command) -> u64 {
         let groups_of =
             |key| self.loaded(key).into_iter().flat_map(|stream| stream.groups.values());
@@ -53,7 +53,8 @@ impl State {
     }
 }
 
-/// The items that the result of a command shows. Reads, claims and trims add theirs while they run.
+/// The part of a command's work that only its result reveals, in items. Reads, claims and trims count their
+/// work while they run.
 pub(super) fn items_after(command: &Command, applied: &Applied) -> u64 {
     match (command, &applied.reply) {
         (

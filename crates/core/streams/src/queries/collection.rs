@@ -29,7 +29,8 @@ pub(super) fn read(
     answer(view.collection(key, of_type)?.unwrap_or(&empty), view.rules(), reading)
 }
 
-/// Takes a time in proportion to the members of the distinct sets. The reply is in the order of the names.
+/// Answers a union, intersection or difference of sets, with the members sorted by name. The time is
+/// proportional to the number of members in the distinct sets.
 pub(super) fn combine(view: View<'_>, keys: &[Bytes], operation: SetOperation) -> Outcome {
     fn names_of(set: &Collection) -> impl Iterator<Item = &Bytes> {
         set.in_order(0..set.len()).map(|(name, _)| name)

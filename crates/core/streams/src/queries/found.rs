@@ -15,7 +15,7 @@ pub(crate) trait Found: Sized {
     /// The entry with an id that the stream has.
     fn with_id(stream: &Stream, blocks: &dyn Blocks, id: EntryId) -> Result<Option<Self>, Fault>;
 
-    /// A reply with such entries, in the type that all queries return.
+    /// Converts a reply with entries of this form into the reply type that all queries return.
     fn reply(reply: Reply<Self>) -> Reply<EntryRef>;
 }
 

@@ -24,7 +24,8 @@ use super::range::Range;
 /// streams: dashboards run XINFO every few seconds.
 const NODES_BLOCKS_MAX: usize = 10_000;
 
-/// [`NODES_BLOCKS_MAX`] under rules V11, where the pages of these blocks are fetched.
+/// Replaces [`NODES_BLOCKS_MAX`] under rules V11. It is lower because the index pages of the counted blocks
+/// must be fetched.
 pub(crate) const NODES_BLOCKS_PAGED_MAX: usize = 1000;
 
 pub(super) fn stream(
@@ -128,7 +129,8 @@ fn count_nodes(keys: impl Iterator<Item = EntryId>) -> (u64, u64) {
     (count, nodes)
 }
 
-/// The node at depth `lower`, and the chain between it and the branch above it, or the root.
+/// The number of radix tree nodes on one edge: the node at depth `lower`, plus one for any bytes between it and
+/// the branch at depth `upper`. Without `upper`, the edge starts at the root.
 fn edge_nodes(upper: Option<usize>, lower: usize) -> u64 {
     let start = upper.map_or(0, |upper| upper + 1);
     1 + u64::from(lower > start)

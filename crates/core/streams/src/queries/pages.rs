@@ -69,7 +69,8 @@ impl Page<StreamStatus> {
     }
 }
 
-/// The first page of a list. Each item comes with its name and the size of other names in it.
+/// The first page of at most `count` items. `list` yields each item's name, the bytes of other names inside the
+/// item, and the item.
 fn first_page<T>(list: impl Iterator<Item = (Bytes, usize, T)>, count: u64) -> Page<T> {
     let mut items = Vec::new();
     let mut bytes = 0;

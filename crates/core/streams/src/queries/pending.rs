@@ -81,7 +81,8 @@ pub(super) fn range(
     Ok(Reply::Pending(LineBudget::new(view).take(lines, range.count, |line| &line.consumer)?))
 }
 
-/// The pending entries from the start of a range on, by id, less those that an index rules out.
+/// The pending entries that may match a range, in id order from its start. Where possible, an index by idle
+/// time or by consumer excludes entries that cannot match.
 fn candidates<'a>(
     group: &'a Group,
     range: &Range<'_>,
@@ -172,7 +173,8 @@ pub(super) fn blocker(view: View<'_>, key: &Bytes, name: &Bytes, id: EntryId) ->
     Ok(order.map_or(Reply::Nil, |order| Reply::Ids(Vec::from_iter(order.blocker_of(id)))))
 }
 
-/// Nothing falls due before a pause ends.
+/// Postpones `due` to the end of the group's pause, if that is later. `None` if the group is paused until it is
+/// resumed.
 fn after_pause(due: Due, pause: Pause) -> Option<Due> {
     match pause {
         Pause::None => Some(due),

@@ -53,7 +53,8 @@ impl Range<'_> {
         }
     }
 
-    /// The entries of one read, and what its limits have left unread.
+    /// Reads the first entries of the range, within the limits of one read. Also returns the remaining range if
+    /// those limits cut the read short.
     fn first<E: Found>(
         &self,
         mut budget: ReadBudget,

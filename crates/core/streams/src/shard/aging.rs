@@ -26,13 +26,14 @@ const HAS_WORK: u64 = 4;
 /// prefix will trim or delete the stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Aging {
-    /// The first part of the first id; that of the last id if the stream is empty.
+    /// The `ms` part of the stream's first id, or of its last id if the stream is empty.
     first_ms: u64,
     /// Without the first block, at most this many entries and bytes would be left.
     rest_length: u64,
     rest_bytes: u64,
     touched_ms: Option<u64>,
-    /// See [`Stream::has_work`].
+    /// Whether the stream has scheduled or unacknowledged entries ([`Stream::has_work`]). IDLE-MS does not
+    /// delete such a stream.
     has_work: bool,
 }
 
@@ -83,8 +84,8 @@ impl Aging {
         }
     }
 
-    /// The shard clock before which the defaults remove nothing from the stream as it is; `None` if
-    /// they never do.
+    /// The earliest shard clock time at which the defaults may trim or delete the stream, if it does not
+    /// change; `None` if they never will.
     pub(crate) fn due_ms(self, outline: &Outline, covering: Covering, now_ms: u64) -> Option<u64> {
         let idle = covering.idle.filter(|_| !self.has_work);
         let idle_ms = idle.map(|idle| idle.due_ms(self.touched_ms, outline.last_id, now_ms));

@@ -17,7 +17,7 @@ pub(crate) struct ShardDefaults {
     pub(crate) by_prefix: BTreeMap<Bytes, Covering>,
 }
 
-/// The defaults of one key prefix. They apply to each stream whose key has no longer matching prefix.
+/// The defaults of one key prefix. They apply to each stream for whose key this is the longest matching prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Covering {
     pub(crate) retention: Retention,
@@ -41,8 +41,8 @@ pub(crate) struct IdleLimit {
 }
 
 impl IdleLimit {
-    /// The shard clock from which a stream is idle, as far as that can be told at `now_ms`. The
-    /// other arguments are the stream's fields.
+    /// The shard clock time at which a stream reaches this idle limit, as far as is known at `now_ms`.
+    /// `touched_ms` and `last_id` are the stream's fields.
     pub(crate) fn due_ms(self, touched_ms: Option<u64>, last_id: EntryId, now_ms: u64) -> u64 {
         // An id ahead of the clock is not the time of its append, which was before `since_ms`.
         let id_ms = if last_id.ms <= now_ms { last_id.ms } else { 0 };
@@ -109,8 +109,8 @@ impl ShardDefaults {
         restarted
     }
 
-    /// If a prefix is gone, restarts the idle time of the shorter one that covers its streams now:
-    /// their appends may not have been noted.
+    /// If `prefix` was removed, restarts the idle time of the shorter prefix that now covers its streams. The
+    /// times of appends to those streams may not have been recorded.
     fn restart_heir_of(&mut self, prefix: &Bytes, now_ms: u64) {
         let heir = self.longest_prefix(prefix).map(|(heir, _)| heir.clone());
         let covering =

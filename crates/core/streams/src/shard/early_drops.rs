@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::api::limits::SURPLUS_ID_MS;
 
-/// The most streams that are noted.
+/// The most streams that `EarlyDrops` lists.
 const STREAMS_MAX: usize = 8;
 
 /// The last time that a stream has forgotten a request id to make room.
@@ -27,7 +27,8 @@ impl EarlyDrop {
     }
 }
 
-/// The worst drops first: the unexpected ones, and among them those of the youngest ids.
+/// The streams that recently dropped a request id early, worst first. Unexpected drops come before expected
+/// ones, and then younger ids before older ones.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EarlyDrops(Vec<EarlyDrop>);
 

@@ -11,18 +11,19 @@ use crate::api::rules::{Behaviour, Rules};
 use crate::data::heap::HeapBytes;
 use crate::data::stream::Stream;
 
-/// Under rules V11, this many loose entries or summaries of the index count as one item: they
-/// load fast, and the stub keeps nothing of them.
+/// Under rules V11, this many loose entries or page summaries of an index count as one item toward
+/// `EVICTED_ITEMS_MAX`. They load fast, and the stub keeps nothing of them.
 const INDEX_ITEMS_PER_ITEM: usize = 8;
 
 /// The streams that may be evicted, unless they have changed since they were added.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Evictable {
     streams: BTreeMap<StreamNumber, Candidate>,
-    /// The memory of all of them.
+    /// The total memory of the streams in `streams`.
     bytes: usize,
-    /// The memory of the streams that have left because they were changed: since the last checkpoint, and
-    /// before it if the store doesn't have it yet.
+    /// The memory of the streams that were removed from `streams` because they changed since the last
+    /// checkpoint. A checkpoint moves this amount to `frozen_bytes`, where it stays until the store has that
+    /// checkpoint.
     changed_bytes: usize,
     frozen_bytes: usize,
     /// The stream that the clock algorithm's hand passed last.

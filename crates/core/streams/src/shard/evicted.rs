@@ -9,7 +9,7 @@ use crate::data::heap::HeapBytes;
 use super::stub::{Outline, Stub};
 use super::stubs::Stubs;
 
-/// The most numbers in a section. A search looks up six of their stubs.
+/// The most stream numbers in a section. A binary search of a section looks up about six stubs.
 const SECTION_NUMBERS_MAX: usize = 64;
 
 /// The stubs of a shard: the compact records that its evicted streams leave in memory.
@@ -23,7 +23,8 @@ pub(crate) struct Evicted {
 }
 
 impl Evicted {
-    /// Sorts many stubs at once, which is faster than inserting them. `None` if two have the same key.
+    /// Builds the index by key for all `stubs` with one sort, which is faster than inserting each. `None` if
+    /// two stubs have the same key.
     pub(crate) fn of(stubs: Stubs) -> Option<Self> {
         let mut keys = Vec::with_capacity(stubs.len());
         keys.extend(stubs.iter().map(|stub| (stub.key(), stub.number())));
@@ -51,7 +52,7 @@ impl Evicted {
         (met, others)
     }
 
-    /// Stubs whose sections are yet to be added.
+    /// Wraps `stubs` without indexing them by key. The caller must fill `sections`.
     fn unsorted(stubs: Stubs) -> Self {
         Self { stubs, sections: BTreeMap::new() }
     }

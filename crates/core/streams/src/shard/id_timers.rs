@@ -27,7 +27,7 @@ impl IdTimers {
         }
     }
 
-    /// Moves the timer of a stream whose ids have changed.
+    /// Replaces the timer of a stream whose request ids have changed.
     pub(crate) fn replace(
         &mut self,
         number: StreamNumber,
@@ -40,7 +40,8 @@ impl IdTimers {
         }
     }
 
-    /// The streams to visit at `now_ms`, if this is the window of the shard.
+    /// The streams whose request ids are due for upkeep at `now_ms`. `window` gives the shard's lifetimes of
+    /// request ids.
     pub(crate) fn due(&self, window: Window, now_ms: u64) -> impl Iterator<Item = StreamNumber> {
         let ranges = [None].into_iter().chain(Tier::ALL.map(Some)).filter_map(move |after| {
             let ms = now_ms.checked_sub(after.map_or(0, |tier| window.lifetime_ms(tier)))?;

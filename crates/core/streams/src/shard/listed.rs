@@ -99,7 +99,7 @@ impl State {
         self.listed_from(StreamNumber(0))
     }
 
-    /// As [`State::listed_by_number`], from a number on.
+    /// The keys in the order of their stream numbers, starting at `first`.
     pub(crate) fn listed_from(&self, first: StreamNumber) -> impl Iterator<Item = Listed<'_>> {
         let loaded = self.streams.range(first..).map(|(_, stream)| Listed::Loaded(stream));
         merge(loaded, self.evicted.by_number(first).map(Listed::Evicted), Listed::number)

@@ -46,7 +46,7 @@ impl State {
         })
     }
 
-    /// Counts the keys that have changed since the last call.
+    /// Measures the memory usage of the keys that have changed since the last call.
     pub(crate) fn recount(&mut self) {
         while let Some(number) = self.account.uncounted.pop() {
             if let Some(stream) = self.streams.get_mut(&number) {

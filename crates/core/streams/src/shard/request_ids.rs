@@ -10,11 +10,13 @@ use crate::api::rules::Behaviour;
 use crate::data::idempotence::IdChange;
 use crate::data::idempotence::window::{Tier, Window};
 
-/// A search ends when its streams take this much memory. That bounds what one log entry loads and forgets.
+/// A search for expired request ids ends when the streams that it found take this much memory. That bounds the
+/// data that one log entry loads, and the ids that it removes.
 const SEARCH_BYTES_MAX: usize = EXPIRED_IDS_MAX * REQUEST_ID_BYTES;
 
 impl State {
-    /// Changes the ids of a stream that is in memory.
+    /// Calls `change` on the request ids of a stream, which must be in memory. Then updates the stream's timer
+    /// and records any early drop.
     pub(crate) fn change_ids<T>(
         &mut self,
         number: StreamNumber,

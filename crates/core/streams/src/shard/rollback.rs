@@ -61,8 +61,9 @@ impl State {
         }
     }
 
-    /// Keeps a stream that was removed. An expired one stays removed: another replica may have only its
-    /// stub. All other keys that a transaction or script can remove are loaded at its start.
+    /// Keeps a removed stream in the savepoint, so that a rollback can restore it. An expired stream stays
+    /// removed, because another replica may have only its stub. All other keys that a transaction or script can
+    /// remove are loaded at its start.
     pub(super) fn save_removed(&mut self, stream: Box<Stream>) {
         let Some(savepoint) = &mut self.savepoint else { return };
         if savepoint.elements.contains_key(&stream.number) {

@@ -21,16 +21,17 @@ const BYTES_PER_ITEM: u64 = 256;
 /// The least number of scheduled entries that share a summary.
 const SCHEDULED_PER_ITEM: u64 = 8;
 
-/// How many times of deliveries take as long to copy as an item.
+/// How many delivery timestamps take as long to copy as one item.
 const TIMES_PER_ITEM: u64 = 16;
 
 /// What is needed to return to an earlier state.
 #[derive(Clone, Debug)]
 pub(crate) struct Savepoint {
-    /// The streams that were changed or removed since.
+    /// The original state of each stream that was changed or removed since the savepoint.
     pub(super) streams: BTreeMap<StreamNumber, Box<Stream>>,
-    /// The changed elements of each collection in `streams`, oldest first. A collection may be large, and
-    /// changes in few ways, so it is not copied: its saved record lacks it while the key exists.
+    /// The former states of the changed elements of each collection in `streams`, oldest first. A collection is
+    /// not copied, because it may be large and changes in few ways. While the key exists, its record in
+    /// `streams` therefore omits the collection.
     pub(super) elements: BTreeMap<StreamNumber, Vec<Former>>,
     /// The most items that the command may copy. The savepoint is given up rather than exceed it.
     pub(crate) items_max: u64,

@@ -17,18 +17,19 @@ fn position_of(key: &[u8]) -> u64 {
     xxh3_64(key) >> (u64::BITS - SCAN_POSITION_BITS)
 }
 
-/// The bits of a stream's number that share a word with its position.
+/// How many low bits of a stream's number are packed into one `u64` with its SCAN position.
 const LOW_BITS: u32 = u64::BITS - SCAN_POSITION_BITS;
 
-/// The streams of a shard by the positions of their keys. A stream takes one word, in the set for
-/// the high bits of its number. A shard needs one more set for every 33 million streams it creates.
+/// The streams of a shard, ordered by the SCAN positions of their keys. Each stream is one `u64` in a set, and
+/// the high bits of its number select the set. A shard needs one more set for every 33 million streams it
+/// creates.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ScanIndex {
     /// No set is empty.
     sets: BTreeMap<u64, BTreeSet<u64>>,
 }
 
-/// The high bits of the number, and the word.
+/// Returns the high bits of `number`, which select the set, and a word that packs `position` with the low bits.
 fn pack(position: u64, number: StreamNumber) -> (u64, u64) {
     (number.0 >> LOW_BITS, position << LOW_BITS | low_bits(number.0))
 }
@@ -42,7 +43,7 @@ fn low_bits(word: u64) -> u64 {
 }
 
 impl ScanIndex {
-    /// Sorts many keys at once, which is faster than inserting them.
+    /// Builds the index from all `keys` at once, which is faster than inserting each.
     pub(crate) fn of<'a>(keys: impl Iterator<Item = (&'a [u8], StreamNumber)>) -> Self {
         let mut lists: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for (high, word) in keys.map(|(key, number)| pack(position_of(key), number)) {

@@ -106,7 +106,8 @@ pub struct State {
     /// The prefixes of keys whose parts in earlier checkpoints are obsolete.
     pub(crate) dropped_prefixes: Vec<Bytes>,
     pub(crate) dirty: Dirty,
-    /// The numbers for WATCH that the current command took from streams it may change.
+    /// The WATCH numbers that the current command has cleared on streams that it may change. They are restored
+    /// if it changes nothing.
     pub(crate) unwatched: Vec<(StreamNumber, u64)>,
     /// The bytes that the current command copied; a transaction counts as one command.
     pub(crate) copied_bytes: u64,
@@ -203,7 +204,7 @@ impl State {
         }
     }
 
-    /// Sets the rules, and charges the strings and collections by them.
+    /// Sets the rules, and recomputes the memory charges of all strings and collections under them.
     pub(crate) fn set_rules(&mut self, rules: Rules) {
         self.rules = rules;
         self.charges =
@@ -294,7 +295,7 @@ impl State {
         Some(stream)
     }
 
-    /// Gives back the numbers for WATCH that the current command has taken from streams.
+    /// Restores the streams' WATCH numbers that the current command has cleared.
     pub(crate) fn keep_watched(&mut self) {
         for (number, watched) in self.unwatched.drain(..) {
             if let Some(stream) = self.streams.get_mut(&number) {

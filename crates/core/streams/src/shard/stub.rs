@@ -39,7 +39,7 @@ pub(crate) struct Outline {
     pub(crate) groups_count: u64,
     pub(crate) expires_ms: Option<u64>,
     pub(crate) id_timer: Option<IdTimer>,
-    /// What the stream takes while it is in memory.
+    /// The memory that the stream uses while it is loaded.
     pub(crate) memory_bytes: usize,
 }
 
@@ -85,7 +85,7 @@ fn take_id_timer(from: &mut &[u8]) -> Option<IdTimer> {
     Some(IdTimer { after, ms: take_number(from) })
 }
 
-/// The fields of a stub behind its key.
+/// The decoded fields of a stub that follow its key.
 struct Decoded<'a> {
     outline: Outline,
     is_summed: bool,

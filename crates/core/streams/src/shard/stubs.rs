@@ -13,7 +13,8 @@ use crate::encoding::primitives::Put;
 
 use super::stub::Stub;
 
-/// The numbers that share a page. A search reads the page up to its stub, and a change copies it.
+/// How many consecutive stream numbers share a page. A lookup scans the page up to the wanted stub, and a
+/// change copies the whole page.
 const PAGE_NUMBERS: u64 = 16;
 
 /// A set of stubs, the compact records of evicted streams, with at most one for each stream number.
@@ -40,7 +41,7 @@ impl Stubs {
         self.pages.values().flat_map(|page| each(page))
     }
 
-    /// As [`Stubs::iter`], from a number on.
+    /// The stubs in the order of their stream numbers, starting at `first`.
     pub(crate) fn from(&self, first: StreamNumber) -> impl Iterator<Item = Stub<'_>> {
         let stubs = self.pages.range(page_of(first)..).flat_map(|(_, page)| each(page));
         stubs.skip_while(move |stub| stub.number() < first)

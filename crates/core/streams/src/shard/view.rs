@@ -115,7 +115,7 @@ impl<'a> View<'a> {
         self.stream(key).map(|record| record.string().ok_or(Refusal::WrongType)).transpose()
     }
 
-    /// As [`View::string`], for a collection of a type.
+    /// The collection under a key; `None` if the key doesn't exist. Fails if the key's type is not `of_type`.
     pub(crate) fn collection(
         &self,
         key: &[u8],

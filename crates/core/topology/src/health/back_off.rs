@@ -12,8 +12,8 @@ use super::vitals::SAMPLE_EVERY;
 /// Nodes notice the same fault up to two samples apart.
 const SAMPLES_MIN: u32 = 4;
 
-/// The most samples that a transfer waits for. With more, it would come after the clients have been sent
-/// away.
+/// The most samples that a leadership transfer waits for. With more, the transfer would happen after the
+/// clients have been sent to other nodes.
 const SAMPLES_MAX: u32 = 7;
 
 /// Transfers within this time belong to the same episode.

@@ -27,7 +27,8 @@ const VITALS_KEPT: Duration = Duration::from_secs(4);
 const JOURNAL_LIMIT: Duration = Duration::from_secs(2);
 const STORE_LIMIT: Duration = Duration::from_secs(15);
 
-/// A disk fault ends after this time, so that a disk which finishes a sync now and then stays faulty.
+/// A disk fault ends this long after it was last seen, so that a disk which finishes a sync now and then stays
+/// faulty.
 const DISK_FAULT_KEPT: Duration = Duration::from_secs(3);
 
 /// What a node measures every [`SAMPLE_EVERY`].
@@ -224,7 +225,8 @@ struct Standstill {
 }
 
 impl Standstill {
-    /// `None` says that no change is expected.
+    /// Records a sample, and returns for how long the value has been unchanged. A `value` of `None` means that
+    /// no change is expected, and resets the time.
     fn observe(&mut self, value: Option<u64>) -> Duration {
         let stands = value.is_some() && value == self.value;
         self.time = if stands { self.time + SAMPLE_EVERY } else { Duration::ZERO };
@@ -236,7 +238,8 @@ impl Standstill {
 #[derive(Debug, Default)]
 struct LinkState {
     connections: [Standstill; 2],
-    /// Set until a large beat arrives: over the same path, a new connection would stall again.
+    /// Whether one of the link's connections has stalled. Stays set until a large beat arrives, because a new
+    /// connection over the same path would stall again.
     has_stalled: bool,
     /// What is left of [`RECONNECT_TIME`] since bytes last arrived.
     time_to_reconnect: Duration,

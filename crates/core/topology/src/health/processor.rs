@@ -19,10 +19,12 @@ const SLOW_FACTOR: u16 = 5;
 /// that they share.
 const SLOW_AFTER: Duration = Duration::from_secs(2);
 
-/// The verdict stays for this time, because the waits of a throttled node come and go with its load.
+/// A node still counts as slow for this long after it was last judged slow, because a throttled node's waits
+/// for a processor vary with its load.
 const SLOW_KEPT: Duration = Duration::from_secs(30);
 
-/// A node that uses more than a quarter of a core is busy: any other leader would wait as long.
+/// A node that uses more than a quarter of a core counts as busy, not slow: any other leader with that load
+/// would wait as long for a processor.
 const BUSY_PART: u32 = 4;
 
 #[derive(Debug)]
@@ -62,12 +64,14 @@ impl Processor {
         !self.slow_for.is_zero()
     }
 
-    /// The upper quartile, for the peers. If all nodes slow down, it rises before any median does.
+    /// The upper quartile of this node's waits for a processor, which is reported to its peers. If all nodes
+    /// slow down, it rises before any node's median does.
     pub(super) fn long_wait_ms(&self) -> u16 {
         self.wait_ms(SAMPLES_COUNT * 3 / 4)
     }
 
-    /// The wait at this position from the shortest, divided by the scale of timeouts.
+    /// The wait at index `position` when the samples are sorted from the shortest, in milliseconds divided by
+    /// the timeout scale.
     fn wait_ms(&self, position: usize) -> u16 {
         let mut waits: Vec<Duration> = self.samples.iter().map(|(wait, _)| *wait).collect();
         waits.sort_unstable();

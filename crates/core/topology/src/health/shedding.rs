@@ -9,10 +9,12 @@ use base::{ShardId, TimeoutScale};
 use super::view::Health;
 use super::vitals::{Service, Vitals};
 
-/// An election or a transfer of the leadership ends most outages within this time.
+/// How long this node must fail to serve a shard before it sends the shard's clients away. An election or a
+/// leadership transfer ends most outages within this time.
 const SHED_AFTER: Duration = Duration::from_secs(5);
 
-/// At the end of an outage, some nodes notice a moment before the others that the shard is back.
+/// How long a peer must have served a shard before the shard counts as served elsewhere. At the end of an
+/// outage, some nodes notice a moment before the others that the shard is back.
 const ELSEWHERE_MIN: Duration = Duration::from_millis(1500);
 
 /// The shards whose clients should go to another node.
@@ -52,7 +54,8 @@ fn ready_peers(health: &Health) -> impl Iterator<Item = &Vitals> {
 #[derive(Debug, Default)]
 pub(super) struct Outages {
     by_shard: BTreeMap<ShardId, Outage>,
-    /// A node that starts before the others is not cut off, and keeps its clients.
+    /// Whether this node has reached a majority since it started. Until then it does not count as cut off, so a
+    /// node that starts before the others keeps its clients.
     had_majority: bool,
 }
 

@@ -9,10 +9,11 @@ use super::refusal::{NoMajority, Refusal};
 use super::{Addresses, FORMAT_SETTING, Meta, Node, NodeState, REPLICAS_MAX, REPLICAS_SETTING};
 use crate::zone::Zone;
 
-/// Every node has a connection to every other one.
+/// The most nodes in a cluster. The number is limited because every node has a connection to every other one.
 const NODES_MAX: usize = 100;
 
-/// More unused ids in a row than a cluster has nodes are a typing error.
+/// The most node ids that `SkipTo` may skip. Skipping more ids than a cluster can have nodes is treated as a
+/// typing error.
 const SKIPPED_MAX: u64 = NODES_MAX as u64;
 
 /// The fewest replicas that a cluster wants if it has never chosen their number.
@@ -406,7 +407,8 @@ impl Meta {
         Ok(())
     }
 
-    /// The living nodes that are still handing their place to this one. They stay if it is removed.
+    /// The nodes that are being removed with `node` as their successor, and have not left yet. They stay in the
+    /// cluster if `node` is removed.
     fn moving_to(&self, node: NodeId) -> Nodes {
         let mut all = self.nodes_that(|it| it == NodeState::Removing { successor: Some(node) });
         all.retain(|old| !self.has_left(*old));

@@ -44,14 +44,16 @@ use kubernetes::Api;
 use record::{Record, RecordError};
 use step::{Heard, Step};
 
-/// The pauses of a node that waits: short at first, since nodes often start together.
+/// The first pause between enrolment attempts. It is short, since nodes often start together. Later pauses grow
+/// up to `PAUSE_MAX`.
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// How often a serving node checks the record, which a deployment tool may have emptied.
+/// How often a serving node checks the record of the formed cluster's id. A deployment tool may have emptied
+/// that record.
 const RECORD_EVERY: Duration = Duration::from_secs(10);
 
-/// The key of the record's problem on the board.
+/// The key under which the problem board lists a problem with the record of the cluster's id.
 const RECORD_PROBLEM: &str = "enrolment.record";
 
 /// Gets an id for a node that is configured by name, and later notices the node's removal.
@@ -198,7 +200,8 @@ impl<'a> Enroller<'a> {
         Err(NodeError::Config(format!("{} has the data of {whose}", dir.display())))
     }
 
-    /// Asks until this empty node has an id.
+    /// Retries enrolment until this node, which has no data yet, gets an id. Saves the node's name, zone and
+    /// known members in the data directory.
     async fn enrol(&self) -> Result<(NodeId, Named), NodeError> {
         let zone = self.retry(async || self.zone().await).await;
         let Enrolled { node, members } = self.retry(async || self.try_to_enrol().await).await;
@@ -346,7 +349,8 @@ impl<'a> Enroller<'a> {
         Ok(self.set_stage(Stage::Removed)?)
     }
 
-    /// A node that was down when it was removed hears nothing from the meta group, so it asks.
+    /// Returns once a peer says that this node was removed. Polls the peers while no majority is reachable,
+    /// because a node that was down at its removal hears nothing from the meta group.
     async fn hear_of_removal(&self, node: &ShardService, cluster: ClusterId) {
         loop {
             sleep(PAUSE_MAX).await;

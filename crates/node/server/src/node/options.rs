@@ -17,11 +17,11 @@ use super::World;
 /// that checkpoints touch, because blocks have a cache of their own.
 const STORE_CACHE_SHARE: u64 = 32;
 
-/// Streams that could be evicted get the node's memory divided by this: about 50,000 small ones with
-/// the default.
+/// The memory budget for evictable streams is the node's memory divided by this. With the default memory, it
+/// holds about 50,000 small streams.
 const EVICTABLE_SHARE: u64 = 16;
 
-/// The divisor of the memory limit for the tables of the archive's files.
+/// The cache for the tables of archive files gets the node's memory divided by this.
 const TABLES_SHARE: u64 = 32;
 
 /// The options for the node's shards. `shards` chooses the sizes that are not configured, because it

@@ -12,7 +12,8 @@ use node_config::{Config, Listen};
 
 use crate::ports;
 
-/// The longest wait by default. A process that is alive is reported after this time.
+/// The longest wait for another process to release the ports and the data directory, at the default timeouts. A
+/// process that still holds them is reported after this time.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 const CHECK_EVERY: Duration = Duration::from_millis(50);

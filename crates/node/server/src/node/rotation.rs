@@ -109,7 +109,7 @@ trait Source: Clone + Send + 'static {
     const PROBLEM: ProblemKind;
 
     fn load(&self) -> Result<Self::Content, SecurityFileError>;
-    /// Why a content that has loaded must not take the place of the one in use.
+    /// Why the newly loaded content must not replace the content in use; `None` if it may.
     fn objection(used: &Self::Content, new: &Self::Content, now_ms: u64) -> Option<Defect>;
     fn replace(used: &Self::Content, new: &Self::Content);
 }
@@ -146,8 +146,8 @@ impl Source for TlsFiles {
         self.read()
     }
 
-    /// A certificate may be renewed with a flaw that the one in use has, too: some clients accept
-    /// it. Any certificate is better than an expired one.
+    /// Refuses a new certificate with a flaw, with two exceptions. The certificate in use may have the same
+    /// kind of flaw, which some clients accept. Or it may have expired, and then any certificate is better.
     fn objection(used: &Credentials, new: &Credentials, now_ms: u64) -> Option<Defect> {
         let flaw = new.flaw(now_ms)?;
         let is_no_worse = used.flaw(now_ms).is_some_and(|old| {
@@ -236,8 +236,8 @@ impl<S: Source> Rotation<S> {
 }
 
 impl Rotation<PasswordFile> {
-    /// Reports a change of the file that has no effect: the operator believes that the old password
-    /// no longer works.
+    /// Warns if the password file has changed without effect, because the user `default` has passwords of its
+    /// own. The operator would otherwise believe that the old password no longer works.
     fn check_effect(&mut self, access: &Access) {
         let defect = (self.has_changed && access.ignores_file()).then(|| Defect {
             cause: format!(

@@ -58,7 +58,7 @@ pub(super) async fn serve(dir: PathBuf, access: Arc<Access>) {
     }
 }
 
-/// Returns the result as the audit log has it.
+/// Adds the user, and records the attempt and its result in the audit log. Returns the text of that result.
 async fn audited(request: &UserRequest, dir: &Path, access: &Access) -> String {
     let rules = audit::words(&request.user.rules(), |_, rule| rule.starts_with(b"#"));
     let action = format!("user add {} {rules}", String::from_utf8_lossy(&request.name));

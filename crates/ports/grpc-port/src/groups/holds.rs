@@ -15,7 +15,7 @@ use weir_proto::v1;
 use super::messages;
 use crate::convert;
 
-/// The blocking keys for a request that names no number: as many as a person reads at a glance.
+/// How many blocking keys are listed if the request gives no number: as many as a person reads at a glance.
 const BLOCKING_KEYS_DEFAULT: u64 = 10;
 
 pub(super) async fn pause(
@@ -60,7 +60,7 @@ pub(super) async fn holds(
     })
 }
 
-/// Fails for a user who may not see the group's consumers.
+/// Whether the group lacks a worker. Fails for a user who may not see the group's consumers.
 async fn lacks_worker(call: &GroupCall, holds: &Holds) -> Result<bool, CallFailure> {
     let (status, consumers) =
         futures::future::try_join(call.status(), call.backend.consumers(&call.key, &call.group))
@@ -68,7 +68,8 @@ async fn lacks_worker(call: &GroupCall, holds: &Holds) -> Result<bool, CallFailu
     Ok(has_no_worker(&status, holds, &consumers))
 }
 
-/// The message for a group of the stream `key`, with what holds it back.
+/// Builds the gRPC message for a group of the stream `key`, including its `Holds`: the reasons why deliveries
+/// are held back.
 pub(super) async fn described(
     backend: &Backend,
     key: &Bytes,

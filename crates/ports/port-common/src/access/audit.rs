@@ -13,7 +13,7 @@ pub const DENIED: &str = "denied";
 /// The result that is logged in place of an error whose text may repeat a password.
 pub const INVALID: &str = "invalid";
 
-/// The most characters of an action in the log: more than the rules of a user.
+/// The most characters of an action's description in the audit log. It is enough for all ACL rules of a user.
 const ACTION_CHARS_MAX: usize = 20_000;
 
 /// Writes one line to the audit log. Texts are logged as fields, which are quoted, so that a client

@@ -11,7 +11,8 @@ use crate::number::Number;
 /// Redis's default of `acllog-max-len`.
 const COUNT_DEFAULT: u64 = 128;
 
-/// As in Redis, a denial is counted with an equal one among the last ten, within a minute.
+/// How many of the newest ACL LOG entries a new denial is compared with. As in Redis, the denial is merged into
+/// an equal entry that was updated within the last minute.
 const MERGED_AMONG: usize = 10;
 const MERGED_WITHIN_MS: u64 = 60_000;
 

@@ -19,7 +19,8 @@ use super::denials::Denials;
 /// client must authenticate, so that the client gets an error and not a closed connection.
 pub const CURRENT_WITHIN: Duration = Duration::from_secs(4);
 
-/// How often a change is calculated again because another node changed the users first.
+/// The most attempts to change the users. A change is recalculated and retried if another node changed the
+/// users first.
 const ATTEMPTS_MAX: usize = 100;
 
 /// The users of a node.

@@ -26,7 +26,8 @@ impl GroupCall {
     }
 }
 
-/// The commands that create the group, or change its policy. Those with a whole policy fail if it is incomplete.
+/// Builds the commands that create the group or change its policy. The methods that take a whole policy fail if
+/// it is incomplete.
 impl GroupCall {
     pub(super) fn ensure_command(
         &self,

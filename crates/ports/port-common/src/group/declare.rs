@@ -94,7 +94,8 @@ impl GroupCall {
         Ok(())
     }
 
-    /// The refusal that names another group of the stream without PROTECT, if there is one.
+    /// Looks for another group of the stream that lacks PROTECT. If there is one, returns a refusal that names
+    /// it.
     async fn check_other_groups(&self) -> Result<Option<CallFailure>, CallFailure> {
         let mut next = Some(Bytes::new());
         while let Some(from) = next {
@@ -216,7 +217,7 @@ fn first_policy() -> Policy {
     Policy { ack_wait_ms: Some(ACK_WAIT_MS_DEFAULT), ..Policy::default() }
 }
 
-/// The patch with PROTECT. Fails if it clears that option.
+/// Returns `patch` with PROTECT added. Fails if `patch` clears that option.
 fn protecting(patch: &PolicyPatch) -> Result<PolicyPatch, CallFailure> {
     if patch.names(PolicyOption::Protect) && !patch.values().protect {
         let message = "removing only finished entries needs `protect`";

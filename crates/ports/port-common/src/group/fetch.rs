@@ -28,7 +28,8 @@ use crate::failure::{CallFailure, OUT_OF_MEMORY};
 use crate::limits::{DELIVERIES_BYTES_MAX, ITEMS_MAX};
 use crate::rights::Step;
 
-/// The pause before a lasting call repeats a fetch that was refused for memory.
+/// The pause before retrying a fetch that was refused for lack of memory. Only a call that spans many fetches
+/// retries.
 const MEMORY_RETRY: Duration = Duration::from_millis(200);
 
 /// The consumer that entries are fetched for.
@@ -52,7 +53,8 @@ pub struct Deliveries {
     pub policy: Option<Box<Policy>>,
 }
 
-/// Deliveries that are in no response yet. Either the call takes them, or the task that releases them.
+/// Fetched deliveries that are not yet in a response. Either the call takes them, or the fetch task releases
+/// them.
 type Unsent = Arc<Mutex<Deliveries>>;
 
 impl Recipient {
@@ -145,8 +147,8 @@ impl GroupCall {
         }
     }
 
-    /// As [`GroupCall::wait_for_entries`]. A lasting call also outlasts a shortage of memory: an error would
-    /// end the worker whose acknowledgements make room.
+    /// Runs [`GroupCall::wait_for_entries`]. If the call spans many fetches, retries after an out-of-memory
+    /// error: returning the error would stop the worker, whose acknowledgements free memory.
     async fn wait_for_room(
         &self,
         fetch: Fetch,
@@ -230,7 +232,8 @@ impl GroupCall {
         }
     }
 
-    /// Gives back what the call has not taken. If this fails, the entries fall due after ACKWAIT.
+    /// Releases the deliveries that the call has not taken from `unsent`. If this fails, the entries become due
+    /// for redelivery after ACKWAIT.
     async fn release(&self, unsent: &Unsent) {
         let entries = take(&mut unsent.lock().entries);
         if entries.is_empty() {

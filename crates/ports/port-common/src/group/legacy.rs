@@ -13,7 +13,8 @@ use tokio::time::{Instant, timeout};
 
 use super::call::GroupCall;
 
-/// How often a call asks whether its last delivery was settled elsewhere, or given up.
+/// How often a call asks the shard whether its last delivery (an entry's final attempt) is still pending. The
+/// entry may have been settled elsewhere, or given up.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The unsettled last delivery (an entry's final attempt before it becomes a dead letter) that a call
@@ -72,7 +73,7 @@ impl LastDelivery {
 }
 
 impl Unsettled {
-    /// Whether the entry is still pending from this delivery. Without an answer it is taken to be.
+    /// Whether the entry is still pending from this delivery. Returns true if the query fails.
     async fn is_pending(&self, call: &GroupCall) -> bool {
         let query = Query::PendingRange {
             key: call.key.clone(),

@@ -8,8 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-/// The most streams that are counted in a period. They are the first to get an append, so a busy stream is
-/// almost surely among them.
+/// The most streams whose appends are counted in one period. The first streams to get an append are chosen, so
+/// a busy stream is almost surely among them.
 const COUNTED_MAX: usize = 1000;
 
 /// The longest stream name in a node's figures. Longer names are left out, because the figures are sent
@@ -18,10 +18,10 @@ pub(super) const NAME_BYTES_MAX: usize = 1024;
 
 const LISTED_MAX: usize = 10;
 
-/// Rates are those of a period of at least this length.
+/// The shortest period over which append rates are measured.
 const PERIOD: Duration = Duration::from_millis(1900);
 
-/// Counting ends when nobody has asked for this long.
+/// Appends are no longer counted once nobody has requested the rates for this long.
 const UNASKED_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ pub struct Busiest {
 struct Period {
     began: Duration,
     appends: BTreeMap<Bytes, u64>,
-    /// The result of the period before.
+    /// The busiest streams of the previous period, with their appends per second.
     rates: Vec<(Bytes, u64)>,
 }
 

@@ -17,7 +17,8 @@ use super::facts::{Facts, resident_bytes};
 use super::groups::{Backlog, Groups};
 use super::observations::{APPEND_LATENCY, APPENDS, CERTIFICATE_EXPIRY};
 
-/// A node names this many groups that are farthest behind, and as many with most dead letters.
+/// A node's figures list up to this many groups that are farthest behind, plus up to this many other groups
+/// with the most dead letters.
 const GROUPS_MAX: usize = 20;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -171,7 +172,7 @@ impl ProblemFigures {
     }
 }
 
-/// The groups that are farthest behind, and of the others those with most dead letters.
+/// Selects the groups that are farthest behind, followed by the remaining groups with the most dead letters.
 fn notable(groups: &Groups) -> Vec<GroupFigures> {
     let mut all: Vec<_> = groups.named().into_iter().filter_map(GroupFigures::of).collect();
     all.sort_by_key(|it| Reverse(it.unhandled()));

@@ -59,7 +59,8 @@ pub(super) struct Backlog {
     /// Entries that were removed before the group had handled them.
     pub(super) lost: u64,
     pub(super) pending: u64,
-    /// Entries that wait behind a pending one of their key.
+    /// The number of entries that wait behind a pending entry with the same ordering key, or for their key's
+    /// turn.
     pub(super) blocked_count: u64,
     pub(super) is_paused: bool,
     /// Whether MAXPENDING is reached.
@@ -70,11 +71,12 @@ pub(super) struct Backlog {
     pub(super) activity: Activity,
 }
 
-/// A candidate for being shown.
+/// A group that a refresh has found, and that may be selected for the metrics.
 struct Found {
     name: Name,
-    /// Without `activity` and the holds, which take further questions. For a group without pending entries,
-    /// `oldest_ms` is the age of its position: the exact age would take reading a block.
+    /// A partial backlog: `activity` and the fields from `Holds` need further lookups and are filled in later.
+    /// For a group without pending entries, `oldest_ms` is the age of its last delivered id, because the exact
+    /// age would require reading a block.
     backlog: Backlog,
 }
 
@@ -138,7 +140,8 @@ impl Groups {
         self.0.lock().shown = shown;
     }
 
-    /// The streams to look at, all of shards that this node leads.
+    /// The streams that this refresh examines: those recently read by a group, those already in the metrics,
+    /// and the next page of each shard's scan. Includes only shards that this node leads.
     async fn streams(&self, shards: &dyn Shards, led: &[ShardId]) -> BTreeSet<Bytes> {
         let (mut streams, cursors) = {
             let mut inner = self.0.lock();
@@ -248,7 +251,8 @@ pub fn reached_pending_max(group: &GroupStatus) -> Option<u64> {
     (group.info.pending_count >= pending_max).then_some(pending_max)
 }
 
-/// The holds of a group, without its blocking keys: that reads no block.
+/// Queries the reasons why a group withholds deliveries. It omits the list of blocking keys, so that no block
+/// has to be read.
 async fn holds(shards: &dyn Shards, (key, group): &Name) -> Holds {
     if !shards.format().has(Feature::Controls) {
         return Holds::default();

@@ -35,7 +35,8 @@ pub(super) enum Source {
     Standbys,
     Group(fn(&Backlog) -> u64),
     GroupCounter(fn(&Backlog) -> u64),
-    /// 1 for each entry that is an obstacle of this kind.
+    /// A gauge with the value 1 for each entry that is an obstacle of this kind, labelled with stream, group
+    /// and entry.
     Obstacles(ObstacleKind),
     Fact(fn(&Facts) -> u64),
     FactCounter(fn(&Facts) -> u64),

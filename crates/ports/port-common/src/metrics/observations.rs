@@ -104,7 +104,7 @@ impl Port {
 /// Durations, counted by upper bound, and their sum.
 #[derive(Debug)]
 pub(super) struct Histogram {
-    /// One more than there are bounds: the last counts durations above them all.
+    /// One count for each of `LATENCY_BOUNDS`, plus a last count for durations above the highest bound.
     counts: [AtomicU64; LATENCY_BOUNDS.len() + 1],
     sum_ns: AtomicU64,
 }

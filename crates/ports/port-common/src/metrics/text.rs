@@ -22,7 +22,8 @@ impl Page {
         self.line(metric.name, labels, value);
     }
 
-    /// Adds a histogram. `counts` has one more than `bounds`, for values above them all.
+    /// Adds a histogram. `counts` has one more element than `bounds`: the last counts the values above the
+    /// highest bound.
     pub(super) fn histogram(
         &mut self,
         metric: &Metric,
@@ -72,10 +73,10 @@ pub(super) fn label(name: &str, value: &str) -> String {
     format!("{name}=\"{value}\"")
 }
 
-/// The longest name of a stream or a group that is its own label.
+/// The longest stream or group name that is used unchanged as a label value.
 const NAME_BYTES_MAX: usize = 200;
 
-/// The characters of a name that stand before its digest.
+/// How many leading characters of a name are kept before the digest in a shortened label value.
 const HEAD_CHARS: usize = 80;
 
 /// Stands between the head of a name and its digest. A name that contains it gets a digest, too, so

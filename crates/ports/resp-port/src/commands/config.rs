@@ -86,19 +86,19 @@ struct Setting {
 
 /// How CONFIG SET may change a setting.
 enum Change {
-    /// Not at all, as in Redis.
+    /// The setting cannot be changed, as in Redis.
     Never,
-    /// Not at all, unlike in Redis. Setting it to its current value succeeds.
+    /// The setting cannot be changed, although Redis allows it. Setting it to its current value succeeds.
     Fixed,
-    /// To classes of keyspace notifications.
+    /// The value selects the classes of keyspace notifications.
     Events,
-    /// To a number in this range.
+    /// The value is a number in this range, and applies to this node.
     Number(u64, u64, fn(&PortState) -> &Number),
-    /// For the whole cluster, to a number in this range.
+    /// The value is a number in this range, and applies to the whole cluster.
     Shared(u64, u64),
     /// A size for the whole cluster, which may have a unit.
     SharedSize,
-    /// For the whole cluster, to a version of Redis.
+    /// The value is a Redis version, and applies to the whole cluster.
     Version,
 }
 
@@ -246,7 +246,8 @@ impl SettingsChange {
         self.0.iter().any(|(setting, _)| setting.is_shared())
     }
 
-    /// Changes the settings of this node, and returns those of the whole cluster, if there are any.
+    /// Applies the changes to this node's settings. Returns the changes to cluster-wide settings, if any,
+    /// without applying them.
     pub(crate) fn apply(self, port: &PortState) -> Option<BTreeMap<String, u64>> {
         let mut shared = BTreeMap::new();
         for (setting, value) in self.0 {

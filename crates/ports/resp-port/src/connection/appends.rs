@@ -41,7 +41,7 @@ pub(super) struct JoinedRequests {
     /// The arguments of all requests, in order.
     args: Vec<Bytes>,
     requests: SmallVec<[Request; USUAL_COUNT]>,
-    /// In the order of each shard's first request.
+    /// One part for each shard, in the order of each shard's first request.
     parts: PerShard<Part>,
 }
 
@@ -109,7 +109,7 @@ impl JoinedRequests {
         self.args.append(args);
     }
 
-    /// Passes the command for each shard to `propose`, and returns what that has returned.
+    /// Builds one command for each shard and passes it to `propose`. Returns the results of these calls.
     pub(super) fn propose<T>(
         &mut self,
         mut propose: impl FnMut(ShardId, Command) -> T,

@@ -29,7 +29,8 @@ impl<S: Socket> Connection<S> {
         self.replies.join(joined, request, &mut self.args);
     }
 
-    /// Takes the request in `args` if it can follow the appends that are being joined.
+    /// Adds the request in `args` to the appends that are being joined, if possible. Returns whether it was
+    /// added.
     pub(super) fn join(&mut self, row: &'static Row) -> bool {
         let Some(request) = self.next_to_join(row) else { return false };
         let Some(joined) = &mut self.joined else { return false };

@@ -44,7 +44,7 @@ impl LongRange {
         Poll::Ready(())
     }
 
-    /// Writes the entries that have arrived. Returns what is still to come.
+    /// Writes the entries that have arrived. Returns the rest of the range, or `None` if the reply is complete.
     pub(super) fn write(self, output: &mut BytesMut) -> Result<Option<Self>, RangeBroken> {
         let Some(Ok(Reply::Entries(entries))) = self.outcome else { return Err(RangeBroken) };
         let last = entries.last().ok_or(RangeBroken)?;

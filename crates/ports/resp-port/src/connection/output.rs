@@ -49,7 +49,8 @@ impl<S: Socket> Connection<S> {
             && self.users.are_current()
     }
 
-    /// Bytes of written replies that are not sent, those behind pending answers included.
+    /// The bytes of encoded replies that are not yet sent, including replies that wait behind a pending
+    /// request.
     pub(super) fn unsent_bytes(&self) -> usize {
         self.output.len() + self.replies.written_bytes()
     }

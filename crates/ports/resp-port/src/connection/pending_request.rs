@@ -31,8 +31,9 @@ pub(super) struct PendingRequest {
     pub(super) form: ReplyForm,
     /// For EXEC: how to write the reply to the transaction.
     pub(super) exec: Option<ExecReply>,
-    /// Whether it is an EXEC with requests that the connection runs itself, after the commit. The
-    /// connection then publishes the messages of its scripts, too, so that all keep their order.
+    /// Whether this is an EXEC with requests that the connection runs itself after the commit. If so, the
+    /// messages of the transaction's scripts are published together with these requests, so that all messages
+    /// keep their order.
     pub(super) has_local: bool,
     /// Whether the answer counts towards `rdb_changes_since_last_save`. A history read doesn't.
     pub(super) counts_as_change: bool,
@@ -61,7 +62,8 @@ impl PendingRequest {
         poll_into(&mut self.outcome, &mut self.answer, context)
     }
 
-    /// What must follow [`PendingRequest::write`], if the answer has only the first entries of a range.
+    /// If the answer has only the first entries of a range, returns the reader for the remaining entries. They
+    /// must be written after [`PendingRequest::write`].
     pub(super) fn long_range(&self, port: &PortState) -> Option<LongRange> {
         let Some(Ok(Reply::LongRange { rest, .. })) = &self.outcome else { return None };
         (!self.is_silent)
@@ -145,8 +147,8 @@ pub(super) fn poll_into(
     Poll::Ready(())
 }
 
-/// The number of changes behind the reply to a write, counted as Redis does: a group read with new
-/// entries is one.
+/// The number of changes that a write has made, derived from its reply. As in Redis, a group read that delivers
+/// new entries counts as one change.
 fn changes_count(reply: &Reply<Entry>) -> usize {
     match reply {
         Reply::Nil | Reply::Refused(_) => 0,

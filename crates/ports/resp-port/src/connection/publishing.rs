@@ -18,8 +18,8 @@ use crate::commands::{pubsub, script};
 use crate::session::transaction::{ExecReply, QueuedRequest, Remainder};
 use crate::shared::port::PortState;
 
-/// Replaces each PUBLISH that a publishing script follows in a transaction by a script. Otherwise the
-/// replicas would send the script's messages first.
+/// Converts a transaction's PUBLISH requests into scripts if they precede a script that publishes. Otherwise
+/// the replicas would send that later script's messages first.
 pub(super) fn keep_order(
     port: &PortState,
     requests: &mut [QueuedRequest],
@@ -61,7 +61,8 @@ pub(super) fn publish(shards: &dyn Shards, reply: &Reply<Entry>) {
     }
 }
 
-/// Publishes for a client that has left before its replies. Its scripts and transactions run all the same.
+/// Publishes the messages of pending scripts and transactions in a background task, after their client has
+/// disconnected. These requests still run without the client.
 pub(super) fn publish_later(
     shards: &Arc<dyn Shards>,
     unanswered: impl Iterator<Item = PendingRequest>,

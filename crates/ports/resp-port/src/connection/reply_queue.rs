@@ -76,9 +76,10 @@ pub(super) struct ReplyQueue {
     writes: usize,
     /// Pending requests behind which nothing starts: see [`PendingRequest::is_exclusive`].
     exclusive: usize,
-    /// Joined appends share one item of `replies`. This counts the rest, so that each counts as a request.
+    /// The number of joined appends that have no item of their own in `replies`, because a batch shares one
+    /// item. With this count, each append counts against the limit on pending requests.
     further_appends: usize,
-    /// Written bytes, except those of the last reply, which may still grow.
+    /// The bytes of the encoded replies in the queue, excluding the last item, which may still grow.
     written_bytes: usize,
     /// Reads that may be pending at once; it depends on the size of earlier replies.
     reads_max: usize,
@@ -116,7 +117,7 @@ impl ReplyQueue {
         self.exclusive > 0
     }
 
-    /// Pending requests, if one of them is exclusive: only such requests can block.
+    /// All pending requests if any of them is exclusive, otherwise none. Only exclusive requests can block.
     pub(super) fn requests_if_exclusive(&self) -> impl Iterator<Item = &PendingRequest> {
         self.replies.iter().filter(|_| self.has_exclusive()).filter_map(PendingReply::request)
     }
@@ -320,7 +321,8 @@ impl ReplyQueue {
         Ok(has_moved)
     }
 
-    /// Takes the oldest request if it has its answer, and local requests to run.
+    /// Removes and returns the oldest request, if it is an EXEC whose answer has arrived and which has local
+    /// requests to run.
     pub(super) fn take_committed_exec(&mut self) -> Option<Box<PendingRequest>> {
         let is_due = |it: &PendingRequest| it.has_local && it.outcome.is_some();
         self.replies.pop_front_if(|front| front.request().is_some_and(is_due))?.into_request()

@@ -154,7 +154,8 @@ impl<S: Socket> Connection<S> {
         }
     }
 
-    /// Notes why no further request starts now, and since when.
+    /// Updates the connection's state after starting requests: whether a limit holds it back, whether it is
+    /// closing, and since when it has been unauthenticated.
     fn note_limits(&mut self) {
         self.has_buffered_requests = !self.session.is_quitting && !self.has_room();
         // A client that reads no replies waits for itself, and must not slow the others.
@@ -193,8 +194,8 @@ impl<S: Socket> Connection<S> {
         is_paused.then_some(end)
     }
 
-    /// Parses the next request that is known, and leaves its arguments in `args`. The
-    /// requests before it get an error.
+    /// Parses input up to the next acceptable request, and leaves its arguments in `args`. Requests that are
+    /// skipped, such as unknown or oversized ones, get an error reply.
     fn next_request(&mut self) -> Option<&'static Row> {
         loop {
             if self.session.is_quitting || !self.has_room() {
@@ -477,7 +478,7 @@ fn is_http(args: &[Bytes]) -> bool {
     args.first().is_some_and(|name| is_word(name, "POST") || is_word(name, "HOST:"))
 }
 
-/// The end of a block that starts now; `None` if it has none.
+/// The deadline of a request that starts blocking now; `None` if it may block forever.
 fn deadline_of(block: Block) -> Option<Instant> {
     Instant::now().checked_add(block.duration()?)
 }

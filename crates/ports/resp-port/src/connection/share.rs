@@ -17,7 +17,7 @@ pub(super) struct PendingWrites {
     pub(super) bytes: usize,
 }
 
-/// One connection's share.
+/// Limits one connection to its share of the node's pending writes.
 pub(super) struct Share {
     /// The connections of the node that are held back.
     held_back_count: Arc<AtomicUsize>,

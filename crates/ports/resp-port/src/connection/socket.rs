@@ -25,7 +25,7 @@ pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send + 'static {
     /// Whether the client has closed the connection, even if some of its input is unread.
     fn has_ended(&self) -> bool;
 
-    /// Holds written bytes back until the write side is closed, so that both leave in one packet.
+    /// Corks the socket, so that the last bytes written and the FIN are sent in one packet.
     fn hold_for_the_end(&self) -> io::Result<()>;
 }
 

@@ -45,7 +45,7 @@ impl Phase {
         !self.is_closing() && self.accepting_until().is_none_or(|until| Instant::now() < until)
     }
 
-    /// When a draining connection reads its last request.
+    /// The time at which a draining connection stops reading requests.
     pub(super) fn accepting_until(self) -> Option<Instant> {
         match self {
             Self::Draining { since } => Some(since + limits::DRAIN_ACCEPTING),

@@ -234,8 +234,9 @@ impl<S: Socket> Connection<S> {
         self.send(spec, ShardRequest { exec: Some(ExecReply { parts, is_single }), ..request });
     }
 
-    /// Runs the first local requests, as far as they have no effect. Returns whether their replies, which may
-    /// be large, fit the limit on unsent output: after the commit it would be too late to refuse.
+    /// Runs a transaction's local requests before the commit, up to the first that is not COMMAND, ECHO, INFO
+    /// or PING. These commands have no side effects, but may have large replies. Returns whether the replies
+    /// fit the limit on unsent output: after the commit it would be too late to refuse.
     fn run_descriptions(&mut self, parts: &mut [ReplyPart]) -> bool {
         let mut replies_bytes = 0;
         for part in parts {
@@ -254,8 +255,8 @@ impl<S: Socket> Connection<S> {
         true
     }
 
-    /// Runs the local requests of the oldest pending request, if it is an EXEC that waits for that, and
-    /// writes its reply. Returns whether it did.
+    /// If the oldest pending request is an answered EXEC with local requests, runs them and writes the reply to
+    /// EXEC. Returns whether there was such an EXEC.
     pub(super) fn finish_exec(&mut self) -> bool {
         let Some(mut request) = self.replies.take_committed_exec() else { return false };
         if let (Some(exec), Some(Ok(reply))) = (&mut request.exec, &request.outcome) {
@@ -265,8 +266,8 @@ impl<S: Socket> Connection<S> {
         true
     }
 
-    /// Does what a transaction has left to this node. Closes the connection if the replies exceed the limit
-    /// on unsent output.
+    /// Runs a committed transaction's local requests, and publishes the messages of its scripts. Closes the
+    /// connection if the replies exceed the limit on unsent output.
     fn run_remainders(&mut self, exec: &mut ExecReply, reply: &Reply<Entry>) {
         let mut replies = Vec::new();
         let mut replies_bytes = 0;

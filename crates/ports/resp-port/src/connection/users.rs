@@ -95,8 +95,8 @@ impl<S: Socket> Connection<S> {
         self.check(spec, &self.args).map_err(|denial| self.no_permission(&denial))
     }
 
-    /// Checks the calls of a script. It takes the very command that is to be proposed, since other
-    /// clients may change what a hash stands for.
+    /// Checks that the user may run the commands that a script calls. `command` must be the one that will be
+    /// proposed, because other clients may change which script a hash refers to.
     pub(super) fn authorize_calls(
         &self,
         spec: &Spec,
@@ -129,8 +129,8 @@ impl<S: Socket> Connection<S> {
         })
     }
 
-    /// Refuses the requests of a transaction that are no longer allowed, and its scripts whose calls
-    /// are not.
+    /// Checks the permissions of a transaction's queued requests again, including the commands that its scripts
+    /// call. Replaces each denied request by an error reply.
     pub(super) fn check_queued(&mut self) {
         for at in 0..self.session.transaction.sent().len() {
             if let Err(error) = self.check_queued_at(at) {

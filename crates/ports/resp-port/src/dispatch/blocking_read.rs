@@ -155,7 +155,7 @@ impl BlockingRead {
         }
     }
 
-    /// Begins again if a split has changed the map, and returns whether it has.
+    /// Restarts the read if a shard split has changed the shard map. Returns whether it restarted.
     fn restart_after_split(&mut self) -> bool {
         let shards_count = self.shards.map().len();
         let has_changed = self.shards_count != shards_count;
@@ -190,7 +190,8 @@ impl BlockingRead {
         Poll::Ready(())
     }
 
-    /// Ends the wait. Only a read of one shard may have taken something meanwhile.
+    /// Ends the wait, and returns the read's outcome. Only a read of a single shard can have received entries
+    /// while it waited.
     fn poll_withdrawn(&mut self, context: &mut Context<'_>) -> Poll<Outcome> {
         match &mut self.watches[..] {
             [(_, watch)] => watch.poll_withdrawn(context),
@@ -198,7 +199,8 @@ impl BlockingRead {
         }
     }
 
-    /// Goes on with the outcome of the standing read, as with that of a repeated one.
+    /// Handles the outcome of the standing read (which the leader repeats) as if this connection had repeated
+    /// the read itself.
     fn take_outcome(&mut self, outcome: Outcome) {
         self.stage = Stage::Reading(Box::new(PendingAnswer::One(Pending::ready(outcome))));
     }
@@ -286,8 +288,8 @@ fn poll_last_ids(
     Poll::Ready(Ok(all))
 }
 
-/// Repeats a group read at the shards that woke it. Several are asked first what they have, because
-/// they share MAXCOUNT and MAXSIZE, and because a last delivery comes alone.
+/// Repeats a group read at the shards that woke it. If there are several, probes them for entries first. They
+/// share MAXCOUNT and MAXSIZE, and a last delivery (an entry's final attempt) must be alone in its reply.
 fn read_woken(shards: &Arc<dyn Shards>, read: ReadGroup, woken: &[ShardId]) -> PendingAnswer {
     if woken.len() > 1 {
         let probe = GroupReadProbe::start(shards, read, |shard| woken.contains(&shard));

@@ -131,8 +131,8 @@ pub(super) fn split<T>(
     split_in_order(shards, items, key).0
 }
 
-/// [`split`], with the index of each item's part. It asks for each key's shard only once, because a
-/// split may change the map meanwhile.
+/// Groups items by shard like [`split`], and also returns the index of each item's part. It looks up each key's
+/// shard only once, because a shard split may change the map meanwhile.
 pub(super) fn split_in_order<T>(
     shards: &dyn Shards,
     items: Vec<T>,

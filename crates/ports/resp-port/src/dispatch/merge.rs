@@ -14,10 +14,11 @@ pub(super) enum Merge {
     Keys,
     /// Take a key from any shard that has one. The number chooses the shard to start with.
     AnyKey(u64),
-    /// Return values in the order of the request. Each key has the index of its shard's part here.
+    /// Return the values in the order of the request. For each key, the list has the index of the shard reply
+    /// that holds its value.
     Strings(Vec<usize>),
-    /// Return streams in the order in which the request named them, each with the index of its
-    /// shard's part; cut them to what one read may return.
+    /// Return the streams in the order of the request, truncated to the limits of one read. The list pairs each
+    /// stream's key with the index of its shard's reply.
     Streams(Vec<(usize, Bytes)>, ReadLimits),
 }
 

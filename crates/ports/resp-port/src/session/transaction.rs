@@ -38,7 +38,7 @@ pub(crate) struct TransactionQueue {
     /// A request could not be queued, so EXEC executes nothing.
     is_aborted: bool,
     watched: WatchedKeys,
-    /// The names of the watched keys, those without a revision yet included.
+    /// The names of all watched keys, including keys whose revision has not arrived yet.
     watched_names: BTreeSet<Bytes>,
     watched_placement: Option<Placement>,
     /// A WATCH was refused before it reached a shard.
@@ -77,7 +77,7 @@ impl TransactionQueue {
         &self.sent
     }
 
-    /// The command of a queued request, if it is one.
+    /// The command that the shard gets for the queued request at index `at`, if it gets one.
     pub(crate) fn command_at(&self, at: usize) -> Option<&Command> {
         self.requests.as_ref()?[at].command()
     }

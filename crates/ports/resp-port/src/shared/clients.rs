@@ -26,7 +26,7 @@ pub(crate) struct Client {
     connected_ms: u64,
     /// Time of the last input.
     active_ms: AtomicU64,
-    /// Also true if the node has no password.
+    /// Whether the client has authenticated. Also true if the node has no password.
     is_authenticated: AtomicBool,
     /// What it blocks on, while it is blocked.
     blocked_on: Mutex<Option<BlockedOn>>,

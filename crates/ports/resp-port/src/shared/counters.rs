@@ -17,8 +17,8 @@ pub(crate) struct Counters {
     pub(crate) accept_failed: Counter,
     pub(crate) logins_failed: Counter,
     pub(crate) http: Counter,
-    /// Requests that reveal a misconfigured client, here by an unknown Sentinel master name. They are
-    /// counted to limit how often they are logged.
+    /// The number of requests with an unknown Sentinel master name, which reveal a misconfigured client. The
+    /// count limits how often they are logged.
     pub(crate) unknown_masters: Counter,
     pub(crate) other_databases: Counter,
     pub(crate) glide_probes: Counter,

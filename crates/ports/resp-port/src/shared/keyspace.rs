@@ -63,7 +63,7 @@ pub(crate) fn encode(event: &Event) -> Option<Bytes> {
     described(event).map(|(class, name)| joined(&[class], name.as_bytes()))
 }
 
-/// As [`messages`], for the result of [`encode`].
+/// The messages, as (channel, payload), for an event that was encoded by [`encode`].
 pub(crate) fn messages_of_encoded(
     wanted: Classes,
     key: &Bytes,

@@ -39,7 +39,8 @@ impl Pause {
         self.clear(&mut self.current.lock());
     }
 
-    /// The caller holds the lock, so no other thread can set a pause between the two changes.
+    /// Ends the pause. The caller holds the lock, so no other thread can set a pause between the updates of
+    /// `current` and `is_set`.
     fn clear(&self, current: &mut Option<(Instant, PauseMode)>) {
         *current = None;
         self.is_set.store(false, Ordering::Relaxed);

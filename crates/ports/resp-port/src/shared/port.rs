@@ -233,7 +233,8 @@ impl PortState {
         self.record_each(spec, std::iter::once(*args), failed_count, *took, client);
     }
 
-    /// As [`PortState::record`] without the audit log, for requests that were answered together.
+    /// Adds requests that were answered together to the statistics, and to the slow log and LATENCY if they
+    /// took long enough. Unlike [`PortState::record`], it does not write to the audit log.
     pub(crate) fn record_each<'a>(
         &self,
         spec: &'static Spec,

@@ -38,13 +38,14 @@ pub(crate) fn for_audit(spec: &Spec, args: &[Bytes]) -> String {
     })
 }
 
-/// Whether the text of an error may have a password: it repeats the invalid rule of a user.
+/// Whether an error's text may contain a password, because it quotes an invalid ACL rule.
 pub(crate) fn may_have_password(error: &SyntaxError) -> bool {
     matches!(error, SyntaxError::Rule(RuleError::Invalid { .. } | RuleError::Unmatched(_)))
 }
 
-/// The shortened arguments for the slow log, as an array of RESP. The last one tells how many are
-/// missing. With pipelines every request is slow, so this allocates only once.
+/// Shortens a request's arguments for the slow log, and encodes them as a RESP array. If arguments are omitted,
+/// the last element says how many. With pipelining every request may count as slow, so this allocates only
+/// once.
 pub(crate) fn for_slow_log(args: &[Bytes]) -> BytesMut {
     let is_cut = args.len() > limits::SLOW_ARGS_MAX;
     let (shown, rest) = args.split_at(if is_cut { limits::SLOW_ARGS_MAX - 1 } else { args.len() });

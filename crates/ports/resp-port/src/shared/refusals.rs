@@ -57,7 +57,8 @@ impl PortState {
         }
     }
 
-    /// As [`PortState::note_if_unsupported`], for what only the run of a script shows.
+    /// Records unsupported usage that shows only in the reply after a script has run, such as access to an
+    /// undeclared key. It complements [`PortState::note_if_unsupported`].
     pub(crate) fn note_unsupported_calls(&self, client: &Client, reply: &Reply<Entry>) {
         match reply {
             Reply::Transaction(steps) => {

@@ -98,7 +98,7 @@ struct Cache {
     by_hash: BTreeMap<String, Cached>,
     /// The size of all programs.
     bytes: usize,
-    /// The number of uses so far.
+    /// A counter that grows whenever a script is inserted or used. It serves as the clock for `last_use`.
     uses: u64,
 }
 

@@ -9,7 +9,8 @@ use super::clients::{Client, Clients};
 use super::sentinel::is_for_events;
 use super::subscriptions::ChannelKind;
 
-/// Sends a client away after this error, if another node may serve its request.
+/// Closes the client's connection gracefully after a CLUSTERDOWN or UNKNOWN error, if another node may be able
+/// to serve its request.
 pub(super) fn check_error(shards: &dyn ClusterView, client: &Client, error: &str) {
     let is_unserved = matches!(error.split(' ').next(), Some("CLUSTERDOWN" | "UNKNOWN"));
     if is_unserved && !shards.shedding().borrow().is_empty() {
@@ -17,8 +18,8 @@ pub(super) fn check_error(shards: &dyn ClusterView, client: &Client, error: &str
     }
 }
 
-/// Sends the subscribers away each time that the node is cut off: they would silently miss the messages from
-/// other nodes.
+/// Disconnects the subscribers each time this node is cut off. Otherwise they would silently miss the messages
+/// from other nodes.
 pub(crate) async fn follow_subscribers(shards: &dyn ClusterView, clients: &Clients) -> Infallible {
     let mut shedding = shards.shedding();
     while shedding.wait_for(|it| !it.cut_off.is_empty()).await.is_ok() {

@@ -109,8 +109,8 @@ pub(crate) fn info(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(
     Ok(())
 }
 
-/// Name, arity, flags, first, last and step of the keys, categories, tips, key specifications,
-/// subcommands.
+/// Writes one command's entry of COMMAND INFO: name, arity, flags, first key, last key, key step, categories,
+/// tips, key specifications and subcommands.
 fn describe(out: &mut Writer<'_>, row: &Row) {
     let spec = &row.spec;
     out.array(10);
@@ -138,7 +138,7 @@ fn describe(out: &mut Writer<'_>, row: &Row) {
     row.subcommands().iter().for_each(|sub| describe(out, sub));
 }
 
-/// Where the keys are, for programs that find them in any request.
+/// Writes a command's key specifications, which tell clients how to find the keys among a request's arguments.
 fn key_specifications(out: &mut Writer<'_>, row: &Row) {
     let keys = row.spec.keys;
     if keys == Keys::None {

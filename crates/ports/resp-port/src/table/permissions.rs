@@ -102,7 +102,8 @@ fn commands_of(script: &Script) -> Vec<&'static acl::Command> {
     named.commands.into_keys().map(command).collect()
 }
 
-/// What a user must be allowed to use for these subscriptions.
+/// The ACL objects (channels or patterns) that a user needs permission for to subscribe to `names`. Sentinel's
+/// events need no permission.
 pub(crate) fn subscriptions<'a>(
     kind: ChannelKind,
     names: impl Iterator<Item = &'a [u8]>,

@@ -145,7 +145,7 @@ pub(crate) fn reason_of_subcommand(container: &str, name: &[u8]) -> Option<&'sta
     found.map(|(_, reason, _)| reason.text())
 }
 
-/// As [`reason`], for a path such as `blpop` or `function|load`.
+/// Why the command or subcommand with this path, such as `blpop` or `function|load`, is not supported.
 pub(crate) fn reason_of_path(path: &str) -> Option<&'static str> {
     match path.split_once('|') {
         Some((container, name)) => {

@@ -20,7 +20,7 @@ pub(super) const PARAMS: &[&str] = &["delay_ms", "time_ms"];
 /// The length is limited because a stream keeps request ids in memory.
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 
-/// What became of one entry.
+/// The result of appending one entry.
 type Answer = Result<EntryId, CallFailure>;
 
 pub(super) async fn run(
@@ -80,7 +80,8 @@ fn when(params: &Params) -> Result<Option<When>, CallFailure> {
     }
 }
 
-/// The last id that `If-Match` or `If-None-Match: *` demands. `If-Match: *` demands nothing.
+/// The last id that the stream must have for a conditional append: the id in `If-Match`, or 0-0 for
+/// `If-None-Match: *`. `If-Match: *` sets no condition.
 fn condition(headers: &HeaderMap) -> Result<Option<EntryId>, CallFailure> {
     let values = Vec::from_iter(
         headers.get_all(header::IF_MATCH).iter().map(|it| String::from_utf8_lossy(it.as_bytes())),

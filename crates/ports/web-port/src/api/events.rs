@@ -93,8 +93,8 @@ pub(super) fn refuse(headers: &HeaderMap, failure: &CallFailure) -> Response {
     }
 }
 
-/// The id after which the client wants to begin. A browser repeats the URL when it reconnects, so the
-/// last id that it has seen counts before `after`.
+/// The id after which the client wants to begin. The last event id that the client has seen takes precedence
+/// over `after`, because a browser reconnects with the same URL.
 fn position(params: &Params, headers: &HeaderMap) -> Result<Option<EntryId>, CallFailure> {
     let last_seen = [
         ("Last-Event-ID", guard::text(headers, "last-event-id")),
@@ -116,7 +116,8 @@ fn respond(body: Body) -> Response {
 }
 
 impl Follower {
-    /// Ends after a failure, or when no id is left. Each read checks the user's newest rights.
+    /// The stream of server-sent events. It ends after a failure, or at the end of the id range. Each read
+    /// checks the user's current permissions.
     fn events(self) -> impl Stream<Item = String> {
         stream::unfold(Some(self), async |follower| {
             let mut follower = follower?;
@@ -128,7 +129,8 @@ impl Follower {
     }
 }
 
-/// Adds a comment to each long pause. The read that is under way goes on, so that it can still fail.
+/// Sends a keep-alive comment whenever `events` is silent for `KEEP_ALIVE`. The pending read is not restarted,
+/// so it can still report a failure.
 fn kept_alive(events: impl Stream<Item = String>) -> impl Stream<Item = String> {
     stream::unfold(Box::pin(events), async |mut events| {
         let text = match timeout(KEEP_ALIVE, events.next()).await {

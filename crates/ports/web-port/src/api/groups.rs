@@ -92,7 +92,7 @@ pub(super) async fn fetch(request: Submission<'_>, body: Body) -> Result<Respons
     Ok(response::json(StatusCode::OK, text))
 }
 
-/// `None` if its entry has been deleted since.
+/// Converts a fetched entry into a delivery for the response. Returns `None` if the entry has been deleted.
 fn delivery(fetched: &Fetched<Entry>) -> Option<Delivery> {
     fetched.entry.fields.is_some().then(|| Delivery {
         token: settle::token_of(fetched),

@@ -55,8 +55,8 @@ pub(super) async fn page(
     Ok(response::json(StatusCode::OK, format!("{{\"entries\":[{list}]{rest}}}")))
 }
 
-/// The id behind which a read begins. `after` counts before `since`, so that the request for a later
-/// page may keep its other parameters.
+/// The id after which a read begins. `after` takes precedence over `since`, so that the request for a later
+/// page can keep its other parameters.
 pub(super) fn start(site: &Site, params: &Params) -> Result<Option<EntryId>, CallFailure> {
     let since = params.get("since").map(|text| {
         let ms = times::past_ms(text, site.clock.wall_ms());

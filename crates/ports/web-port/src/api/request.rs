@@ -11,7 +11,8 @@ use serde::de::DeserializeOwned;
 use crate::guard;
 use crate::site::{Client, Site};
 
-/// The largest body that holds no entries: room for the most settlements, each with a long reason.
+/// The size limit for a request body without entries. It fits the maximum number of settlements, each with a
+/// long reason.
 const OPTIONS_BYTES_MAX: usize = 2 << 20;
 
 /// The stream key and the group name in a URL's path. A name that the route doesn't have is empty.

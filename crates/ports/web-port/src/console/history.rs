@@ -19,7 +19,7 @@ const FRESH: Duration = Duration::from_millis(800);
 /// Two samples give a rate only if they are closer than this. Otherwise the rate would not be current.
 const GAP_MAX: Duration = Duration::from_secs(10);
 
-/// The groups whose trends are kept.
+/// The most groups for which lag samples are kept.
 const TRENDS_MAX: usize = 100;
 
 /// A callback that returns this node's own metrics. It may block.
@@ -59,7 +59,7 @@ struct Cluster {
 struct Sample {
     nodes: Arc<Nodes>,
     began: Duration,
-    /// Much later than `began` if a node hangs.
+    /// When the sample was complete, by the monotonic clock. This is much later than `began` if a node hangs.
     ended: Duration,
 }
 
@@ -149,7 +149,8 @@ impl<T: Copy> Timed<T> {
 }
 
 impl Rates {
-    /// Counts only nodes, and leaders of shards, that both samples have: counters are each node's own.
+    /// Computes the cluster's rates between two samples. Counters are local to each node, so it includes only
+    /// nodes that are in both samples, and only shards with the same leader in both.
     fn between(before: &Nodes, after: &Nodes, time: Duration) -> Self {
         let mut appends = 0;
         let mut deliveries = 0;
@@ -184,7 +185,8 @@ fn growth(before: &Figures, after: &Figures, counter: fn(&ShardFigures) -> u64) 
     after.shards.iter().filter_map(of_shard).sum()
 }
 
-/// The result is in seconds. As in Prometheus, the values of a bucket count as spread evenly over it.
+/// Estimates the 99th percentile of a latency histogram, in seconds. Like Prometheus, it interpolates linearly
+/// within a bucket.
 fn percentile_99(buckets: &[u64]) -> f64 {
     let mut rank = 0.99 * buckets.iter().sum::<u64>() as f64;
     let mut lower = 0.0;

@@ -65,12 +65,14 @@ impl Login<'_> {
         self.cookie("") + "; Max-Age=0"
     }
 
-    /// Browsers send a cookie to all ports of a host, so each node has a name of its own.
+    /// The name of the session cookie. It includes the node's id, because browsers send a cookie to all ports
+    /// of a host.
     fn cookie_name(&self) -> String {
         format!("weir-{}", self.site.settings.node)
     }
 
-    /// Without `Path`, the cookie is for the console's directory, whatever a proxy calls that.
+    /// Builds the `Set-Cookie` value. It omits `Path`, so the cookie applies to the console's directory even if
+    /// a proxy serves the console under another path.
     fn cookie(&self, token: &str) -> String {
         let is_secure =
             guard::text(self.headers, "origin").is_some_and(|it| it.starts_with("https://"));

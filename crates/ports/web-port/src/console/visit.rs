@@ -63,7 +63,7 @@ impl Visit<'_> {
         link.with_some("q", self.params.get("q")).with_some("reason", self.params.get("reason"))
     }
 
-    /// The beginning of a command line that reaches this node.
+    /// The start of a `redis-cli` command line, with this node's host and port.
     pub(super) fn redis_cli(&self) -> String {
         let (host, port) = self.site.settings.resp.rsplit_once(':').unwrap_or_default();
         format!("redis-cli -h {} -p {port}", host.trim_matches(['[', ']']))

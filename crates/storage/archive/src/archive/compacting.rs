@@ -14,7 +14,7 @@ use crate::layout::records::Extent;
 /// How much more often compaction looks for work while disk space is short.
 const SHORT_DISK_HASTE: u32 = 20;
 
-/// The least bytes that inspecting an extent or a part is charged against the rate limit of compaction.
+/// The minimum charge, in bytes, against compaction's rate limit for inspecting one extent or part.
 const ITEM_BYTES: u64 = 256;
 
 impl Archive {
@@ -55,7 +55,8 @@ impl Archive {
         Ok(true)
     }
 
-    /// A new walk, if it is time for one and it can find anything.
+    /// Starts a compaction pass over the shard's extents, if a pass is due or new damage was found. Returns
+    /// `None` otherwise, or if there is nothing to rewrite or merge.
     fn begin_compaction(&self, writing: &mut Writing, shard: ShardId) -> Option<Compaction> {
         let inventory = &self.shared.inventory;
         let now = self.clock.monotonic();
@@ -120,7 +121,8 @@ impl Archive {
         facts.is_some_and(|facts| is_older(facts.written_ms, age, self.clock.wall_ms()))
     }
 
-    /// Copies the next chosen parts as the current checkpoint has them. Returns their size.
+    /// Copies the next chosen parts from the current checkpoint into the compaction's new file. Returns the
+    /// bytes to charge against the rate limit.
     fn copy_chosen(&self, shard: ShardId, compaction: &mut Compaction) -> Result<u64, Error> {
         let mut bytes = 0;
         while bytes < STEP_BYTES

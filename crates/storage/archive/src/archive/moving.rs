@@ -83,8 +83,8 @@ impl Archive {
         needed.saturating_sub(self.shared.files.free_bytes())
     }
 
-    /// Copies the next parts of series after a key. Returns the last key that it has passed; `None`
-    /// if there are no more.
+    /// Scans the next keys of the store after `after`, and copies the parts that belong to a series into an
+    /// archive file. Returns the last key scanned; `None` if no keys are left.
     fn copy_from_store(
         &self,
         writing: &mut Writing,

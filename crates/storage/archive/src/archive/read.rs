@@ -17,7 +17,8 @@ use crate::layout::records::{Extent, RESERVED};
 use crate::reader::ReadError;
 use crate::series::Series;
 
-/// Readers of one series that are this many numbers apart each keep an extent cached.
+/// The cache keeps one extent for each range of this many part numbers in a series. Readers that are this far
+/// apart therefore don't replace each other's extent.
 const NUMBERS_APART: u64 = 1024;
 
 /// A pinned checkpoint of the wrapped store, with a hold that keeps its archive files from being
@@ -86,7 +87,8 @@ impl Archive {
     }
 }
 
-/// Merges the first keys of the store with those of archived parts.
+/// Merges `keys`, which come from the wrapped store, with the keys of archived parts. Returns the first `limit`
+/// keys in order.
 fn with_archived(
     mut keys: Vec<Bytes>,
     catalogue: Catalogue<'_>,
@@ -105,7 +107,8 @@ fn with_archived(
 }
 
 impl Shared {
-    /// The value of a part that the extent lists. The caller keeps its file with a hold.
+    /// Reads the value of a part that the extent lists. The caller must have a `Hold` that keeps the extent's
+    /// file from being deleted.
     fn read(&self, shard: ShardId, extent: &Extent, number: u64) -> Result<Bytes, Error> {
         self.reader.read(extent, number).map_err(|error| self.note(shard, extent, number, error))
     }
@@ -121,7 +124,8 @@ impl Shared {
         keys
     }
 
-    /// Lists damage that was met while reading a part, and returns the error for the reader.
+    /// Converts a failed read of a part into the error for the caller. If the cause is damage, also adds the
+    /// lost parts to the damage list.
     pub(super) fn note(
         &self,
         shard: ShardId,

@@ -133,7 +133,7 @@ impl Archive {
         Ok(count)
     }
 
-    /// Takes the parts off the list of damage that have left their damaged places.
+    /// Removes from the damage list the parts that the current checkpoint no longer keeps in the damaged file.
     fn drop_outdated_damage(&self, shard: ShardId) -> Result<(), Error> {
         let damage = self.shared.damage.of(shard);
         if damage.is_empty() {

@@ -12,12 +12,12 @@ use super::state::{Archive, STEP_BYTES, STEP_ITEMS, Writing};
 use crate::compaction::is_older;
 use crate::layout::records::ScrubPosition;
 
-/// An idle shard gets a checkpoint for the scrub's position after this many bytes, which a restart
-/// would otherwise read again.
+/// After this many scrubbed bytes, even an idle shard gets a checkpoint to save the scrub's position. Otherwise
+/// a restart would scrub these bytes again.
 const UNSAVED_BYTES_MAX: u64 = 4 << 30;
 
-/// The least bytes that a stripe is charged against the rate limit of the scrub: reading a stripe takes a
-/// seek.
+/// The minimum charge, in bytes, against the scrub's rate limit for one stripe, because reading a stripe takes
+/// a seek.
 const STRIPE_BYTES_MIN: u64 = 16 << 10;
 
 /// The result of [`Archive::check_after`].

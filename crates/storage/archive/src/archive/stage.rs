@@ -13,8 +13,8 @@ use crate::layout::records::{Extent, RESERVED};
 use crate::numbers::Numbers;
 use crate::series::{Selection, Series};
 
-/// A stripe that ends a full put probably goes on in the next put. Such a stripe counts as long once it has
-/// `long_stripe_bytes` divided by this.
+/// The last stripe of a put with `PUT_PARTS_MAX` parts probably continues in the next put. Such a stripe counts
+/// as long once its size reaches `long_stripe_bytes` divided by this number.
 const UNFINISHED_STRIPE_PART: u64 = 8;
 
 /// Room that a put leaves on the archive's volume, for the ends of the files that are being written.
@@ -128,7 +128,8 @@ impl Archive {
         })
     }
 
-    /// Counts the parts of series, and returns whether they arrive too fast to stay in the store.
+    /// Adds the size of the archivable parts to `inflow`. Returns whether such parts arrive too fast to be kept
+    /// in the wrapped store.
     fn note_inflow(&self, inflow: &mut Inflow, parts: &[Part]) -> bool {
         let Some(budget_bytes) = self.budget_bytes() else { return false };
         let Some(within) = self.options.filled_within else { return false };
@@ -137,8 +138,8 @@ impl Archive {
         inflow.add(bytes, self.clock.monotonic(), budget_bytes, within)
     }
 
-    /// Whether the archive's volume takes these parts. If it doesn't, the store must: that may be on
-    /// another volume, and a checkpoint that fails ends the node.
+    /// Whether the archive's volume has room for these parts. If not, they must go to the wrapped store,
+    /// because a failed checkpoint stops the node. The store may be on another volume.
     fn has_room_for(&self, parts: &[Part]) -> bool {
         let bytes: u64 = parts.iter().map(|part| part.value.len() as u64).sum();
         let reserve_bytes = self.options.file_bytes.min(RESERVE_BYTES_MAX);

@@ -90,8 +90,8 @@ pub(super) struct Writing {
     pub(super) strays: BTreeSet<FileId>,
     /// Files that a checkpoint listed at the start, but that were not there.
     pub(super) missing: BTreeSet<FileId>,
-    /// False in a directory that is only read, and after a switch whose outcome is unknown: the
-    /// store may then list other files than the inventory does.
+    /// Whether archive files may be deleted. False if the directory is opened read-only. Also false after a
+    /// switch whose outcome is unknown, because the store and the inventory may then list different files.
     pub(super) may_delete: bool,
     pub(super) inflow: Inflow,
     /// The earliest times for the next steps of compaction and of scrubbing, which limit their rates.
@@ -163,8 +163,8 @@ impl Archive {
         FileWriter::create(&self.shared.files, self.shared.inventory.claim(file), &self.options)
     }
 
-    /// As [`Archive::create_file`], creates an archive file, but fails if the disk is short of space.
-    /// For background work that can wait.
+    /// Creates an archive file for background work that can wait. Unlike [`Archive::create_file`], it fails if
+    /// the disk is short of space.
     pub(super) fn create_job_file(&self, shard: ShardId) -> io::Result<FileWriter> {
         if self.shared.files.free_bytes() < self.options.free_bytes_min() {
             return Err(io::ErrorKind::StorageFull.into());

@@ -25,17 +25,17 @@ use crate::layout::records::{Extent, Listing, RESERVED, SCRUB};
 use crate::numbers::Numbers;
 use crate::series::{IsInSeries, Selection, Series};
 
-/// What a switch does to the parts of series.
+/// The changes that a checkpoint switch makes to archivable parts.
 #[derive(Default)]
 struct Effects {
-    /// Removed by their keys.
+    /// The parts that the switch removes by their exact keys.
     removed: Selection,
-    /// The parts that are removed by a prefix which ends inside their number. The wrapped store gets their
-    /// single keys instead of the prefix, since it may keep several parts as one.
+    /// The parts that are removed by a dropped prefix which includes some bytes of the part number. The wrapped
+    /// store gets their individual keys instead of the prefix, since it may keep several parts as one.
     dropped: Selection,
-    /// The other dropped prefixes.
+    /// The dropped prefixes that `dropped` does not cover.
     prefixes: BTreeSet<Bytes>,
-    /// Staged in the store.
+    /// The parts that are staged in the wrapped store.
     stored: Selection,
     /// The parts that are removed or staged. Their older copies are obsolete.
     superseded: Selection,
@@ -123,7 +123,8 @@ impl Archive {
         Ok(())
     }
 
-    /// Takes what the switch supersedes out of the shard's jobs, and adds the files that are ready.
+    /// Excludes the parts that the switch removes or replaces from the new files of the shard's background
+    /// jobs. Then adds the extents of the finished files to `effects`.
     fn add_jobs(&self, writing: &mut Writing, shard: ShardId, effects: &mut Effects) {
         if let Some((_, file)) = writing.moving.as_mut().filter(|(of, _)| *of == shard) {
             file.live_mut().for_each(|(series, live)| effects.take_out(series, live));
@@ -254,7 +255,8 @@ impl Archive {
         records.chunks(PUT_PARTS_MAX).try_for_each(|chunk| self.store.put(shard, number, chunk))
     }
 
-    /// Only a planted defect calls this.
+    /// Deletes the files whose listings the switch removes. Only the planted defect `Bug::FileDeletedEarly`
+    /// calls this.
     fn delete_unlisted(&self, listings: &ListingChanges) -> io::Result<()> {
         let mut unlisted = listings.iter().filter(|(_, listing)| listing.is_none());
         unlisted.try_for_each(|(file, _)| self.shared.files.delete(*file))
@@ -268,7 +270,8 @@ fn are_disjoint(extents: &[Extent]) -> bool {
 }
 
 impl Writing {
-    /// After a failure the store may have made the change or not.
+    /// Returns `outcome` unchanged. Any error other than misuse disables the deletion of files, because it is
+    /// then unknown whether the store has made the change.
     fn note_outcome(&mut self, outcome: Result<(), Error>) -> Result<(), Error> {
         if !matches!(outcome, Ok(()) | Err(Error::Misuse(_))) {
             self.may_delete = false;
@@ -278,7 +281,8 @@ impl Writing {
 }
 
 impl Effects {
-    /// Takes the removals of the series' parts out of a switch.
+    /// Moves the removed keys and dropped prefixes that select parts within a series from `switch` into a new
+    /// `Effects`.
     fn take_from(switch: &mut Switch, is_in_series: IsInSeries) -> Result<Self, Error> {
         let covers_records = |prefix: &Bytes| !prefix.is_empty() && RESERVED.starts_with(prefix);
         let mut keys = switch.removed.iter().chain(&switch.dropped_prefixes);
@@ -324,7 +328,7 @@ impl Effects {
         self.prefixes.contains(&b""[..])
     }
 
-    /// Whether a prefix removes all that the series had.
+    /// Whether one of the dropped prefixes covers the whole series.
     fn drops(&self, series: Series) -> bool {
         (0..=series.0.len()).any(|end| self.prefixes.contains(&series.0[..end]))
     }
@@ -364,7 +368,8 @@ fn touched(
     Ok(found)
 }
 
-/// The records to put. Adds the keys of obsolete ones to `removed`.
+/// Encodes the changed extents and listings as records for the wrapped store. Adds the keys of obsolete records
+/// to `removed`.
 fn records(
     extents: &ExtentChanges,
     listings: &ListingChanges,

@@ -57,7 +57,7 @@ pub enum FileFault {
     Damaged(String),
 }
 
-/// What the extents of a shard have shown of one file.
+/// The live bytes and the lost parts of one file, as found by checking a shard's extents.
 #[derive(Default)]
 struct Seen {
     live_bytes: u64,
@@ -127,7 +127,8 @@ impl Archive {
         Ok(())
     }
 
-    /// A file whose record counts too little would be deleted while extents still refer to it.
+    /// Checks that each file's listing records as many live bytes as the shard's extents have in that file.
+    /// With too low a count, the file would be deleted while extents still refer to it.
     fn check_listings(&self, shard: ShardId, files: &BTreeMap<FileId, Seen>) -> Result<(), Error> {
         let inventory = &self.shared.inventory;
         let listed = inventory.files_of(shard, |_| true);

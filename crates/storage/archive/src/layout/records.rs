@@ -110,7 +110,7 @@ impl Extent {
     }
 }
 
-/// What never changes about a file.
+/// The immutable properties of a complete archive file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FileFacts {
     pub(crate) bytes_on_disk: u64,
@@ -125,7 +125,8 @@ pub(crate) struct Listing {
     pub(crate) facts: FileFacts,
     /// The sum of [`Extent::live_bytes`] of the shard's extents in the file.
     pub(crate) live_bytes: u64,
-    /// Since when the shard has had less than the whole file.
+    /// The time, in Unix milliseconds, since which the shard has used only some of the file's parts; `None`
+    /// while it uses all of them.
     pub(crate) removed_ms: Option<u64>,
 }
 

@@ -22,7 +22,8 @@ use crate::compressor::Compressor;
 use crate::numbers::Numbers;
 use crate::series::Series;
 
-/// The most that a frame is allowed to claim: the largest part, behind others.
+/// The largest uncompressed size that a frame may declare: the largest part, plus room for the parts before it
+/// in the frame.
 const CONTENT_BYTES_MAX: usize = PART_VALUE_BYTES_MAX + (1 << 20);
 
 /// Where a frame or a table begins.
@@ -40,7 +41,7 @@ impl Place {
         crc32c_append(crc32c(&place), bytes).to_le_bytes()
     }
 
-    /// Appends the checksum of what is written here.
+    /// Appends the checksum to `bytes`, which are to be written at this place.
     fn seal(self, mut bytes: Vec<u8>) -> Vec<u8> {
         let checksum = self.checksum(&bytes);
         bytes.put_slice(&checksum);
@@ -118,7 +119,7 @@ pub(crate) struct Table {
     pub(crate) series: Series,
     /// All parts that were written to the stripe.
     pub(crate) numbers: Numbers,
-    /// For each frame: the bytes and the parts of the stripe up to its end.
+    /// For each frame, the stripe's cumulative byte count and part count at the end of that frame.
     ends: Vec<(u32, u32)>,
 }
 

@@ -13,8 +13,8 @@ static SLICE: [u8; 64 * 1024] = [0; 64 * 1024];
 
 /// Written to test whether there is space, then deleted.
 const TRIAL_FILE: &str = "ballast.trial";
-/// Upper bound of what opening a node's data writes before it can free anything: a journal header
-/// with the zeros after it and a few segments of the store.
+/// The most bytes that the test for free space writes. Opening a node's data writes at most this much before it
+/// can free anything: a journal header, the zeros after it, and a few segments of the store.
 const TRIAL_BYTES_MAX: u64 = 8 << 20;
 
 /// A file that only occupies disk space.

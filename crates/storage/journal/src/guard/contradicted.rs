@@ -17,7 +17,8 @@ use crate::error::DiskError;
 const FILE: &str = "contradicted";
 const KIND: Kind = Kind { magic: *b"WEIRHIST", version: 1 };
 
-/// Several shards may be contradicted at once. They would overwrite each other's temporary file.
+/// Serialises writes of the file. Several shards may find a conflict with their leader's history at once, and
+/// would overwrite each other's temporary file.
 static WRITING: Mutex<()> = Mutex::new(());
 
 /// Records durably that the history of `leader` conflicts with this node's replica of `shard`. The

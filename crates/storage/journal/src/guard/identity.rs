@@ -15,7 +15,8 @@ use crate::error::{Damage, DiskError};
 pub(crate) const FILE: &str = "identity";
 pub(crate) const KIND: Kind = Kind { magic: *b"WEIRIDEN", version: 1 };
 
-/// The stage during a promotion. Versions without promotions take it for damage, so none starts from it.
+/// The stage byte of the identity file during a promotion. Program versions without promotions treat this value
+/// as damage, so they can't start from a half-promoted directory.
 const PROMOTING: u8 = 2;
 
 /// Whether the node's cluster is complete and accepts writes.

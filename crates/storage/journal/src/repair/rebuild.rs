@@ -11,7 +11,7 @@ use crate::types::LogId;
 pub(super) struct RebuiltLog {
     /// Entries up to and including this one are in a checkpoint, of this node or of another.
     pub(super) purged: Option<LogId>,
-    /// The entries after it, oldest first, each with the index of the node that has an intact copy.
+    /// The entries after `purged`, oldest first, each with the index of the node that has an intact copy.
     pub(super) entries: Vec<(usize, LogId)>,
 }
 
@@ -56,7 +56,8 @@ pub(super) fn rebuild(
     Ok(RebuiltLog { purged, entries })
 }
 
-/// The first node that has an entry. All copies must be equal.
+/// The index in `all` of the first node that has the entry `id`. Fails if the nodes' copies of the entry
+/// differ.
 fn holder(all: &[&ShardRemains], id: LogId) -> Result<Option<usize>, RebuildError> {
     let mut sums = all.iter().filter_map(|one| one.entries.get(&id)).map(|entry| entry.sum);
     let first = sums.next();

@@ -91,8 +91,8 @@ pub(crate) fn collect(
     collect_from(disk, dir, witness, false)
 }
 
-/// As [`collect`], but also from files that the journal no longer needs: a repair leaves them in
-/// place.
+/// Collects the intact records of the journal in `dir`. Unlike [`collect`], it also reads the files that the
+/// journal no longer needs, which a repair leaves in place.
 pub(super) fn collect_all(
     disk: &dyn Disk,
     dir: &Path,
@@ -203,12 +203,14 @@ impl Collector<'_> {
         here.map(|synced| synced.offset).fold(start, u64::max)
     }
 
-    /// Marks every log's end as unknown: records after a gap don't tell what was in it.
+    /// Marks every log's end as unknown after a damaged range. Later records don't reveal which records the
+    /// range held.
     fn forget_ends(&mut self) {
         self.found.shards.values_mut().for_each(|shard| shard.end = None);
     }
 
-    /// At the witness's position, takes the logs' ends from it where they are unknown.
+    /// If `at` is the synced position that the witness records, fills in the unknown log ends from the witness.
+    /// Does nothing unless `is_known`.
     fn apply_witness(&mut self, at: Position, is_known: bool) {
         if self.witness.synced != Some(at) || !is_known {
             return;

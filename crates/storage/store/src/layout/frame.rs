@@ -16,8 +16,7 @@ pub(crate) fn frame(key: &[u8], payload: &[u8]) -> Vec<u8> {
     frame_as(FORMAT, key, payload)
 }
 
-/// As [`frame`], prefixes `payload` with a format byte and a checksum, but the caller chooses the format
-/// byte.
+/// Prefixes `payload` with the given format byte and a checksum. The checksum also covers `key`.
 pub(super) fn frame_as(format: u8, key: &[u8], payload: &[u8]) -> Vec<u8> {
     let mut value = Vec::with_capacity(FRAME_BYTES + payload.len());
     value.push(format);

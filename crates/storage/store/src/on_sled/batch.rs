@@ -44,7 +44,7 @@ impl Throttle {
     }
 }
 
-/// What a shard's tree holds.
+/// Running totals of a shard's tree: the `Sum` of its records, and the size of its chunks.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     pub(super) sum: Sum,

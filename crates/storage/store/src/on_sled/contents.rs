@@ -23,7 +23,7 @@ pub(super) struct Contents {
     /// Readers of forgotten shards that pins may still use.
     pub(super) retired: BTreeMap<ShardId, Vec<Weak<ShardReader>>>,
     pub(super) throttle: Arc<Throttle>,
-    /// The chunks that the sweep has left behind, which only a copy frees.
+    /// Bytes of orphaned chunks that the sweep has left in the file. Only copying the store frees them.
     pub(super) orphans_bytes: u64,
 }
 

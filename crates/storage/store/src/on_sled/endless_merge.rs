@@ -11,14 +11,16 @@ use tracing_log::LogTracer;
 
 const TREE_MODULE: &str = "sled::tree";
 
-/// The line of that module that logs the beginning of a merge. Comparing texts would format every key.
+/// The source line in `TREE_MODULE` that logs the beginning of a merge. Matching the message text instead would
+/// format every logged key.
 const MERGE_BEGINS_LINE: u32 = 1898;
 
-/// A sound merge logs its next step, unless another thread has just finished it.
+/// After a thread has begun this many merges in a row without logging another step, sled is considered stuck. A
+/// healthy merge logs its next step, unless another thread has just finished the merge.
 const FRUITLESS_MERGES_MAX: u32 = 1_000_000;
 
 thread_local! {
-    /// The merges that this thread has begun since its last other step in a tree.
+    /// How many merges this thread has begun since it last logged any other message from `TREE_MODULE`.
     static FRUITLESS_MERGES: Cell<u32> = const { Cell::new(0) };
 }
 

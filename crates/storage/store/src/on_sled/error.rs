@@ -30,8 +30,8 @@ pub(super) fn read_error(error: sled::Error) -> Error {
     }
 }
 
-/// Converts sled's error from a write. A write also reads pages, to change or to move them, and may
-/// be the first to find that the file ends before one.
+/// Converts sled's error from a write. An unexpected end of file counts as damage: a write also reads pages, to
+/// change or move them, and may be the first to find the file truncated.
 pub(super) fn write_error(error: sled::Error) -> Error {
     match error {
         sled::Error::Io(error) if error.kind() != ErrorKind::UnexpectedEof => io_error(&error),
@@ -39,8 +39,8 @@ pub(super) fn write_error(error: sled::Error) -> Error {
     }
 }
 
-/// The cause of a write after which no other may follow. The caller of that write got the error
-/// itself, so only its text is left.
+/// Why a write has failed, after which the store refuses all writes. Only the error's text is kept, because the
+/// error itself went to that write's caller.
 #[derive(Debug)]
 pub(super) enum FailedWrite {
     Damage(String),
@@ -61,8 +61,8 @@ impl FailedWrite {
         }
     }
 
-    /// The error for a later write. Its caller may be the first to end the node, and damage is
-    /// repaired only if the node ends because of damage.
+    /// The error with which later writes are refused. Damage is still reported as damage: a later caller may be
+    /// the first to stop the node, and a repair follows only if the node stops because of damage.
     pub(super) fn refusal(&self) -> Error {
         let text = |why| format!("an earlier write failed: {why}");
         match self {
@@ -78,7 +78,8 @@ fn io_error(error: &std::io::Error) -> Error {
     Error::Io(std::io::Error::new(error.kind(), said))
 }
 
-/// Sled's copy of an error has the debug form of the original as its text: `Os { code: 28, ..`.
+/// A readable message for an I/O error from sled. Sled's copy of an error has the original's debug form as its
+/// text (`Os { code: 28, ..`), so the message is rebuilt from that code.
 fn words_of(error: &std::io::Error) -> String {
     let text = error.to_string();
     let code = text.split_once("Os { code: ").and_then(|(_, rest)| rest.split_once(','));

@@ -60,7 +60,7 @@ use write::ShardWriter;
 pub struct Sled {
     /// Only the writer replaces it.
     file: RwLock<SledFile>,
-    /// What readers use.
+    /// The state of each shard, through which reads access the shard.
     shards: RwLock<BTreeMap<ShardId, ShardState>>,
     /// State of the single writer.
     writer: Mutex<Writer>,

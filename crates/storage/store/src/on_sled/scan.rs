@@ -7,14 +7,16 @@ use std::sync::LazyLock;
 use super::error::{catching_panic, read_error};
 use crate::api::Error;
 
-/// Records that a thread reads in a round: some 30 ms. A tree with fewer gets no thread.
+/// The most records that one thread reads in a round, which takes some 30 ms. A smaller tree is read without
+/// starting a thread.
 const ROUND_RECORDS: usize = if cfg!(test) { 50 } else { 32_768 };
 
-/// Even a reader can start a write, by splitting a page, and sled can deadlock with seven writes in
-/// progress (see [`super::batch`]).
+/// The most threads that scan a tree. Even a reader can start a write, by splitting a page, and sled can
+/// deadlock with seven writes in progress (see [`super::batch`]).
 const THREADS_MAX: usize = 4;
 
-/// Ranges whose keys differ only behind this many bytes are not halved.
+/// The length of the key that `middle` computes. A range whose bounds differ only after this many bytes is not
+/// halved.
 const MIDDLE_BYTES: usize = 64;
 
 type Keys = Range<Vec<u8>>;
@@ -24,8 +26,8 @@ type Keys = Range<Vec<u8>>;
 pub(super) static THREADS_COUNT: LazyLock<usize> =
     LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX));
 
-/// Passes each record of a range to `add`, once and in any order. Returns what was gathered, in
-/// several pieces. Nobody may write to the tree meanwhile.
+/// Passes each record of a range to `add`, once and in any order. Returns several accumulators, one for each
+/// subrange that was read. Nobody may write to the tree meanwhile.
 pub(super) fn fold<T: Default + Send>(
     tree: &sled::Tree,
     keys: Keys,

@@ -46,7 +46,8 @@ pub(super) struct Shrinker {
     trigger: Trigger,
     /// The stored bytes when the store began to be emptied.
     emptying_from: Option<u64>,
-    /// See [`Obstacle::Mounted`].
+    /// Whether the store's directory was found to be a mount point or a link, which a copy can't replace
+    /// ([`Obstacle::Mounted`]).
     is_mounted: bool,
 }
 
@@ -203,7 +204,8 @@ impl Sled {
         }
     }
 
-    /// Both databases share sled's threads, which must never be all busy.
+    /// Flushes the store before its copy is written to. Both databases share sled's threads, and sled can
+    /// deadlock if all of them are busy.
     fn flush_before_copy(&self, writer: &mut Writer) -> Result<(), Error> {
         writer.latch(catching_panic(|| self.file.read().flush()))
     }
@@ -237,7 +239,8 @@ impl Sled {
         }
     }
 
-    /// After an error it is unknown which directory is the store, so no write may follow.
+    /// Replaces the store with its finished copy. After an error it is unknown which directory is the store, so
+    /// no write may follow.
     fn swap(&self, writer: &mut Writer, file: SledFile, contents: Contents) -> Result<Next, Error> {
         if !swap::swap(&writer.dir)? {
             writer.shrinker.is_mounted = true;
@@ -258,8 +261,8 @@ impl Sled {
 }
 
 impl Writer {
-    /// Lets the sweep leave orphans while a copy is certain to dispose of them. Without ample disk space the
-    /// copy is not certain, and the space inside the file is needed.
+    /// Lets the sweep leave orphaned chunks in the file while a copy of the store is certain to discard them.
+    /// Without ample disk space the copy may not happen, so the sweep must free the space inside the file.
     fn choose_sweep(&mut self, terms: ShrinkTerms, sizes: Sizes) {
         let Shrinker { phase, emptying_from, is_mounted, .. } = &mut self.shrinker;
         let from = emptying_from.unwrap_or(sizes.stored_bytes);

@@ -29,7 +29,8 @@ pub(super) fn old_of(dir: &Path) -> PathBuf {
     beside(dir, "old")
 }
 
-/// While this file exists, the copy and the old store are the node's own.
+/// The path of the marker file which says that `store.copy` and `store.old` belong to the node, and not to an
+/// operator.
 fn claim_of(dir: &Path) -> PathBuf {
     beside(dir, "shrinking")
 }
@@ -98,8 +99,8 @@ fn rename(from: &Path, to: &Path) -> io::Result<()> {
     })
 }
 
-/// Deletes some of an old store or an incomplete copy, which nobody may have open. Returns false if
-/// there is none.
+/// Does one step of deleting an old store or an incomplete copy. Neither may be open. Returns `false` if
+/// nothing is left to delete.
 pub(super) fn delete_some(dir: &Path) -> io::Result<bool> {
     if !claim_of(dir).exists() {
         return Ok(false);

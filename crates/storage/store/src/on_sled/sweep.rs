@@ -14,7 +14,7 @@ use crate::layout::entry::{self, Entry};
 use crate::layout::{Version, change, chunk, dropped, unframe};
 use crate::limits::{BATCH_OPERATIONS_MAX, BATCH_WRITES, SWEEP_KEYS_MAX};
 
-/// What one call may still do.
+/// The limits on the remaining work of one sweep call.
 struct Budget {
     /// Keys to remove or inspect.
     keys: usize,
@@ -213,7 +213,8 @@ impl ShardWriter {
     }
 }
 
-/// Removes the entries of a name below a version, and the one at that version if it is a removal.
+/// Removes the entries of `name` that are older than `version`. Also removes the entry at `version` if it is a
+/// tombstone (`Entry::Removed`).
 fn sweep_older(
     shard: &ShardReader,
     batch: &mut Batch<'_>,
@@ -278,7 +279,8 @@ pub(super) fn erase_entry(
     remove_entry(shard, batch, key, value, &mut Budget::unlimited())
 }
 
-/// Removes an entry after its chunks, unless those are to become orphans.
+/// Removes an entry's chunks, then the entry. The chunks of versions up to `budget.orphans_upto` stay as
+/// orphans.
 fn remove_entry(
     shard: &ShardReader,
     batch: &mut Batch<'_>,

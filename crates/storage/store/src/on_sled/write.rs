@@ -53,12 +53,13 @@ pub(super) struct OpenCheckpoint {
     version: Version,
     next_sequence: u32,
     next_change: u32,
-    /// No greater name has an entry under this version.
+    /// The greatest name written under this version. A greater name needs no lookup in the check for
+    /// duplicates.
     greatest: Vec<u8>,
 }
 
 impl ShardWriter {
-    /// Takes over a tree that was checked.
+    /// Builds a shard's writer from its sled tree and the result of checking that tree.
     pub(super) fn load(
         id: ShardId,
         tree: sled::Tree,
@@ -162,8 +163,8 @@ impl ShardWriter {
         result
     }
 
-    /// Refuses names that occur twice or have an entry under this version already: the sum counts
-    /// each record once.
+    /// Fails if a name occurs twice in `names` or already has an entry under this version. The tree's `Sum`
+    /// must count each record only once.
     fn check_unwritten(&self, open: &OpenCheckpoint, names: &[Vec<u8>]) -> Result<(), Error> {
         let mut seen = BTreeSet::new();
         for name in names {
@@ -295,7 +296,7 @@ impl OpenCheckpoint {
         Ok(())
     }
 
-    /// Writes the values of these names, once the keys of all their chunks are reserved.
+    /// Writes the value of each name. Reserves the keys of all chunks before it writes the first value.
     pub(super) fn insert<'a>(
         &mut self,
         batch: &mut Batch<'_>,

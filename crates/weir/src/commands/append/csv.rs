@@ -235,7 +235,7 @@ enum Position {
     Record,
     /// At the beginning of a value.
     Value,
-    /// After a separator that a space belongs to.
+    /// After a separator, in input where a following space counts as part of the separator.
     Space,
     /// In a value without quotes.
     Plain,

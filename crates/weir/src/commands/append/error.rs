@@ -98,5 +98,6 @@ pub(super) enum InvalidObject {
     Json(WithoutPosition),
 }
 
-/// The size at which reading fails. No node accepts such an entry, so the input has another format.
+/// The size limit for one entry of the input. No node accepts a larger entry, so such input must be in a
+/// different format than expected.
 pub(super) const ENTRY_BYTES_MAX: u64 = 64 << 20;

@@ -40,8 +40,8 @@ pub(super) fn entries(
     (entries, error)
 }
 
-/// The fields of all entries of stdin, for a command that takes the whole input or nothing. There are
-/// from 1 to `count_max`; for more, the error has the text `too_many`.
+/// Reads the fields of all entries on stdin, for a command that takes the whole input or nothing. Fails if
+/// there is no entry. Fails with the message `too_many` if there are more than `count_max`.
 pub(super) async fn all(
     args: &cli::Append,
     count_max: usize,

@@ -69,7 +69,8 @@ impl Loader {
         results
     }
 
-    /// Returns results for some of the first appends, and at least one.
+    /// Sends a prefix of `appends` and returns its results, at least one. Entries that the stream already has
+    /// count as appended.
     async fn attempt(&mut self, appends: &[Append]) -> Vec<Outcome> {
         let sent = if self.is_appending { appends } else { &appends[..1] };
         let mut results: Vec<Outcome> =
@@ -90,7 +91,8 @@ impl Loader {
         results
     }
 
-    /// The ids of the first appends, as far as the stream has exactly these entries, one after the other.
+    /// The ids of the longest prefix of `appends` that the stream already has as consecutive entries, with the
+    /// same ids and fields.
     async fn stored(&self, appends: &[Append]) -> Result<Vec<EntryId>, Error> {
         let range = Range { start: exact_id(&appends[0]), ..Range::of(appends[0].stream.clone()) };
         let entries: Vec<_> =

@@ -67,8 +67,8 @@ impl Edited {
         true
     }
 
-    /// Makes a `node.toml` fit a node's new host and zone. Without `tls`, a node that other machines
-    /// reach must be allowed to trust them.
+    /// Sets a node's new listen addresses and zone in its `node.toml`. Without `tls`, also sets
+    /// `security.insecure` if other machines can reach the node.
     pub(super) fn set_place(&mut self, node: &NewNode, tls: bool) -> Result<(), CommandError> {
         for (key, port) in PORT_KEYS.into_iter().zip(node.port..=u16::MAX) {
             self.set("listen", key, address(node.listen_ip(), port))?;

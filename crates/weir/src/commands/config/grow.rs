@@ -105,7 +105,7 @@ fn write_password(dir: &Path, config: &Config) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// How the node gets its new files.
+/// The instruction that tells the user how to make the existing node use its new files in `new_dir`.
 fn own_step(config: &Path, new_dir: &Path) -> String {
     match config.parent() {
         Some(old_dir) if config.ends_with("node.toml") && !old_dir.as_os_str().is_empty() => {

@@ -16,7 +16,7 @@ use crate::out;
 
 const FIRST_PORT: u16 = 6379;
 
-/// A node's gRPC port is this far above its first.
+/// The offset of a node's gRPC port from its first port.
 const GRPC_OFFSET: u16 = 2;
 
 /// A node whose files are to be written.
@@ -201,7 +201,7 @@ pub(super) fn print_variables(dir: &Path, nodes: &[NewNode], tls: bool) {
     }
 }
 
-/// The options that name the files of these nodes to `weir node`.
+/// A `--config` option with the `node.toml` of each node, for a `weir node` command line.
 pub(super) fn config_options(dir: &Path, nodes: &[NewNode]) -> String {
     let option = |it: &NewNode| format!(" --config {}", shell_word(&it.dir(dir).join("node.toml")));
     nodes.iter().map(option).collect()

@@ -20,11 +20,11 @@ enum Phase {
 pub(super) struct Display {
     is_verbose: bool,
     bar: Option<(Phase, Progress)>,
-    /// The entries that were copied of all finished streams.
+    /// The number of entries copied from all finished streams.
     entries_of_finished: u64,
-    /// The entries that were copied of the current stream; 0 once a line has that count.
+    /// The number of entries copied from the current stream. Reset to 0 once that count has been printed.
     entries_of_current: u64,
-    /// The keys of which something is not copied.
+    /// The keys that are copied incompletely, by the kind of data that is omitted.
     pub(super) omitted: BTreeMap<Omission, BTreeSet<Bytes>>,
 }
 

@@ -22,7 +22,8 @@ pub(super) async fn describe(client: &Client, status: &NodeStatus) -> Option<Str
     (!notes.is_empty()).then(|| notes.join("; "))
 }
 
-/// A slow node is left out of this line of progress: the next line asks it again.
+/// Asks `node` for its diagnosis. Returns `None` if the node fails or is slow. It is asked again for the next
+/// progress line.
 async fn diagnosis_of(client: &Client, node: &Node) -> Option<Diagnosis> {
     timeout(DELAY_REPORTED, client.only(&node.grpc).ok()?.diagnose()).await.ok()?.ok()
 }

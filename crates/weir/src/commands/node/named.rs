@@ -9,7 +9,8 @@ use crate::cli::Cluster;
 use crate::cli::node::IdOrName;
 use crate::commands::cluster;
 
-/// A client shows why a node refuses it only when it stops retrying, so the short timeouts come first.
+/// The timeouts of successive attempts in `check_emptied`. Short ones come first, because a client returns a
+/// node's reason for a refusal only when it stops retrying.
 const TIMEOUTS: [Duration; 3] =
     [Duration::from_millis(500), Duration::from_secs(2), Duration::from_secs(8)];
 
@@ -65,7 +66,8 @@ async fn check_emptied(args: &Cluster, name: &str, address: &str) -> Result<(), 
     )))
 }
 
-/// The first and the last id of a name. They differ while a node replaces its former self.
+/// The members with the lowest and the highest id among those called `name`. They differ while a node rejoins
+/// under a new id to replace its old one.
 fn with_name<'a>(status: &'a NodeStatus, name: &str) -> Result<(&'a Node, &'a Node), Error> {
     let named = || status.nodes.iter().filter(|node| has_name(node, name));
     let Some((oldest, newest)) = named().min_by_key(|it| it.id).zip(named().max_by_key(|it| it.id))

@@ -43,8 +43,9 @@ impl Newcomer {
         Ok(Self { earlier: earlier.map(node).collect(), node: node(own) })
     }
 
-    /// Checks the ids between the next free one and this node's, which can never be used once it is
-    /// admitted. That is right for a node with a wrong address, and wrong for one that waits to join.
+    /// Checks the ids that admitting this node would skip, because they can never be used afterwards. Fails if
+    /// a node with such an id is running and waits to join. The id of an unreachable node, such as one with a
+    /// wrong address, may be skipped.
     pub(super) async fn check_skipped_ids(&self, client: &Client) -> Result<(), Error> {
         let status = client.status().await?;
         let next = status.node_id_next;

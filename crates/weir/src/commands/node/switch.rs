@@ -51,7 +51,8 @@ fn danger(status: &NodeStatus, voters: &BTreeSet<u64>) -> Option<String> {
         .then(|| format!("the voters would go from {before} to {after}{risk}"))
 }
 
-/// `None` once every node has its new role, and the running standbys have every shard.
+/// Describes what the switch still waits for. `None` once every node has its new role, and the running standbys
+/// have every shard.
 fn unswitched(status: &NodeStatus, voters: &BTreeSet<u64>) -> Option<String> {
     let mut states = status.node_states.iter();
     let late = states

@@ -87,7 +87,8 @@ pub(super) fn choose<'a>(
     Ok(Choice { backup, notes })
 }
 
-/// Whether a backup is of all keys, or of some among which are the wanted ones.
+/// Whether the backup covers the `wanted` keys: it is a backup of all keys, or its list of keys includes every
+/// wanted key. An empty `wanted` means all keys.
 pub(super) fn may_have(backup: &Backup, wanted: &[String]) -> bool {
     let keys = &backup.manifest.streams;
     let has = |name: &String| keys.iter().any(|key| key == name);
@@ -117,7 +118,8 @@ fn meant_cluster<'a>(
     Ok(related)
 }
 
-/// Fails if the cluster of the `chosen` backup is one of two that have both gone on after a promotion.
+/// Fails if a promoted cluster and its former cluster both have backups from after the promotion, and `chosen`
+/// belongs to either cluster.
 fn check_rivals(
     chosen: &Backup,
     all: &[Backup],
@@ -145,7 +147,8 @@ fn check_rivals(
     Ok(())
 }
 
-/// Fails if an earlier backup is likely to be the better one. Returns a note if it may be.
+/// Fails if `newest` may lack data of an earlier backup, or is empty while an earlier backup has keys. Returns
+/// a note if the cluster's previous non-empty backup is more than twice as large.
 fn check_against(newest: &Backup, earlier: &[&Backup]) -> Result<Option<String>, NoChoice> {
     let own = || earlier.iter().filter(|it| it.manifest.cluster == newest.manifest.cluster);
     if let Some(other) = own().rfind(|it| newest.may_lack_data_of(it)) {

@@ -60,7 +60,8 @@ impl Difference {
         difference
     }
 
-    /// The difference of a key whose contents are unknown. A stream may then lack entries.
+    /// The result for a key that could not be compared. For a stream it counts as a loss, because entries may
+    /// be missing.
     pub(super) fn unknown(saved: &KeySummary, why: &str) -> Self {
         let texts = vec![format!("cannot be compared: {why}")];
         Self { texts, is_loss: saved.outline.value.is_none() }

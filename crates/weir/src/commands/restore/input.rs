@@ -164,7 +164,8 @@ impl Input {
         tally
     }
 
-    /// After the last piece: names the damaged chunks and fails, if they have cost wanted data.
+    /// Reports the damaged chunks and fails, if the damage affects data that is to be restored. Call it after
+    /// the last piece is read.
     pub(super) fn check_losses(&self, tally: &Tally) -> Result<(), CommandError> {
         let Pieces::Repository(opened, reader) = &self.reader else { return Ok(()) };
         let mut losses = reader.losses();

@@ -22,7 +22,7 @@ pub(super) struct Limits {
 /// How a restored key comes to differ from the backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Loss {
-    /// The defaults of this prefix remove entries that those of the backup keep.
+    /// The cluster's defaults for this prefix may remove entries that the backup's defaults keep.
     Trimmed(Bytes),
     /// The defaults of this prefix are tighter than those of the backup, and remove nothing yet.
     Limited(Bytes),
@@ -67,7 +67,7 @@ impl Limits {
     }
 }
 
-/// A missing limit is the highest.
+/// Whether `limit` is lower than `other`. `None` means unlimited.
 fn is_lower<T: Ord>(limit: Option<T>, other: Option<T>) -> bool {
     limit.is_some_and(|limit| other.is_none_or(|other| limit < other))
 }

@@ -20,7 +20,7 @@ use crate::command_error::CommandError;
 use crate::commands::backup_files::Tally;
 use crate::out::{self, word};
 
-/// Keys that are looked up in the cluster at once.
+/// The most keys that are looked up in the cluster concurrently.
 const CALLS_MAX: usize = 32;
 
 /// The most keys that are named for losing data to expiry or age. The rest are only counted. A dry run names
@@ -44,7 +44,7 @@ pub(super) struct Plan<'a> {
     outdated_count: usize,
 }
 
-/// The error for a key that is in the way.
+/// The error for a key to restore that already exists in the cluster.
 pub(super) fn exists(key: &[u8]) -> CommandError {
     CommandError::request(format!(
         "the key {} exists: restore it under another name with --stream and --as, delete it, or \
@@ -106,7 +106,8 @@ impl<'a> Plan<'a> {
         if self.adds { self.additions.missing.clone() } else { ClusterData::default() }
     }
 
-    /// Reads the input to its end, and checks each wanted key. A dry run compares those that exist.
+    /// Reads the input to its end, and checks each wanted key. With `comparison`, in a dry run, also compares
+    /// the keys that already exist in the cluster with the backup.
     pub(super) async fn check_all(
         &mut self,
         input: &mut Input,
@@ -146,7 +147,8 @@ impl<'a> Plan<'a> {
         Ok(tally)
     }
 
-    /// Fails if one of these keys is in the way, or would lose entries unasked. Names what they lose.
+    /// Fails if a key already exists in the cluster (without `--resume`), or may lose entries to the cluster's
+    /// defaults (without `--accept-defaults`). Warns of other losses to retention or expiry.
     pub(super) async fn check_keys(
         &mut self,
         keys: Vec<(Bytes, KeySummary)>,
@@ -193,7 +195,8 @@ impl<'a> Plan<'a> {
         if matters { target.has(key).await } else { Ok(false) }
     }
 
-    /// The line that warns of what a key loses, if one is due. Fails if the loss must be accepted first.
+    /// The warning about a key's `loss`; `None` if enough similar warnings were printed. Fails if the loss
+    /// requires `--accept-defaults` and that option is missing.
     fn warning(&mut self, key: &[u8], loss: Loss) -> Result<Option<String>, CommandError> {
         let key = word(key);
         let by = |prefix: &[u8]| format!("this cluster's defaults of the prefix {}", word(prefix));
@@ -222,7 +225,8 @@ impl<'a> Plan<'a> {
         (self.args.dry_run || self.outdated_count <= NAMED_MAX).then_some(line)
     }
 
-    /// Prints what is added beside the keys, and what else differs from the backup.
+    /// Prints the backup's users, settings and defaults that the cluster lacks or has with other values. Also
+    /// prints how many keys expiry or retention affects at once.
     pub(super) fn print(&self) {
         let Additions { missing_names, differing_names, .. } = &self.additions;
         let missing = match (self.adds, self.args.dry_run) {
@@ -265,8 +269,8 @@ fn check_target(
     args.rename.as_ref().map_or(Ok(()), |name| limits::check_new_name(&target.defaults, name))
 }
 
-/// Whether the cluster has never had the backup's users and settings. Otherwise somebody has removed
-/// those that it lacks.
+/// Whether the cluster has never had the backup's users and settings. If it has had them, any that are missing
+/// now were removed on purpose.
 fn is_first(manifest: &Manifest, target: &Target<'_>, is_empty: bool) -> bool {
     match target.past {
         _ if target.id.as_bytes() == manifest.cluster => false,

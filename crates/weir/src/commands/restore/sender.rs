@@ -61,7 +61,8 @@ pub(super) struct Sender<'a> {
     attempt: u64,
     pieces: Vec<message::Piece>,
     bytes: usize,
-    /// With --resume: the keys whose last piece has yet to be sent.
+    /// With `--resume`: a summary of each key whose last piece has yet to be sent. It is compared with the
+    /// cluster's key if that already exists.
     summaries: BTreeMap<Bytes, KeySummary>,
     pub(super) comparison: Comparison<'a>,
 }
@@ -79,7 +80,8 @@ impl<'a> Sender<'a> {
         }
     }
 
-    /// Sends the wanted keys. Those of a pipe are checked one by one, each before its last piece.
+    /// Sends the wanted keys. A pipe cannot be checked in advance, so each key from a pipe is checked before
+    /// its last piece is sent.
     pub(super) async fn send_all(
         &mut self,
         input: &mut Input,
@@ -114,7 +116,8 @@ impl<'a> Sender<'a> {
         Ok(tally)
     }
 
-    /// A piece as the cluster gets it; `None` if `--partial` leaves nothing of it.
+    /// Prepares a piece for sending: applies `--partial` and `--as`, and removes dead-letter settings that
+    /// point to the group's own stream. `None` if `--partial` leaves nothing of the piece.
     fn adapt(&self, piece: Piece, plan: &mut Plan<'_>, tally: &Tally) -> Option<Piece> {
         let mut piece = match plan.salvages.get_mut(&piece.key) {
             Some(salvage) => salvage.mend(piece)?,

@@ -37,7 +37,7 @@ impl Past {
         }
     }
 
-    /// Whether the cluster was restored, wholly or not, from a backup of that cluster.
+    /// Whether the last restore, finished or not, used a backup of `cluster`.
     pub(super) fn is_from(self, cluster: &[u8]) -> bool {
         matches!(self, Self::Restored(record) if record.cluster == cluster_number(cluster))
     }

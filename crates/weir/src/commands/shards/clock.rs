@@ -45,7 +45,7 @@ pub(super) fn run(args: &LowerClock) -> Result<(), CommandError> {
     })
 }
 
-/// Returns the shards that are ahead.
+/// Prints and returns the shards whose clock is ahead of the nodes' time.
 async fn print_ahead(client: &Client, shards: &[u32]) -> Result<Vec<u32>, Error> {
     let mut ahead = Vec::new();
     for &shard in shards {

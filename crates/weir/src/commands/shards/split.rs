@@ -77,8 +77,8 @@ impl Splitter<'_> {
         Ok(())
     }
 
-    /// Records a split, and returns the new shard. The balancing after an earlier split may move
-    /// the shard; `waits_for_move` then waits instead of failing.
+    /// Asks the cluster to record a split, and returns the new shard. Rebalancing after an earlier split may be
+    /// moving `shard`. With `waits_for_move`, this waits for the move instead of failing.
     async fn begin(
         &mut self,
         shard: u32,
@@ -168,8 +168,8 @@ impl Splitter<'_> {
         self.client.brief_status().await.map_err(|error| cluster::failed(self.target, &error))
     }
 
-    /// The error of a call during a split. Only `--at` repeats a split without the risk of a
-    /// second one.
+    /// Converts the error of a call during a split. After an interruption it advises `--at`, because repeating
+    /// the command without that option could start a second split.
     fn interrupted(&self, error: &Error, shard: u32, cut: u32) -> CommandError {
         match error {
             Error::Unknown(detail) | Error::Unavailable(detail) => CommandError::machine(format!(

@@ -11,7 +11,8 @@ use weir_client::{Node, NodeStatus};
 use super::ShardView;
 use super::survey::{Silence, Survey, is_connected, state_of};
 
-/// The kinds that are judged here. The nodes' own verdicts on them are left out.
+/// The kinds of problems that this command detects itself from the nodes' statuses. It ignores the nodes' own
+/// reports of these kinds.
 const JUDGED: [ProblemKind; 5] = [
     ProblemKind::Unreachable,
     ProblemKind::PeerCertificate,
@@ -81,7 +82,8 @@ fn other_clusters(survey: &Survey) -> impl Iterator<Item = Problem> {
     })
 }
 
-/// The clocks of the nodes, from the node that is connected to the most.
+/// Each node's clock offset in milliseconds, as seen by the node that reports offsets for the most connected
+/// nodes.
 pub(super) fn clocks(survey: &Survey) -> Vec<(NodeId, i64)> {
     let seen_by = |status: &NodeStatus| -> Vec<_> {
         let connected = status.nodes.iter().filter(|node| node.connected);
@@ -96,7 +98,8 @@ pub(super) fn clocks(survey: &Survey) -> Vec<(NodeId, i64)> {
         .unwrap_or_default()
 }
 
-/// The remedy for a lost node, by whether any node that answers reaches a majority, or knows of a fence.
+/// The remedy for a lost node. It depends on whether any answering node reaches a majority, and whether any
+/// reports that the cluster is fenced.
 fn remedy(survey: &Survey) -> problem::Remedy {
     let answers = survey.answers();
     let has_majority = answers.values().any(|status| status.waits_for.is_none());
@@ -118,7 +121,7 @@ fn is_reported_departed(survey: &Survey, node: u64) -> bool {
     problems.any(|it| it.node_id == Some(node) && it.kind == ProblemKind::OtherCluster.name())
 }
 
-/// A node whose gRPC address gives no status.
+/// The problem to report, if any, for a node that returned no status at its gRPC address.
 fn silent(survey: &Survey, node: &Node) -> Option<Problem> {
     let Node { id, grpc, .. } = node;
     let answers = survey.answers();
@@ -187,8 +190,8 @@ fn silent(survey: &Survey, node: &Node) -> Option<Problem> {
     })
 }
 
-/// Missing connections between nodes that answer. The node that lacks the most is blamed, and so on
-/// until all are accounted for.
+/// The problems for missing connections between answering nodes. The node that lacks the most connections is
+/// blamed for them. This repeats until every missing connection is attributed to a node.
 fn links(survey: &Survey) -> Vec<Problem> {
     let mut answers = survey.answers();
     answers.retain(|id, _| !matches!(state_of(&survey.first, *id), Some("joining" | "lost")));

@@ -20,7 +20,8 @@ pub(crate) struct Survey {
     pub(super) silent: BTreeMap<u64, Silence>,
     /// The other clusters at the command's addresses.
     pub(super) other_clusters: Vec<FoundCluster>,
-    /// What the nodes that are [`Silence::OutOfReach`] say of themselves, by way of the first node.
+    /// The diagnoses of the nodes that are [`Silence::OutOfReach`], relayed by the node that the command
+    /// connected to.
     pub(super) relayed: BTreeMap<u64, PeerDiagnosis>,
 }
 
@@ -72,8 +73,8 @@ impl Survey {
     }
 }
 
-/// A node's place in the cluster; `None` if it is no member, or if the answering version doesn't
-/// say.
+/// A node's membership state, such as `active`. `None` if it is not a member, or if the answering node's
+/// version does not report states.
 pub(crate) fn state_of(status: &NodeStatus, id: u64) -> Option<&str> {
     status.node_states.iter().find(|it| it.node_id == id).map(|it| it.state.as_str())
 }

@@ -13,8 +13,8 @@ use crate::command_error::CommandError;
 use crate::commands::cluster::{self, Choice, DELAY_REPORTED, FoundCluster, PORT_CHECK_DELAY};
 use crate::local::ports::{self, Port};
 
-/// A node that its peers have lost, too, gets the command's timeout divided by this, and at least
-/// [`LOST_TIMEOUT_MIN`]. It will hardly answer, and the operator needs the status of the others.
+/// Divides the command's timeout for a node that its peers cannot reach either, down to [`LOST_TIMEOUT_MIN`].
+/// Such a node is unlikely to answer, and the operator needs the status of the others.
 const LOST_TIMEOUT_PART: u32 = 8;
 const LOST_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
@@ -137,7 +137,8 @@ impl<'a> Surveyor<'a> {
         cluster::report_delay(reply, async { delay }).await
     }
 
-    /// Never returns for a node that is only slow.
+    /// Probes `address` until it finds out why the node does not answer. Never returns for a node that is only
+    /// slow.
     async fn until_explained(&self, address: &str) -> Silence {
         sleep(PORT_CHECK_DELAY).await;
         loop {

@@ -66,7 +66,7 @@ async fn remove(args: &cli::Remove) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Asks before `new` comes to apply to the streams under a prefix, if there are any.
+/// Asks the user to confirm the defaults `new`, if any streams exist under the prefix.
 async fn confirm_for(
     client: &Client,
     args: &Cluster,
@@ -123,7 +123,7 @@ pub(crate) fn is_tighter(new: &Defaults, old: Option<&Defaults>) -> bool {
     limits(new).into_iter().zip(old).any(|(new, old)| new < old)
 }
 
-/// All limits as numbers. A missing one is the greatest.
+/// All limits as numbers, with `u64::MAX` for a limit that is not set.
 fn limits(defaults: &Defaults) -> [u64; 4] {
     let Retention { age, bytes, entries } = defaults.retention;
     [age.map(ms), bytes, entries, defaults.idle.map(ms)].map(|limit| limit.unwrap_or(u64::MAX))

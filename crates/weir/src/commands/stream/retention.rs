@@ -44,7 +44,7 @@ pub(super) async fn set(args: &Set) -> Result<(), CommandError> {
     listing::print(changed, args.common.json).await.map_err(failed)
 }
 
-/// Says what the changes remove at once, if anything.
+/// A warning about how many entries `changes` removes at once; `None` if it removes none.
 async fn danger(client: &Client, key: &str, changes: Retention) -> Result<Option<String>, Error> {
     let first = client.streams(key.to_owned()).try_next().await?;
     let Some(stream) = first.filter(|it| it.stream == key) else { return Ok(None) };
@@ -61,7 +61,8 @@ async fn danger(client: &Client, key: &str, changes: Retention) -> Result<Option
     Ok((count > 0).then_some(text))
 }
 
-/// The limits that come to apply: those of the stream's prefix, if the changes remove its last own one.
+/// The limits that take effect with `changes`. If the stream is left without a limit of its own, these are the
+/// defaults of its prefix. Otherwise they are `changes` itself.
 async fn in_effect(
     client: &Client,
     stream: &StreamStatus,
@@ -84,7 +85,8 @@ async fn in_effect(
     Ok(in_force(&defaults, &stream.stream).map_or(changes, |found| found.retention))
 }
 
-/// The entries beyond the limits of length and size, if all are equally large.
+/// Estimates how many entries exceed the limits on length and size, assuming that all entries are equally
+/// large.
 fn beyond_size(length: u64, bytes: u64, changes: Retention) -> u64 {
     let entry_bytes = (bytes / length.max(1)).max(1);
     let fitting = changes.bytes.filter(|limit| *limit < bytes).filter(|limit| *limit > 0);

@@ -59,7 +59,7 @@ impl LogEntryBudget {
 pub(super) fn rare_time(state: &State, proposals: &mut dyn Iterator<Item = Bytes>) -> Duration {
     /// Several times what an item takes, since the leader's machine may be busy.
     const ITEM_MICROS: u64 = 10;
-    /// Fewer items take less time than lies between two heartbeats.
+    /// Processing fewer items than this takes less than one heartbeat interval.
     const ITEMS_MIN: u64 = 20_000;
 
     if state.group_items() < ITEMS_MIN {

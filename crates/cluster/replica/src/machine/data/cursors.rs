@@ -28,25 +28,26 @@ const CURSORS_MAX: usize = 1024;
 const WINDOW_BYTES_MIN: u64 = 256 << 10;
 const WINDOW_BYTES_MAX: u64 = 16 << 20;
 
-/// A window has room for this many reads like the last. Half of them remain when it is renewed.
+/// A read-ahead window is sized for this many reads as large as the cursor's last read. It is renewed when half
+/// of it remains.
 const WINDOW_READS: u64 = 8;
 
-/// A window doubles if its cursor has passed half of it within this time, which a slow disk may
-/// take for the next half.
+/// A read-ahead window doubles in size if its cursor has passed half of it within this time. A slow disk may
+/// need this long to read the next half.
 const FAST: Duration = Duration::from_millis(100);
 
 /// The cursors that were renewed within this time share the memory for windows.
 const ACTIVE: Duration = Duration::from_secs(10);
 
-/// For this many blocks at the head of a trimmed stream, the pages are read ahead: twice what one
-/// step of retention removes.
+/// The number of blocks at the head of a trimmed stream whose pages are read ahead. It is twice the number that
+/// one retention step removes.
 const HEAD_BLOCKS: usize = 2048;
 
 /// The ends of this many ranges are remembered, to recognise a range that continues one.
 const RANGE_ENDS_MAX: usize = 64;
 
-/// When a state is loaded, up to this many of its evicted streams with groups are loaded, too. Only
-/// then does it show whether their groups lag. Streams that are smaller than a window are left out.
+/// The most evicted streams with consumer groups that are loaded in advance after a state is loaded. A stream
+/// must be loaded to tell whether its groups lag. Streams smaller than `WINDOW_BYTES_MIN` are skipped.
 const LOADED_AHEAD_MAX: usize = 64;
 
 /// Identifies a read-ahead cursor: its stream, and the group, trim or replay that moves it.
@@ -78,7 +79,8 @@ struct Cursor {
     renewed_at: Instant,
 }
 
-/// Where a query has ended that left stored entries for the next one.
+/// The position at which a range query stopped, with more entries left in the store. A query that starts there
+/// is recognised as a sequential read.
 struct RangeEnd {
     stream: StreamNumber,
     next: EntryId,
@@ -97,7 +99,7 @@ pub(crate) struct Renewal {
 #[derive(Default)]
 pub(super) struct Cursors {
     cursors: BTreeMap<CursorName, Cursor>,
-    /// What the current log entry has moved, with the bytes of its replies.
+    /// The cursors that the current log entry has moved, as (stream key, mover, size of the replies in bytes).
     moved: Vec<(Bytes, Mover, u64)>,
     /// The cursors that need a new window, with the bytes of their last read.
     due: BTreeMap<CursorName, u64>,
@@ -390,7 +392,8 @@ impl Cursor {
         (self.from..self.stretch.middle).contains(&position)
     }
 
-    /// The size of the next window by the cursor's speed; 0 after a jump.
+    /// The size of the next read-ahead window, chosen from the cursor's speed. Returns 0 if `position` is
+    /// outside the current window.
     fn next_bytes(&self, position: EntryId) -> u64 {
         let has_advanced = (self.stretch.middle..=self.stretch.last).contains(&position);
         if self.is_in_first_half(position) {

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use tokio::sync::Notify;
 
-/// Divisor of the limit: streams that only their unsaved changes keep in memory may take a sixteenth of it
-/// before that causes a checkpoint.
+/// Streams that cannot be evicted only because they have unsaved changes may use the memory limit divided by
+/// this. Beyond that, they cause a checkpoint.
 const PINNED_PART: u64 = 16;
 
 /// A node's memory for the states of its shards.

@@ -124,7 +124,8 @@ impl BlockReader {
 /// The reads of one operation.
 struct OperationReads<'a> {
     reader: &'a BlockReader,
-    /// Most operations read the same block and page many times, one stream entry after another.
+    /// Caches the block that was read last. Most operations read the same block and page many times, once for
+    /// each stream entry.
     last_block: RefCell<Option<(Need, Fetched)>>,
     last_page: RefCell<Option<(Need, Fetched)>>,
     failure: RefCell<Option<Broken>>,

@@ -49,7 +49,8 @@ impl Fetched {
 pub struct Source {
     pub(super) shard: ShardId,
     store: Arc<dyn Store>,
-    /// The state's checkpoint while a snapshot replaces it. Otherwise the store's current one is read.
+    /// The state's old checkpoint, pinned while a snapshot replaces it. If `None`, reads use the store's
+    /// current checkpoint.
     pinned: Arc<RwLock<Option<Box<dyn Pin>>>>,
 }
 

@@ -13,7 +13,7 @@ use topology::lineage::Lineage;
 #[derive(Debug, Default)]
 pub struct FenceGate {
     lineage: RwLock<Arc<Lineage>>,
-    /// Whether the lineage has a successor. It saves each write the lock.
+    /// Whether the lineage has a successor. Writes check this flag so that they need not lock `lineage`.
     is_fenced: AtomicBool,
     is_asking: AtomicBool,
 }

@@ -19,7 +19,8 @@ static PADDING: [u8; 16 << 10] = [0; _];
 
 #[derive(Default)]
 pub(super) struct HealthState {
-    /// What has arrived since the last sample, from the peers that send beats on their present connections.
+    /// The beats and bulletins received from each peer since the last sample. Lists only peers that send beats
+    /// on their current connection.
     pub(super) arrivals: Mutex<BTreeMap<NodeId, LinkSample>>,
     view: Mutex<Arc<Health>>,
     shedding: watch::Sender<Shedding>,

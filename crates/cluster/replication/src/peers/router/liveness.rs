@@ -14,8 +14,8 @@ use tokio::time::{Instant, sleep};
 
 use super::Router;
 
-/// How long a peer that took no greeting gets for its own, beside the time for its round trips. It
-/// is most of the time of a failover.
+/// After a peer fails to accept a greeting, how long this node waits for a greeting from that peer, in addition
+/// to the round trips. This wait is most of a failover's duration.
 const GRACE: Duration = Duration::from_millis(40);
 
 /// A refusal takes one round trip. The peer's greeting takes up to three more, with TLS.

@@ -6,8 +6,8 @@ use std::time::Duration;
 use base::Format;
 use transport::Envelope;
 
-/// How long the fastest frame determines a peer's clock. Longer than an overloaded machine delays
-/// every frame, shorter than a clock may be wrong unnoticed.
+/// How long the reading of a peer's clock from its least delayed frame is kept. This is longer than the periods
+/// in which an overloaded machine delays every frame, but short enough to notice a wrong clock in time.
 pub(crate) const CLOCK_KEPT: Duration = Duration::from_secs(5);
 
 /// What this node knows of a peer.

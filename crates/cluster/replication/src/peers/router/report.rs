@@ -16,7 +16,7 @@ use base::ShardId;
 use bytes::{Buf, BufMut, Bytes};
 use streams::memory::{MemoryKind, NodeMemory};
 
-/// A shard and a term.
+/// The encoded size of one replica in a report: a shard id and a term.
 const REPLICA_BYTES: usize = 2 + 8;
 
 const WANTS_EVENTS: u8 = 1;

@@ -16,7 +16,8 @@ const PENDING_MIN: usize = 4000;
 /// themselves once the gateway is crowded, and a refusal costs a pipeline all its later commands.
 pub(super) const PIPELINED_MIN: usize = 2 * PENDING_MIN;
 
-/// The speed is measured over this part of the timeout: soon enough that a flood has queued little.
+/// The shard's speed is measured over the timeout divided by this. The window is short, so that a flood of
+/// commands is limited before many are queued.
 const WINDOWS_PER_TIMEOUT: u32 = 10;
 
 /// The share of the timeout that the queue may take to drain. The rest is left for a slowdown.
@@ -24,9 +25,10 @@ const QUEUED_SHARE_MAX: f64 = 0.4;
 
 pub(super) struct Backlog {
     timeout: Duration,
-    /// Since when the queue has been long, and the commands answered since.
+    /// The current measurement of the shard's speed while the queue is long: its start time, and the number of
+    /// commands answered since.
     window: Option<(Instant, usize)>,
-    /// The most pending commands, and until when that holds.
+    /// The limit on pending commands, and the time at which that limit expires.
     limit: Option<(usize, Instant)>,
 }
 

@@ -126,7 +126,8 @@ impl Budget {
         self.used.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Half of the budget is kept for clients that have nothing pending.
+    /// Whether this gateway has `CROWDED_BYTES` pending, or half of the budget is in use. The other half is
+    /// kept for clients that have nothing pending.
     fn is_crowded(&self) -> bool {
         self.used_here.load(Ordering::Relaxed) >= CROWDED_BYTES
             || self.used.load(Ordering::Relaxed) >= self.bytes_max / 2

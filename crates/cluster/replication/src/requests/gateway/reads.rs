@@ -185,8 +185,8 @@ impl Gateway {
         });
     }
 
-    /// This node's replica with its state for the leader, if the format lets a follower take part in
-    /// its reads.
+    /// Returns a description of this node's replica to send to the leader, and the replica itself. `None`
+    /// unless the cluster's format lets followers take part in reads.
     fn offer_replica(&self, queries: &Queries) -> Option<(Follower, Arc<Shard>)> {
         let GatewaySetup { router, route, origin, .. } = &self.setup;
         if !router.format.has(Feature::ReadsByTerm) {

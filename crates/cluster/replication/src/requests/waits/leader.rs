@@ -92,7 +92,7 @@ struct WaitingNode<R> {
     /// The size of the replies in `woken`.
     carried_bytes: usize,
     last_message: Instant,
-    /// [`Connection::since`] at that message.
+    /// The value of [`Connection::since`] when the node's last message arrived.
     connected_since: Duration,
 }
 
@@ -261,7 +261,8 @@ impl<R> LeaderWaits<R> {
         }
     }
 
-    /// Has the registry pass over the readers of each process that may be dead.
+    /// Tells the registry to skip the group readers of nodes that may be dead, or may have restarted since
+    /// their last message.
     fn pass_over_absent(&mut self, view: &View<'_>) {
         let is_absent = |(id, node): &(&NodeId, &WaitingNode<R>)| {
             let connection = (view.connection_of)(**id);

@@ -105,7 +105,8 @@ impl Sender {
     }
 }
 
-/// What the leader knows of the current epoch, and is yet to be told.
+/// The current epoch: which changes to the waits must still be sent to the leader, and the state of the calls
+/// that send them.
 #[derive(Default)]
 struct Epoch {
     number: u64,
@@ -276,7 +277,8 @@ impl NodeWaits {
         update
     }
 
-    /// Gives the standing read of a wait a ticket. Without one, the client gets a hint.
+    /// Assigns a ticket to a wait's standing read, and returns the run to send to the leader. `None` if the
+    /// wait gets no ticket; its client is then woken by a hint.
     fn hand_over(&mut self, id: u64, sender: Sender) -> Option<CommandRun> {
         let open = self.open.get_mut(&id)?;
         let may_stand = sender.may_stand && open.sent && open.stage == Stage::Waiting;
@@ -365,7 +367,8 @@ impl NodeWaits {
         }
     }
 
-    /// A client with a ticket needs no hint: it will be woken, and its next wait is checked anew.
+    /// Wakes a waiting client so that it repeats its read. Skips a client with a ticket: that client will be
+    /// woken anyway, and its next wait is checked again.
     fn hint(&mut self, id: u64) {
         if let Some(open) = self.open.get_mut(&id).filter(|open| open.stage == Stage::Waiting) {
             open.stage = Stage::Awake;

@@ -37,16 +37,18 @@ struct Queue {
     waiting: BTreeSet<Place>,
     /// Woken readers, and how many entries each may take.
     promised: BTreeMap<Place, u64>,
-    /// When the group's RATE allows entries that it holds back.
+    /// The time at which the group's RATE limit allows further deliveries.
     alarm_ms: Option<u64>,
-    /// Whether a reader was passed over for the state of its call, which time alone can change.
+    /// Whether a reader was skipped because its `Offer` allowed no entries. The offer can change merely because
+    /// time passes.
     has_passed_over: bool,
 }
 
 /// All waits (blocked client reads) on a shard. It decides which of them to wake.
 #[derive(Default)]
 pub(crate) struct Registry {
-    /// The leader's time. A reader that is woken by an earlier time might find nothing, again and again.
+    /// The leader's current time. With an older time, the registry might repeatedly wake a reader that then
+    /// finds nothing.
     now_ms: u64,
     next: Place,
     waits: BTreeMap<Place, Wait>,
@@ -70,7 +72,7 @@ impl Registry {
         self.now_ms.max(state.clock().now_ms)
     }
 
-    /// What the reader in a place may get of a stream. `None` for a read without a group.
+    /// Which deliveries the reader at `place` may get from the stream `key`. `None` for a read without a group.
     fn offer(&self, state: &State, key: &[u8], place: Place, now_ms: u64) -> Option<Offer> {
         let Query::WouldDeliver(read) = &self.waits[&place].query else { return None };
         Some(state.offer(key, read, now_ms))
@@ -339,8 +341,9 @@ impl Registry {
         wait.queues.iter().all(is_first) && at_ms.is_some_and(|at_ms| at_ms <= now_ms)
     }
 
-    /// The first readers in line, as many as the entries suffice for after those already promised, and
-    /// whether a reader was passed over because it is offered nothing.
+    /// Chooses readers to wake, in queue order, until the entries in `left` are used up. Entries already
+    /// promised to woken readers are subtracted first. Also returns whether a reader was skipped because its
+    /// offer allows no entries.
     fn first_served(
         &self,
         queue: &Queue,
@@ -411,8 +414,9 @@ fn takes_due(query: &Query) -> bool {
     }
 }
 
-/// Takes from `left` what a reader would get, and returns whether that is anything. A last delivery that
-/// must be alone takes a reader of its own. Readers with NOACK or CLAIM get new entries only.
+/// Subtracts from `left` the entries that a reader would get, and returns whether it gets any. If an entry's
+/// last delivery must be made alone, the reader gets only that entry. Readers with NOACK or CLAIM get new
+/// entries only.
 fn take_share(left: &mut Deliverable, query: &Query, offer: Offer) -> bool {
     let wanted = entries_wanted(query).min(offer.entries_max);
     let take = |count: &mut u64, most: u64| {

@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 
 use streams::{CommandRun, SEQUENCE_FIRST, Seat};
 
-/// Each seat is a session of the shard, with one kept reply. Further readers get hints.
+/// The most seats that a node uses on one shard. Each seat is a session for which the shard keeps one reply.
+/// Readers without a seat are woken by a hint, and repeat their read.
 const SEATS_MAX: usize = 256;
 
 /// Identifies a standing read: its seat (a session of the shard), and its sequence number in that seat.

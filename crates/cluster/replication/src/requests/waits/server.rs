@@ -32,7 +32,7 @@ use crate::requests::waits::leader::{
 };
 use crate::requests::waits::message::{Message, WaitReply, encode_reply};
 
-/// The readers of a node are passed over once it has sent nothing for this long. Even a node without
+/// The leader skips a node's blocked readers once that node has sent nothing for this long. Even a node without
 /// replicas renews its poll sooner.
 const SILENT_MAX: Duration = Duration::from_millis(1500);
 
@@ -169,8 +169,8 @@ impl WaitServer {
         self.perform(actions)
     }
 
-    /// The caller holds the replica's lock, so no event is missed between the check of a read and the
-    /// start of its wait.
+    /// Passes `input` to `waits`, and returns the resulting actions. The caller holds the replica's lock, so no
+    /// event is missed between the check of a read and the start of its wait.
     fn step_with(&mut self, data: &Data, input: Input<'_, ReplyTo>) -> Vec<Action<ReplyTo>> {
         let connection_of = &|node| connection_of(&self.router, node);
         let view = View {

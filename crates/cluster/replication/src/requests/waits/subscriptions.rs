@@ -43,7 +43,7 @@ pub struct SubscriptionsSetup {
 pub struct Subscriptions {
     setup: SubscriptionsSetup,
     waits: NodeWaits,
-    /// The clients that are not awake, by their waits.
+    /// The channel that wakes each blocked client, by the id of its wait.
     sleepers: BTreeMap<u64, oneshot::Sender<Wake>>,
     /// Each result comes with the epoch of its call.
     result_sender: mpsc::UnboundedSender<(u64, CallResult)>,

@@ -21,7 +21,7 @@ pub(crate) fn stream(out: &mut Writer<'_>, info: &StreamInfo<Entry>) {
     }
 }
 
-/// Pairs that XINFO STREAM adds for a stream's producers.
+/// The number of name-value pairs about idempotent producers in the reply of XINFO STREAM.
 const IDEMPOTENCE_PAIRS: usize = 6;
 
 fn summary(out: &mut Writer<'_>, summary: &StreamSummary) {

@@ -60,7 +60,8 @@ impl JsonParser<'_> {
         Mistake::Json { expected, found: token.name(), position: self.token_at + 1 }.into()
     }
 
-    /// The value that begins with a token. `depth` counts the arrays and objects around it.
+    /// Parses the JSON value whose first token is `first`. `depth` is the number of enclosing arrays and
+    /// objects.
     fn value(&mut self, first: Token, depth: usize) -> Outcome<Item> {
         match first {
             Token::Value(item) => Ok(item),

@@ -29,7 +29,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// `depth` counts the tables around the item.
+    /// Writes `item` as JSON. `depth` is the number of enclosing tables.
     fn value(&mut self, item: &Item, depth: usize) -> Outcome {
         match item {
             Item::Nil | Item::Null => self.put(b"null")?,
@@ -111,7 +111,8 @@ impl Writer<'_> {
     }
 }
 
-/// The greatest key, if all are whole numbers from 1. An empty table is no array.
+/// The length of a table as a JSON array, which is its greatest key. `None` if the table is empty or has a key
+/// that is not a positive integer.
 fn array_length(pairs: &[(Key, Item)]) -> Option<i64> {
     let mut greatest = None;
     for (key, _) in pairs {

@@ -27,8 +27,8 @@ pub(crate) struct Member<'a> {
 }
 
 impl Command {
-    /// Calls `visit` with each demand. Transactions, scripts and joined appends have none of their own: their
-    /// steps, calls and appends have them.
+    /// Calls `visit` with each `Demand` of the command. Visits nothing for a transaction, a script or joined
+    /// appends: their demands belong to the individual steps, calls and appends.
     pub(crate) fn visit_demands<'a>(&'a self, mut visit: impl FnMut(Demand<'a>)) {
         match self {
             Self::GroupCreate { key, group, .. } | Self::GroupEnsure { key, group, .. } => {

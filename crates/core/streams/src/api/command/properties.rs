@@ -41,7 +41,8 @@ pub enum Reach<'a> {
     Origin(Option<&'a Bytes>),
 }
 
-/// A row of the table. It borrows from its command, and is built in constant time.
+/// The properties of one command: its row in the command table. The row borrows from the command, and is built
+/// in constant time.
 pub(super) struct Properties<'a> {
     feature: Feature,
     keys: Keys<'a>,
@@ -76,7 +77,8 @@ pub(super) fn changes(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
     }
 }
 
-/// As [`changes`], for a command that is refused while disk space is low.
+/// The properties of a command that is refused while disk space is low. The other properties have the defaults
+/// of [`changes`].
 pub(super) fn grows(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
     changes(feature, keys).growing_if(true)
 }
@@ -224,8 +226,8 @@ impl Command {
         self.properties().needs_streams
     }
 
-    /// The names of keys, groups and consumers that the command may create. Strings, collections,
-    /// scripts and transactions have none here: they check each key when they come to it.
+    /// The names of keys, groups and consumers that the command may create. Empty for scripts, transactions,
+    /// and commands on strings or collections, which check each key as they use it.
     pub(crate) fn new_names(&self) -> impl Iterator<Item = &Bytes> {
         self.properties().new_names.into_iter().flatten()
     }

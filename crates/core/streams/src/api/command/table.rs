@@ -205,7 +205,8 @@ fn joined_bytes(appends: &Appends) -> usize {
     appends.encoded().len() + producers.sum::<usize>()
 }
 
-/// The feature of an append, unless its producer needs a later one.
+/// The feature that an append needs: `feature`, or a newer one if its producer numbers its requests or has a
+/// former name.
 fn feature_with(feature: Feature, producer: Option<&Producer>) -> Feature {
     match producer {
         Some(Producer { answered: Some(_), .. }) => Feature::NumberedAppends,
@@ -239,8 +240,8 @@ fn sets_policy<'a>(feature: Feature, key: &'a Bytes, policy: &'a Policy) -> Prop
     }
 }
 
-/// The reach of creating a group with this policy. The creator may choose the group's timing: only
-/// DEADLETTER, PROTECT and MAXBACKLOG affect streams.
+/// The `Reach` of a command that creates a group with this policy. Only DEADLETTER, PROTECT and MAXBACKLOG
+/// affect streams. The creator is free to choose the other options, such as the group's timing.
 fn of_new_group<'a>(key: &'a Bytes, policy: &'a Policy) -> Reach<'a> {
     if policy.dead_letter_stream.is_some() || policy.protect || policy.backlog_max.is_some() {
         Reach::Policy(key, policy)

@@ -85,19 +85,20 @@ options! {
         DeadLetter, "DEADLETTER", "dead-letter", Range::Key, Policies;
     /// Retention keeps the entries that the group has yet to read or to acknowledge.
     protect: bool => Protect, "PROTECT", "protect", Range::Flag, Policies;
-    /// Of the entries with the same value in this field, one at a time is pending.
+    /// The name of an entry field. Among entries with the same value in that field, only one is pending at a
+    /// time.
     order_by: Option<Bytes> => OrderBy, "ORDERBY", "order-by", Range::Field, Controls;
-    /// The most entries that are pending.
+    /// The most entries that may be pending in the group at once.
     pending_max: Option<u64> =>
         MaxPending, "MAXPENDING", "max-pending", Range::Count(PENDING_LIMIT_MAX), Controls;
-    /// The share by which a delay of BACKOFF is spread.
+    /// The largest jitter that is added to a BACKOFF delay, as a percentage of that delay.
     jitter_percent: Option<u64> => Jitter, "JITTER", "jitter", Range::Percent, Controls;
-    /// The values of this field take turns.
+    /// The name of an entry field. Deliveries rotate among the distinct values of that field.
     fair_by: Option<Bytes> => FairBy, "FAIRBY", "fair-by", Range::Field, Quotas;
-    /// The most pending entries with one value in the field of FAIRBY.
+    /// The most pending entries that may have the same value in the FAIRBY field.
     per_key: Option<u64> =>
         PerKey, "PERKEY", "per-key", Range::Count(PENDING_LIMIT_MAX), Quotas, needs FairBy;
-    /// The most deliveries in any window of time.
+    /// The most deliveries in any window of `rate_window_ms` milliseconds.
     rate_deliveries: Option<u64> =>
         RateDeliveries, "RATE", "rate", Range::Count(RATE_DELIVERIES_MAX), Quotas, needs RateWindow;
     /// The length of the window in which RATE counts deliveries.
@@ -151,8 +152,8 @@ pub enum OutOfRange {
         found: u64,
         allowed: RangeInclusive<u64>,
     },
-    /// A list of times, such as the delays of BACKOFF, has too few or too many items, or a name too few
-    /// or too many bytes.
+    /// A list of times, such as the delays of BACKOFF, has too few or too many items, or a name is too short or
+    /// too long.
     Length {
         found: usize,
         allowed: RangeInclusive<usize>,

@@ -15,10 +15,12 @@ pub struct PolicyPatch {
     values: Policy,
 }
 
-/// The patches that formats before 14 can express: each names all options of some features.
+/// The policy patches that cluster formats before 14 can express. Each sets or clears a fixed set of options:
+/// all options of one or two features.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReleasedPatch {
-    /// If the result has no option, the group loses its policy.
+    /// Covers only the options of `Feature::Policies`. If the patched policy has no option set, the group's
+    /// policy is removed.
     Basic,
     WithControls,
     WithQuotas,

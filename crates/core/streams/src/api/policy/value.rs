@@ -12,7 +12,7 @@ pub enum Value {
     Name(Bytes),
 }
 
-/// The type of a field of a policy.
+/// Converts a field of a `Policy` to and from an optional `Value`.
 pub(super) trait Field {
     fn value(&self) -> Option<Value>;
     fn of(value: Option<Value>) -> Self;

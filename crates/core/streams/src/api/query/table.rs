@@ -129,7 +129,7 @@ impl Query {
     }
 }
 
-/// A row of the table. The methods of [`Query`] say what each field means.
+/// The properties of one query: its row in the query table. The methods of [`Query`] document the fields.
 struct Properties<'a> {
     feature: Feature,
     keys: Keys<'a>,
@@ -142,7 +142,8 @@ struct Properties<'a> {
     list: Option<&'a dyn List>,
 }
 
-/// Unless its row says more, a query needs loaded streams and their leader, and may have a long reply.
+/// The default properties of a query: its keys must be streams, the streams must be loaded, only the leader
+/// answers it, and its reply may be long.
 fn reads(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
     Properties {
         feature,
@@ -177,7 +178,7 @@ impl<'a> Properties<'a> {
         Self { list: Some(list), ..self }
     }
 
-    /// Counts a further argument towards the size.
+    /// Adds the length of a further argument to the query's size.
     fn with<'n>(self, name: impl Into<Option<&'n Bytes>>) -> Self {
         Self { names_bytes: self.names_bytes + name.into().map_or(0, Bytes::len), ..self }
     }

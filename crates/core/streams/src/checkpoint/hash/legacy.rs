@@ -11,7 +11,7 @@ use crate::encoding::primitives::{Decoder, Put};
 
 use super::Hasher;
 
-/// The numbers that [`Hasher::stream`] puts before the count of the blocks. An id has two.
+/// How many numbers [`Hasher::stream`] writes before the block count. An entry id counts as two numbers.
 const COUNTERS: usize = 9;
 
 impl Hasher {

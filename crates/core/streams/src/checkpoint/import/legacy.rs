@@ -29,7 +29,8 @@ pub(super) fn with_summarised_blocks(
     (has_its_blocks && is_consistent(&stream)).then_some(stream.with_index(index))
 }
 
-/// What the index of a stream must say about a block.
+/// Encodes the values on which a block and its index entry must agree: base id, last id, checksum and number of
+/// entries.
 pub(super) fn summary(IndexEntry { base, meta, .. }: &IndexEntry) -> Bytes {
     [base.ms, base.seq, meta.last.ms, meta.last.seq, meta.checksum, meta.entries.into()]
         .into_iter()

@@ -18,7 +18,7 @@ use super::super::claim::admits_entry;
 use super::retries::Retried;
 use super::{Delivered, ReadingConsumer, first_delivery};
 
-/// How far one read of one stream has come.
+/// The progress and remaining limits of one ORDERBY or FAIRBY read of one stream.
 struct OrderedRead<'a> {
     read: &'a ReadGroup,
     delivered: Vec<Delivered>,
@@ -141,7 +141,8 @@ impl ReadingConsumer<'_> {
         }
     }
 
-    /// Uses the turn of a key for its retry. If this read can't deliver it, a later one does.
+    /// Retries the pending entry `id` in the turn of its FAIRBY key. If this read can't deliver the entry, a
+    /// later read does.
     fn retry_in_turn(
         &mut self,
         progress: &mut OrderedRead<'_>,

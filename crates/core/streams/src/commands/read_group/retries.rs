@@ -78,14 +78,15 @@ impl ReadingConsumer<'_> {
         Ok(delivered)
     }
 
-    /// Whether MAXPENDING has room for one more entry, beside the `yielded_count` new entries that retries
-    /// have let go first.
+    /// Whether MAXPENDING has room for one more entry, in addition to the `yielded_count` new entries that will
+    /// be delivered ahead of retries.
     fn has_room_beside(&self, yielded_count: u64) -> bool {
         !self.rules.has(Behaviour::WaitingJobsYield)
             || self.group.room(self.rules, self.now_ms, yielded_count + 1) > yielded_count
     }
 
-    /// Deals with a pending entry that is due, or that the read's CLAIM reaches.
+    /// Tries to redeliver a pending entry that is due, or idle long enough for the read's CLAIM. With
+    /// `Fate::GiveUp`, adds the entry to `exhausted` instead.
     pub(super) fn retry(
         &mut self,
         read: &ReadGroup,
@@ -182,8 +183,9 @@ impl ReadingConsumer<'_> {
         Ok(delivered)
     }
 
-    /// Records one more delivery of a pending entry, which takes `more_bytes` beside the entry. One that
-    /// must be alone ends the read. Returns `false`, and changes nothing, if there is no room for it.
+    /// Records another delivery of a pending entry, and charges the reply for the entry plus `more_bytes`. A
+    /// delivery that must be alone in the reply ends the read. Returns `false`, and leaves the entry unchanged,
+    /// if there is no room for it.
     fn redeliver(
         &mut self,
         id: EntryId,

@@ -134,15 +134,16 @@ impl<'a> ReferenceRule<'a> {
             && !stream.unfinished_up_to(section.last()).any(refers)
     }
 
-    /// Whether it is known without reading a block that the entry of each pending id in it exists. A trim
-    /// leaves gaps in a block, but none where an id is pending.
+    /// Whether the index alone proves that every pending id in this block still has its entry. A trim leaves
+    /// gaps in a block, but never at a pending id.
     fn pending_entries_exist(&self, stream: &Stream, span: &Span) -> bool {
         let is_only_trimmed =
             self.rules.has(Behaviour::WholeTrims) && span.first() > stream.max_deleted_id;
         !stream.rewound && (span.deletions.is_none() || is_only_trimmed)
     }
 
-    /// Whether a section is a folded page whose blocks are all removed, and no reference with them.
+    /// Whether the section is a folded page that the trim removes whole, without having to remove any group's
+    /// reference to its entries.
     fn removes_page(&self, stream: &Stream, section: &Section, removed: u64) -> bool {
         // After XSETID the trim may pass over a block, because an earlier one had greater ids.
         if stream.rewound || matches!(section, Section::Block(_)) {
@@ -215,7 +216,8 @@ impl<'a> ReferenceRule<'a> {
         Ok(true)
     }
 
-    /// How many entries of a block are certainly not kept for a group that has read them.
+    /// A lower bound on the number of a block's entries that are not kept for being pending or blocked. Only
+    /// ACKED keeps such entries.
     fn removable_min(&self, stream: &Stream, span: &Span) -> u64 {
         if self.trim.references != References::Acked {
             return u64::from(span.live);
@@ -264,7 +266,8 @@ impl Stream {
         Ok(rule.length - self.length)
     }
 
-    /// The first block that ever had an id from `start` on, or a page that begins with that block.
+    /// The first block that ever contained an id at or after `start`, or a folded page that begins with that
+    /// block.
     fn section_reaching(
         &self,
         blocks: &dyn Blocks,

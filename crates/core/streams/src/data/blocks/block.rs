@@ -76,7 +76,7 @@ const VERSION: u8 = 1;
 /// The size of the header, which precedes the first entry.
 const HEADER_BYTES: usize = 35;
 
-/// The most room that an open block gets in advance: a full one with the default settings.
+/// The most bytes preallocated for an open block: enough for a full block with the default settings.
 const ROOM_BYTES_MAX: usize = 5 << 10;
 
 /// What is wrong with the bytes of a block.
@@ -327,8 +327,8 @@ pub(crate) struct OpenBlock {
 }
 
 impl OpenBlock {
-    /// An empty block, whose first entry will have the id `base`. It probably gets as large as the
-    /// block before it, which had `last_bytes`: with that much room it is not copied as it grows.
+    /// An empty block, whose first entry will have the id `base`. Preallocates about `last_bytes`, the size of
+    /// the previous block, so that the buffer is seldom copied as it grows.
     pub(crate) fn after(last_bytes: usize, base: EntryId) -> Self {
         let room = (last_bytes + last_bytes / 64).clamp(HEADER_BYTES, ROOM_BYTES_MAX);
         let mut buffer = Vec::with_capacity(room);

@@ -22,7 +22,7 @@ use super::index_page::{Folded, IndexPage, PageSummary};
 use super::section::{Section, are_in_order};
 use crate::data::containers::chunks::ChunkMap;
 
-/// Loose entries, or summaries, in a chunk of the index.
+/// The most loose entries, or page summaries, in one chunk of the index.
 const CHUNK_ITEMS: usize = 64;
 
 /// Sums over sealed blocks.

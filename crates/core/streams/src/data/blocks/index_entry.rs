@@ -78,7 +78,7 @@ impl IndexEntry {
         self.deletions.map_or(self.meta.last, |deletions| deletions.last)
     }
 
-    /// What the block adds to the sum of hashes of its stream.
+    /// The hash of this index entry. A stream keeps the sum of these hashes.
     pub(crate) fn hash(&self) -> u64 {
         let mut bytes = Vec::with_capacity(ENTRY_BYTES_MAX);
         self.put(&mut bytes);

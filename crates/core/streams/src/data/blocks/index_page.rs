@@ -54,7 +54,8 @@ pub struct IndexPage {
 }
 
 impl IndexPage {
-    /// The page with these entries; `None` unless there are some, in order and of one page.
+    /// Builds a page from index entries. `None` if `entries` is empty, is out of order, or spans more than one
+    /// page.
     pub(crate) fn of(entries: &[IndexEntry]) -> Option<Self> {
         let first = entries.first()?;
         let last = entries.last()?;

@@ -12,7 +12,7 @@ use base::EntryId;
 
 use crate::api::texts::Texts;
 
-/// The size of a node with its first entry.
+/// The size of a Redis listpack node that contains only one entry, with these fields.
 pub(crate) fn node_bytes(fields: &Texts<impl AsRef<[u8]>>) -> u32 {
     const HEADER_AND_END: u32 = 7;
     const COUNTS: u32 = 2 * 2;

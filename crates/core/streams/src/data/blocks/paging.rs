@@ -13,7 +13,7 @@ use crate::data::part_key::{page_blocks_prefix, page_part_key};
 use crate::data::stream::Stream;
 
 impl Stream {
-    /// The number that the next sealed block has at least.
+    /// A lower bound on the number of the next block to be sealed.
     fn sealed_next(&self) -> BlockNumber {
         self.tail.as_ref().map_or(BlockNumber(self.block_next), |tail| tail.number)
     }
@@ -94,7 +94,7 @@ impl Stream {
         self.unsaved.freed_bytes += summary.bytes;
     }
 
-    /// Removes the summary of a page, and its part.
+    /// Removes a folded page from the index. If a checkpoint contains the page, marks its part as obsolete.
     fn forget_page(&mut self, folded: &Folded) {
         let is_stored = self.index.remove_page(folded);
         if is_stored {

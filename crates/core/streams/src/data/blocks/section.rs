@@ -63,8 +63,8 @@ impl Span {
     }
 }
 
-/// A block, or the blocks of a folded page together. Replicas divide a stream differently, so code
-/// that takes a page as a whole must come to the same result as it would block by block.
+/// One block, or all blocks of a folded page. Replicas may have folded different pages, so code that handles a
+/// page as a whole must get the same result as it would block by block.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Section {
     Block(Span),

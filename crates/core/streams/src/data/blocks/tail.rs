@@ -39,8 +39,8 @@ impl Tail {
         }
     }
 
-    /// Whether the next entry begins a new block: by Redis's rule, and if its id wouldn't ascend in
-    /// this block because XSETID moved the stream back over deleted ids.
+    /// Whether the next entry must begin a new block. It must if this block is full by Redis's rule. It also
+    /// must if `id` is not above the block's last id, because XSETID moved the stream back over deleted ids.
     pub(in crate::data) fn is_full_for(
         &self,
         id: EntryId,

@@ -26,7 +26,7 @@ use crate::data::containers::chunks::ChunkMap;
 use crate::data::groups::claim_order::RetryTurn;
 use crate::data::heap::{HeapBytes, forest_bytes, free_if_empty};
 
-/// Keys in a chunk, which a checkpoint writes as a whole.
+/// The most keys in one chunk. A checkpoint writes each changed chunk as a whole.
 const KEY_CHUNK_ITEMS: usize = 128;
 
 /// The states of a retry that a reader has passed over.
@@ -119,7 +119,7 @@ pub(crate) struct Order {
     blocked_count: u64,
     discipline: Discipline,
     pub(crate) turns: Turns,
-    /// The blocked entries that the keys in `turns` have room for.
+    /// The number of blocked entries that the keys in `turns` can deliver without exceeding PERKEY.
     in_line_count: u64,
 }
 
@@ -232,7 +232,7 @@ impl Order {
         matches!(key, Key::Hash(hash) if self.queues.contains_key(&hash))
     }
 
-    /// The pending entries behind which others wait, the one with the most first.
+    /// The pending entries that hold back blocked entries, in descending order of how many they hold back.
     pub(crate) fn blocking(&self) -> impl Iterator<Item = Blocking> {
         self.blocking.iter().filter_map(|&(Reverse(count), pending)| {
             let Key::Hash(hash) = self.keys.get(&pending)? else { return None };
@@ -241,7 +241,7 @@ impl Order {
         })
     }
 
-    /// With FAIRBY, the keys that have blocked entries, the one with the most first.
+    /// With FAIRBY, the keys that have blocked entries, in descending order of how many they have.
     pub(crate) fn largest(&self) -> impl Iterator<Item = KeySize> {
         self.largest.iter().filter_map(|(Reverse(count), hash)| {
             let queue = self.queues.get(hash)?;
@@ -383,8 +383,8 @@ impl Order {
         true
     }
 
-    /// Forgets the `pending` entries, whose ids ascend, and gives all blocked ones the same key: an unknown
-    /// one if the group has a field, and otherwise none.
+    /// Removes the `pending` entries, whose ids must ascend, from the order. Sets the key of every blocked
+    /// entry to `Key::Unknown` if `has_field`, and otherwise to `Key::Missing`.
     pub(super) fn reset(
         &mut self,
         discipline: Discipline,

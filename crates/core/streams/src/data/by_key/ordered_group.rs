@@ -125,8 +125,8 @@ impl Group {
         within.filter(|id| self.stage_of(*id) == Stage::Blocked).collect()
     }
 
-    /// Sets the group's position. Entries that are then ahead of it leave the order, because the
-    /// group comes to them again. Pending ones that it passes join the order.
+    /// Sets the group's position. Entries after the new position leave the order, because the group will read
+    /// them again. If the position moves forward, the pending entries that it passes join the order.
     pub(crate) fn move_to(&mut self, last_id: EntryId) {
         let before = std::mem::replace(&mut self.last_id, last_id);
         self.changed = true;

@@ -14,7 +14,8 @@ impl<K, V> Checksum<K, V> for () {
     fn subtract(&mut self, _: &K, _: &V) {}
 }
 
-/// A value that has a hash together with its key. The hash is part of the cluster's format.
+/// A map value that can be hashed together with its key, for a `HashSum`. The hash is part of the cluster's
+/// format.
 pub(crate) trait Summand<K> {
     fn hash_with(&self, key: &K) -> u64;
 }

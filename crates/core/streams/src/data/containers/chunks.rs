@@ -20,7 +20,7 @@ pub(crate) struct ChunkMap<K, V, const MAX: usize, C = ()> {
     checksum: C,
     chunks: BTreeMap<K, Chunk<K, V>>,
     len: usize,
-    /// The items for which all chunks together have room.
+    /// The total capacity of all chunks, in items.
     capacity: usize,
     number_next: u64,
     /// The bounds of changed chunks. May name a chunk twice, or one that no longer exists.
@@ -337,7 +337,7 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
         chunk.items
     }
 
-    /// Merges the next chunk into a small one if it is at most half full.
+    /// Merges the next chunk into the small chunk at `bound`, if the next chunk is at most half full.
     fn merge(&mut self, bound: K) {
         let after = (Bound::Excluded(bound), Bound::Unbounded);
         let Some((next, chunk)) = self.chunks.range(after).next() else { return };

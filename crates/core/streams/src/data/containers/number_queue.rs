@@ -6,7 +6,7 @@ use super::chunks::ChunkMap;
 /// The most items in one chunk of a [`NumberQueue`]. A checkpoint writes each changed chunk as a whole.
 const CHUNK_ITEMS: usize = 128;
 
-/// Numbers by their places, which ascend in the order of arrival.
+/// A FIFO queue of numbers. The key of each number is its *place*, and places ascend in the order of arrival.
 pub(crate) type NumberQueue = ChunkMap<u64, u64, CHUNK_ITEMS, HashSum>;
 
 impl NumberQueue {
@@ -34,8 +34,9 @@ impl NumberQueue {
     }
 }
 
-/// Replicas may have the same numbers in different places: a key can join a line and leave it again during
-/// a trim that goes block by block, but not during one that removes a folded page.
+/// The hash ignores the place, because replicas may have the same numbers in different places. A FAIRBY key can
+/// join the line and leave it again during a trim that goes block by block, but not during one that removes a
+/// folded page.
 impl Summand<u64> for u64 {
     fn hash_with(&self, _place: &u64) -> u64 {
         hash_of([*self])

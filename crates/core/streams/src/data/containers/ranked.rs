@@ -10,7 +10,7 @@ use crate::data::steps;
 /// Limits the cost of an insertion or removal, which may move all items of a chunk.
 const CHUNK_ITEMS_MAX: usize = 512;
 
-/// A smaller chunk is merged with a neighbour, so that there are few of them.
+/// A chunk with fewer items is merged with a neighbour, to keep the number of chunks low.
 const CHUNK_ITEMS_MIN: usize = CHUNK_ITEMS_MAX / 4;
 
 /// Distinct items in ascending order.
@@ -163,8 +163,8 @@ impl<T> Ranked<T> {
         }
     }
 
-    /// The chunk of the first item that is not before the place, and its offset there. Behind all
-    /// items, the end of the last chunk.
+    /// The chunk index and offset of the first item for which `is_before` is false. If there is no such item,
+    /// returns the end of the last chunk.
     fn place(&self, is_before: impl Fn(&T) -> bool) -> (usize, usize) {
         steps::count();
         let passed =
@@ -173,7 +173,8 @@ impl<T> Ranked<T> {
         (at, self.chunks.get(at).map_or(0, |chunk| chunk.items.partition_point(is_before)))
     }
 
-    /// The chunk of the item with a rank, and its offset there. Behind all items, the number of chunks.
+    /// The chunk index and offset of the item with this rank. If the rank is past the last item, the index is
+    /// the number of chunks.
     fn place_of_rank(&self, mut rank: usize) -> (usize, usize) {
         steps::count();
         let mut passed = 0;

@@ -8,8 +8,8 @@ pub(super) fn reserve_one<T>(chunk: &mut Vec<T>) {
     }
 }
 
-/// Frees the spare capacity of a chunk that is less than half full. The allocator would keep a fuller one
-/// in its place.
+/// Frees the spare capacity of a chunk that is less than half full. Shrinking a fuller chunk would free
+/// nothing, because the allocator would keep the same allocation.
 pub(super) fn release<T>(chunk: &mut Vec<T>) {
     if 2 * chunk.len() < chunk.capacity() {
         chunk.shrink_to_fit();

@@ -32,7 +32,7 @@ impl Calls {
         self.worked_ms > 0 || !self.stalled.is_empty()
     }
 
-    /// Moves an entry. `None` stands for an entry that no call holds.
+    /// Replaces an entry's record in `deliveries`. `None` means that no call holds the entry.
     pub(super) fn replace(&mut self, before: Option<CallDelivery>, after: Option<CallDelivery>) {
         if let Some(before) = before {
             self.deliveries.remove(&before);

@@ -23,8 +23,8 @@ use crate::data::heap::HeapBytes;
 
 use super::jitter;
 
-/// How often an entry was delivered, in one byte. Counts above the greatest that a policy can name are
-/// equal, except the count that XNACK FATAL sets.
+/// An entry's delivery count, in one byte. All counts too high for a policy to specify share one value, except
+/// the count that XNACK FATAL sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct DeliveryCount(u8);
 
@@ -39,7 +39,7 @@ impl DeliveryCount {
         }
     }
 
-    /// The number of deliveries; greater ones than a policy can name count as equal.
+    /// The number of deliveries. All counts too high for a policy to specify are treated as equal.
     pub(crate) fn deliveries(self) -> u64 {
         u64::from(self.0)
     }
@@ -139,7 +139,8 @@ type TierName = (u8, Kind, DeliveryCount, bool, RetryTurn, PromisedAckWait);
 type Item = (u64, EntryId);
 
 impl ClaimOrder {
-    /// Sorts positions, which is several times faster than inserting each.
+    /// Builds the claim order by sorting `positions`, which is several times faster than inserting them one by
+    /// one.
     pub(super) fn of(positions: impl Iterator<Item = ClaimPosition>, has_lanes: bool) -> Self {
         let mut order = Self { has_lanes, ..Self::default() };
         let mut tiers = BTreeMap::<TierName, Vec<Item>>::new();
@@ -186,7 +187,8 @@ impl ClaimOrder {
         self.tiers.binary_search_by_key(&self.tier_name(position), |(name, _)| *name)
     }
 
-    /// The due times of released entries include their jitter, so the first lane has them all.
+    /// The tier to which a position belongs. Released entries all use lane 0, because their due times already
+    /// include their jitter.
     fn tier_name(&self, position: ClaimPosition) -> TierName {
         let ClaimPosition { kind, count, is_suspect, turn, promise, id, .. } = position;
         let lane =
@@ -228,7 +230,8 @@ impl<'a> Tier<'a> {
         self.items.iter().map(move |item| self.position(item))
     }
 
-    /// The positions behind the leading ones for which `is_before` holds. Those are not visited.
+    /// The positions from the first one for which `is_before` is false. Skips the earlier positions without
+    /// iterating over them.
     pub(crate) fn behind<F: Fn(ClaimPosition) -> bool>(
         self,
         is_before: F,

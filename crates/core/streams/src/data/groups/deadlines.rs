@@ -64,7 +64,7 @@ impl<'a> Deadlines<'a> {
             && self.timeout_ms(position).is_none_or(|timeout_ms| now_ms < timeout_ms)
     }
 
-    /// The number of entries in `order` that still have an owner at `now_ms`, although its time is up.
+    /// The number of entries in `order` that still have an owner, but whose delivery has timed out by `now_ms`.
     pub(super) fn timed_out_count(self, order: &ClaimOrder, now_ms: u64) -> usize {
         let owned = order.tiers().filter(|tier| tier.first.kind == Kind::Delivered);
         owned.map(|tier| tier.count(|it| !self.is_held(it, now_ms))).sum()
@@ -101,8 +101,8 @@ impl<'a> Deadlines<'a> {
         Some((self.due_ms(position), fate))
     }
 
-    /// From when a claim reaches an entry, and what it does with it. Its minimum idle time takes the place
-    /// of ACKWAIT. `None` for an entry that only waits for the leader to give it up.
+    /// The earliest time at which a claim can take an entry, and the entry's fate then. `min_idle_ms` replaces
+    /// ACKWAIT. `None` for an entry that only waits for the leader to make it a dead letter.
     pub(super) fn of_claim(self, position: ClaimPosition, min_idle_ms: u64) -> Option<(u64, Fate)> {
         // An entry that was rejected, and that no dead-letter stream takes, waits for a claim.
         let fate = self.fate(position.count).unwrap_or(Fate::DeliverAgain);
@@ -156,7 +156,7 @@ impl<'a> Deadlines<'a> {
             || self.timeout_ms(position).is_some()
     }
 
-    /// When the time of a delivered entry's owner is up; `None` is never.
+    /// The time at which an entry's delivery times out; `None` if it never does.
     fn timeout_ms(self, position: ClaimPosition) -> Option<u64> {
         let wait_ms =
             self.policy.ack_wait_ms.filter(|_| position.promise != PromisedAckWait::UNLIMITED)?;

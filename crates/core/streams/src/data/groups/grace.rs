@@ -13,7 +13,8 @@ pub(crate) struct Grace {
 }
 
 impl Grace {
-    /// When a delivery times out that would do so at `timeout_ms` without outages.
+    /// Postpones `timeout_ms` to the end of the grace period, if it falls between the start of the first
+    /// recorded outage and that end.
     pub(super) fn postpone(&self, timeout_ms: u64) -> u64 {
         let is_covered = self.outages_from_ms.first().is_some_and(|from_ms| timeout_ms >= *from_ms);
         if is_covered { timeout_ms.max(self.until_ms) } else { timeout_ms }

@@ -76,7 +76,7 @@ pub(crate) struct PendingCounts {
     pub(crate) snoozed: u64,
 }
 
-/// The memory of a group: the few kinds of a [`Footprint`] that it can have.
+/// A group's memory usage, split into the categories of [`Footprint`] that apply to groups.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GroupBytes {
     pub(crate) own: usize,
@@ -146,7 +146,8 @@ pub(crate) struct Group {
     pub(crate) last_dead_letter: Option<Box<(Bytes, EntryId)>>,
     /// Deleted consumers whose pending entries have yet to be released. They are no longer in `names`.
     pub(crate) leaving: BTreeSet<ConsumerNumber>,
-    /// What the stream has counted for the group; `None` if the group may have changed since.
+    /// The group's memory usage as included in the stream's total; `None` if the group may have changed since
+    /// it was measured.
     pub(crate) counted: Option<GroupBytes>,
     /// Whether anything but pending entries and consumers changed since the last checkpoint.
     pub(crate) changed: bool,
@@ -232,7 +233,8 @@ impl Group {
         }
     }
 
-    /// As [`Group::release_until`], for a delivery that doesn't count.
+    /// Releases an entry until `due_ms`, after a delivery that doesn't count against MAXDELIVER. The entry may
+    /// become snoozed.
     pub(crate) fn release_uncounted(
         &mut self,
         rules: Rules,
@@ -263,7 +265,7 @@ impl Group {
         Some(Deadlines { policy, order: &self.claim_order, grace: self.grace.as_deref(), rules })
     }
 
-    /// Whether the group notes what happens to its pending entries in their histories.
+    /// Whether the group records events, such as timeouts, in the `History` of its pending entries.
     pub(crate) fn keeps_marks(&self, rules: Rules) -> bool {
         rules.has(Behaviour::MarkedDeliveries) && self.policy.is_some()
     }

@@ -44,7 +44,8 @@ impl Criterion {
         Self::Busy,
     ];
 
-    /// The id of a group. Its stream has no entry below `floor`, and will never get one.
+    /// The id by which this criterion sorts `group`; `None` if it leaves the group out. The stream has no entry
+    /// below `floor`, and will never get one.
     pub(super) fn of(self, group: &Group, floor: EntryId) -> Option<EntryId> {
         let has_policy = group.policy.is_some();
         let has_blocked = group.blocked_count() > 0;
@@ -65,7 +66,7 @@ impl Criterion {
     }
 }
 
-/// The first id that a group has yet to read, or from `floor` on has not finished.
+/// The lower of the group's first unread id and its first pending or blocked id at or after `floor`.
 fn first_needed(group: &Group, floor: EntryId) -> Option<EntryId> {
     group.first_unfinished_from(floor).into_iter().chain(group.last_id.next()).min()
 }
@@ -89,7 +90,8 @@ pub(crate) struct GroupIndex {
     floors: BTreeMap<Bytes, EntryId>,
     /// The entries that were removed while any group was overrun.
     pub(super) removed_count: u64,
-    /// For each overrun group, the value of `removed_count` up to which its own count of losses goes.
+    /// For each overrun group, the value of `removed_count` when the group's own `lost_count` was last up to
+    /// date.
     pub(super) overrun: BTreeMap<Bytes, u64>,
     /// The value of `removed_count` at the last checkpoint.
     pub(super) saved_count: u64,
@@ -117,7 +119,7 @@ impl GroupIndex {
         }
     }
 
-    /// The losses of a group that its own count lacks.
+    /// The number of entries that an overrun group has lost and that its own `lost_count` does not include yet.
     pub(super) fn uncounted_losses(&self, name: &[u8]) -> u64 {
         self.overrun.get(name).map_or(0, |counted| self.removed_count - counted)
     }

@@ -38,7 +38,7 @@ impl Stream {
         listed.filter_map(|(_, name)| self.groups.get_key_value(name)).chain(unlisted)
     }
 
-    /// The groups in which something can fall due, by name: first those behind `last`, then the others.
+    /// The groups in which something can fall due: first those whose names sort after `last`, then the others.
     pub(crate) fn busy_groups_behind<'a>(
         &'a self,
         last: Option<&'a Bytes>,
@@ -62,7 +62,8 @@ impl Stream {
             .take(usize::try_from(count).unwrap_or(usize::MAX))
     }
 
-    /// Lists the groups that have changed, and creates or drops the index as their number requires.
+    /// Puts the changed groups back into the group index. Creates the index if the stream has more than
+    /// `UNINDEXED_GROUPS_MAX` groups, and otherwise drops it.
     pub(in crate::data) fn index_groups(&mut self) {
         if self.groups.len() <= UNINDEXED_GROUPS_MAX {
             return self.drop_group_index();

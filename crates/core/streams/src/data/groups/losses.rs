@@ -44,7 +44,7 @@ impl Losses {
     }
 }
 
-/// The entries ahead of a group that a command removes.
+/// The number of entries after a group's position that a command removes.
 #[derive(Clone, Copy, Default)]
 struct Removed {
     count: u64,
@@ -136,8 +136,8 @@ impl Stream {
         true
     }
 
-    /// Counts entries that can't be read as lost for the groups that have not passed them. A group
-    /// that stands among them counts all: only their blocks could tell how many it has read.
+    /// Counts unreadable entries as lost for the groups that have not read past them. A group whose position is
+    /// inside the range counts them all, because only the unreadable blocks could tell how many it has read.
     pub(crate) fn lose_unreadable(&mut self, entries: &LostEntries, losses: Losses) {
         let is_behind = |group: &Group| group.policy.is_some() && group.last_id < entries.last;
         let behind = self
@@ -149,7 +149,8 @@ impl Stream {
         self.lose_passed(&(entries.first..=entries.last), losses);
     }
 
-    /// Deals with the entries in a range of ids that groups have read past and not finished.
+    /// Updates the groups that have unfinished entries in the removed range `ids`. Drops their blocked entries.
+    /// With `Losses::Marked`, groups with a policy also mark their pending entries as removed.
     fn lose_passed(&mut self, ids: &RangeInclusive<EntryId>, losses: Losses) {
         let affected = self.groups_up_to(Criterion::Affected, *ids.end());
         let affected =
@@ -163,7 +164,8 @@ impl Stream {
         }
     }
 
-    /// Adds to the lost entries of the groups with these names, and to those of the overrun ones.
+    /// Adds `counts` to the lost entries of the named groups, and `overrun_count` to the counter that all
+    /// overrun groups share.
     fn add_lost(&mut self, counts: Vec<(Bytes, Removed)>, overrun_count: u64) {
         if let Some(index) = &mut self.group_index {
             index.removed_count += overrun_count;
@@ -213,7 +215,7 @@ impl Stream {
         self.counted_losses(name, group).saturating_add(trimmed as u64)
     }
 
-    /// A group's own count of lost entries, with those that the stream has counted for it.
+    /// A group's own `lost_count`, plus the losses that the group index has counted for it while it is overrun.
     pub(crate) fn counted_losses(&self, name: &[u8], group: &Group) -> u64 {
         group
             .lost_count

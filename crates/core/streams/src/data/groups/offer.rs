@@ -32,7 +32,8 @@ const PATIENCE_MS: u64 = 30_000;
 /// The most calls, or deliveries of one call, that are examined for an offer.
 const EXAMINED_MAX: usize = 64;
 
-/// The most timeouts of a call that one settlement excuses. The call stays stalled until all are.
+/// The most timed-out deliveries of a call that one settlement excuses. The call stays stalled until all of
+/// them are excused.
 const EXCUSED_MAX: usize = 1000;
 
 /// Which deliveries a reader may get at one moment. The group's bounds apply in addition. A *last
@@ -80,7 +81,7 @@ impl Offer {
     }
 }
 
-/// What the open deliveries of a call are.
+/// The kind of deliveries that a `Consume` call currently holds.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Holding {
     Nothing,
@@ -113,7 +114,8 @@ impl Moment<'_> {
         }
     }
 
-    /// A bound on a search, if the rules have such bounds.
+    /// The most items that a search examines: `count` if the rules have `Behaviour::BoundedCallSearch`, and
+    /// otherwise no limit.
     fn bound(self, count: usize) -> usize {
         if self.deadlines.rules.has(Behaviour::BoundedCallSearch) { count } else { usize::MAX }
     }
@@ -219,8 +221,8 @@ impl Group {
         }
     }
 
-    /// Notes that the owner of an entry is about to settle or extend it. Returns whether its call may
-    /// then get more than before.
+    /// Notes that the owner of an entry is about to settle or extend it. Returns whether the owner's `Consume`
+    /// call may then be offered more deliveries: the call was stalled, or holds no other entry.
     pub(crate) fn note_settlement(&mut self, rules: Rules, id: EntryId, now_ms: u64) -> bool {
         let Some(moment) = self.moment(rules, now_ms) else { return false };
         let Some(pending) = self.pending.get(&id) else { return false };

@@ -131,7 +131,8 @@ impl Group {
         self.removed_order = ClaimOrder::of(removed, false);
     }
 
-    /// Follows the change of one entry. `None` stands for an entry that is not pending.
+    /// Updates the group's derived state after one pending entry has changed. `None` means that the entry is
+    /// not pending.
     fn follow(&mut self, id: EntryId, before: Option<&Pending>, after: Option<&Pending>) {
         let both = [before, after];
         let [from, to] = both.map(|it| it?.claim_position(id));

@@ -32,11 +32,11 @@ pub(crate) enum Next {
 /// Which pending entries a read asks for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Wanted {
-    /// NOACK.
+    /// No pending entries: the read has NOACK and no CLAIM.
     None,
     /// The entries that are due by the group's policy.
     Due,
-    /// CLAIM.
+    /// The entries that are idle long enough for the read's CLAIM.
     Idle { min_idle_ms: u64 },
 }
 
@@ -60,7 +60,7 @@ impl<'a> Prospect<'a> {
         Self { stream, group, rules, now_ms, wanted: Wanted::Due, has_place, offer: Offer::ALL }
     }
 
-    /// The prospect of a certain read.
+    /// Adapts the prospect to the options of `read`, and to the group's offer for its receiver.
     pub(crate) fn of(self, read: &ReadGroup) -> Self {
         self.offered(read, self.group.offer(self.rules, read.receiver, self.now_ms))
     }
@@ -107,8 +107,8 @@ impl<'a> Prospect<'a> {
         at_once.take_while(move |_| !is_held).chain(wait.flatten())
     }
 
-    /// The first thing that makes a read worth its log entry, or else the time to wait for. `None` if only
-    /// another command can give the reader anything.
+    /// The first item that would justify a Raft log entry for the read, or else the time until which to wait.
+    /// `None` if only another command can give the reader anything.
     pub(crate) fn next(self) -> Option<Next> {
         // Without a policy, a pending id that XSETID has left above the last one stays, and yields nothing.
         let stays = |next: &Next| {
@@ -193,7 +193,7 @@ impl<'a> Prospect<'a> {
         }
     }
 
-    /// When the read reaches the next one of the chosen entries that it doesn't reach now.
+    /// The earliest time at which the read can take an entry that `choice` selects and that it can't take yet.
     fn next_ready_ms(self, choice: impl Choice) -> Option<u64> {
         let firsts = self.tiers(choice).filter_map(|tier| {
             tier.behind(|it| self.lacks_place(it) || self.fate(it).is_some()).next()
@@ -211,7 +211,8 @@ impl<'a> Prospect<'a> {
         })
     }
 
-    /// Whether MAXPENDING withholds an entry. One that a worker holds has its place, and can be claimed.
+    /// Whether MAXPENDING withholds an entry. An entry that a worker holds already counts against MAXPENDING,
+    /// so it can still be claimed.
     fn lacks_place(self, position: ClaimPosition) -> bool {
         !self.has_place
             && self.group.deadlines(self.rules).is_some_and(|it| !it.is_held(position, self.now_ms))

@@ -58,7 +58,7 @@ impl Group {
         self.fit_delivery_times();
     }
 
-    /// Keeps only as many times as the rate has deliveries.
+    /// Keeps only the newest `delivery_times`: as many as RATE allows deliveries in one window.
     pub(super) fn fit_delivery_times(&mut self) {
         let count = self.rate().map_or(0, |rate| rate.deliveries);
         if let Some(times) = &mut self.delivery_times {

@@ -9,7 +9,8 @@ use crate::data::heap::HeapBytes;
 use super::group::Group;
 use crate::data::containers::chunks::ChunkMap;
 
-/// Reasons in a chunk, which a checkpoint writes as a whole. Few, since each may be long.
+/// The most reasons in one chunk. It is small, because a checkpoint writes a chunk as a whole and each reason
+/// may be long.
 const CHUNK_ITEMS: usize = 16;
 
 /// The memory that a reason takes beside its text.

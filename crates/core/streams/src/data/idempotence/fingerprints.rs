@@ -24,7 +24,7 @@ use crate::data::heap::HeapBytes;
 /// The most guaranteed and surplus ids together.
 const IDS_MAX: usize = IDEMPOTENCE_BYTES_MAX / REQUEST_ID_BYTES;
 
-/// Ids in a chunk, which a checkpoint writes as a whole.
+/// The most ids in one chunk. A checkpoint writes each changed chunk as a whole.
 const CHUNK_ITEMS: usize = 64;
 
 /// The ids of one tier by their numbers, so the oldest comes first.
@@ -49,7 +49,7 @@ impl Fingerprint {
     }
 }
 
-/// See [`Record::producer`].
+/// The hash of a producer's name, as stored in [`Record::producer`].
 fn producer_of(name: &[u8]) -> u64 {
     Fingerprint::of(name, &[]).first_half()
 }
@@ -233,7 +233,8 @@ impl FingerprintIds {
         }
     }
 
-    /// The number of producers with a guaranteed id at `now_ms`, and that of all ids.
+    /// The number of producers that have a guaranteed id at `now_ms`, and the number of unexpired ids in all
+    /// tiers.
     pub(super) fn tracked(&self, window: Window, now_ms: u64) -> (u64, u64) {
         let is_last_of_producer = |(number, record): &(&u64, &Record)| {
             numbers_under(&self.by_producer, record.producer).next_back() == Some(**number)

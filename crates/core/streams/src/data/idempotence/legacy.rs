@@ -15,13 +15,13 @@ use super::window::{Dropped, Tier, Window};
 use crate::data::containers::chunks::ChunkMap;
 use crate::data::heap::{HeapBytes, SHARING_BYTES, tree_bytes};
 
-/// Additions in a chunk, which a checkpoint writes as a whole.
+/// The most additions in one chunk. A checkpoint writes each changed chunk as a whole.
 const CHUNK_ITEMS: usize = 64;
 
 /// The most that the ids of one stream may be charged.
 pub(super) const BYTES_MAX: u64 = 16 << 20;
 
-/// What an id is charged beside its text and its producer's name.
+/// The bytes charged for each id, in addition to its text and its producer's name.
 pub(super) const OVERHEAD_BYTES: u64 = 200;
 
 /// An entry that a producer added, with the producer's id for it.
@@ -50,7 +50,7 @@ pub(crate) struct TextIds {
     pub(crate) additions: ChunkMap<u64, Addition, CHUNK_ITEMS>,
     /// Derived from `additions`.
     producers: BTreeMap<Bytes, ProducerIds>,
-    /// What all additions are charged.
+    /// The total bytes charged for all additions.
     pub(super) bytes: u64,
 }
 

@@ -35,7 +35,7 @@ impl Window {
         }
     }
 
-    /// The age at which an id expires. A user who has lowered the number of ids wants no surplus.
+    /// The age at which an id in `tier` expires. If the user has lowered `ids_max`, surplus ids expire at once.
     pub(crate) fn lifetime_ms(self, tier: Tier) -> u64 {
         match tier {
             Tier::Guaranteed => self.duration_ms,

@@ -111,7 +111,7 @@ impl RangeRead {
         }
     }
 
-    /// [`RangeRead::collect`] along a walk in the direction of the read.
+    /// Implements [`RangeRead::collect`] over `walk`, which must run in the direction of the read.
     fn follow<T>(
         &self,
         mut walk: Walk<'_, impl Iterator<Item = Section>>,

@@ -5,7 +5,7 @@ use base::EntryId;
 
 use crate::api::reply::Entry;
 
-/// The line that announces an array; an integer has the same size.
+/// The size of the header line of a RESP array. The RESP integer `items` has the same size.
 const fn array(items: u64) -> u64 {
     3 + digits(items)
 }

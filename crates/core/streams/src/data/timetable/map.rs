@@ -21,11 +21,12 @@ use crate::data::heap::{HeapBytes, SHARING_BYTES, free_if_empty};
 use super::page::{self, Item, Kind};
 use super::parts::{PartRef, Parts, damaged};
 
-/// Summaries in a chunk. A chunk is smaller than a page, since most changes write both.
+/// The most page summaries in one chunk. A chunk is smaller than a page, since most changes write both a page
+/// and a chunk.
 const CHUNK_SUMMARIES: usize = 32;
 
-/// Neighbours that take at most this much together are merged, so pages stay a quarter full on
-/// average, whatever is removed.
+/// Two neighbouring pages are merged if together they have at most this many bytes. Pages therefore stay a
+/// quarter full on average, whichever items are removed.
 const MERGED_BYTES_MAX: usize = SCHEDULED_PAGE_BYTES_MAX / 2;
 
 /// What is known of a page without fetching it.
@@ -226,7 +227,8 @@ impl PagedMap {
         }
     }
 
-    /// Counts a page whose summary has its slot. Returns whether its first key is new.
+    /// Adds a page to `slots` and to the map's totals. The caller stores its summary under `slot`. Returns
+    /// whether the page's first key is new.
     fn list(&mut self, slot: u64, summary: Summary) -> bool {
         self.len += summary.count as u64;
         self.hash = self.hash.wrapping_add(summary.part.hash());

@@ -124,7 +124,8 @@ pub(crate) struct Collection {
     size: Size,
     /// The sum of the hashes of all elements.
     hash: u64,
-    /// The parts that have changed since the last checkpoint, and those that a checkpoint contains.
+    /// The parts that have changed since the last checkpoint. `stored_parts` lists the parts that a checkpoint
+    /// contains.
     pub(crate) changed_parts: SmallSet<u64>,
     pub(crate) stored_parts: SmallSet<u64>,
 }
@@ -238,7 +239,8 @@ impl Collection {
         true
     }
 
-    /// Forgets that checkpoints contain any of it.
+    /// Marks every stored part as changed and no longer stored, so that the next checkpoint writes the whole
+    /// collection.
     pub(crate) fn mark_unsaved(&mut self) {
         std::mem::take(&mut self.stored_parts)
             .iter()
@@ -445,12 +447,13 @@ pub(super) fn beginning_at<T>(
     })
 }
 
-/// A number below `end`, which is not 0.
+/// A pseudo-random number below `end`, determined by `seed` and `turn`. `end` must not be 0.
 fn draw(seed: u64, turn: usize, end: usize) -> usize {
     (xxh3_64_with_seed(&(turn as u64).to_le_bytes(), seed) % end as u64) as usize
 }
 
-/// A count of elements that a client has named. It may be more than any collection has.
+/// Converts a client's count of elements to `usize`, saturating. The count may exceed the size of any
+/// collection.
 pub(crate) fn size(count: u64) -> usize {
     usize::try_from(count).unwrap_or(usize::MAX)
 }

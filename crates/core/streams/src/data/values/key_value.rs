@@ -15,7 +15,7 @@ use crate::api::rules::{Behaviour, Rules};
 use super::collection::{Collection, Size};
 use crate::data::stream::Stream;
 
-/// What a key has in the place of entries and groups.
+/// The value of a key that is not a stream.
 #[derive(Clone, Debug)]
 pub(crate) enum KeyValue {
     String(Bytes),
@@ -43,8 +43,8 @@ impl Charges {
         Self { strings: 0, collections: overhead + key.len() + size.bytes }
     }
 
-    /// The most that new elements add to the charge of a collection, which may be missing or cease to be
-    /// small.
+    /// An upper bound of the charge for adding elements to a collection. It covers the cases that the
+    /// collection must be created, or stops counting as small.
     pub(crate) fn of_added(key: &[u8], added: Size, rules: Rules) -> Self {
         let charged_anew = if rules.has(Behaviour::SmallCollections) {
             SMALL_COLLECTION_ELEMENTS_MAX + 1

@@ -20,8 +20,8 @@ use transport::enrolment::{Answer, Answerer, Applicant, Obstacle, Purpose, Quest
 use super::caller::Caller;
 use super::obstacles;
 
-/// A node that has not asked for this long has stopped waiting. Its round takes less, unless a
-/// majority is missing.
+/// A node that has sent no enrolment request for this long no longer counts as waiting. One round of its
+/// requests takes less time, unless a majority is missing.
 const WAITING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// More waiting nodes than this are not listed as problems.
@@ -48,7 +48,7 @@ pub(super) struct Desk {
     caller: Caller,
     problems: ProblemBoard,
     state: Mutex<State>,
-    /// The number of questions with a wrong password.
+    /// The number of enrolment requests that were refused for a wrong password.
     refused: AtomicU64,
     /// When each listed node last said that it waits, by its address for peers.
     waiting: Mutex<BTreeMap<String, Instant>>,
@@ -163,7 +163,7 @@ impl Desk {
         meta.is_some_and(|meta| matches!(meta.arrival_at(peer), Arrival::New(_)))
     }
 
-    /// Lists a node that waits and is no member as a problem.
+    /// Reports the waiting node at `peer` as a problem, unless it is a member.
     fn list_waiting(&self, peer: String, Obstacle { cause, next_step }: Obstacle) {
         if !self.is_stranger(&peer) {
             return;

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Kubernetes stores no object above 1.5 MiB.
+/// The size limit of a response body. Kubernetes stores no object above 1.5 MiB.
 const BODY_BYTES_MAX: usize = 4 << 20;
 
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";

@@ -22,7 +22,7 @@ struct UsedNodes(BTreeMap<NodeId, UsedNode>);
 #[derive(Debug, Default)]
 struct UsedNode {
     address: String,
-    /// This node has named it as the master.
+    /// Whether this node has regarded the described node as the master at any check.
     was_master: bool,
     /// It was not usable at the last check.
     is_suspect: bool,

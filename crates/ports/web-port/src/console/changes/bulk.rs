@@ -125,7 +125,8 @@ impl<'a> Job<'a> {
         Question::new(text + "?")
     }
 
-    /// Reads what [`Job::next_form`] wrote, or begins.
+    /// Parses the job's progress from the form fields that [`Job::next_form`] wrote. At the first step, returns
+    /// the initial state.
     async fn progress(&self, reader: &Backend) -> Result<BulkState, CallFailure> {
         let params = &self.visit.params;
         let total = match params.number("total")? {

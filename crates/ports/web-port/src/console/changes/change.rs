@@ -23,7 +23,7 @@ pub(crate) enum Next {
 pub(super) struct Change {
     pub(super) operation: Operation,
     pub(super) command: Command,
-    /// Says what the change will destroy, if anything.
+    /// The confirmation question, if the change needs one. It says what the change will destroy.
     pub(super) question: Option<Question>,
     /// The page to show afterwards.
     pub(super) back: Link,

@@ -88,8 +88,8 @@ fn appender(visit: &Visit<'_>, key: &Bytes) -> Result<Backend, CallFailure> {
     Ok(backend)
 }
 
-/// The producer that stands for a form with this content. A double click then appends once, while
-/// a form that was edited after a step back appends again.
+/// Derives the producer name that deduplicates a form's append from its `once` field and `content`. A double
+/// click then appends only once, but a form that the user goes back to and edits appends again.
 fn producer(visit: &Visit<'_>, content: &str) -> Option<RequestName> {
     let mut digest = sha1_smol::Sha1::from(visit.params.get("once")?);
     digest.update(content.as_bytes());

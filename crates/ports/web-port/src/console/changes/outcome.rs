@@ -32,7 +32,7 @@ impl Tally {
         }
     }
 
-    /// Reads what [`Tally::added_to`] wrote.
+    /// Parses the tally from the URL parameters that [`Tally::added_to`] wrote.
     pub(super) fn of_params(params: &Params) -> Self {
         let number = |param| params.number(param).ok().flatten().unwrap_or(0);
         Self { count: number("count"), kept: number("kept") }

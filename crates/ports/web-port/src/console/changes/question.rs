@@ -12,7 +12,7 @@ use crate::console::visit::Visit;
 
 pub(super) struct Question {
     text: String,
-    /// A field of the form, and the value that the repeated form has for it.
+    /// The name of a form field, and the fixed value that is sent for it when the user confirms.
     pinned: Option<(&'static str, String)>,
 }
 

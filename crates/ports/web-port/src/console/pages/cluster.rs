@@ -157,7 +157,7 @@ fn shard_row(status: &NodeStatus, nodes: &Nodes, placed: &ShardPlacement) -> Mar
     }
 }
 
-/// What the leader of a shard says about it.
+/// The metrics of a shard, as reported by its leader.
 fn leaders_figures<'a>(nodes: &'a Nodes, placed: &ShardPlacement) -> Option<&'a ShardFigures> {
     let leader = nodes.get(&placed.leader?)?;
     leader.shards.iter().find(|it| it.shard == placed.shard.0)

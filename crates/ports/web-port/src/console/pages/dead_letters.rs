@@ -189,7 +189,8 @@ impl Subject<'_> {
         }
     }
 
-    /// "All matches" ends at `last_id`, the newest id now: nobody has seen later dead letters.
+    /// Renders the redrive and delete buttons. The "all matches" actions stop at `last_id`, the newest id now,
+    /// because the user has not seen later dead letters.
     fn buttons(&self, last_id: EntryId) -> Markup {
         let redrive_all = self.to(Action::RedriveAll).with("until", last_id);
         let discard_all = self.to(Action::DiscardAll).with("until", last_id);
@@ -222,7 +223,8 @@ impl Subject<'_> {
     }
 }
 
-/// Any entry can be appended to a dead-letter stream, so one may lack a story.
+/// Renders a dead letter's original fields and its story, the record of why it failed. The story may be
+/// missing, because any entry can be appended to a dead-letter stream.
 fn entry_and_story(letter: &Texts) -> Markup {
     let Some(story) = ReadStory::of(letter) else { return fields::preview(letter) };
     html! {

@@ -26,7 +26,7 @@ use crate::console::visit::{Visit, or_reason};
 /// The most groups for which the page shows the entry's state. Each may take a search of its dead letters.
 const GROUPS_MAX: u64 = 10;
 
-/// The blocking keys of a group among which the page looks for that of the entry.
+/// The most blocking keys that the page requests from a group, to look for the entry's ordering key among them.
 const BLOCKING_KEYS_MAX: u64 = 100;
 
 const GROUP_COLUMNS: [Column; 2] = [Column::text("Group"), Column::text("The entry")];
@@ -281,7 +281,7 @@ fn given_up(letter: &Link) -> Markup {
     html! { span.tag.bad { "given up" } " " a href=(letter) { "Open the dead letter" } "." }
 }
 
-/// An entry that the group has passed, and that is neither pending nor a dead letter.
+/// Renders the state of an entry that the group has read past, and that is neither pending nor a dead letter.
 fn done(may_be_blocked: bool) -> Markup {
     if may_be_blocked {
         return html! { "It is not pending: acknowledged, or blocked behind an entry of its key." };

@@ -29,7 +29,8 @@ const PAGE_ENTRIES: usize = 50;
 const CONSUMERS_MAX: usize = 50;
 const BLOCKING_KEYS_MAX: u64 = 10;
 
-/// A shorter trend is mostly noise.
+/// The time that the lag samples must span before the page estimates a trend from them. A shorter trend is
+/// mostly noise.
 const TREND_MIN: Duration = Duration::from_secs(3);
 
 const CONSUMER_COLUMNS: [Column; 4] = [

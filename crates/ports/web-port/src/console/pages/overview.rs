@@ -19,7 +19,7 @@ use crate::console::view::table::{Column, table};
 use crate::console::view::{parts, units};
 use crate::console::visit::Visit;
 
-/// The rows of each list.
+/// The most rows in the overview's list of streams, and in its list of groups.
 const LISTED_MAX: usize = 8;
 
 const STREAM_COLUMNS: [Column; 3] =
@@ -49,7 +49,8 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Page {
     Page::new(View::Overview, "Overview", body).live(true)
 }
 
-/// What this node sees, and what the others say of themselves.
+/// The problems that this node has diagnosed, plus any further problems that other nodes report about
+/// themselves.
 fn problems(diagnosis: &Diagnosis, nodes: &Nodes) -> Vec<ProblemFigures> {
     let seen: Vec<_> = diagnosis.problems.iter().map(ProblemFigures::of).collect();
     let is_seen = |problem: &ProblemFigures| {
@@ -172,7 +173,8 @@ fn group_row(group: &GroupFigures) -> Markup {
     }
 }
 
-/// Without a majority, an empty list says nothing about the data, and no command could fill it.
+/// Renders the placeholder for an empty list. Without a majority it omits `text` and `command`: the data is
+/// then unknown, and no command could fill the list.
 fn empty_list(status: &NodeStatus, text: &str, command: String) -> Markup {
     match status.waits_for() {
         Some(_) => parts::empty("Unknown until a majority is back.", None),

@@ -16,10 +16,10 @@ use crate::console::visit::{Visit, or_reason};
 
 const PAGE_ENTRIES: u64 = 50;
 
-/// The scheduled entries on the page of their stream.
+/// The most scheduled entries that a stream's page shows.
 const CARD_ENTRIES: u64 = 3;
 
-/// An entry that is late by less is merely on its way.
+/// A scheduled entry that is late by less than this is shown as due "now", because a short delay is normal.
 const OVERDUE_MS: u64 = 2000;
 
 const COLUMNS: [Column; 5] = [
@@ -37,7 +37,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     Ok(page.below(Link::stream(&key), &key).live(true))
 }
 
-/// The part of the list that the URL names.
+/// Renders one page of a stream's scheduled entries. The URL parameter `after` says where the page starts.
 async fn part(visit: &Visit<'_>, key: &Bytes) -> Result<Markup, CallFailure> {
     let after = visit.params.id("after")?;
     let backend = visit.client.doing(Operation::ListScheduled)?;

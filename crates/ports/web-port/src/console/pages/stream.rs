@@ -299,7 +299,7 @@ pub(super) fn is_search_unfinished(visit: &Visit<'_>, scanned: &Scanned) -> bool
     scanned.found.is_empty() && scanned.next.is_some() && !visit.params.has("live")
 }
 
-/// Includes the earlier steps that have found nothing.
+/// How many entries the search has examined, including those of its earlier requests that found no match.
 fn examined_count(visit: &Visit<'_>, scanned: &Scanned) -> u64 {
     let earlier = visit.params.number("examined").ok().flatten().unwrap_or(0);
     earlier.saturating_add(scanned.examined.count)
@@ -343,7 +343,7 @@ impl Order {
         }
     }
 
-    /// The text of a link that goes on in this order.
+    /// The text of the link to the next page in this order.
     fn onward(self) -> &'static str {
         match self {
             Self::NewestFirst => "Older",

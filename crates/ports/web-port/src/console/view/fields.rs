@@ -14,7 +14,7 @@ const PREVIEW_FIELDS_MAX: usize = 8;
 /// A list shows a longer binary value by its size, instead of its escaped bytes.
 const PREVIEW_BINARY_BYTES_MAX: usize = 32;
 
-/// A page shows this much of an entry. An export has all.
+/// The most fields of an entry that a page shows. An export includes all fields.
 const FIELDS_MAX: usize = 200;
 const VALUE_BYTES_MAX: usize = 64 << 10;
 const HEX_BYTES_MAX: usize = 4 << 10;
@@ -73,7 +73,8 @@ fn value_box(value: &[u8]) -> Markup {
     }
 }
 
-/// A value as text, and how many of its bytes that shows.
+/// Formats a value as indented JSON, plain text or a hex dump. Also returns how many of the value's bytes are
+/// shown, since a long value is truncated.
 fn readable(value: &[u8]) -> (String, usize) {
     match as_text(value) {
         Some(text) if text.len() <= VALUE_BYTES_MAX && is_json(text) => {
@@ -100,7 +101,7 @@ fn is_json(text: &str) -> bool {
     text.trim_start().starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
-/// Changes only the white space of valid JSON, so that numbers keep their digits.
+/// Indents valid JSON. Only the white space changes, so numbers keep their exact digits.
 fn indented(json: &str) -> String {
     let mut out = String::new();
     let mut depth = 0;

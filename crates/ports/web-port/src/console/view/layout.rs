@@ -19,14 +19,15 @@ const SECTIONS: [(View, &str); 6] = [
 
 pub(crate) struct Page {
     pub(crate) title: String,
-    /// The page of the navigation that it belongs to.
+    /// The navigation entry that this page belongs to.
     section: Option<View>,
-    /// The stream or other page that it is a part of.
+    /// The link to this page's parent, such as the page of its stream, and the link's text.
     parent: Option<(Link, String)>,
-    /// Whether the script fetches it again each second.
+    /// Whether the console's script refreshes this page each second.
     is_live: bool,
     pub(crate) status: StatusCode,
-    /// Elements with ids, if the page is live.
+    /// The page's content. On a live page it must consist of elements with ids, because the console's script
+    /// replaces elements by id.
     body: Markup,
 }
 

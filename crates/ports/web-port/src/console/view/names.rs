@@ -27,7 +27,8 @@ pub(crate) fn text(name: &[u8]) -> String {
     text
 }
 
-/// Reads what [`text`] wrote. Any other backslash stands for itself.
+/// Decodes a name that [`text`] has escaped. A backslash that begins neither `\\` nor `\xNN` is taken
+/// literally.
 pub(crate) fn bytes(text: &str) -> Bytes {
     let digit = |byte: &u8| char::from(*byte).to_digit(16).and_then(|it| u8::try_from(it).ok());
     let mut name = Vec::new();

@@ -44,25 +44,25 @@ worded! {
 }
 
 worded! {
-    /// A path that is no view.
+    /// A path that performs an operation, as opposed to a `View`, which only shows a page.
     Endpoint {
         Login = "login",
         Logout = "logout",
-        /// Takes the forms, each with its [`Action`].
+        /// Receives the submitted forms. Each form names its [`Action`].
         Change = "change",
         Export = "export",
     }
 }
 
 worded! {
-    /// What a form asks for.
+    /// The change that a submitted form requests.
     Action {
-        /// With its first group, if the form names one.
+        /// Creates a stream, and also its first group if the form names one.
         CreateStream = "create",
         SetRetention = "retention",
         Trim = "trim",
         DeleteStream = "delete",
-        /// Schedules the entry, if the form has a time.
+        /// Appends an entry, or schedules it if the form has a time.
         Append = "append",
         Unschedule = "unschedule",
         /// Appends a copy of an entry.
@@ -89,7 +89,7 @@ worded! {
 }
 
 worded! {
-    /// What the change that has led to a page has done.
+    /// The result of a successful change, which the next page reports to the user.
     Done {
         Appended = "appended",
         Scheduled = "scheduled",
@@ -100,9 +100,9 @@ worded! {
         Redriven = "redriven",
         Created = "created",
         Saved = "saved",
-        /// A stream.
+        /// A stream was deleted.
         Deleted = "deleted",
-        /// A consumer.
+        /// A consumer was deleted.
         Dismissed = "dismissed",
     }
 }

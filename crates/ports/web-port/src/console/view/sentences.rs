@@ -59,7 +59,8 @@ fn next(entry: &PendingStatus, group: &GroupStatus) -> String {
     }
 }
 
-/// Who gave up a dead letter, and after how many deliveries.
+/// Renders the origin of a dead letter: which group gave up which entry, after how many deliveries, and which
+/// consumer had the entry last.
 pub(crate) fn story(story: &ReadStory) -> Markup {
     let ReadStory { stream, id, group, consumer, deliveries, .. } = story;
     let deliveries = deliveries.map(deliveries_text);

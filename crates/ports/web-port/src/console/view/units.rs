@@ -10,7 +10,8 @@ use streams::schedule::When;
 
 use crate::params::{self, invalid};
 
-/// Ids from 2001 to 2286 count as times. Others were chosen by their producers.
+/// The Unix milliseconds that are plausible timestamps: the years 2001 to 2286. An entry id outside this range
+/// is assumed to be chosen by its producer.
 const TIMES_MS: std::ops::Range<u64> = 1_000_000_000_000..10_000_000_000_000;
 
 const SECOND_MS: u64 = 1000;

@@ -72,7 +72,8 @@ impl StoreCopy {
         self.shards.values().map(ShardCopy::changes_count).sum()
     }
 
-    /// The first shard with a checkpoint that the copy lacks in part.
+    /// The next shard to copy: one whose copy has changes to catch up with, or else the first whose checkpoint
+    /// is not yet fully copied.
     fn next_shard<'a>(&self, old: &'a Contents) -> Option<&'a ShardWriter> {
         let behind = self.shards.iter().find(|(_, copy)| copy.changes_count() > 0);
         let is_lacking = |writer: &&ShardWriter| match self.shards.get(&writer.shard.id) {

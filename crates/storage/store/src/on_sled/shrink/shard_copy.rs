@@ -20,8 +20,8 @@ use crate::on_sled::shard::{Observer, ShardReader};
 use crate::on_sled::sweep::erase_entry;
 use crate::on_sled::write::{OpenCheckpoint, ShardWriter};
 
-/// The version of all copied parts. The copy's root has a later attempt, whatever its number. The
-/// lowest version of all is of no use: its key is the bound [`entry::after`].
+/// The version of all copied parts. The copy's root has a later attempt, whatever its checkpoint number.
+/// Attempt 0 of number 0 can't be used, because its entry key equals the bound [`entry::after`].
 const COPIED: Version = Version { number: 0, attempt: 1 };
 
 /// Why a step of copying a shard has failed: an error of the source store, or of the target store.
@@ -121,7 +121,8 @@ impl ShardCopy {
         Ok((bytes, parts))
     }
 
-    /// Some changed keys, and those of their parts that still exist.
+    /// Takes the next batch of keys from `changed`. Returns these keys, and the parts that still exist under
+    /// them in the source.
     fn read_changed(&mut self) -> Result<(Vec<Bytes>, Vec<Part>), Error> {
         let observer = self.observe();
         let mut keys = Vec::new();

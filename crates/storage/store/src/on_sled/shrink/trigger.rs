@@ -6,10 +6,11 @@ use crate::limits::FILE_BYTES_PER_STORED_MAX;
 /// sixteenth. Counting all records costs far less than sweeping a sixteenth of them.
 const FALL_PART: u64 = 16;
 
-/// Orphans are worth a copy of at most this many times their size.
+/// Copying the store to free orphaned chunks is worthwhile only if the live data is at most this many times
+/// their size.
 const LIVE_PER_ORPHAN: u64 = 2;
 
-/// What is known of a store without reading it.
+/// The sizes of a store that are known without scanning its records.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Sizes {
     pub(super) file_bytes: u64,

@@ -31,8 +31,8 @@ pub(super) struct LivePart {
 }
 
 impl Walk {
-    /// The next parts, until `is_enough` says so of their number and bytes. There may be none,
-    /// although the walk has not ended.
+    /// Lists the next live parts, until `is_enough` returns true for their count and total bytes. The result
+    /// may be empty even though the walk has not ended.
     pub(super) fn next(
         &mut self,
         shard: &ShardReader,

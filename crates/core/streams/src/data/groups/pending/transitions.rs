@@ -63,8 +63,9 @@ impl Pending {
         Self::entering(PendingState::after(release, deliveries), history)
     }
 
-    /// The entry is given back, and its delivery doesn't count. It is snoozed if it `must_wait`, or if this is
-    /// not the first time: no MAXDELIVER would ever free its place.
+    /// Releases the entry without counting its delivery. The entry is snoozed if `must_wait` is set or it was
+    /// released this way before. Without snoozing, it could keep its MAXPENDING place forever, because it never
+    /// reaches MAXDELIVER.
     pub(crate) fn given_back_uncounted(
         mut self,
         due_ms: u64,
@@ -115,12 +116,13 @@ impl Pending {
         })
     }
 
-    /// The call that let this delivery time out has shown that it works.
+    /// Marks a timed-out delivery as excused: its call has since settled or extended a delivery, so this
+    /// timeout no longer makes the call count as stalled.
     pub(crate) fn excused(self) -> Self {
         self.with_ownership(|it| Ownership { is_excused: true, ..it })
     }
 
-    /// The group is about to replace this ACKWAIT, which the owner keeps.
+    /// Lets the current delivery keep `ack_wait_ms`, the ACKWAIT that the group is about to replace.
     pub(crate) fn promised(self, ack_wait_ms: Option<u64>) -> Self {
         let promise = match ack_wait_ms {
             Some(wait_ms) => self.promise().max(PromisedAckWait::of(wait_ms)),

@@ -26,7 +26,8 @@ impl Record {
 }
 
 impl FingerprintIds {
-    /// `None` if the request cannot be among the numbered ones.
+    /// The fingerprint that the request would have in `Tier::Numbered`. `None` if that tier is empty, or the
+    /// request has no number.
     pub(super) fn numbered_fingerprint(&self, producer: &Producer) -> Option<Fingerprint> {
         self.by_numbering_producer.first()?;
         producer.number().map(|id| Fingerprint::numbered(producer_of(&producer.name), id))
@@ -36,7 +37,8 @@ impl FingerprintIds {
         self.ids_of(producer_of(name)).next_back().map(|(_, id)| id)
     }
 
-    /// Remembers a new id, and forgets those of its producer up to `answered`.
+    /// Remembers the id of a numbered request. Forgets the same producer's requests with numbers up to
+    /// `answered`.
     pub(crate) fn remember_numbered(
         &mut self,
         number: u64,
