@@ -20,7 +20,7 @@ use futures::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::raft::TransferLeaderRequest;
-use openraft_rt::AsyncRuntime;
+use openraft_rt::{AsyncRuntime, Instant as _};
 use replica::runtime::types::{TypeConfig, Vote, decode_vote, encode_vote};
 use replica::runtime::{self, Runtime};
 use tokio::time::{Instant, timeout_at};

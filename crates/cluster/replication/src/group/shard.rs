@@ -278,7 +278,7 @@ impl RaftGroup {
     pub fn status(&self, hashed: bool) -> ShardStatus {
         let metrics = self.metrics();
         let last_index = metrics.last_log_index.unwrap_or(0);
-        let index = |id: Option<replica::runtime::types::LogId>| id.map_or(0, |id| id.index);
+        let index = |id: Option<LogId>| id.map_or(0, |id| id.index);
         let (applied, state_hash) =
             if hashed { self.replica.hash() } else { (self.replica.applied(), 0) };
         let lag = metrics.replication.as_ref().map(|followers| {
