@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 21] = [
+const CHECKPOINTS: [&str; 22] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -158,6 +158,7 @@ const CHECKPOINTS: [&str; 21] = [
     "checkpoint_lists.txt",
     "checkpoint_fingerprints.txt",
     "checkpoint_snoozes.txt",
+    "checkpoint_trimmed.txt",
 ];
 
 #[test]
@@ -182,6 +183,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_lists.txt", samples::lists::state());
     check_checkpoint("checkpoint_fingerprints.txt", samples::rules_15::state());
     check_checkpoint("checkpoint_snoozes.txt", samples::rules_15::state_with_snoozes());
+    check_checkpoint("checkpoint_trimmed.txt", samples::rules_15::state_with_trim());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {

@@ -116,3 +116,12 @@ pub(crate) fn state_with_snoozes() -> State {
     }
     shard.state
 }
+
+/// A stream that has recorded its greatest trimmed id.
+pub(crate) fn state_with_trim() -> State {
+    let mut shard = Stored::under(Rules::V15);
+    for line in ["xadd s maxlen 1 * k a"; 3] {
+        shard.apply(Stamp { now_ms: 5 }, &command(line));
+    }
+    shard.state
+}
