@@ -306,24 +306,39 @@ test("a log is appended on a condition, searched and resumed", async (t) => {
   assert.deepEqual(await numbers({ after: ids[2], before: ids[5], reverse: true }), [4, 3]);
   assert.deepEqual(await numbers({ where: "7", limit: 3, since: new Date(1) }), [7, 17, 27]);
   assert.deepEqual(await numbers({ since: new Date(Date.now() + 86_400_000) }), []);
+  const matches = client.follow("s", { after: ids[7], where: "7" });
+  for (const n of [17, 27, 37]) assert.equal((await matches.next()).value.id, ids[n]);
 
   await client.call((node, ...rest) => node.streams.trimStream({ stream: "s", trim: { newest: 1 } }, ...rest));
   assert.deepEqual(await numbers({ after: ids[38], throwIfTrimmed: true }), [39]);
   await assert.rejects(client.follow("s", { after: ids[37], throwIfTrimmed: true }).next(), { name: "Trimmed", trimmedId: ids[38] });
+  const warnings = t.mock.method(process, "emitWarning", () => {}).mock;
+  assert.deepEqual(await numbers({ after: ids[37] }), [39]);
+  const warning = [`entries of s up to ${ids[38]} were trimmed before they were read`, "Trimmed"];
+  assert.deepEqual(warnings.calls.map((call) => call.arguments), [warning]);
+
+  const later = await client.appendAll("s", [{ n: 46 }, { n: 47 }]);
+  assert.equal((await matches.next()).value.id, later[1]);
+  await matches.return();
 });
 
-test("a bad job of a batch is its only dead letter", async (t) => {
+test("a bad job of a batch is its only dead letter, and an incomplete batch runs", async (t) => {
   const { client } = await temporaryServer(t);
   await client.appendAll("jobs", Array.from({ length: 6 }, (_, n) => ({ n })));
   const group = await client.group("jobs", "g").declare({ maxDeliver: 2, backoffMs: [0], ackWaitMs: 3_600_000 });
-  const stop = new AbortController();
+  let stop = new AbortController();
   const batches = [];
   /** @type {import("weir-client").BatchHandler} */
   const store = (jobs) => {
-    if (batches.push(jobs.map((job) => job.json("n"))) === 5) stop.abort();
+    if (batches.push(jobs.map((job) => job.json("n"))) >= 5) stop.abort();
     return jobs.map((job) => (job.json("n") === 4 ? Promise.reject(new Reject("bad")) : Promise.resolve()));
   };
   await group.workInBatches(store, { size: 3, maxWaitMs: 3_600_000, signal: stop.signal });
   assert.deepEqual(batches.sort(), [[0, 1, 2], [3], [3, 4, 5], [4], [5]]);
+
+  await client.append("jobs", { n: 6 });
+  stop = new AbortController();
+  await group.workInBatches(store, { size: 3, maxWaitMs: 50, signal: stop.signal });
+  assert.deepEqual(batches.slice(5), [[6]]);
   assert.deepEqual(await group.depth(), { waiting: 0, pending: 0, dead: 1 });
 });

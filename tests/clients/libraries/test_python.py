@@ -430,6 +430,8 @@ def test_a_log_is_appended_on_a_condition_searched_and_resumed(weir_client: weir
     assert numbers(after=ids[2], before=ids[5], reverse=True) == [4, 3]
     assert numbers(where="7", limit=3, since=timedelta(days=1)) == [7, 17, 27]
     assert numbers(since=datetime.now(UTC) + timedelta(days=1)) == []
+    matches = iter(weir_client.follow("s", after=ids[7], where="7"))
+    assert [next(matches).id for _ in range(3)] == [ids[17], ids[27], ids[37]]
 
     weir_client.call(lambda node: node.streams.TrimStream, streams_pb2.TrimStreamRequest(stream="s", trim={"newest": 1}))
     assert numbers(raise_if_trimmed=True) == numbers(after=ids[38], raise_if_trimmed=True) == [39]
@@ -438,15 +440,18 @@ def test_a_log_is_appended_on_a_condition_searched_and_resumed(weir_client: weir
     with pytest.raises(weir.Trimmed):
         next(iter(weir_client.follow("s", after=ids[37], raise_if_trimmed=True)))
 
+    later = weir_client.append_all("s", [{"n": 46}, {"n": 47}])
+    assert next(matches).id == later[1]
 
-def test_a_bad_job_of_a_batch_is_its_only_dead_letter(weir_client: weir.Client) -> None:
+
+def test_a_bad_job_of_a_batch_is_its_only_dead_letter_and_an_incomplete_batch_runs(weir_client: weir.Client) -> None:
     weir_client.append_all("jobs", [{"n": n} for n in range(6)])
     group = weir_client.group("jobs", "g").declare(max_deliver=2, backoff=[0], ack_wait=3600)
     batches = []
 
     async def store(jobs: list[weir.Job]) -> None:
         batches.append([job.json("n") for job in jobs])
-        if len(batches) == 5:
+        if len(batches) >= 5:
             worker.stop()
         if 4 in batches[-1]:
             raise weir.Reject("bad")
@@ -455,3 +460,8 @@ def test_a_bad_job_of_a_batch_is_its_only_dead_letter(weir_client: weir.Client) 
     worker.run()
     assert sorted(batches) == [[0, 1, 2], [3], [3, 4, 5], [4], [5]]
     assert group.depth() == (0, 0, 1)
+
+    weir_client.append("jobs", {"n": 6})
+    worker = group.batch_worker(store, size=3, max_wait=0.05)
+    worker.run()
+    assert (batches[5:], group.depth()) == ([[6]], (0, 0, 1))
