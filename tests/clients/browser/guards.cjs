@@ -12,6 +12,10 @@ const [address, password] = process.argv.slice(2);
 /** The name of a stream, and of the field of its entry. */
 const HOSTILE = '"><script>alert(1)</script>';
 
+/** The most entries that one request of a search examines, and that one append adds. */
+const SEARCH_STEP_ENTRIES = 20_000;
+const APPEND_ENTRIES_MAX = 1000;
+
 const PREFIX = "/tools/weir";
 const DELETE_ORDERS = "change?action=delete&key=orders&confirmed=1";
 
@@ -132,6 +136,22 @@ async function itIsTrimmedExportedAndDeleted(page) {
 }
 
 /** @param {Page} page */
+async function aSearchGoesOnByItself(page) {
+  const headers = { authorization: `Basic ${btoa(`default:${password}`)}` };
+  const hay = Array(APPEND_ENTRIES_MAX).fill({ is: "hay" });
+  // A search begins at the newest entry, so its first step cannot reach the needle.
+  for (const data of [{ is: "needle" }, ...Array(SEARCH_STEP_ENTRIES / hay.length + 1).fill(hay)]) {
+    const response = await page.request.post(proxied("v1/streams/haystack/entries"), { headers, data });
+    assert.ok(response.ok(), await response.text());
+  }
+  await page.goto(proxied("stream?key=haystack"));
+  await page.getByLabel("Search in fields").fill("needle");
+  await page.keyboard.press("Enter");
+  await see(page, "1 match in");
+  assert.ok(new URL(page.url()).searchParams.has("examined"), "the search took only one step");
+}
+
+/** @param {Page} page */
 async function aGroupIsSteered(page) {
   await page.goto(proxied("group?key=orders&group=billing"));
   await see(page, "ann got it");
@@ -197,6 +217,7 @@ browse({}, [
   escapeClosesAForm,
   aStreamIsMadeAndFilled,
   itIsTrimmedExportedAndDeleted,
+  aSearchGoesOnByItself,
   aGroupIsSteered,
   allDeadLettersAreRedriven,
   usersAreListed,
