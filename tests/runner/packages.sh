@@ -127,7 +127,21 @@ package_alone() { # one machine, as it is after `dpkg -i`; then again, and gone
     [ -n "$(ls "$work/alone/var/lib/weir-backups/backups")" ] || fail "no backup has outlived the purge"
 }
 
+check_licences() { # in the archives, since a machine's dpkg may be set to leave out /usr/share/doc
+    local root=$work/unpacked text
+    dpkg-deb --extract "$package" "$root"
+    tar -xzf "$tarball" -C "$root" --strip-components=1
+    for text in LICENSE-MIT LICENSE-APACHE packaging/THIRD-PARTY-NOTICES; do
+        cmp "$text" "$root/${text##*/}" || fail "the tarball lacks $text"
+        cmp "$text" "$root/usr/share/doc/weir/${text##*/}" || fail "the Debian package lacks $text"
+    done
+    cmp LICENSE "$root/LICENSE" || fail "the tarball lacks LICENSE"
+    cmp LICENSE "$root/usr/share/doc/weir/copyright" || fail "the Debian package lacks its copyright file"
+    rm -r "$root"
+}
+
 package_alone
+check_licences
 main_job deb
 main_job tar
 source tests/runner/image_root.sh
