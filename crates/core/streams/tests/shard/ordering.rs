@@ -233,7 +233,7 @@ impl Test {
         let may_reject = self.model.entries.contains_key(&id);
         if may_reject && self.random.below(2) == 0 {
             self.run(&format!("xnack s g fatal {id}"));
-            self.model.pending.remove(&id);
+            self.model.reject(id);
             self.dead.push((self.now_ms, id));
         } else {
             let reason = self.under_rules_13(&[None, Some(format!("at-{}", self.now_ms))]);

@@ -143,6 +143,14 @@ impl Model {
         self.pending.insert(id, released);
     }
 
+    /// XNACK FATAL releases the entry before it gives it up. A key that was in the line only for this
+    /// retry thus leaves the line, and joins its end for the next entry.
+    pub(super) fn reject(&mut self, id: u64) {
+        self.pending.entry(id).and_modify(|it| it.is_in_line = false);
+        self.forget_keys_out_of_line();
+        self.pending.remove(&id);
+    }
+
     pub(super) fn redeliver(&mut self, id: u64) {
         self.pending.insert(
             id,
@@ -273,9 +281,13 @@ impl Model {
 
     /// Forgets what belongs to keys that no longer wait, and to entries that are no longer pending.
     pub(super) fn end_step(&mut self) {
+        self.forget_keys_out_of_line();
+        self.reasons.retain(|id, _| self.pending.contains_key(id));
+    }
+
+    fn forget_keys_out_of_line(&mut self) {
         let waiting = self.keys_in_line();
         self.overtaken_by.retain(|key, _| waiting.contains(key));
-        self.reasons.retain(|id, _| self.pending.contains_key(id));
     }
 
     pub(super) fn allowance(&self, now_ms: u64) -> usize {
