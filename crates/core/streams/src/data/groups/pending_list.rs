@@ -48,32 +48,42 @@ impl Group {
 
     /// Marks the pending entries in a range of ids as removed from the stream.
     pub(super) fn mark_removed(&mut self, ids: &RangeInclusive<EntryId>) {
-        let mut all = std::mem::take(&mut self.pending);
-        all.change_within(ids, |id, before| {
-            let after = before.removed();
-            self.follow(id, Some(&before), Some(&after));
-            after
+        self.change_pending_within(ids, Pending::removed, |group, id, before, after| {
+            group.follow(id, Some(before), Some(after));
         });
-        self.pending = all;
     }
 
     /// Changes all pending entries, but not their owners, calls or what [`PendingCounts`] counts. The result
     /// is that of [`Group::change_pending`] for each entry that differs, with one sort of the claim order.
     pub(in crate::data) fn reposition_pending(&mut self, change: impl Fn(Pending) -> Pending) {
         let mut has_changed = false;
-        let mut all = std::mem::take(&mut self.pending);
-        all.change_within(&(EntryId::MIN..=EntryId::MAX), |id, before| {
-            let after = change(before);
+        let all = EntryId::MIN..=EntryId::MAX;
+        self.change_pending_within(&all, change, |group, id, before, after| {
             if after != before {
                 has_changed = true;
-                self.follow_in_order(id, Some(&before), &after);
+                group.follow_in_order(id, Some(before), after);
             }
-            after
         });
-        self.pending = all;
         if has_changed {
             self.sort_claim_order();
         }
+    }
+
+    /// Changes the pending entries in a range of ids in one pass. `follow` gets each entry before and after its
+    /// change, to update the derived state. It must not use the pending list, which the group lacks meanwhile.
+    fn change_pending_within(
+        &mut self,
+        ids: &RangeInclusive<EntryId>,
+        change: impl Fn(Pending) -> Pending,
+        mut follow: impl FnMut(&mut Self, EntryId, &Pending, &Pending),
+    ) {
+        let mut list = std::mem::take(&mut self.pending);
+        list.change_within(ids, |id, before| {
+            let after = change(before);
+            follow(self, id, &before, &after);
+            after
+        });
+        self.pending = list;
     }
 
     /// Removes the pending entries of a consumer that was removed from a group without a policy.
