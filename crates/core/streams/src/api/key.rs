@@ -31,6 +31,16 @@ pub enum ExpireTime {
     AtMs(i64),
 }
 
+impl ExpireTime {
+    /// The Unix time in milliseconds; a negative time counts as 0.
+    pub(crate) fn unix_ms(self, now_ms: u64) -> u64 {
+        match self {
+            Self::InMs(ms) => now_ms.saturating_add_signed(ms),
+            Self::AtMs(ms) => u64::try_from(ms).unwrap_or(0),
+        }
+    }
+}
+
 /// The condition for setting a key's expiry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ExpireCondition {

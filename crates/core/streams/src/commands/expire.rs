@@ -37,14 +37,12 @@ impl ApplyContext<'_> {
         Ok(Reply::Count(1))
     }
 
-    /// Converts an expiry to a Unix time in milliseconds; a negative time counts as 0.
+    /// Converts an expiry to a Unix time in milliseconds, and checks one that was given as such.
     pub(super) fn at_ms(&self, time: ExpireTime) -> Result<u64, Refusal> {
+        let at_ms = time.unix_ms(self.now_ms);
         match time {
-            ExpireTime::InMs(ms) => Ok(self.now_ms.saturating_add_signed(ms)),
-            ExpireTime::AtMs(ms) => {
-                let at_ms = u64::try_from(ms).unwrap_or(0);
-                self.check_expiry(at_ms).map(|()| at_ms)
-            }
+            ExpireTime::InMs(_) => Ok(at_ms),
+            ExpireTime::AtMs(_) => self.check_expiry(at_ms).map(|()| at_ms),
         }
     }
 

@@ -10,7 +10,7 @@ use std::hint::black_box;
 mod states;
 
 use base::{EntryId, NodeId};
-use streams::command::Command;
+use streams::command::{Appends, Command, Stamp};
 use streams::memory::NodeMemory;
 use streams::query::Query;
 use streams::reply::{EntryRef, Reply};
@@ -18,7 +18,8 @@ use streams::{CommandOutlook, FetchForecast, Headroom, State, Unapplied, UpkeepP
 
 use self::Cost::{Bounded, Listing, Rare};
 use self::states::{BACKLOGS, Backlog, CachedBlocks, Many};
-use crate::script::{Request, Words};
+use crate::script::{Request, Words, command};
+use crate::scripting::{Lines, script};
 
 /// How the work of a request may grow with the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +41,7 @@ impl Cost {
     }
 }
 
-/// `LENGTH` stands for the length of the stream.
+/// The lines are those of [`request`], or one of the words in [`Shard::run`].
 const ROWS: &[(Cost, &str)] = &[
     (Bounded, "xadd s * k a"),
     (Bounded, "xadd s idmp p 1 * k a"),
@@ -50,7 +51,14 @@ const ROWS: &[(Cost, &str)] = &[
     (Bounded, "xadd s maxlen LENGTH acked * k a"),
     (Bounded, "xadd s maxlen ~ 10 limit 100 * k a"),
     (Bounded, "xadd s minid 5 * k a"),
+    (Bounded, "joined xadd s maxlen LENGTH * k a"),
+    (Bounded, "xaddall s k=a k=b"),
     (Bounded, "xschedule s in 5 k a"),
+    (Bounded, "xschedule s every 50 name n7 replace k a"),
+    (Bounded, "xunschedule s n7"),
+    (Bounded, "xscheduledue s"),
+    (Bounded, "script xack s g 7"),
+    (Bounded, "script xgroup createconsumer s g new"),
     (Bounded, "xtrim s minid 9"),
     (Bounded, "xtrim s minid 9 acked"),
     (Bounded, "xtrim s minid 9 delref"),
@@ -94,6 +102,8 @@ const ROWS: &[(Cost, &str)] = &[
     (Bounded, "rename s {s}2"),
     (Bounded, "xlen s"),
     (Bounded, "xrange s 5 + count 10"),
+    (Bounded, "xrevrange s + 5 count 10"),
+    (Bounded, "xreasons s g"),
     (Bounded, "xread count 10 streams s 5"),
     (Bounded, "xpending s g"),
     (Bounded, "xpending s g 5 + 10"),
@@ -122,7 +132,38 @@ const ROWS: &[(Cost, &str)] = &[
     (Rare, "xgroup destroy s g"),
     (Rare, "copy s {s}2"),
     (Rare, "del s"),
+    (Rare, "xadd s iflast LENGTH maxlen 0 * k a"),
+    (Rare, "joined xadd s maxlen 0 * k a"),
+    (Rare, "script xtrim s maxlen 0"),
+    (Rare, "script xgroup setid s g 0"),
+    (Rare, "multi ; xadd {s}2 * k a ; rename {s}2 s"),
+    (Rare, "pexpire s 0"),
+    (Rare, "flush"),
 ];
+
+/// Parses a line of a text script, in which `LENGTH` stands for the length of the stream. After the word
+/// `script` a script calls the line, and after `joined` it is an append of a pipeline.
+fn request(line: &str, length: u64) -> Request {
+    let line = line.replace("LENGTH", &length.to_string());
+    match line.split_once(' ') {
+        Some(("script", call)) => {
+            let text = format!("return redis.call('{}')", call.replace(' ', "', '"));
+            Request::Command(Command::Script(script(&text)))
+        }
+        Some(("joined", append)) => {
+            let Command::Add(add) = command(append) else { panic!("{line}") };
+            let appends = Appends::of([(&add.key, add.fields.iter())].into_iter());
+            let options = vec![add.options_for_joining().unwrap()];
+            Request::Command(Command::AddEach(appends.with_options(options)))
+        }
+        _ => {
+            let mut words = Words::new(&line);
+            let request = words.request();
+            assert!(words.is_empty(), "left over in: {line}");
+            request
+        }
+    }
+}
 
 /// A large state, with its blocks in a store as after a checkpoint.
 struct Shard<'a> {
@@ -149,17 +190,26 @@ impl Shard<'_> {
                     count: 10,
                 });
                 self.ask(&Query::OldestUnacknowledged { key: "s".into(), group: "g".into() });
+                self.ask(&Query::StreamPage { prefix: "".into(), from: "".into(), count: 10 });
+                let id = EntryId::new(700, 0);
+                self.ask(&Query::Blocker { key: "s".into(), group: "g".into(), id });
+                self.ask(&Query::RangeUnlessTrimmed {
+                    key: "s".into(),
+                    start: id,
+                    end: EntryId::MAX,
+                    count: Some(10),
+                    reverse: false,
+                    trimmed_up_to: id,
+                });
             }
             _ => {
                 let Reply::Count(length) = self.ask(&Query::Length { key: "s".into() }) else {
                     panic!()
                 };
-                let mut words = Words::new(&line.replace("LENGTH", &length.to_string()));
-                match words.request() {
+                match request(line, length) {
                     Request::Command(command) => self.propose(&command),
                     Request::Query(query) => drop(self.ask(&query)),
                 }
-                assert!(words.is_empty(), "left over in: {line}");
             }
         }
     }
@@ -182,7 +232,7 @@ impl Shard<'_> {
             is_damaged: &|_| false,
         };
         FetchForecast::new(self.blocks).add_command(&mut outlook, command);
-        state.apply(self.blocks, stamp, command).unwrap();
+        state.apply_with(Some(&Lines), self.blocks, stamp, command).unwrap();
         state.undelivered(b"s", b"g", stamp.now_ms, 100);
         state.has_entry_for(b"s", b"g", stamp.now_ms);
     }
@@ -223,13 +273,19 @@ fn the_work_of_a_request_does_not_grow_with_the_backlog() {
 #[test]
 fn followers_can_tell_the_rare_commands_from_all_others() {
     const SIZE: u64 = 2000;
-    let (state, _) = BACKLOGS.iter().find(|it| it.name == "pending").unwrap().build(SIZE);
-    for (cost, line) in ROWS.iter().filter(|(_, line)| line.contains(' ')) {
-        if let Request::Command(command) =
-            Words::new(&line.replace("LENGTH", &SIZE.to_string())).request()
-        {
-            assert_eq!(state.visited_items(&command) >= SIZE, *cost == Rare, "{line}");
+    let (mut state, blocks) = BACKLOGS.iter().find(|it| it.name == "pending").unwrap().build(SIZE);
+    let now = state.clock();
+    for (cost, line) in ROWS.iter().filter(|(cost, line)| *cost == Rare || line.contains(' ')) {
+        if let Request::Command(command) = request(line, SIZE) {
+            assert_eq!(state.visited_items(now, &command) >= SIZE, *cost == Rare, "{line}");
         }
+    }
+
+    state.apply(&blocks, now, &command("pexpire s 5")).unwrap();
+    let after_expiry = Stamp { now_ms: now.now_ms + 6 };
+    for line in ["tick", "xack s g 7"] {
+        assert_eq!(state.visited_items(now, &command(line)), 0, "{line}");
+        assert!(state.visited_items(after_expiry, &command(line)) >= SIZE, "{line}");
     }
 }
 

@@ -15,8 +15,8 @@ use crate::stored::{Stored, new_state};
 
 const NOW: Stamp = Stamp { now_ms: 1_000 };
 
-/// The argument of a call is a line of a text script, or the channel of `publish`. Its value is the
-/// reply as text.
+/// A call has the words of a line of a text script, or `line` and such a line, or `publish` and a channel.
+/// Its value is the reply as text.
 pub(crate) struct Lines;
 
 impl Dialect for Lines {
@@ -25,8 +25,9 @@ impl Dialect for Lines {
             let channel = words[1].clone();
             return Call::Publish(Message { is_sharded: false, channel, payload: Bytes::new() });
         }
-        let line = std::str::from_utf8(&words[1]).unwrap();
-        Call::Step(Box::new(match Words::new(line).request() {
+        let words = if words[0] == "line" { &words[1..2] } else { words };
+        let line = String::from_utf8(words.join(&b' ')).unwrap();
+        Call::Step(Box::new(match Words::new(&line).request() {
             Request::Query(query) => Step::Query(query),
             Request::Command(command) => Step::Command(command),
         }))

@@ -65,7 +65,10 @@ pub(super) fn rare_time(state: &State, proposals: &mut dyn Iterator<Item = Bytes
     if state.group_items() < ITEMS_MIN {
         return Duration::ZERO;
     }
-    let runs = proposals.filter_map(|it| Batch::decode(&it).ok()).flat_map(|batch| batch.runs);
-    let items = runs.flat_map(|run| run.commands).map(|it| state.visited_items(&it)).max();
+    let most_items = |batch: Batch| {
+        let commands = batch.runs.iter().flat_map(|run| &run.commands);
+        commands.map(|command| state.visited_items(batch.stamp, command)).max()
+    };
+    let items = proposals.filter_map(|it| Batch::decode(&it).ok()).filter_map(most_items).max();
     Duration::from_micros(items.unwrap_or(0) * ITEM_MICROS)
 }

@@ -4,7 +4,7 @@
 use base::{Entropy, EntryId, Incarnation, NodeId, SeededEntropy};
 use store::{CheckpointNumber, Memory, PUT_PARTS_MAX, Part, Switch};
 use streams::command::{
-    Add, AddId, AutoClaim, Claim, GroupStart, Keep, ReadFrom, References, Trim,
+    Add, AddAll, AddId, AutoClaim, Claim, GroupStart, Keep, ReadFrom, References, Trim,
 };
 use streams::id::{PageNumber, StreamNumber};
 use streams::limits::LOG_ENTRY_COST_BYTES_MAX;
@@ -245,16 +245,22 @@ fn a_repeated_run_is_applied_once_and_gets_the_same_replies_after_a_restart() {
     assert_eq!(kept.data.last_applied(&origin(1)), Some(3));
 }
 
-#[test]
-fn a_repeated_read_gets_its_entries_after_their_stream_was_evicted() {
-    let mut kept = StoredData::new();
+/// Creates a group of the stream `k`, and delivers all entries to it.
+fn read_by_new_group() -> [Command; 2] {
     let key = Bytes::from_static(b"k");
     let group = Bytes::from_static(b"g");
     let streams = vec![(key.clone(), ReadFrom::New)];
     let read = ReadGroup { group: group.clone(), streams, ..ReadGroup::default() };
     let start = GroupStart::After(EntryId::MIN);
     let create = Command::GroupCreate { key, group, start, make_stream: false, entries_read: None };
-    let proposal = propose(1, 1, vec![add("a"), create, Command::ReadGroup(read)]);
+    [create, Command::ReadGroup(read)]
+}
+
+#[test]
+fn a_repeated_read_gets_its_entries_after_their_stream_was_evicted() {
+    let mut kept = StoredData::new();
+    let [create, read] = read_by_new_group();
+    let proposal = propose(1, 1, vec![add("a"), create, read]);
     let first = kept.apply(&proposal).runs;
     assert!(first[0][2].has_entries());
     kept.checkpoint();
@@ -393,6 +399,26 @@ fn a_costly_log_entry_leaves_its_further_transactions_for_the_next_one() {
         assert_eq!(data.apply(&proposal).runs[1].len(), answered);
         assert_eq!(data.apply(&proposal).runs[1].len(), 2);
     }
+}
+
+#[test]
+fn a_follower_expects_a_long_silence_only_from_a_rare_command_on_a_backlog() {
+    const PENDING_COUNT: usize = 20_000;
+    let mut kept = StoredData::new();
+    let key = Bytes::from_static(b"k");
+    let delete = Command::DeleteKeys { keys: vec![key.clone()] };
+    let expected = |kept: &StoredData, command| {
+        let proposals = [vec![add("a")], vec![add("b"), command]].map(|it| propose(1, 1, it));
+        kept.data.rare_time(&mut proposals.into_iter())
+    };
+    let entries = vec![Texts::of(["f", "v"]); PENDING_COUNT];
+    let fill = Command::AddAll(AddAll { key, last_id: None, producer: None, entries });
+    kept.apply(&propose(1, 1, vec![fill]));
+    assert_eq!(expected(&kept, delete.clone()), Duration::ZERO);
+
+    kept.apply(&propose(2, 2, read_by_new_group().into()));
+    assert!(expected(&kept, delete) >= Duration::from_millis(200));
+    assert_eq!(expected(&kept, add("c")), Duration::ZERO);
 }
 
 #[test]

@@ -90,6 +90,7 @@ pub(super) const BACKLOGS: &[Backlog] = &[
             "xgroup patch s g max-pending maxpending 5",
         ],
     ),
+    jobs("scheduled and due", "", &["each 1 xschedule s in 500 name nN k a", "later"]),
     jobs("blocked by ORDERBY", "ackwait 1000 orderby k", &[READ_AHEAD]),
     jobs("blocked by FAIRBY", "ackwait 1000 fairby k perkey 2", &[READ_AHEAD]),
     Backlog {
@@ -172,6 +173,7 @@ impl Backlog {
 pub(super) struct CachedBlocks {
     blocks: BTreeMap<BlockKey, Arc<Block>>,
     pages: BTreeMap<PageNumber, Arc<IndexPage>>,
+    parts: BTreeMap<Bytes, Bytes>,
 }
 
 impl CachedBlocks {
@@ -186,6 +188,7 @@ impl CachedBlocks {
             pages: pages
                 .map(|(number, value)| (number, IndexPage::decode(value).unwrap().into()))
                 .collect(),
+            parts: store.parts.clone(),
         }
     }
 }
@@ -195,8 +198,8 @@ impl Blocks for CachedBlocks {
         self.blocks.get(&key).cloned()
     }
 
-    fn timetable_part(&self, _: TimetableKey) -> Option<Bytes> {
-        None
+    fn timetable_part(&self, key: TimetableKey) -> Option<Bytes> {
+        self.parts.get(&streams::timetable_part_key(key)).cloned()
     }
 
     fn stream_parts(&self, _: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
