@@ -46,14 +46,13 @@ pub fn parse<I: FromStr<Err: Display>>(text: &str) -> Result<Parsed<I>, serde_js
     if serde_json::from_str::<FullEntry<I, &RawValue>>(text)
         .is_ok_and(|it| has_form_of_fields(it.fields))
     {
-        return serde_json::from_str::<FullEntry<I, ParsedFields>>(text).map(|entry| Parsed {
-            id: entry.id.map(|Id(id)| id),
-            fields: entry.fields.0,
-            is_plain: false,
-        });
+        let FullEntry { id, fields: ParsedFields(fields) } = serde_json::from_str(text)?;
+        return Ok(Parsed { form: Form::Entry { id: id.map(|Id(id)| id) }, fields });
     }
     let ParsedFields(fields) = serde_json::from_str(text)?;
-    Ok(Parsed { id: None, fields, is_plain: true })
+    let has_fields_member = fields.iter().any(|(name, _)| name == "fields");
+    let form = if has_fields_member { Form::PlainWithFieldsMember } else { Form::Plain };
+    Ok(Parsed { form, fields })
 }
 
 /// Parses the fields alone: an object, or a list of pairs.
@@ -78,11 +77,20 @@ impl Display for WithoutPosition {
 /// A parsed entry.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Parsed<I> {
-    pub id: Option<I>,
+    pub form: Form<I>,
     pub fields: Fields,
-    /// Whether the JSON was a plain object of fields, like `{"name": "value"}`. A member `id` is then an
-    /// ordinary field, not the entry's id.
-    pub is_plain: bool,
+}
+
+/// Which of the JSON forms a parsed entry had.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Form<I> {
+    /// One of the two forms that Weir writes, with or without the id.
+    Entry { id: Option<I> },
+    /// An object in which every member is a field, even one that is named `id`.
+    Plain,
+    /// A plain object with a member named `fields`. It may be the log record of another program, or an
+    /// exported entry that is damaged.
+    PlainWithFieldsMember,
 }
 
 struct Line<'a> {
@@ -251,7 +259,7 @@ mod tests {
             fields.iter().map(|(name, value)| (copied(name), copied(value))).collect();
         let line = line(15, &fields);
         assert_eq!(line, expected);
-        assert_eq!(parse(&line).unwrap(), Parsed { id: Some(15), fields, is_plain: false });
+        assert_eq!(parse(&line).unwrap(), Parsed { form: Form::Entry { id: Some(15) }, fields });
     }
 
     #[test]
@@ -295,7 +303,7 @@ mod tests {
             (r#"{"fields": "wheat", "photo": {"base64": "/w=="}}"#, vec![("fields", "wheat")]),
         ] {
             let parsed = parse(line).unwrap();
-            assert!(parsed.is_plain && parsed.id.is_none(), "{line}");
+            assert!(!matches!(parsed.form, Form::Entry { .. }), "{line}");
             for (at, (name, value)) in expected.into_iter().enumerate() {
                 assert_eq!(parsed.fields[at], (name.into(), value.into()), "{line}");
             }

@@ -12,7 +12,7 @@ use weir_client::EntryId;
 use super::error::ENTRY_BYTES_MAX;
 use super::error::{Flaw, InputError, InvalidObject, Misplaced};
 use super::record::{Place, Record, Records};
-use port_common::entry_json::{self, Parsed, WithoutPosition};
+use port_common::entry_json::{self, Form, Parsed, WithoutPosition};
 
 /// JSON input: one object per line, objects over several lines, or a list of objects.
 pub(super) struct Json<R> {
@@ -145,13 +145,15 @@ impl Offset {
 impl<R: BufRead> Records for Json<R> {
     fn next(&mut self) -> Result<Option<Record>, InputError> {
         let Some(line) = self.find_object()? else { return Ok(None) };
-        let Parsed { id, fields, is_plain } = self.object()?;
-        if self.keeps_ids && is_plain {
-            return Err(Flaw::NoFields.at(line));
-        }
-        if self.is_export && is_plain && fields.iter().any(|(name, _)| name == "fields") {
-            return Err(Flaw::DamagedExport.at(line));
-        }
+        let Parsed { form, fields } = self.object()?;
+        let id = match form {
+            Form::Entry { id } => id,
+            _ if self.keeps_ids => return Err(Flaw::NoFields.at(line)),
+            Form::PlainWithFieldsMember if self.is_export => {
+                return Err(Flaw::DamagedExport.at(line));
+            }
+            Form::Plain | Form::PlainWithFieldsMember => None,
+        };
         self.is_export |= id.is_some();
         let place = match &mut self.listed {
             Some(count) => {
