@@ -66,7 +66,7 @@ async fn run(client: Client, mut appends: mpsc::UnboundedReceiver<Waiting>) {
     let mut queue = Queue::new(client.0.timeout);
     let mut attempts = FuturesUnordered::new();
     // `None` while a new batch is in its first attempt.
-    let mut kind = Some(CallKind::Single);
+    let mut kind = Some(CallKind::WithDeadline);
     let mut idle_at = Instant::now();
     let mut arrived = Vec::new();
     loop {
@@ -83,9 +83,12 @@ async fn run(client: Client, mut appends: mpsc::UnboundedReceiver<Waiting>) {
                     kind = Some(next_kind);
                     idle_at = Instant::now() + LINGER;
                 }
-                attempts.extend(queue.take_results(batch, results).map(|rest| attempt(&client, rest, CallKind::Single)));
+                let rest = queue.take_results(batch, results);
+                attempts.extend(rest.map(|rest| attempt(&client, rest, CallKind::WithDeadline)));
             }
-            () = sleep_until(idle_at), if matches!(kind, Some(CallKind::Open(_))) => kind = Some(CallKind::Single),
+            () = sleep_until(idle_at), if matches!(kind, Some(CallKind::Open(_))) => {
+                kind = Some(CallKind::WithDeadline);
+            }
             else => return,
         }
     }

@@ -16,8 +16,9 @@ use crate::{Client, Detail, Error, limits};
 
 /// How a batch is sent.
 pub(super) enum CallKind {
-    /// By a call with a deadline, before which the node answers for the shards that work.
-    Single,
+    /// The batch has a call of its own, with a deadline. If a shard is stuck, the node still answers for the
+    /// other shards before that deadline.
+    WithDeadline,
     /// The batch uses a call that stays open between batches, which is cheaper. With `None`, this batch opens
     /// that call.
     Open(Option<Box<Call>>),
@@ -44,10 +45,10 @@ pub(super) async fn attempt(client: &Client, mut batch: Batch, kind: CallKind) -
     let for_all = |error: Error| vec![Err(error); batch.appends.len()];
     if batch.is_stale() {
         let results = for_all(Error::Unavailable(Detail::new("this process was frozen")));
-        return Attempted { batch, results, next_kind: CallKind::Single };
+        return Attempted { batch, results, next_kind: CallKind::WithDeadline };
     }
     let (open, deadline, limit) = match kind {
-        CallKind::Single => (None, Some(batch.limit()), batch.limit()),
+        CallKind::WithDeadline => (None, Some(batch.limit()), batch.limit()),
         // The other streams of the batch get their results only from the next attempt.
         CallKind::Open(open) => (open, None, batch.limit() / 2),
     };
@@ -68,7 +69,8 @@ pub(super) async fn attempt(client: &Client, mut batch: Batch, kind: CallKind) -
         client.leave(&node, None);
     }
     // After a failure, a node may refuse the later appends of the same call.
-    let next_kind = if errors().next().is_some() { CallKind::Single } else { CallKind::Open(call) };
+    let next_kind =
+        if errors().next().is_some() { CallKind::WithDeadline } else { CallKind::Open(call) };
     Attempted { batch, results, next_kind }
 }
 
