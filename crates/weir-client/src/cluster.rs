@@ -3,11 +3,12 @@
 use std::sync::atomic::Ordering;
 
 use futures::Stream;
-use tonic::Status;
 use tonic::codec::Streaming;
+use tonic::{Response, Status};
 use weir_proto::v1;
 
-use crate::error::{Effect, NextStep, next_step};
+use crate::connect::ChosenNode;
+use crate::error::{Effect, NextStep, never_sent, next_step};
 use crate::{Client, Detail, Error};
 
 pub use weir_proto::v1::{
@@ -63,12 +64,30 @@ impl Client {
     ///
     /// If no node answers or the password is wrong.
     pub async fn brief_status(&self) -> Result<NodeStatus, Error> {
-        self.call(Effect::Read, |node| {
-            let mut request = self.request(v1::StatusRequest {});
-            request.metadata_mut().insert(v1::BRIEF, 1.into());
-            async move { node.cluster().status(request).await }
-        })
-        .await
+        self.call(Effect::Read, |node| self.brief_status_of(node)).await
+    }
+
+    /// [`Client::brief_status`] of the node at an address. Returns `None` at once if no connection can be
+    /// made, where other calls try again until their timeout.
+    ///
+    /// # Errors
+    ///
+    /// If the address is not `host:port`, the node does not answer, or the password is wrong.
+    pub async fn brief_status_at(&self, address: &str) -> Result<Option<NodeStatus>, Error> {
+        let only = &self.only(address)?;
+        let attempt = |node| async move {
+            match only.brief_status_of(node).await {
+                Err(status) if never_sent(&status) => Ok(Response::new(None)),
+                result => Ok(result?.map(Some)),
+            }
+        };
+        only.call(Effect::Read, attempt).await
+    }
+
+    async fn brief_status_of(&self, node: ChosenNode) -> Result<Response<NodeStatus>, Status> {
+        let mut request = self.request(v1::StatusRequest {});
+        request.metadata_mut().insert(v1::BRIEF, 1.into());
+        node.cluster().status(request).await
     }
 
     /// Fails unless the cluster uses at least this format. Older nodes would ignore the newer fields of

@@ -191,7 +191,7 @@ fn next_step_without_details(status: &Status, effect: Effect) -> NextStep {
 
 /// Whether the request certainly never left this client: connecting failed, or the connection
 /// closed before the request was written.
-fn never_sent(status: &Status) -> bool {
+pub(crate) fn never_sent(status: &Status) -> bool {
     let mut source = status.source();
     while let Some(error) = source {
         if error.is::<tonic::ConnectError>()

@@ -69,6 +69,13 @@ fn numbers(range: std::ops::Range<usize>) -> Vec<String> {
 }
 
 #[tokio::test]
+async fn an_address_that_refuses_connections_has_no_status() {
+    let gone = FakeNode::start();
+    gone.kill();
+    assert_eq!(client_of(&[&gone]).brief_status_at(&gone.address).await, Ok(None));
+}
+
+#[tokio::test]
 async fn an_unreachable_node_is_skipped() {
     let gone = FakeNode::start();
     let node = FakeNode::start();

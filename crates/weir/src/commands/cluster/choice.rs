@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use weir_client::{Client, NodeStatus};
 
@@ -48,15 +47,13 @@ pub(crate) fn has_cluster(status: &NodeStatus) -> bool {
 
 /// Asks every address for its cluster.
 pub(super) async fn find(client: &Client, addresses: &[String]) -> Vec<FoundCluster> {
-    let status_at = async |address: &String| {
-        // The client would retry a refused connection until the timeout.
-        TcpStream::connect(address).await.ok()?;
-        client.only(address).ok()?.brief_status().await.ok()
-    };
-    let answer_at = async |address: &String| {
-        let status = timeout(OTHERS_TIMEOUT, status_at(address)).await.ok()??;
-        Some((address.clone(), status))
-    };
+    let answer_at =
+        async |address: &String| match timeout(OTHERS_TIMEOUT, client.brief_status_at(address))
+            .await
+        {
+            Ok(Ok(Some(status))) => Some((address.clone(), status)),
+            _ => None,
+        };
     let answers =
         Vec::from_iter(join_all(addresses.iter().map(&answer_at)).await.into_iter().flatten());
     let mut clusters = group(&answers);
