@@ -58,9 +58,17 @@ fn with_group<T>(
     names: &cli::Names,
     work: impl AsyncFnOnce(ConsumerGroup) -> Result<T, Error>,
 ) -> Result<T, CommandError> {
+    with_client_and_group(common, names, async |_, group| work(group).await)
+}
+
+fn with_client_and_group<T>(
+    common: &crate::cli::Common,
+    names: &cli::Names,
+    work: impl AsyncFnOnce(&Client, ConsumerGroup) -> Result<T, Error>,
+) -> Result<T, CommandError> {
     let cli::Names { stream, group } = names;
     with_client(&common.cluster, async |client| {
-        work(client.group(stream.clone(), group.clone())).await
+        work(client, client.group(stream.clone(), group.clone())).await
     })
     .map_err(|failed| failed.with_context(&format!("group {group} of {stream}")))
 }

@@ -4,18 +4,19 @@ use futures::TryStreamExt;
 use serde_json::json;
 use weir_client::{Client, EntryId, Error, Position, Range};
 
-use super::with_group;
+use super::{with_client_and_group, with_group};
 use crate::cli::group::{Seek, SeekTarget};
 use crate::cli::values::implausible_time_warning;
 use crate::command_error::CommandError;
-use crate::commands::cluster::with_client;
 use crate::commands::{confirm, read};
 use crate::out;
 
 pub(super) fn run(args: &Seek) -> Result<(), CommandError> {
     let Seek { names, yes, common, .. } = args;
-    let before = with_group(common, names, async |group| group.status().await)?.last_delivered_id;
-    let after = with_client(&common.cluster, async |client| new_position(client, args).await)?;
+    let (before, after) = with_client_and_group(common, names, async |client, group| {
+        Ok((group.status().await?.last_delivered_id, new_position(client, args).await?))
+    })?;
+    // No connection stays open while the user thinks about the question.
     if !yes && after != before {
         confirm::ask(&effect(&names.group, before, after))?;
     }
