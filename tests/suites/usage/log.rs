@@ -1,6 +1,6 @@
 //! A stream as a log, from the command line and from Rust: searches, replays, gaps and batches.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use futures::TryStreamExt;
 use tests::grpc::block_on;
@@ -72,9 +72,20 @@ fn in_rust_a_bad_entry_of_a_batch_is_its_only_dead_letter_and_a_gap_can_be_an_er
         assert_eq!(group.status().await.unwrap().dead_letters_count, 1);
 
         assert_eq!(client.last_entry("jobs").await.unwrap().unwrap().id.ms, 6);
+        let since = Range::of("jobs").since(UNIX_EPOCH + Duration::from_millis(5));
+        assert_eq!(client.range(since).try_next().await.unwrap().unwrap().id.ms, 5);
         cluster.client(0).ask("XTRIM jobs MAXLEN 0");
         let mut pages = client.range_pages(Range::of("jobs").start(EntryId::new(6, 0)), "");
         let page = pages.try_next().await.unwrap().unwrap();
         assert!(matches!(page.without_gap(), Err(Error::NotFound(it)) if it.reason == "TRIMMED"));
+
+        cluster.client(0).ask("XADD jobs 7 f v");
+        let store_incomplete = |entries: Vec<Entry>| {
+            assert_eq!(entries.len(), 1);
+            stop.notify_one();
+            std::future::ready(Verdict::Ack)
+        };
+        let wait = Duration::from_millis(10);
+        group.worker().run_batches(500, wait, store_incomplete, stop.notified()).await.unwrap();
     });
 }

@@ -186,9 +186,13 @@ fn a_log_is_appended_on_a_condition_searched_and_resumed() {
     let as_first = ["-H", "If-Match: \"0\""];
     let ids = api.append(r#"[{"f": 1}, {"f": 2}, {"f": 3}]"#, &as_first).ok()["ids"].clone();
     api.append(ENTRY, &as_first).assert_refused(412, "LAST_ID_DIFFERS");
+    api.append(ENTRY, &["-H", "If-None-Match: *"]).assert_refused(412, "LAST_ID_DIFFERS");
     api.append(ENTRY, &["-H", "If-Match;"]).assert_refused(400, "BAD_PARAMETER");
     assert_eq!(read("reverse=true&limit=1&since=yesterday")["entries"][0]["id"], ids[2]);
+    assert_eq!(read("since=2200-01-01"), json!({"entries": []}));
     let second = json!([{"id": ids[1], "fields": {"f": "2"}}]);
+    let before_last = format!("reverse=true&limit=1&before={}", ids[2].as_str().unwrap());
+    assert_eq!(read(&before_last)["entries"], second);
     assert_eq!(read("where=f=2"), json!({"entries": second}));
     assert_eq!(read("where=f=2&limit=1"), json!({"entries": second, "next": ids[1]}));
 

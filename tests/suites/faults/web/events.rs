@@ -62,13 +62,16 @@ fn send(cluster: &Cluster, index: usize, lines: &[&str]) {
 
 #[test]
 #[ignore = "needs curl"]
-fn without_a_position_only_new_entries_come() {
+fn without_a_position_only_new_entries_come_and_with_a_filter_only_its_matches() {
     let (cluster, _) = one_node("");
     send(&cluster, 0, &["XADD s 1-0 f old"]);
     let mut follower = Follower::start(&cluster.nodes[0].http(), "", &[]);
     assert_eq!(follower.after, "1-0");
     send(&cluster, 0, &["XADD s 2-0 f new"]);
     follower.assert_entry("2-0", "new");
+
+    let filtered = "?since=1970-01-01T00:00:00Z&where=f=new";
+    Follower::start(&cluster.nodes[0].http(), filtered, &[]).assert_entry("2-0", "new");
 }
 
 #[test]
