@@ -2,6 +2,7 @@
 //! campaigns of `scripts/`. Nodes are observed as clients observe them, never from inside.
 
 pub mod blocked;
+pub mod cargo;
 pub mod client;
 pub mod cluster;
 pub mod conformance;

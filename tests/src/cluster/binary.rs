@@ -1,9 +1,12 @@
 //! The `weir` program under test, built at most once per process.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::sync::OnceLock;
 
+use anyhow::Context;
+
+use crate::cargo;
 use crate::patience::{self, Elections};
 
 /// The path of `weir`: `WEIR_TEST_BINARY`, or else what cargo builds from this tree.
@@ -40,22 +43,11 @@ fn find() -> anyhow::Result<PathBuf> {
     if let Some(path) = std::env::var_os("WEIR_TEST_BINARY") {
         return Ok(PathBuf::from(path));
     }
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut build = Command::new(cargo);
-    build.current_dir(root).args(["build", "--locked", "-q", "-p", "weir"]);
-    build.args(["--message-format", "json-render-diagnostics"]);
+    let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    build.args(["build", "-q", "-p", "weir"]);
     if !cfg!(debug_assertions) {
         build.arg("--release");
     }
-    let output = build.output()?;
-    let errors = String::from_utf8_lossy(&output.stderr);
-    anyhow::ensure!(output.status.success(), "weir cannot be built: {errors}");
-    // The last artifact with an executable is the program.
-    let lines = String::from_utf8_lossy(&output.stdout).into_owned();
-    let path = lines.lines().rev().find_map(|line| {
-        let message: serde_json::Value = serde_json::from_str(line).ok()?;
-        message["executable"].as_str().map(PathBuf::from)
-    });
-    path.ok_or_else(|| anyhow::anyhow!("cargo named no executable"))
+    let mut programs = cargo::build(build).context("weir cannot be built")?;
+    programs.remove("weir").context("cargo has built no program weir")
 }
