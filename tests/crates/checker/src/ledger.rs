@@ -1,6 +1,8 @@
 //! The ledger of test campaigns, `tests/data/ledger.csv`. Each run appends a line, and the next run of a
-//! campaign starts after its highest case. The manual shows the newest line of each campaign.
+//! campaign starts after its highest case, or repeats the cases that have failed. The manual shows the
+//! newest line of each campaign.
 
+use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -57,19 +59,33 @@ impl Ledger {
         Ok(Self { path, commit })
     }
 
-    /// The number of the campaign's next case: the one after the highest recorded.
+    /// The number of the campaign's next case: the one after the highest recorded. But if a run on the
+    /// campaign's newest commit has failed, its cases are next, so that no failure is passed over.
     ///
     /// # Errors
     /// The file can't be read, or one of the campaign's lines is malformed.
     pub fn next(&self, campaign: &str) -> io::Result<u64> {
-        let mut next = 1;
-        for line in fs::read_to_string(&self.path)?.lines().skip(1) {
-            let parts: Vec<&str> = line.split(',').collect();
-            if parts.get(2) == Some(&campaign) {
-                next = next.max(number(&parts, 3)? + number(&parts, 4)?);
+        let text = fs::read_to_string(&self.path)?;
+        let lines = text.lines().skip(1).map(|line| Vec::from_iter(line.split(',')));
+        let mut after_highest = 1;
+        let mut newest_commit = None;
+        let mut failed = BTreeSet::new();
+        for parts in lines.filter(|parts| parts.get(2) == Some(&campaign)) {
+            let commit = parts[1];
+            let first = number(&parts, 3)?;
+            let cases = number(&parts, 4)?;
+            let violations = number(&parts, 7)?;
+            after_highest = after_highest.max(first + cases);
+            if newest_commit.replace(commit) != Some(commit) {
+                failed.clear();
+            }
+            if violations > 0 {
+                failed.insert(first);
+            } else {
+                failed.remove(&first);
             }
         }
-        Ok(next)
+        Ok(failed.pop_first().unwrap_or(after_highest))
     }
 
     /// Begins a run of `campaign` (lower case, words joined by `-`) whose first case, or seed, has
@@ -80,7 +96,7 @@ impl Ledger {
         Run { ledger: self.clone(), campaign, first, began, is_written: false }
     }
 
-    /// Begins a run that continues after the last recorded case.
+    /// Begins a run that starts at [`Ledger::next`].
     ///
     /// # Errors
     /// As [`Ledger::next`].
@@ -235,7 +251,27 @@ mod tests {
         assert!(run().is_err());
         let text = fs::read_to_string(dir.path().join(PATH)).unwrap();
         assert!(text.ends_with(",kills,1,1,0,0,1,0.0\n"), "{text}");
-        assert_eq!(ledger.next("kills").unwrap(), 2);
+        assert_eq!(ledger.next("kills").unwrap(), 1);
+    }
+
+    #[test]
+    #[ignore = "needs git"]
+    fn failed_cases_are_repeated_until_they_pass() {
+        let dir = repository();
+        let ledger = Ledger::find(dir.path()).unwrap();
+        let failure = Figures { cases: 10, violations: 1, ..Figures::default() };
+        add(&ledger, "kills", 1, 10);
+        ledger.begin("kills", 11).end(failure).unwrap();
+        add(&ledger, "kills", 21, 10);
+        assert_eq!(ledger.next("kills").unwrap(), 11);
+
+        fs::write(dir.path().join("Cargo.toml"), "mended").unwrap();
+        commit_all(dir.path());
+        let ledger = Ledger::find(dir.path()).unwrap();
+        ledger.resume("kills").unwrap().end(failure).unwrap();
+        assert_eq!(ledger.next("kills").unwrap(), 11);
+        add(&ledger, "kills", 11, 10);
+        assert_eq!(ledger.next("kills").unwrap(), 31);
     }
 
     #[test]
