@@ -104,7 +104,7 @@ interfaces() {
     [ -x "$tools/bin/buf" ] || install_from_conda "$tools" actionlint=1.7.12 buf=1.66.0
     "$tools/bin/actionlint"
     git archive "$release:proto" | "$tools/bin/buf" breaking proto --against '-#format=tar'
-    # Its own profile optimises its 400 dependencies, which takes far longer than this check.
+    # By default, cargo-semver-checks is built with its 400 dependencies optimised, which takes far longer than this check.
     [ -x "$tools/bin/cargo-semver-checks" ] || cargo install -q --debug --locked cargo-semver-checks --version 0.51.0 --root "$tools" \
         --config 'profile.dev.package."*".opt-level=0' --config profile.dev.debug=false
     "$tools/bin/cargo-semver-checks" semver-checks -p weir-client --default-features --release-type minor --baseline-rev "$release"
