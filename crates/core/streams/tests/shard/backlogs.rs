@@ -275,7 +275,8 @@ fn followers_can_tell_the_rare_commands_from_all_others() {
     const SIZE: u64 = 2000;
     let (mut state, blocks) = BACKLOGS.iter().find(|it| it.name == "pending").unwrap().build(SIZE);
     let now = state.clock();
-    for (cost, line) in ROWS.iter().filter(|(cost, line)| *cost == Rare || line.contains(' ')) {
+    let is_request = |line: &str| !matches!(line, "upkeep" | "status" | "pages");
+    for (cost, line) in ROWS.iter().filter(|(_, line)| is_request(line)) {
         if let Request::Command(command) = request(line, SIZE) {
             assert_eq!(state.visited_items(now, &command) >= SIZE, *cost == Rare, "{line}");
         }

@@ -47,13 +47,11 @@ pub(crate) fn has_cluster(status: &NodeStatus) -> bool {
 
 /// Asks every address for its cluster.
 pub(super) async fn find(client: &Client, addresses: &[String]) -> Vec<FoundCluster> {
-    let answer_at =
-        async |address: &String| match timeout(OTHERS_TIMEOUT, client.brief_status_at(address))
-            .await
-        {
-            Ok(Ok(Some(status))) => Some((address.clone(), status)),
-            _ => None,
-        };
+    let answer_at = async |address: &String| {
+        let answer = timeout(OTHERS_TIMEOUT, client.brief_status_at(address)).await;
+        let Ok(Ok(Some(status))) = answer else { return None };
+        Some((address.clone(), status))
+    };
     let answers =
         Vec::from_iter(join_all(addresses.iter().map(&answer_at)).await.into_iter().flatten());
     let mut clusters = group(&answers);
