@@ -5,7 +5,7 @@
 //! attempt ── lacks something ──> forecast ──> fetch ──> attempt again, with what is held
 //! ```
 //! The forecast names all that a query will need, as far as that can be told. So a range of any
-//! length takes one fetch for its pages and one for its blocks.
+//! length takes one fetch for its pages and one for its blocks. A read of many entries starts with its forecast.
 
 use std::time::Duration;
 
@@ -77,14 +77,15 @@ impl<'a> Fetcher<'a> {
 
     /// Runs `operation`, fetches the values that it found missing, and repeats until none is missing.
     /// The operation must not change replicated state. `queries` tell what to fetch in addition to the
-    /// one value that an attempt found missing.
+    /// one value that an attempt found missing. The first of them is the one that `operation` answers.
     pub async fn run<T>(
         &mut self,
         queries: &[Query],
         mut operation: impl FnMut(&mut Data) -> Result<T, Broken>,
     ) -> Result<T, Unanswered> {
         for fetches in 0..FETCHES_MAX {
-            let lacked = match self.with_held(|data| data.without_store(&mut operation)) {
+            let attempt = |data: &mut Data| data.without_store(queries.first(), &mut operation);
+            let lacked = match self.with_held(attempt) {
                 Ok(done) => return done.map_err(Unanswered::Broken),
                 Err(lacked) => lacked,
             };

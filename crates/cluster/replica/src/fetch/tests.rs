@@ -8,6 +8,7 @@ use base::EntryId;
 use bytes::Bytes;
 use futures::FutureExt;
 use store::{CheckpointNumber, Part, Store, Switch};
+use streams::ShardSettings;
 use streams::command::{
     Add, Command, GroupStart, Keep, ReadFrom, ReadGroup, ReadLimits, References, Stamp, Trim,
 };
@@ -108,8 +109,9 @@ async fn a_cold_range_reads_its_page_and_its_blocks_once_and_nothing_on_the_shar
     }
 }
 
+/// Hundreds of readers that each built most of a reply in vain would hold up the shard's appends.
 #[tokio::test]
-async fn a_range_of_any_length_takes_few_attempts_without_a_cache() {
+async fn the_reply_to_a_long_cold_range_is_built_only_once() {
     for blocks in SIZES {
         let history = History::new(blocks, 0, Offload::threads());
         let queries = [range(1, u64::MAX)];
@@ -120,9 +122,23 @@ async fn a_range_of_any_length_takes_few_attempts_without_a_cache() {
         };
         let reply = Fetcher::new(&history.replica).run(&queries, attempt).await.unwrap();
         assert_eq!(numbers(&reply), Vec::from_iter(1..=blocks * BLOCK_ENTRIES));
-        assert_eq!(attempts, 3);
+        assert_eq!(attempts, 1);
         assert_eq!(history.take_reads(), Reads { blocks, pages: blocks / 256 - 1, on_thread: 0 });
     }
+}
+
+#[tokio::test]
+async fn a_repeated_long_range_is_answered_from_the_cache() {
+    let mut history = History::new(0, CACHE_BYTES, Offload::threads());
+    let settings = ShardSettings { revision: 2, block_entries_max: 4, ..ShardSettings::default() };
+    history.apply(Command::SetSettings(settings));
+    history.append(1300);
+    history.restart();
+    assert_eq!(history.read(range(1, 1199)).await.len(), 1199);
+    assert_eq!(history.take_reads().blocks, 301, "the forecast names one block too many");
+
+    history.read(range(1, 1199)).await;
+    assert_eq!(history.take_reads(), Reads::default());
 }
 
 #[tokio::test]

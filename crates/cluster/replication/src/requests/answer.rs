@@ -90,7 +90,8 @@ impl<'a> Answerer<'a> {
 
     /// Answers a query from memory. Returns `None` if it needs data from the store.
     pub fn cached(self, query: &Query) -> Result<Option<Reply<Entry>>, RequestError> {
-        let attempt = |data: &mut Data| data.without_store(|data| self.answer(data, query));
+        let attempt =
+            |data: &mut Data| data.without_store(Some(query), |data| self.answer(data, query));
         let answered =
             self.group.replica.unless_torn(attempt).ok_or(RequestError::OutcomeUnknown)?;
         answered.ok().transpose().map_err(|broken| self.break_with(&broken))

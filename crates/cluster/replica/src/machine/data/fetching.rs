@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use streams::command::ReadLimits;
 use streams::query::Query;
 use streams::{FetchForecast, Need};
 use tokio::sync::Notify;
@@ -24,17 +25,42 @@ const FOLLOWING_MAX: usize = 64;
 /// many bytes, no further query is added to it.
 pub(crate) const FORECAST_BYTES: u64 = 4 << 20;
 
+/// A reply with up to this many entries is so quickly built that a forecast before each attempt would not pay.
+const FEW_ENTRIES: u64 = 1000;
+
 /// The values that must be fetched from the store, each with its approximate size in bytes.
 pub(crate) type Missing = BTreeMap<Need, u64>;
 
 impl Data {
     /// Runs an operation without letting it read from the store. If it needed values that are not in
     /// memory, the error names the first. The operation must not change replicated state.
-    pub fn without_store<T>(&mut self, run: impl FnOnce(&mut Self) -> T) -> Result<T, Need> {
+    ///
+    /// If the operation answers a `query` for many entries, it is not even started while a value is missing: it
+    /// might build most of a large reply in vain.
+    pub fn without_store<T>(
+        &mut self,
+        query: Option<&Query>,
+        run: impl FnOnce(&mut Self) -> T,
+    ) -> Result<T, Need> {
+        if let Some(need) =
+            query.filter(|it| asks_for_many(it)).and_then(|it| self.first_missing(it))
+        {
+            return Err(need);
+        }
         self.blocks.may_block = false;
         let done = run(self);
         self.blocks.may_block = true;
         self.blocks.lacked.take().map_or(Ok(done), Err)
+    }
+
+    /// The first value of a query's forecast that must be fetched.
+    fn first_missing(&self, query: &Query) -> Option<Need> {
+        let pages = PagesInMemory(&self.blocks);
+        let mut forecast = FetchForecast::new(&pages);
+        forecast.add_query(&self.state, query);
+        // The read may end before the last block of its forecast. That block would then never enter the cache.
+        forecast.needs.pop_if(|(need, _)| matches!(need, Need::Block(_)));
+        forecast.needs.into_iter().map(|(need, _)| need).find(|need| self.blocks.must_fetch(*need))
     }
 
     /// Runs an operation with access to the fetched values in `held` that are still valid. The next
@@ -118,5 +144,18 @@ impl Data {
     /// only the values that are in memory now.
     pub(crate) fn end_renewal(&mut self, renewal: Renewal) {
         self.cursors.end_renewal(&self.state, &self.blocks, renewal);
+    }
+}
+
+/// Whether a read is limited only by a large COUNT, or has none, which XREAD writes as 0. A read with another limit
+/// or a condition may need much less than its forecast names.
+fn asks_for_many(query: &Query) -> bool {
+    match query {
+        Query::Range { count, .. } => count.is_none_or(|count| count > FEW_ENTRIES),
+        Query::RangeRest(rest) => rest.count > FEW_ENTRIES,
+        Query::Read { count, limits, .. } => {
+            *limits == ReadLimits::default() && (*count == 0 || *count > FEW_ENTRIES)
+        }
+        _ => false,
     }
 }
