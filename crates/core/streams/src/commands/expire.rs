@@ -7,10 +7,8 @@ use bytes::Bytes;
 use crate::api::command::{Command, ExpireCondition, ExpireTime};
 use crate::api::error::Refusal;
 use crate::api::event::Event;
-use crate::api::limits::EXPIRE_KEYS_MAX;
 use crate::api::reply::Reply;
 use crate::api::schedule::ExpiredScheduled;
-use crate::shard::listed::Listed;
 use crate::shard::state::State;
 
 use super::context::{ApplyContext, Outcome};
@@ -37,7 +35,7 @@ impl ApplyContext<'_> {
         Ok(Reply::Count(1))
     }
 
-    /// Converts an expiry to a Unix time in milliseconds, and checks one that was given as such.
+    /// Converts an expiry to a Unix time in milliseconds. Refuses an absolute time that [`Self::check_expiry`] refuses.
     pub(super) fn at_ms(&self, time: ExpireTime) -> Result<u64, Refusal> {
         let at_ms = time.unix_ms(self.now_ms);
         match time {
@@ -57,8 +55,7 @@ impl ApplyContext<'_> {
 
     pub(super) fn expire_due(&mut self) -> Outcome {
         self.state.discard_restoring(|it| it.is_abandoned(self.now_ms));
-        let due = self.state.due(self.now_ms).take(EXPIRE_KEYS_MAX);
-        let due: Vec<Bytes> = due.map(Listed::to_key).collect();
+        let due: Vec<Bytes> = self.state.next_expired(self.now_ms).collect();
         for key in &due {
             self.remove_expired(key);
         }

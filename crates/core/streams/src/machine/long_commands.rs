@@ -1,12 +1,13 @@
 //! Recognises the rare commands whose time grows with a backlog, before they are applied. This is a hint for
 //! elections, and no reply depends on it.
 
+use std::collections::BTreeMap;
+
 use base::EntryId;
 use bytes::Bytes;
 use script::{CallSite, Program};
 
-use crate::api::command::{Add, Command, Keep, Stamp, Trim};
-use crate::api::limits::EXPIRE_KEYS_MAX;
+use crate::api::command::{Add, Appends, Command, Keep, Stamp, Trim};
 use crate::api::memory::{Footprint, MemoryKind};
 use crate::api::scripting::Script;
 use crate::api::string::StringCommand;
@@ -30,21 +31,17 @@ impl State {
         expired.chain(command.with_steps().map(|step| self.visited_by_step(now_ms, step))).sum()
     }
 
+    /// A transaction itself visits nothing: the caller adds up its steps.
+    #[expect(clippy::too_many_lines, reason = "a table with one row for each command")]
     fn visited_by_step(&self, now_ms: u64, step: &Command) -> u64 {
-        let of_all_keys = || step.keys().map(|key| self.items_of(key)).sum();
         match step {
-            Command::Flush => self.group_items(),
+            Command::Flush | Command::WriteOff(_) => self.group_items(),
             Command::Trim { key, trim }
             | Command::Add(Add { key, trim: Some(trim), .. })
             | Command::AddIfLast { add: Add { key, trim: Some(trim), .. }, .. } => {
                 self.trimmed_items(key, trim)
             }
-            // The trims of a pipeline mostly repeat each other, and only the first removes much.
-            Command::AddEach(appends) => appends
-                .trims()
-                .map(|(_, key, trim)| self.trimmed_items(key, &trim))
-                .max()
-                .unwrap_or(0),
+            Command::AddEach(appends) => self.trimmed_by_all(appends),
             Command::SetPolicy { .. }
             | Command::UpdatePolicy { .. }
             | Command::GroupSetId { .. }
@@ -54,15 +51,78 @@ impl State {
             | Command::Copy { .. }
             | Command::DeleteKeys { .. }
             | Command::String(StringCommand::Set { .. })
-            | Command::StoreRange(_) => of_all_keys(),
+            | Command::StoreRange(_) => self.items_of_keys(step),
             Command::Rename { to, .. } => self.items_of(to),
-            Command::Expire { time, .. } if time.unix_ms(now_ms) <= now_ms => of_all_keys(),
-            Command::ExpireDue => {
-                self.due(now_ms).take(EXPIRE_KEYS_MAX).map(|it| self.items_of(&it.to_key())).sum()
+            Command::Expire { time, .. } if time.unix_ms(now_ms) <= now_ms => {
+                self.items_of_keys(step)
             }
-            Command::Script(script) if of_all_keys() > 0 && has_rare_call(script) => of_all_keys(),
-            _ => 0,
+            Command::ExpireDue => self.next_expired(now_ms).map(|key| self.items_of(&key)).sum(),
+            Command::Script(script) => {
+                let items = self.items_of_keys(step);
+                if items > 0 && has_rare_call(script) { items } else { 0 }
+            }
+            Command::Add(_)
+            | Command::AddIfLast { .. }
+            | Command::AddAll(_)
+            | Command::Schedule(_)
+            | Command::Unschedule { .. }
+            | Command::ConfigureProducers { .. }
+            | Command::SetRetention { .. }
+            | Command::DeleteEntriesWith { .. }
+            | Command::AckDelete { .. }
+            | Command::DeleteEntries { .. }
+            | Command::GroupCreate { .. }
+            | Command::ConsumerCreate { .. }
+            | Command::ReadGroup(_)
+            | Command::Ack { .. }
+            | Command::Nack(_)
+            | Command::NackFor { .. }
+            | Command::Pause { .. }
+            | Command::Extend { .. }
+            | Command::Redrive { .. }
+            | Command::RedriveRange(_)
+            | Command::Restore { .. }
+            | Command::GroupEnsure { .. }
+            | Command::Fetch(_)
+            | Command::Settle { .. }
+            | Command::Claim(_)
+            | Command::AutoClaim(_)
+            | Command::String(_)
+            | Command::Collection { .. }
+            | Command::MoveItem(_)
+            | Command::Expire { .. }
+            | Command::Persist { .. }
+            | Command::GroupDue { .. }
+            | Command::Retain { .. }
+            | Command::ScheduleDue { .. }
+            | Command::CronsDue { .. }
+            | Command::Watch { .. }
+            | Command::SetSettings(_)
+            | Command::SetDefaults(_)
+            | Command::DeleteIdle { .. }
+            | Command::ExpireIds { .. }
+            | Command::LowerClock
+            | Command::ClampTimes
+            | Command::Split { .. }
+            | Command::Transaction(_)
+            | Command::Void
+            | Command::Misplaced
+            | Command::Damaged => 0,
         }
+    }
+
+    /// Of the trims of one stream, only the largest counts: the others find its entries gone.
+    fn trimmed_by_all(&self, appends: &Appends) -> u64 {
+        let mut largest = BTreeMap::new();
+        for (_, key, trim) in appends.trims() {
+            let items = largest.entry(key).or_insert(0);
+            *items = self.trimmed_items(key, &trim).max(*items);
+        }
+        largest.into_values().sum()
+    }
+
+    fn items_of_keys(&self, command: &Command) -> u64 {
+        command.keys().map(|key| self.items_of(key)).sum()
     }
 
     fn items_of(&self, key: &[u8]) -> u64 {

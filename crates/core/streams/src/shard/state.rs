@@ -22,6 +22,7 @@ use crate::api::budgets::Budgets;
 use crate::api::command::Stamp;
 use crate::api::error::Fault;
 use crate::api::id::{BlockKey, StreamNumber};
+use crate::api::limits::EXPIRE_KEYS_MAX;
 use crate::api::restriction::Restriction;
 use crate::api::rules::{Behaviour, Rules};
 use crate::api::schedule::ExpiredScheduled;
@@ -495,6 +496,11 @@ impl State {
     pub(crate) fn due(&self, now_ms: u64) -> impl Iterator<Item = Listed<'_>> {
         let passed = self.expiring.range(..(now_ms, StreamNumber(0)));
         passed.filter_map(|(_, number)| self.listed_as(*number))
+    }
+
+    /// The expired keys that the next `Command::ExpireDue` removes.
+    pub(crate) fn next_expired(&self, now_ms: u64) -> impl Iterator<Item = Bytes> {
+        self.due(now_ms).take(EXPIRE_KEYS_MAX).map(Listed::to_key)
     }
 
     /// Assigns a free key to a stream in memory.

@@ -62,7 +62,7 @@ fn run(shard: &mut Stored, level: MemoryLevel, line: &str) -> Reply<Entry> {
 }
 
 fn calling(calls: [&str; 2]) -> Command {
-    Command::Script(script(&calls.map(|it| format!("redis.call('line', '{it}')")).join(" ")))
+    Command::Script(script(&calls.map(|it| format!("redis.call('{it}')")).join(" ")))
 }
 
 fn delivered(reply: Reply<Entry>) -> Vec<Entry> {

@@ -41,7 +41,7 @@ impl Cost {
     }
 }
 
-/// The lines are those of [`request`], or one of the words in [`Shard::run`].
+/// Each row has a line for [`Work::parse`], and says how its work may grow.
 const ROWS: &[(Cost, &str)] = &[
     (Bounded, "xadd s * k a"),
     (Bounded, "xadd s idmp p 1 * k a"),
@@ -132,6 +132,7 @@ const ROWS: &[(Cost, &str)] = &[
     (Rare, "xgroup destroy s g"),
     (Rare, "copy s {s}2"),
     (Rare, "del s"),
+    (Rare, "mset s v"),
     (Rare, "xadd s iflast LENGTH maxlen 0 * k a"),
     (Rare, "joined xadd s maxlen 0 * k a"),
     (Rare, "script xtrim s maxlen 0"),
@@ -141,28 +142,56 @@ const ROWS: &[(Cost, &str)] = &[
     (Rare, "flush"),
 ];
 
-/// Parses a line of a text script, in which `LENGTH` stands for the length of the stream. After the word
-/// `script` a script calls the line, and after `joined` it is an append of a pipeline.
-fn request(line: &str, length: u64) -> Request {
-    let line = line.replace("LENGTH", &length.to_string());
+/// What a row of the table makes the shard do.
+enum Work {
+    Request(Box<Request>),
+    /// The leader's search for background work, and the commands that it finds.
+    Upkeep,
+    /// The shard's part of `weir status`.
+    Status,
+    /// The paged queries of the gRPC API, for which text scripts have no words.
+    Pages,
+}
+
+impl Work {
+    /// `LENGTH` in the line stands for `length`, the length of the stream.
+    fn parse(line: &str, length: u64) -> Self {
+        match line {
+            "upkeep" => Self::Upkeep,
+            "status" => Self::Status,
+            "pages" => Self::Pages,
+            _ => Self::Request(Box::new(request(&line.replace("LENGTH", &length.to_string())))),
+        }
+    }
+}
+
+/// Parses a line of a text script. The prefix `script` wraps the command in a Lua script, and the prefix
+/// `joined` turns an append into the joined appends of a pipeline.
+fn request(line: &str) -> Request {
     match line.split_once(' ') {
         Some(("script", call)) => {
             let text = format!("return redis.call('{}')", call.replace(' ', "', '"));
             Request::Command(Command::Script(script(&text)))
         }
-        Some(("joined", append)) => {
-            let Command::Add(add) = command(append) else { panic!("{line}") };
-            let appends = Appends::of([(&add.key, add.fields.iter())].into_iter());
-            let options = vec![add.options_for_joining().unwrap()];
-            Request::Command(Command::AddEach(appends.with_options(options)))
-        }
+        Some(("joined", append)) => Request::Command(joined(&[append])),
         _ => {
-            let mut words = Words::new(&line);
+            let mut words = Words::new(line);
             let request = words.request();
             assert!(words.is_empty(), "left over in: {line}");
             request
         }
     }
+}
+
+fn joined(lines: &[&str]) -> Command {
+    let parse = |line: &&str| {
+        let Command::Add(add) = command(line) else { panic!("{line}") };
+        add
+    };
+    let adds = Vec::from_iter(lines.iter().map(parse));
+    let appends = Appends::of(adds.iter().map(|add| (&add.key, add.fields.iter())));
+    let options = adds.iter().map(|add| add.options_for_joining().unwrap()).collect();
+    Command::AddEach(appends.with_options(options))
 }
 
 /// A large state, with its blocks in a store as after a checkpoint.
@@ -174,14 +203,15 @@ struct Shard<'a> {
 impl Shard<'_> {
     fn run(&mut self, line: &str) {
         let stamp = self.state.clock();
-        match line {
-            "upkeep" => {
+        let Reply::Count(length) = self.ask(&Query::Length { key: "s".into() }) else { panic!() };
+        match Work::parse(line, length) {
+            Work::Upkeep => {
                 let due =
                     self.state.search_upkeep(self.blocks, stamp, &mut UpkeepPosition::default());
                 due.unwrap().iter().for_each(|command| self.propose(command));
             }
-            "status" => drop(black_box((self.state.hash(), self.state.obstacles(stamp)))),
-            "pages" => {
+            Work::Status => drop(black_box((self.state.hash(), self.state.obstacles(stamp)))),
+            Work::Pages => {
                 self.ask(&Query::GroupPage { key: "s".into(), from: "".into(), count: 10 });
                 self.ask(&Query::PendingPage {
                     key: "s".into(),
@@ -202,15 +232,10 @@ impl Shard<'_> {
                     trimmed_up_to: id,
                 });
             }
-            _ => {
-                let Reply::Count(length) = self.ask(&Query::Length { key: "s".into() }) else {
-                    panic!()
-                };
-                match request(line, length) {
-                    Request::Command(command) => self.propose(&command),
-                    Request::Query(query) => drop(self.ask(&query)),
-                }
-            }
+            Work::Request(request) => match *request {
+                Request::Command(command) => self.propose(&command),
+                Request::Query(query) => drop(self.ask(&query)),
+            },
         }
     }
 
@@ -275,12 +300,20 @@ fn followers_can_tell_the_rare_commands_from_all_others() {
     const SIZE: u64 = 2000;
     let (mut state, blocks) = BACKLOGS.iter().find(|it| it.name == "pending").unwrap().build(SIZE);
     let now = state.clock();
-    let is_request = |line: &str| !matches!(line, "upkeep" | "status" | "pages");
-    for (cost, line) in ROWS.iter().filter(|(_, line)| is_request(line)) {
-        if let Request::Command(command) = request(line, SIZE) {
+    for (cost, line) in ROWS {
+        if let Work::Request(request) = Work::parse(line, SIZE)
+            && let Request::Command(command) = *request
+        {
             assert_eq!(state.visited_items(now, &command) >= SIZE, *cost == Rare, "{line}");
         }
     }
+
+    state.apply(&blocks, now, &command("copy s {s}2")).unwrap();
+    let trim = "xadd s maxlen 0 * k a";
+    let other_trim = "xadd {s}2 maxlen 0 * k a";
+    let visited = |lines: &[&str]| state.visited_items(now, &joined(lines));
+    assert_eq!(visited(&[trim, trim]), visited(&[trim]));
+    assert!(visited(&[trim, other_trim]) >= 2 * SIZE);
 
     state.apply(&blocks, now, &command("pexpire s 5")).unwrap();
     let after_expiry = Stamp { now_ms: now.now_ms + 6 };

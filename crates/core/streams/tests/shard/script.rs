@@ -24,6 +24,7 @@ use streams::reply::{
     Claimed, ConsumerInfo, Delivery, Entry, GroupInfo, IdempotenceInfo, PendingDetail,
     PendingSummary, PreviousDelivery, Reply, StreamFullInfo, StreamSummary,
 };
+use streams::string::{Condition, Expiry, SetReply, StringCommand};
 
 pub(crate) enum Request {
     Command(Command),
@@ -176,7 +177,13 @@ impl Words {
                 None => Command::Add(self.add(key)),
             },
             "fetch" | "settle" | "ensure" | "redrive" => self.delivery_command(name, key),
-            "incr" => Command::String(streams::string::StringCommand::Increment { key, by: 1 }),
+            "incr" => Command::String(StringCommand::Increment { key, by: 1 }),
+            "mset" => Command::String(StringCommand::Set {
+                pairs: vec![(key, self.bytes())],
+                condition: Condition::Always,
+                expiry: Expiry::Remove,
+                reply: SetReply::Ok,
+            }),
             "xschedule" => self.schedule(key),
             "xunschedule" => Command::Unschedule { key, name: self.bytes() },
             "xscheduledue" => Command::ScheduleDue { key },

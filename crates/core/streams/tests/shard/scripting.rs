@@ -15,8 +15,8 @@ use crate::stored::{Stored, new_state};
 
 const NOW: Stamp = Stamp { now_ms: 1_000 };
 
-/// A call has the words of a line of a text script, or `line` and such a line, or `publish` and a channel.
-/// Its value is the reply as text.
+/// A dialect for tests. It joins the arguments of `redis.call` with spaces, runs them as a line of a text
+/// script, and returns the reply as text. Only `redis.call('publish', channel)` is not such a line.
 pub(crate) struct Lines;
 
 impl Dialect for Lines {
@@ -25,7 +25,6 @@ impl Dialect for Lines {
             let channel = words[1].clone();
             return Call::Publish(Message { is_sharded: false, channel, payload: Bytes::new() });
         }
-        let words = if words[0] == "line" { &words[1..2] } else { words };
         let line = String::from_utf8(words.join(&b' ')).unwrap();
         Call::Step(Box::new(match Words::new(&line).request() {
             Request::Query(query) => Step::Query(query),
@@ -72,9 +71,9 @@ fn a_script_does_what_its_commands_do_whether_or_not_its_streams_are_evicted() {
     let applied = run(
         &mut evicted,
         script(
-            "local first = redis.call('line', 'xrange s - + count 2')
-             redis.call('line', 'del s')
-             redis.call('line', 'xadd t 2-0 f v')
+            "local first = redis.call('xrange s - + count 2')
+             redis.call('del s')
+             redis.call('xadd t 2-0 f v')
              return first",
         ),
     );
@@ -90,7 +89,7 @@ fn a_script_does_what_its_commands_do_whether_or_not_its_streams_are_evicted() {
 #[test]
 fn a_script_that_was_admitted_to_a_full_disk_adds_nothing() {
     let mut shard = Stored::default();
-    let adding = script("redis.call('line', 'xadd s * f v')");
+    let adding = script("redis.call('xadd s * f v')");
     run(&mut shard, Script { effect: Effect::Changes, ..adding });
     assert_eq!(shard.state.keys_count(), 0);
 }
@@ -100,7 +99,7 @@ fn a_script_that_was_admitted_to_a_full_disk_adds_nothing() {
 #[test]
 fn the_cost_of_a_script_is_charged_to_no_later_command() {
     let mut shard = Stored::default();
-    run(&mut shard, script("redis.call('line', 'xadd s * f v')"));
+    run(&mut shard, script("redis.call('xadd s * f v')"));
     assert!(shard.state.take_cost_bytes() > 0);
     assert_eq!(shard.state.take_cost_bytes(), 0);
 }
@@ -141,8 +140,7 @@ fn a_script_of_the_first_edition_does_not_run_a_newer_program() {
 
 /// A script without declared keys that calls each line, and returns their replies.
 fn undeclared(lines: &[impl AsRef<str>]) -> Script {
-    let calls =
-        Vec::from_iter(lines.iter().map(|it| format!("redis.call('line', '{}')", it.as_ref())));
+    let calls = Vec::from_iter(lines.iter().map(|it| format!("redis.call('{}')", it.as_ref())));
     let text = format!("return {{{}}}", calls.join(", "));
     Script { keys: Vec::new(), scope: KeyScope::Shard, edition: Edition::Fifth, ..script(&text) }
 }

@@ -70,7 +70,7 @@ impl Group {
     }
 
     /// Changes the pending entries in a range of ids in one pass. `follow` gets each entry before and after its
-    /// change, to update the derived state. It must not use the pending list, which the group lacks meanwhile.
+    /// change, to update the derived state. It must not use the group's pending list, which is empty during the pass.
     fn change_pending_within(
         &mut self,
         ids: &RangeInclusive<EntryId>,
