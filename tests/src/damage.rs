@@ -43,7 +43,7 @@ pub struct Arguments {
     /// Seed of the damage
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Continue after the last seed in tests/data/ledger.csv, and add a line there
+    /// Repeat the failed seeds in tests/data/ledger.csv, or else continue after its last seed. Add a line there
     #[arg(long, conflicts_with = "seed")]
     pub ledger: bool,
 }

@@ -48,7 +48,7 @@ pub(crate) struct ClusterArguments {
     /// Disable the nodes' syncs by strace and expect losses, to prove that the test can fail
     #[arg(long)]
     pub(crate) control: bool,
-    /// Continue after the last run in tests/data/ledger.csv, and add a line for each kind of cut
+    /// Repeat a failed run in tests/data/ledger.csv, or else continue after its last run. Add a line for each kind of cut
     #[arg(long, conflicts_with_all = ["seed", "moment", "control"])]
     ledger: bool,
 }

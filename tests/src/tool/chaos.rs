@@ -55,7 +55,7 @@ pub(crate) struct Arguments {
     /// Shards of the cluster
     #[arg(long, value_name = "SHARDS", default_value_t = 8)]
     shards: u16,
-    /// Continue after the last seed of this campaign in tests/data/ledger.csv, and add a line there
+    /// Repeat this campaign's failed seeds in tests/data/ledger.csv, or else continue after its last seed. Add a line there
     #[arg(long, value_name = "CAMPAIGN", conflicts_with = "seed")]
     campaign: Option<String>,
 }

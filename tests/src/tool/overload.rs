@@ -55,7 +55,9 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         rounds: arguments.rounds,
     };
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let recorded = arguments.ledger.then(|| Ledger::find(here)?.resume(CAMPAIGN)).transpose()?;
+    let ledger = arguments.ledger.then(|| Ledger::find(here)).transpose()?;
+    // The test has no seed, so every run is the same case.
+    let recorded = ledger.map(|ledger| ledger.begin(CAMPAIGN, 1));
     let table = overload::run(&plan, &|line| drop(writeln!(std::io::stderr(), "{line}")))?;
     writeln!(std::io::stdout(), "\n{table}")?;
     if let Some(run) = recorded {

@@ -2,9 +2,9 @@
 //! campaign starts after its highest case, or repeats the cases that have failed. The manual shows the
 //! newest line of each campaign.
 
-use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
@@ -59,8 +59,8 @@ impl Ledger {
         Ok(Self { path, commit })
     }
 
-    /// The number of the campaign's next case: the one after the highest recorded. But if a run on the
-    /// campaign's newest commit has failed, its cases are next, so that no failure is passed over.
+    /// The number of the campaign's next case: the one after the highest recorded. But the cases of a failed
+    /// run come first, until each of them has been part of a run that passed.
     ///
     /// # Errors
     /// The file can't be read, or one of the campaign's lines is malformed.
@@ -68,24 +68,19 @@ impl Ledger {
         let text = fs::read_to_string(&self.path)?;
         let lines = text.lines().skip(1).map(|line| Vec::from_iter(line.split(',')));
         let mut after_highest = 1;
-        let mut newest_commit = None;
-        let mut failed = BTreeSet::new();
+        let mut failed = Vec::new();
         for parts in lines.filter(|parts| parts.get(2) == Some(&campaign)) {
-            let commit = parts[1];
             let first = number(&parts, 3)?;
-            let cases = number(&parts, 4)?;
+            let cases = first..first + number(&parts, 4)?;
             let violations = number(&parts, 7)?;
-            after_highest = after_highest.max(first + cases);
-            if newest_commit.replace(commit) != Some(commit) {
-                failed.clear();
-            }
+            after_highest = after_highest.max(cases.end);
             if violations > 0 {
-                failed.insert(first);
+                failed.push(cases);
             } else {
-                failed.remove(&first);
+                failed = without(&failed, &cases);
             }
         }
-        Ok(failed.pop_first().unwrap_or(after_highest))
+        Ok(failed.iter().map(|cases| cases.start).min().unwrap_or(after_highest))
     }
 
     /// Begins a run of `campaign` (lower case, words joined by `-`) whose first case, or seed, has
@@ -168,6 +163,13 @@ impl Drop for Run {
             let _ = self.write_line(Figures { cases: 1, violations: 1, ..Figures::default() });
         }
     }
+}
+
+/// The parts of `ranges` that are outside of `removed`.
+fn without(ranges: &[Range<u64>], removed: &Range<u64>) -> Vec<Range<u64>> {
+    let below = ranges.iter().map(|range| range.start..range.end.min(removed.start));
+    let above = ranges.iter().map(|range| range.start.max(removed.end)..range.end);
+    below.chain(above).filter(|range| !range.is_empty()).collect()
 }
 
 fn commit(dir: &Path) -> io::Result<String> {
@@ -268,9 +270,11 @@ mod tests {
         fs::write(dir.path().join("Cargo.toml"), "mended").unwrap();
         commit_all(dir.path());
         let ledger = Ledger::find(dir.path()).unwrap();
-        ledger.resume("kills").unwrap().end(failure).unwrap();
-        assert_eq!(ledger.next("kills").unwrap(), 11);
-        add(&ledger, "kills", 11, 10);
+        add(&ledger, "kills", 1, 10);
+        assert_eq!(ledger.next("kills").unwrap(), 11, "a new commit clears no failure");
+        add(&ledger, "kills", 11, 4);
+        assert_eq!(ledger.next("kills").unwrap(), 15, "a shorter run clears only its own cases");
+        add(&ledger, "kills", 15, 6);
         assert_eq!(ledger.next("kills").unwrap(), 31);
     }
 

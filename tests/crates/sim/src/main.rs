@@ -52,8 +52,8 @@ struct Arguments {
     /// Run this many simulations; print a line for each hundred.
     #[arg(long, value_name = "N")]
     seeds: Option<u64>,
-    /// The first of their seeds (default: the one after the last in the ledger with --record, else
-    /// 1).
+    /// The first of their seeds (default: 1; with --record, the first failed seed in the ledger, or else the one
+    /// after its last).
     #[arg(long, value_name = "K", requires = "seeds")]
     start: Option<u64>,
     /// How long faults are injected, in simulated seconds.
