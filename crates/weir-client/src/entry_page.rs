@@ -60,3 +60,16 @@ pub(crate) fn entries(
     };
     pages.map_ok(entries_of).try_flatten().boxed()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A node of version 0.5.0 ignores the filter, and would return every entry as a match.
+    #[test]
+    fn a_search_fails_at_a_node_that_reports_no_examined_entries() {
+        let failure = EntryPage::new(v1::RangeResponse::default(), "order=4711").unwrap_err();
+        assert!(matches!(failure, Error::Refused(detail) if detail.reason == "NO_FILTERS"));
+        assert!(EntryPage::new(v1::RangeResponse::default(), "").is_ok());
+    }
+}

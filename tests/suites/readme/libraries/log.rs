@@ -65,8 +65,13 @@ fn the_programs_of_the_guide_count_each_event_once_through_killed_workers_and_a_
     };
     assert_success(&mut scene.start_example("accounts", &["ada", &DEPOSIT.to_string()], 0));
     let mut killed = scene.start_readers(0);
+    assert_success(&mut scene.start_example("topic", &["0"], 3));
+    // A reader that is killed before it has begun would prove nothing.
+    for (reader, words) in killed[1..].iter().zip(["receipt for", "stored", "click of"]) {
+        wait::until_true(words, HANG_LIMIT, || reader.output().contains(words)).unwrap();
+    }
     let _rival = scene.start_example("pipeline", &[], 2);
-    let users = Vec::from_iter((0..USERS).map(|it| it.to_string()));
+    let users = Vec::from_iter((1..USERS).map(|it| it.to_string()));
     let withdrawals = [&["ada"][..], &["-1"; DEPOSIT]].concat();
     let mut writers = [
         scene.start_example("accounts", &withdrawals, 1),
