@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anyhow::Context;
 use futures::future::try_join_all;
 
 use super::appends::Appends;
@@ -35,13 +36,19 @@ fn options(nodes: u64, shards: u16) -> Options {
     Options { nodes, forming: nodes, shards, ..Options::default() }.with_configured_elections()
 }
 
-/// Waits until no node leads more shards than it must.
+/// Waits until each shard has moved to its three nodes, and no node leads more shards than it must.
 fn wait_for_balance(cluster: &Cluster, options: &Options) -> anyhow::Result<()> {
     let led_max = u64::from(options.shards).div_ceil(options.nodes);
     wait::until("balanced leaders", HANG_LIMIT, || {
-        let mut leaders = cluster.leaders();
-        // The last one is the meta group's.
-        leaders.truncate(options.shards.into());
+        // The metrics of one node would lack the shards of which it has no replica.
+        let status = cluster.status()?;
+        let groups = status["shards"].as_array().context("no shards in the status")?;
+        let mut leaders = Vec::new();
+        for shard in groups.iter().filter(|group| group["shard"] != "meta") {
+            let count_of = |list: &str| shard[list].as_array().map_or(0, Vec::len);
+            anyhow::ensure!(count_of("voters") == 3 && count_of("moving_to") == 0, "{shard}");
+            leaders.push(shard["leader"].as_u64().with_context(|| shard.to_string())?);
+        }
         let led_by = |node| leaders.iter().filter(|leader| *leader == node).count() as u64;
         anyhow::ensure!(leaders.iter().all(|node| led_by(node) <= led_max), "{leaders:?}");
         Ok(())
