@@ -272,6 +272,8 @@ mod tests {
         let ledger = Ledger::find(dir.path()).unwrap();
         add(&ledger, "kills", 1, 10);
         assert_eq!(ledger.next("kills").unwrap(), 11, "a new commit clears no failure");
+        ledger.resume("kills").unwrap().end(failure).unwrap();
+        assert_eq!(ledger.next("kills").unwrap(), 11);
         add(&ledger, "kills", 11, 4);
         assert_eq!(ledger.next("kills").unwrap(), 15, "a shorter run clears only its own cases");
         add(&ledger, "kills", 15, 6);
