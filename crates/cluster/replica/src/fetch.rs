@@ -77,7 +77,7 @@ impl<'a> Fetcher<'a> {
 
     /// Runs `operation`, fetches the values that it found missing, and repeats until none is missing.
     /// The operation must not change replicated state. `queries` tell what to fetch in addition to the
-    /// one value that an attempt found missing. The first of them is the one that `operation` answers.
+    /// one value that an attempt found missing. If there are queries, `operation` must answer the first.
     pub async fn run<T>(
         &mut self,
         queries: &[Query],

@@ -111,7 +111,8 @@ impl State {
         }
     }
 
-    /// Of the trims of one stream, only the largest counts: the others find its entries gone.
+    /// The items that the trims of joined appends may visit. Only the largest trim of each stream counts,
+    /// because it covers all entries that the smaller ones remove.
     fn trimmed_by_all(&self, appends: &Appends) -> u64 {
         let mut largest = BTreeMap::new();
         for (_, key, trim) in appends.trims() {

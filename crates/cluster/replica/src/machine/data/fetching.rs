@@ -25,7 +25,7 @@ const FOLLOWING_MAX: usize = 64;
 /// many bytes, no further query is added to it.
 pub(crate) const FORECAST_BYTES: u64 = 4 << 20;
 
-/// A reply with up to this many entries is so quickly built that a forecast before each attempt would not pay.
+/// A read of up to this many entries is attempted without a forecast, because a failed attempt wastes little.
 const FEW_ENTRIES: u64 = 1000;
 
 /// The values that must be fetched from the store, each with its approximate size in bytes.
@@ -58,7 +58,8 @@ impl Data {
         let pages = PagesInMemory(&self.blocks);
         let mut forecast = FetchForecast::new(&pages);
         forecast.add_query(&self.state, query);
-        // The read may end before the last block of its forecast. That block would then never enter the cache.
+        // The last block is ignored, because the read may end before it. Only blocks that are read enter the
+        // cache, so every repeat of the query would otherwise fetch that block again.
         forecast.needs.pop_if(|(need, _)| matches!(need, Need::Block(_)));
         forecast.needs.into_iter().map(|(need, _)| need).find(|need| self.blocks.must_fetch(*need))
     }
@@ -147,8 +148,8 @@ impl Data {
     }
 }
 
-/// Whether a read is limited only by a large COUNT, or has none, which XREAD writes as 0. A read with another limit
-/// or a condition may need much less than its forecast names.
+/// Whether a read has no COUNT (0 for XREAD) or one above [`FEW_ENTRIES`]. Reads with another limit or a
+/// condition are excluded, because they may need much less than their forecast names.
 fn asks_for_many(query: &Query) -> bool {
     match query {
         Query::Range { count, .. } => count.is_none_or(|count| count > FEW_ENTRIES),
