@@ -14,7 +14,7 @@ use weir_client::{ConsumerOptions, Declaration, Verdict};
 use weir_proto::v1::FetchRequest;
 use weir_proto::v1::groups_client::GroupsClient;
 
-use crate::released::{FIFTH, FIRST, FOURTH, SECOND, SIXTH, Stored, THIRD};
+use crate::released::{FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, Stored, THIRD};
 
 #[test]
 #[ignore = "needs Python and libfaketime"]
@@ -98,9 +98,15 @@ fn data_and_backup_of_the_third_release_are_read_completely() {
 #[test]
 #[ignore = "needs Python and libfaketime"]
 fn a_node_of_any_release_is_promoted_whole_and_keeps_its_format() {
-    for (release, format) in
-        [(FIRST, 1), (SECOND, 7), (THIRD, 11), (FOURTH, 12), (FIFTH, 13), (SIXTH, 14)]
-    {
+    for (release, format) in [
+        (FIRST, 1),
+        (SECOND, 7),
+        (THIRD, 11),
+        (FOURTH, 12),
+        (FIFTH, 13),
+        (SIXTH, 14),
+        (SEVENTH, 15),
+    ] {
         let stored = Stored::unpack(release);
         let mut cluster = stored.cluster();
         cluster.nodes.truncate(1);

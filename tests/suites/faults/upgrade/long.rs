@@ -14,7 +14,7 @@ use super::{
     NEWEST, assert_newer_requests_are_refused, assert_refused_until_finished, finish,
     has_strict_rules, restart_as, use_newer_requests, wait_for_strict_rules,
 };
-use crate::released::{FIFTH, FIRST, FOURTH, Release, SECOND, SIXTH, Stored, THIRD};
+use crate::released::{FIFTH, FIRST, FOURTH, Release, SECOND, SEVENTH, SIXTH, Stored, THIRD};
 
 /// Sends random requests whose effect differs between the rules, and waits until all replicas agree.
 fn use_policies(cluster: &Cluster, seed: u64) {
@@ -87,7 +87,9 @@ fn switch(cluster: &mut Cluster, index: usize, program: &Path, writers: &Writers
 #[test]
 #[ignore = "only in the long form"]
 fn nodes_are_upgraded_and_downgraded_one_by_one_under_load() {
-    [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH].into_iter().for_each(upgrade_and_downgrade);
+    [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH]
+        .into_iter()
+        .for_each(upgrade_and_downgrade);
 }
 
 fn upgrade_and_downgrade(release: Release) {
@@ -191,7 +193,9 @@ fn start_by_mistake_on_all_nodes(release: Release) {
 #[test]
 #[ignore = "only in the long form"]
 fn released_data_is_upgraded_and_downgraded_under_clients_of_every_port() {
-    [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH].into_iter().for_each(upgrade_and_downgrade_stored);
+    [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH]
+        .into_iter()
+        .for_each(upgrade_and_downgrade_stored);
 }
 
 fn upgrade_and_downgrade_stored(release: Release) {

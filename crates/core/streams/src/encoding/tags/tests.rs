@@ -22,16 +22,11 @@ const REPLIES: &str = include_str!("../../../tests/golden/replies_named.txt");
 
 /// The newest released format, and the tags that its programs can decode. They change only when a further
 /// format is released.
-const RELEASED_FORMAT: u32 = 14;
+const RELEASED_FORMAT: u32 = 15;
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, u8, Feature); 4] = [
-    ("refusal", RefusalTag::OutOfMemory as u8, Feature::MemoryLimits),
-    ("refusal", RefusalTag::Overtaken as u8, Feature::NumberedAppends),
-    ("refusal", RefusalTag::StringsFull as u8, Feature::ValueLimits),
-    ("refusal", RefusalTag::CollectionsFull as u8, Feature::ValueLimits),
-];
+const NEW_IN_REPLIES: [(&str, u8, Feature); 0] = [];
 
 /// The position of the tag in a sample: behind the version.
 const TAG_AT: usize = 1;
