@@ -188,6 +188,24 @@ fn data_backup_and_repository_of_the_sixth_release_are_read_completely() {
     cluster.wait_equal(HANG_LIMIT).unwrap();
 }
 
+#[test]
+#[ignore = "needs Python and libfaketime"]
+fn data_backup_and_repository_of_the_seventh_release_are_read_completely() {
+    let stored = Stored::unpack(SEVENTH);
+    let mut cluster = stored.check_backups_and_start();
+    assert_eq!(cluster.status().unwrap()["format"], 15);
+    let mut client = cluster.client(1);
+    let computed = "EVAL return(redis.call(unpack(ARGV))) 1 newest XLEN newest";
+    assert!(client.text(computed).contains("must be a string literal"));
+    let (done, said) = finish(&cluster);
+    assert!(done, "{said}");
+    let is_accepted = || client.text(computed) == ":0";
+    tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
+    cluster.restart(0).unwrap();
+    stored.check(&cluster);
+    cluster.wait_equal(HANG_LIMIT).unwrap();
+}
+
 fn assert_groups_are_declared_in_an_older_format(cluster: &Cluster) {
     block_on(async {
         let group = grpc::client(cluster, 0).group("newest", "g");

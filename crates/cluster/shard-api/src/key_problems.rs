@@ -9,12 +9,13 @@ use crate::problem::{Problem, ProblemKind};
 const NAME_BYTES_SHOWN: usize = 100;
 
 /// The kinds of problems whose `cause` text contains names of keys and groups, each between single quotes.
-const NAMING_KEYS: [ProblemKind; 6] = [
+const NAMING_KEYS: [ProblemKind; 7] = [
     ProblemKind::MemoryFull,
     ProblemKind::MemoryLow,
     ProblemKind::RejectedEntry,
     ProblemKind::RetentionHeld,
     ProblemKind::BlockedLimit,
+    ProblemKind::FieldMissing,
     ProblemKind::RequestIdsDropped,
 ];
 
@@ -52,6 +53,15 @@ pub fn of_obstacles(Obstacle { key, group, id, kind }: &Obstacle, groups_count: 
             ),
             "`weir group holds` names the key. Add workers, settle its pending entries, or give that key a \
              stream of its own",
+        ),
+        ObstacleKind::LacksField => (
+            ProblemKind::FieldMissing,
+            format!(
+                "no recent entry has the field of ORDERBY or FAIRBY in {group}, so jobs such as {id} are \
+                 neither ordered by key nor take turns"
+            ),
+            "compare the field in `weir group policy` with the entries in `weir read`. It must be a field \
+             of the entry itself, in the same case, and not a member of a JSON value",
         ),
     };
     let others = match groups_count {
@@ -113,9 +123,12 @@ mod tests {
             "secret\u{e9}",
             &"secret".repeat(20),
         ] {
-            for kind in
-                [ObstacleKind::Rejected, ObstacleKind::HoldsRetention, ObstacleKind::FillsGroup]
-            {
+            for kind in [
+                ObstacleKind::Rejected,
+                ObstacleKind::HoldsRetention,
+                ObstacleKind::FillsGroup,
+                ObstacleKind::LacksField,
+            ] {
                 let obstacle = Obstacle {
                     key: format!("app:{name}").into(),
                     group: name.to_owned().into(),

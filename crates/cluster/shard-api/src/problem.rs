@@ -131,6 +131,8 @@ pub enum ProblemKind {
     /// A consumer group has reached its limit of blocked entries, so newer entries with other ordering keys are
     /// not delivered.
     BlockedLimit,
+    /// No entry has the field by which a consumer group orders entries or takes turns.
+    FieldMissing,
     /// A stream forgets request ids so soon that a retry may be stored twice.
     RequestIdsDropped,
     /// A client has lately sent a command or a script, or selected a database, that only Redis has.
@@ -138,7 +140,7 @@ pub enum ProblemKind {
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 37] = [
+    pub const ALL: [Self; 38] = [
         Self::Fenced,
         Self::OtherCluster,
         Self::Unreachable,
@@ -174,6 +176,7 @@ impl ProblemKind {
         Self::RejectedEntry,
         Self::RetentionHeld,
         Self::BlockedLimit,
+        Self::FieldMissing,
         Self::RequestIdsDropped,
         Self::Unsupported,
     ];
@@ -216,6 +219,7 @@ impl ProblemKind {
             Self::RejectedEntry => "rejected_entry",
             Self::RetentionHeld => "retention_held",
             Self::BlockedLimit => "blocked_limit",
+            Self::FieldMissing => "field_missing",
             Self::RequestIdsDropped => "request_ids_dropped",
             Self::Unsupported => "unsupported",
         }

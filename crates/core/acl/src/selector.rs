@@ -88,7 +88,7 @@ impl Selector {
         }
     }
 
-    pub(crate) fn allows_command(&self, request: &Request<'_>) -> bool {
+    pub fn allows_command(&self, request: &Request<'_>) -> bool {
         let Request { command, first_argument, .. } = request;
         let is_first_argument = |(name, first): (&str, &str)| {
             name == command.name
@@ -110,17 +110,11 @@ impl Selector {
 
     pub(crate) fn allows(&self, object: Object<'_>) -> bool {
         let matches = |pattern: &[u8], name| glob::matches(pattern, name, Case::Sensitive);
-        let patterns = |needed| {
-            self.keys
-                .iter()
-                .filter(move |(_, given)| given.covers(needed))
-                .map(|(pattern, _)| pattern)
-        };
         match object {
             Object::Key(key, needed) => {
-                self.all_keys || patterns(needed).any(|it| matches(it, key))
+                self.all_keys || self.key_patterns(needed).any(|it| matches(it, key))
             }
-            Object::AllKeys(needed) => self.all_keys || patterns(needed).any(|it| it == b"*"),
+            Object::AllKeys(needed) => self.key_patterns(needed).any(|it| it == b"*"),
             Object::Channel(name) => {
                 self.all_channels || self.channels.iter().any(|it| matches(it, name))
             }
@@ -152,6 +146,12 @@ impl Selector {
             [prefix, pattern].concat()
         };
         self.keys.iter().map(rule).chain(self.all_keys.then(|| b"~*".to_vec())).collect()
+    }
+
+    /// The patterns of the keys on which the selector gives a permission.
+    pub fn key_patterns(&self, needed: Permission) -> impl Iterator<Item = &[u8]> {
+        let covering = self.keys.iter().filter(move |(_, given)| given.covers(needed));
+        covering.map(|(pattern, _)| &pattern[..]).chain(self.all_keys.then_some(&b"*"[..]))
     }
 
     pub(crate) fn channel_patterns(&self) -> Vec<Vec<u8>> {

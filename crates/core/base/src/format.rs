@@ -150,6 +150,14 @@ pub enum Feature {
     FifthEdition,
     /// A stream records the greatest id that trims have removed.
     TrimmedIds,
+    /// A log entry switches a shard to the rules of format 16.
+    RulesV16,
+    /// The sixth edition of scripts, in which the log carries the permissions of a script's user.
+    SixthEdition,
+    /// A node that forwards queries tells the leader how much memory it has reserved for their replies.
+    ReplyBounds,
+    /// Nodes ask each other for their subscribers.
+    SubscriberCounts,
 }
 
 impl Feature {
@@ -217,6 +225,9 @@ impl Feature {
             | Self::NumberedAppends
             | Self::FifthEdition
             | Self::TrimmedIds => const { Format::supported(15) },
+            Self::RulesV16 | Self::SixthEdition | Self::ReplyBounds | Self::SubscriberCounts => {
+                const { Format::supported(16) }
+            }
         }
     }
 }
@@ -226,7 +237,7 @@ impl Format {
     pub const FIRST: Self = Self(1);
 
     /// The newest format that this program supports.
-    pub const NEWEST: Self = Self(15);
+    pub const NEWEST: Self = Self(16);
 
     /// A format up to [`Format::NEWEST`]. In a `const` block, a higher number fails the build: no
     /// cluster would ever reach its features.

@@ -8,7 +8,7 @@ use resp::{Protocol, ReplyParser, Writer};
 use script::Value;
 use streams::command::{Command, Stamp, Step};
 use streams::reply::{Entry, Reply};
-use streams::scripting::Script;
+use streams::scripting::{Edition, Script};
 use streams::{Call, Dialect};
 
 use crate::commands::{publish, xgroup_pause, xgroup_policy, xnack, xschedule};
@@ -35,6 +35,16 @@ impl Dialect for RedisDialect {
                 Call::Answered(written(|out| out.error(&text)))
             }
         })
+    }
+
+    fn path_of(
+        &self,
+        name: &[u8],
+        first_argument: Option<&Bytes>,
+        edition: Edition,
+    ) -> Option<String> {
+        callable::path_of(name, first_argument.map(AsRef::as_ref))
+            .filter(|path| callable::is_in(edition, path))
     }
 
     fn value_of(&self, reply: &Reply<Entry>) -> Value {

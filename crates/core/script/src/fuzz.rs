@@ -69,7 +69,8 @@ fn checked_run(program: &Program) -> Value {
             let first = site.first_argument.as_ref();
             site.command == words[0] && first.is_none_or(|first| words.get(1) == Some(first))
         });
-        let is_computed = program.computed_commands().iter().any(|name| words[0] == name);
+        let is_computed = program.computes_names()
+            && crate::COMPUTED_COMMANDS.iter().any(|name| words[0] == name);
         assert!(is_listed || is_computed, "{words:?} is not among the program's calls");
     }
     if let Value::Status(line) | Value::Error(line) = &result {

@@ -22,6 +22,6 @@ mod value;
 
 pub use compile::{CompileError, compile};
 pub use number::exact_text;
-pub use program::{Access, CallSite, Damaged, Program, Version};
+pub use program::{Access, COMPUTED_COMMANDS, CallSite, Damaged, Program, Version};
 pub use run::run;
 pub use value::{Cost, Ending, Host, Run, Value};

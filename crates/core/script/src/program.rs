@@ -14,9 +14,9 @@ use bytes::Bytes;
 
 pub use encoding::Damaged;
 
-/// The only commands whose names a script may compute. They have no keys, so a caller can still check
-/// before the run what a script may do to its keys.
-pub(crate) const COMPUTED_COMMANDS: [&str; 2] = ["publish", "spublish"];
+/// The commands whose names a script may compute with any [`Host`](crate::Host). They have no keys, so a caller can
+/// still check before the run what a script may do to its keys.
+pub const COMPUTED_COMMANDS: [&str; 2] = ["publish", "spublish"];
 
 /// A script that is ready to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,15 +28,14 @@ pub struct Program {
 
 impl Program {
     /// Every place that calls a command by a literal name, reachable or not. A run calls no other
-    /// command, except those of [`Program::computed_commands`].
+    /// command, unless it [computes names](Program::computes_names).
     pub fn calls(&self) -> &[CallSite] {
         &self.calls
     }
 
-    /// The commands, in lower case, that a run may call by a name which is no literal.
-    pub fn computed_commands(&self) -> &'static [&'static str] {
-        let is_computed = |it: &Instruction| matches!(it.op, Op::ComputedCommand(_));
-        if self.instructions.iter().any(is_computed) { &COMPUTED_COMMANDS } else { &[] }
+    /// Whether a run may call a command by a name which is no literal.
+    pub fn computes_names(&self) -> bool {
+        self.instructions.iter().any(|it| matches!(it.op, Op::ComputedCommand(_)))
     }
 
     /// Whether the script's `#!lua` line allows writes. The caller must enforce this, because only the
@@ -145,7 +144,7 @@ pub(crate) enum Op {
     Command(u16, OnError),
     /// Calls the Redis command that the first value above the stack's newest mark names; the reply
     /// replaces the values above the mark. Ends the run unless the command is one of
-    /// [`COMPUTED_COMMANDS`].
+    /// [`COMPUTED_COMMANDS`], or the host takes any name.
     ComputedCommand(OnError),
     /// Begins a `pcall`, which protects the call that follows. On an error, the call's arguments and the
     /// `true` below them on the stack are replaced by `false` and the error, and the run jumps to this

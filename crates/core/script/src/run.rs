@@ -32,7 +32,7 @@ pub fn run<H: Host>(
     budget: Cost,
     host: &mut H,
 ) -> Run<H::Stop> {
-    let mut machine = Machine::new(program, keys, args, budget);
+    let mut machine = Machine::new(program, keys, args, budget, host.takes_any_name());
     let mut pause = machine.advance();
     let ending = loop {
         pause = match pause {

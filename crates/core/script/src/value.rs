@@ -26,12 +26,17 @@ pub trait Host {
     type Stop;
 
     /// Runs a command. The first word is its name, in lower case. The script has either spelled the
-    /// name out (see [`Program::calls`](crate::Program::calls)), or computed it, which is allowed only for
-    /// PUBLISH and SPUBLISH. A command that fails returns [`Value::Error`].
+    /// name out (see [`Program::calls`](crate::Program::calls)), or computed it.
+    /// A command that fails returns [`Value::Error`].
     ///
     /// The reply is charged to the run only after it exists, so the host bounds the size of a single
     /// reply. It takes from `steps_left` what a command costs beyond an ordinary one.
     fn call(&mut self, words: Vec<Bytes>, steps_left: &mut usize) -> Result<Value, Self::Stop>;
+
+    /// Whether a script may compute the name of any command, and not only PUBLISH and SPUBLISH.
+    fn takes_any_name(&self) -> bool {
+        false
+    }
 }
 
 /// The steps and bytes that a run of a script may use, or has used.

@@ -15,6 +15,7 @@ mod key_values;
 pub(crate) mod listed;
 mod memory;
 mod request_ids;
+mod resting;
 pub(crate) mod restoring;
 mod rollback;
 pub(crate) mod savepoint;

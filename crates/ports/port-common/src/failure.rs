@@ -17,7 +17,7 @@ use base::{NodeId, ShardId};
 use shard_api::lineage::Successor;
 use shard_api::{AdminError, NodeStatus, ProposeError, Shards};
 use streams::collection::CollectionRefusal;
-use streams::error::{Refusal, StringRefusal};
+use streams::error::{Refusal, StringRefusal, too_many_ids_text};
 use streams::schedule::DueTimeInSeconds;
 
 use super::deadline::Deadline;
@@ -313,6 +313,10 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
             let message =
                 format!("the backlog of the group {group:?} is full; retry when it has caught up");
             CallFailure::refused(ResourceExhausted, "BACKLOG_FULL", message)
+        }
+        Refusal::TooManyIds(node) => {
+            CallFailure::refused(ResourceExhausted, OUT_OF_MEMORY, too_many_ids_text(*node))
+                .with("node", node.to_string())
         }
         Refusal::OutOfMemory(node) => {
             let message = format!(

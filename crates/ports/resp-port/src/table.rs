@@ -27,6 +27,7 @@ use crate::shared::port::PortState;
 
 mod command;
 pub(crate) mod permissions;
+pub(crate) mod script_rights;
 mod unsupported;
 
 /// One command.

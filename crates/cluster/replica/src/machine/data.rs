@@ -231,6 +231,15 @@ impl Data {
         commands
     }
 
+    /// Loads the evicted streams that [`Data::upkeep`] must visit now. Blocks on the store, as applying their
+    /// commands would.
+    pub fn wake_due(&mut self, stamp: impl FnOnce() -> Stamp) -> Result<(), Broken> {
+        if !self.state.has_upkeep() {
+            return Ok(());
+        }
+        self.blocks.open(|blocks| self.state.wake_due(blocks, stamp()))
+    }
+
     /// If this is false, neither [`Data::upkeep`] nor [`Data::search_defaults`] finds a command until
     /// another log entry is applied.
     pub fn may_need_upkeep(&self) -> bool {

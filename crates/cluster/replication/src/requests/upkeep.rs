@@ -104,6 +104,10 @@ async fn search(
         replica.with(Data::end_defaults_search);
         return Some(Due { commands: Vec::new(), pause: TICK });
     }
+    if let Err(broken) = replica.with(|data| data.wake_due(|| clock.stamp())) {
+        drop(replica.break_with(&broken));
+        return None;
+    }
     let start = position.clone();
     let mut search = |data: &mut Data| {
         // A search that has lacked a block or a page is repeated from the same place.

@@ -76,9 +76,12 @@ impl Intake {
         if command.needs_disk_space()
             && let Some(full) = self.full_voter(shard)
         {
-            let error = ProposeError::DiskFull(full);
-            turn.note_failed(&error);
-            return Pending::ready(Err(error));
+            command.forbid_computed_growth();
+            if command.needs_disk_space() {
+                let error = ProposeError::DiskFull(full);
+                turn.note_failed(&error);
+                return Pending::ready(Err(error));
+            }
         }
         let (answer, pending) = Pending::new();
         let send_state = SendState::default();

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use base::{NodeId, ShardId};
+use base::{Feature, NodeId, ShardId};
 use parking_lot::Mutex;
 use replication::peers::clock::LeaderClock;
 use replication::peers::memory::MemoryGauge;
@@ -15,7 +15,7 @@ use shard_api::key_problems::of_obstacles;
 use shard_api::problem::{Diagnosis, Problem, ProblemKind, is_loopback, named};
 use shard_api::{NodeStatus, PeerStatus, ShardPlacement, problem};
 use streams::command::Stamp;
-use streams::controls::Obstacle;
+use streams::controls::{Obstacle, ObstacleKind};
 use streams::memory::MemoryLevel;
 use topology::{Meta, NodeState};
 use transport::Link;
@@ -127,7 +127,11 @@ impl Diagnoser {
             problems.extend(self.stuck_moves(status));
             problems.extend(self.stuck_split(shards, &meta));
         }
-        let obstacles = self.obstacles();
+        let mut obstacles = self.obstacles();
+        // A node of an older version would show the names in this problem to every user.
+        obstacles.retain(|it| {
+            it.kind != ObstacleKind::LacksField || status.format.has(Feature::RulesV16)
+        });
         let by_kind = obstacles.chunk_by(|one, next| one.kind == next.kind);
         problems.extend(by_kind.map(|all| of_obstacles(&all[0], all.len())));
         problems.sort();

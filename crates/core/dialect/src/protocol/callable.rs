@@ -89,7 +89,7 @@ pub fn publishes(path: &str) -> bool {
     matches!(path, "publish" | "spublish")
 }
 
-/// The commands that a compiled script may call, and the edition (version) of scripts that it needs.
+/// The commands that a compiled script names, and the edition (version) of scripts that it needs.
 pub struct Named {
     pub commands: Commands,
     /// The first edition (version) of scripts that can run this compiled script.
@@ -100,8 +100,7 @@ pub struct Named {
 /// that scripts can't call. A command that Weir lacks is no error until a run calls it: applications
 /// name newer commands in branches that are off by default.
 pub fn named_by(program: &Program) -> Result<Named, SyntaxError> {
-    let computed = program.computed_commands().iter().map(|path| (*path, CALLABLE[path]));
-    let mut named = Named { commands: computed.collect(), since: Edition::of_program(program) };
+    let mut named = Named { commands: Commands::new(), since: Edition::of_program(program) };
     for site in program.calls() {
         let line = site.line;
         let Some(path) = path_of(&site.command, site.first_argument.as_deref()) else {
@@ -143,7 +142,7 @@ pub(crate) fn check_known(edition: Edition, words: &[Bytes]) -> Result<(), Synta
 }
 
 /// The path of the command that a call names; `None` if its subcommand is missing.
-fn path_of(name: &[u8], first_argument: Option<&[u8]>) -> Option<String> {
+pub(crate) fn path_of(name: &[u8], first_argument: Option<&[u8]>) -> Option<String> {
     // A `|` in a word must not make it look like the path of a subcommand.
     let part = |word: &[u8]| String::from_utf8_lossy(word).to_ascii_lowercase().replace('|', " ");
     let name = part(name);

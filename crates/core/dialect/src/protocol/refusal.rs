@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use streams::collection::CollectionRefusal;
-use streams::error::{Refusal, StringRefusal};
+use streams::error::{Refusal, StringRefusal, too_many_ids_text};
 use streams::scripting::ScriptRefusal;
 
 use super::error::{DECIMAL_TOO_LARGE, Echo, READ_ONLY};
@@ -61,6 +61,7 @@ pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
                 Echo::new(key)
             ));
         }
+        Refusal::TooManyIds(node) => return format!("OOM {}", too_many_ids_text(*node)).into(),
         Refusal::OutOfMemory(node) => {
             return Cow::Owned(format!(
                 "OOM node {node} is short of memory; `weir status` says what fills it, and what to do"
@@ -150,6 +151,14 @@ fn script_refusal_text(refusal: &ScriptRefusal) -> Cow<'static, str> {
         }
         ScriptRefusal::OverLimit(error) => {
             return String::from_utf8_lossy(error).into_owned().into();
+        }
+        ScriptRefusal::CommandDenied(path) => {
+            return format!("NOPERM No permissions to run the '{}' command", Echo::new(path))
+                .into();
+        }
+        ScriptRefusal::KeyDenied => "NOPERM No permissions to access a key",
+        ScriptRefusal::DiskFull => {
+            "DISKFULL the script calls a command that needs disk space, which is low"
         }
         ScriptRefusal::ReadOnly => READ_ONLY,
         ScriptRefusal::OverBudget => {

@@ -51,10 +51,18 @@ pub(super) struct Machine<'a> {
     /// The return address of each active function call, the innermost last.
     returns: Vec<usize>,
     handlers: Vec<Handler>,
+    /// Whether the host takes a computed name for any command.
+    takes_any_name: bool,
 }
 
 impl<'a> Machine<'a> {
-    pub(super) fn new(program: &'a Program, keys: &[Bytes], args: &[Bytes], budget: Cost) -> Self {
+    pub(super) fn new(
+        program: &'a Program,
+        keys: &[Bytes],
+        args: &[Bytes],
+        budget: Cost,
+        takes_any_name: bool,
+    ) -> Self {
         let mut machine = Self {
             program,
             next: 0,
@@ -65,6 +73,7 @@ impl<'a> Machine<'a> {
             loops: BTreeMap::new(),
             returns: Vec::new(),
             handlers: Vec::new(),
+            takes_any_name,
         };
         for (slot, words) in [(KEYS_SLOT, keys), (ARGV_SLOT, args)] {
             let table = machine.heap.input(words);
@@ -250,6 +259,14 @@ impl<'a> Machine<'a> {
     fn computed_command(&mut self, on_error: OnError) -> Outcome<Option<Pause>> {
         let mut arguments = self.stack.take_marked()?.into_iter();
         let name = convert::to_word(arguments.next().unwrap_or_default(), &mut self.heap)?;
+        if self.takes_any_name {
+            return match name {
+                Some(name) => {
+                    self.call(vec![name.to_ascii_lowercase().into()], arguments, on_error)
+                }
+                None => self.receive(Value::Error(BAD_WORD.into()), on_error).map(|()| None),
+            };
+        }
         let name = name.unwrap_or_default();
         let known =
             COMPUTED_COMMANDS.into_iter().find(|it| name.eq_ignore_ascii_case(it.as_bytes()));

@@ -66,6 +66,9 @@ pub enum ObstacleKind {
     /// The group is at or near its limit of blocked entries, and this is the first blocked entry of its largest
     /// ORDERBY or FAIRBY key. At the limit, the group cannot reach later entries of other keys.
     FillsGroup,
+    /// This entry lacks the field of the group's ORDERBY or FAIRBY, and so do all others that the replica has
+    /// seen. The option then has no effect.
+    LacksField,
 }
 
 /// A value of the ORDERBY or FAIRBY field that has a pending entry, behind which other entries with

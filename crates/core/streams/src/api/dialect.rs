@@ -6,7 +6,7 @@ use script::Value;
 
 use super::command::{Stamp, Step};
 use super::reply::{Entry, Reply};
-use super::scripting::{Message, Script};
+use super::scripting::{Edition, Message, Script};
 
 /// Translates between a script and the state machine.
 ///
@@ -15,6 +15,15 @@ use super::scripting::{Message, Script};
 pub trait Dialect: Sync {
     /// Parses the command name and arguments of a script's call. `now` is the shard clock.
     fn parse(&self, words: &[Bytes], script: &Script, now: Stamp) -> Call;
+
+    /// The path by which a [`Grant`](super::scripting::Grant) names the command of a call. `None` if scripts of this
+    /// edition can't call it.
+    fn path_of(
+        &self,
+        name: &[u8],
+        first_argument: Option<&Bytes>,
+        edition: Edition,
+    ) -> Option<String>;
 
     /// The value that a script gets for a reply.
     fn value_of(&self, reply: &Reply<Entry>) -> Value;

@@ -57,6 +57,8 @@ pub enum Refusal {
     BacklogFull { key: Bytes, group: Bytes },
     /// The command would add to the state, for which this node has too little memory.
     OutOfMemory(NodeId),
+    /// Request ids fill the memory of this node, and the append would add one to a stream that has many.
+    TooManyIds(NodeId),
     /// The producer of a numbered append has already added an entry with a higher number.
     Overtaken,
     /// The shard's strings would exceed `bytes_max`, a configured limit. For the default limit, the refusal is
@@ -139,6 +141,7 @@ impl Refusal {
     /// Whether the refusal is caused by a limit that Weir has and Redis doesn't. Such a refusal ends a
     /// transaction or script.
     #[deny(clippy::wildcard_enum_match_arm)]
+    #[expect(clippy::too_many_lines, reason = "a table with one line for each refusal")]
     pub fn is_limit(&self) -> bool {
         use {CollectionRefusal as Collection, ScriptRefusal as Script, StringRefusal as String};
         match self {
@@ -147,6 +150,7 @@ impl Refusal {
             | Self::ReadTooLarge
             | Self::BacklogFull { .. }
             | Self::OutOfMemory(_)
+            | Self::TooManyIds(_)
             | Self::StringsFull { .. }
             | Self::CollectionsFull { .. }
             | Self::TrimReadsTooMuch
@@ -159,7 +163,7 @@ impl Refusal {
             | Self::Collection(
                 Collection::TooLong | Collection::Full | Collection::ReplyTooLarge,
             )
-            | Self::Script(Script::OverBudget | Script::OverLimit(_)) => true,
+            | Self::Script(Script::OverBudget | Script::OverLimit(_) | Script::DiskFull) => true,
             Self::IdNotAbove
             | Self::ClockAhead
             | Self::IdsExhausted
@@ -202,7 +206,9 @@ impl Refusal {
                 Script::UndeclaredKey(_)
                 | Script::ReadOnly
                 | Script::Undecodable
-                | Script::ChannelDenied,
+                | Script::ChannelDenied
+                | Script::CommandDenied(_)
+                | Script::KeyDenied,
             )
             | Self::Overtaken
             | Self::Misplaced
@@ -276,4 +282,12 @@ impl From<Fault> for Stop {
     fn from(fault: Fault) -> Self {
         Self::Fault(fault)
     }
+}
+
+/// The explanation of [`Refusal::TooManyIds`] on every port.
+pub fn too_many_ids_text(node: NodeId) -> String {
+    format!(
+        "node {node} is short of memory for the request ids of this stream; retry when older ids have \
+         expired, or keep fewer with XCFGSET IDMP-MAXSIZE or the setting stream-idmp-maxsize"
+    )
 }

@@ -24,6 +24,11 @@ pub const PAGE_BLOCKS: u64 = 256;
 /// The most that one `~` trim without LIMIT removes, in blocks' worth of entries; Redis's number.
 pub const TRIM_BLOCKS_MAX_DEFAULT: u64 = 100;
 
+/// While a group has `SPARSE_TRIM_BLOCKED_MIN` blocked entries, only one of this many appends carries out its
+/// trim with ACKED and `~`: about one for each block.
+pub const SPARSE_TRIM_APPENDS: u64 = 100;
+pub const SPARSE_TRIM_BLOCKED_MIN: u64 = 1000;
+
 /// The most entries that one read delivers, whatever its COUNT: their blocks are in memory at once.
 /// XPENDING lists at most as many pending entries.
 pub const READ_ENTRIES_MAX: u64 = 1_000_000;

@@ -236,7 +236,9 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::NoGroup { key, group }
         | Refusal::BacklogFull { key, group }
         | Refusal::NoGroupForKey { key, group } => key.len() + group.len(),
-        Refusal::Script(ScriptRefusal::UndeclaredKey(key)) => key.len(),
+        Refusal::Script(ScriptRefusal::UndeclaredKey(key) | ScriptRefusal::CommandDenied(key)) => {
+            key.len()
+        }
         Refusal::Script(ScriptRefusal::OverLimit(error)) => error.len(),
         Refusal::Interrupted(limit) => refusal_bytes(limit),
         // Its names are not counted, and replicas of all versions must agree on a size.
@@ -262,6 +264,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::AnswerTooLarge
         | Refusal::ArchiveDamaged
         | Refusal::OutOfMemory(_)
+        | Refusal::TooManyIds(_)
         | Refusal::Overtaken
         | Refusal::StringsFull { .. }
         | Refusal::CollectionsFull { .. }

@@ -42,7 +42,10 @@ impl List for Vec<(Token, Action)> {
 
 impl List for Script {
     fn list_bytes(&self) -> usize {
-        self.program.len() + slices_bytes(self.args.iter().chain(self.channels.iter().flatten()))
+        let granted =
+            self.grants.iter().flatten().flat_map(|it| it.commands.iter().chain(&it.key_patterns));
+        self.program.len()
+            + slices_bytes(self.args.iter().chain(self.channels.iter().flatten()).chain(granted))
     }
 }
 

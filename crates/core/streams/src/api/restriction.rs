@@ -15,6 +15,8 @@ pub struct Restriction {
     pub closed_keys: BTreeSet<Bytes>,
     pub admits_groups: bool,
     pub admits_consumers: bool,
+    /// Whether the command may add request ids to streams that remember more ids than they guarantee.
+    pub admits_surplus_ids: bool,
     /// The limits on the command's group reads, by stream. Reads of other streams are not limited.
     pub intakes: BTreeMap<Bytes, Intake>,
 }
@@ -38,6 +40,7 @@ impl Restriction {
             closed_keys: BTreeSet::new(),
             admits_groups: true,
             admits_consumers: true,
+            admits_surplus_ids: true,
             intakes: BTreeMap::new(),
         }
     }

@@ -19,6 +19,7 @@ pub enum Rules {
     V13,
     V14,
     V15,
+    V16,
 }
 
 /// Something that `apply` does differently from some version of the rules on.
@@ -119,6 +120,16 @@ pub enum Behaviour {
     ReplicasPublish,
     /// A stream records the greatest id that trims and retention have removed.
     RecordedTrims,
+    /// An entry that fills a block by itself is sealed at once, so that it leaves memory with the next
+    /// checkpoint. Under earlier rules it stays in the open block until the next append.
+    LargeEntriesSeal,
+    /// The leader's restriction can refuse new request ids, and nothing else.
+    IdRestrictions,
+    /// Behind many blocked entries, only some appends carry out their trim with ACKED and `~`.
+    SparseAckedTrims,
+    /// A seek to the end, or beyond the last delivered id, skips the blocked entries of any group. Under
+    /// earlier rules it does so only with FAIRBY.
+    SeekSkipsBlocked,
 }
 
 impl Behaviour {
@@ -166,14 +177,18 @@ impl Behaviour {
             | Self::RoundBetweenIsolated
             | Self::ReplicasPublish
             | Self::RecordedTrims => Rules::V15,
+            Self::LargeEntriesSeal
+            | Self::IdRestrictions
+            | Self::SparseAckedTrims
+            | Self::SeekSkipsBlocked => Rules::V16,
         }
     }
 }
 
 impl Rules {
     /// All versions, in the order of the numbers by which they are encoded.
-    pub const ALL: [Self; 7] =
-        [Self::V1, Self::V10, Self::V11, Self::V12, Self::V13, Self::V14, Self::V15];
+    pub const ALL: [Self; 8] =
+        [Self::V1, Self::V10, Self::V11, Self::V12, Self::V13, Self::V14, Self::V15, Self::V16];
 
     /// The rules of [`Format::NEWEST`].
     pub const NEWEST: Self = Self::ALL[Self::ALL.len() - 1];
@@ -198,6 +213,7 @@ impl Rules {
             Self::V13 => Feature::RulesV13,
             Self::V14 => Feature::RulesV14,
             Self::V15 => Feature::RulesV15,
+            Self::V16 => Feature::RulesV16,
         }
     }
 
@@ -212,6 +228,7 @@ impl Rules {
             Self::V13 => "whole",
             Self::V14 => "just",
             Self::V15 => "lean",
+            Self::V16 => "bounded",
         })
     }
 }

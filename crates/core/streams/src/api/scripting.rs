@@ -23,6 +23,17 @@ pub struct Script {
     /// The patterns of the channels to which the script's user may publish; `None` if no call
     /// publishes. Used only from `Edition::Second` on.
     pub channels: Option<Vec<Bytes>>,
+    /// What the script's user may do: one of these must allow each call. `None` if the client's node has
+    /// already checked all calls that the script can make, as it has before `Edition::Sixth`.
+    pub grants: Option<Vec<Grant>>,
+}
+
+/// Allows some commands on the keys that match some patterns.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Grant {
+    /// The paths of the commands, such as `xadd` and `xgroup|create`.
+    pub commands: Vec<Bytes>,
+    pub key_patterns: Vec<Bytes>,
 }
 
 /// The keys that the calls of a script may name. Replicas know no users, so the client's node chooses it.
@@ -67,15 +78,20 @@ pub enum Edition {
     Fourth,
     /// From format 15 on: undeclared keys, `next`, SDIFF, SINTER, SUNION and ZRANGESTORE.
     Fifth,
+    /// From format 16 on: any command's name may be computed, replicas check the user's [`Grant`]s, and a key
+    /// outside the script's scope ends the run as a limit does.
+    Sixth,
 }
 
 impl Edition {
     /// The edition in which clients send commands.
-    pub const NEWEST: Self = Self::Fifth;
+    pub const NEWEST: Self = Self::Sixth;
 
     /// The newest edition that a cluster with this format allows.
     pub fn of(format: Format) -> Self {
-        if format.has(Feature::FifthEdition) {
+        if format.has(Feature::SixthEdition) {
+            Self::Sixth
+        } else if format.has(Feature::FifthEdition) {
             Self::Fifth
         } else if format.has(Feature::FourthEdition) {
             Self::Fourth
@@ -110,6 +126,7 @@ impl Edition {
             Self::Third => Feature::ThirdEdition,
             Self::Fourth => Feature::FourthEdition,
             Self::Fifth => Feature::FifthEdition,
+            Self::Sixth => Feature::SixthEdition,
         }
     }
 }
@@ -122,6 +139,9 @@ pub enum Effect {
     Changes,
     /// Changes that need disk space.
     Grows,
+    /// The script names no command that needs disk space, but it computes names. It counts as `Grows`, and is
+    /// lowered to `Changes` while disk space is low.
+    Any,
 }
 
 /// A part of the value that a script returned. A list is followed by its elements, so that no code
@@ -162,4 +182,10 @@ pub enum ScriptRefusal {
     ChannelDenied,
     /// The script exceeded a limit of the interpreter or the dialect. This is the error message.
     OverLimit(Bytes),
+    /// No grant has the command with this path.
+    CommandDenied(Bytes),
+    /// No grant of the call's command matches all its keys.
+    KeyDenied,
+    /// The call needs disk space, which was low when the script was sent.
+    DiskFull,
 }

@@ -47,6 +47,9 @@ impl State {
             return;
         };
         self.evicted.insert(Stub(&Stub::bytes_of(stream, self.rules)));
+        if stream.needs_upkeep() {
+            self.upkeep.remove(&number);
+        }
         self.account.remove(stream);
         self.names.remove(&stream.key);
         self.streams.remove(&number);
@@ -115,6 +118,9 @@ impl State {
             self.folding.is_behind = true;
         } else {
             self.evictable.add(&stream, self.rules);
+        }
+        if stream.needs_upkeep() {
+            self.upkeep.insert(number);
         }
         self.account.add(&stream);
         self.names.insert(stream.key.clone(), number);

@@ -39,13 +39,14 @@ impl ApplyContext<'_> {
 
     pub(super) fn add(&mut self, add: &Add) -> Outcome {
         let settings = self.state.settings;
-        let trim = add.trim.map(|trim| (self.in_effect(&add.key, &trim), self.trimming(&add.key)));
+        let rules = self.state.rules;
         // Looks for a stub only after a miss, so that a stream in memory costs one lookup.
         let mut number = self.state.names.get(&add.key).copied();
         if number.is_none() {
             self.state.load_key(self.blocks, &add.key)?;
             number = self.state.names.get(&add.key).copied();
         }
+        let trim = add.trim.map(|trim| (self.in_effect(&add.key, &trim), self.trimming(&add.key)));
         if let Some((trim, _)) = &trim
             && let Err(stop) = self.check_trim(&add.key, trim, 1)
         {
@@ -71,8 +72,8 @@ impl ApplyContext<'_> {
             return Err(Refusal::Overtaken.into());
         }
         let id = next_id(stream.last_id, self.now_ms, add.id)?;
-        let sealed = stream.append(id, &add.fields, &settings);
-        let trimmed = match trim {
+        let sealed = stream.append(id, &add.fields, &settings, rules);
+        let trimmed = match trim.filter(|(trim, _)| !stream.postpones(trim, rules)) {
             Some((trim, trimming)) => stream.trim(self.blocks, &trim, trimming)?,
             None => 0,
         };

@@ -22,9 +22,8 @@ type Acknowledged<'a> = BTreeMap<(&'a Bytes, &'a Bytes), BTreeSet<EntryId>>;
 
 impl State {
     /// Refuses an append to a stream in which a group has reached MAXBACKLOG, or a transaction with
-    /// such an append, unless the append's request id was seen before.
+    /// such an append, unless the append's request id was seen before. The streams must be loaded.
     pub(crate) fn check_backlog(&self, stamp: Stamp, command: &Command) -> Result<(), Refusal> {
-        // A stream with a policy has upkeep, and is never evicted.
         if !self.has_upkeep() {
             return Ok(());
         }
@@ -51,7 +50,7 @@ impl State {
     /// MAXBACKLOG. Only running the scripts tells whether they do append.
     pub(crate) fn full_script_keys(&self, command: &Command) -> BTreeSet<Bytes> {
         let keys = command.with_steps().flat_map(|command| match command {
-            Command::Script(script) if script.effect == Effect::Grows => &script.keys[..],
+            Command::Script(script) if script.effect >= Effect::Grows => &script.keys[..],
             _ => &[],
         });
         keys.filter(|key| self.has_full_backlog(key)).cloned().collect()

@@ -8,6 +8,7 @@ use crate::api::error::{Refusal, Stop};
 use crate::api::event::Event;
 use crate::api::limits::UPKEEP_ENTRIES_MAX;
 use crate::api::reply::Reply;
+use crate::api::rules::Behaviour;
 use crate::data::groups::group::Group;
 use crate::data::stream::Stream;
 use crate::shard::dirty;
@@ -48,12 +49,15 @@ impl ApplyContext<'_> {
         start: GroupStart,
         entries_read: Option<u64>,
     ) -> Outcome {
+        let rules = self.state.rules;
         let stream = self.state.stream_mut(key).ok_or(Refusal::GroupNeedsKey)?;
         let last_id = start_id(stream, start);
         let added = stream.entries_added;
         let group = stream.group_mut(name).ok_or_else(|| Refusal::no_group_for_key(key, name))?;
-        // With FAIRBY nearly all unread entries are blocked, so the seek would otherwise skip none.
-        if group.is_fair() && (start == GroupStart::Last || last_id > group.last_id) {
+        // All waiting entries may be blocked, so the seek might otherwise skip none.
+        let skips_blocked =
+            group.is_fair() || group.is_ordered() && rules.has(Behaviour::SeekSkipsBlocked);
+        if skips_blocked && (start == GroupStart::Last || last_id > group.last_id) {
             group.skip_blocked();
         }
         group.move_to(last_id);

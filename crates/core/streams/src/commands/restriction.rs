@@ -54,6 +54,11 @@ impl State {
         }
         for (step, demand) in demands {
             let is_allowed = match demand {
+                Demand::Data(key)
+                    if !restriction.admits_surplus_ids && self.adds_surplus_id(view, step, key) =>
+                {
+                    return Ok(Some(Refusal::TooManyIds(restriction.node)));
+                }
                 Demand::Data(key) => {
                     !restriction.closed_keys.contains(key)
                         || self.adds_nothing(view, blocks, step, key)?
@@ -85,6 +90,13 @@ impl State {
             _ => false,
         };
         is_starved.then_some(Refusal::OutOfMemory(restriction.node))
+    }
+
+    /// Whether a command adds a request id to a stream that already remembers more than it guarantees.
+    fn adds_surplus_id(&self, view: View<'_>, command: &Command, key: &[u8]) -> bool {
+        let stream = view.stream(key).filter(|it| it.idempotence.has_surplus());
+        command.has_lasting_id()
+            && stream.is_some_and(|it| !self.is_repeated(it, command, view.now_ms()))
     }
 
     /// Whether a command repeats a remembered request id, or replaces a scheduled entry by its name.

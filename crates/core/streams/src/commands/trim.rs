@@ -49,7 +49,6 @@ impl ApplyContext<'_> {
     /// entries must be kept.
     pub(super) fn in_effect(&self, key: &[u8], trim: &Trim) -> Trim {
         let mut trim = trim.with_limit(&self.state.settings);
-        // An evicted stream has no blocked entries.
         if let Some(stream) =
             self.state.loaded(key).filter(|_| self.state.rules.has(Behaviour::TrimKeepsBlocked))
         {

@@ -61,6 +61,11 @@ pub(crate) struct IdTimer {
 }
 
 impl Idempotence {
+    /// Whether the stream remembers young ids that newer ones have pushed out.
+    pub(crate) fn has_surplus(&self) -> bool {
+        self.fingerprints().is_some_and(|ids| ids.tier(Tier::Surplus).len() > 0)
+    }
+
     /// Whether the stream ever had a producer or bounds of its own.
     pub(crate) fn is_used(&self) -> bool {
         self.number_next > 0 || self.duration_ms.is_some() || self.ids_max.is_some()

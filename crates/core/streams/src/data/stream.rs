@@ -22,6 +22,7 @@ use crate::api::id::{BlockKey, BlockNumber, StreamNumber};
 use crate::api::memory::Footprint;
 use crate::api::policy::Retention;
 use crate::api::reply::EntryRef;
+use crate::api::rules::{Behaviour, Rules};
 use crate::api::settings::ShardSettings;
 use crate::api::texts::Texts;
 
@@ -343,6 +344,7 @@ impl Stream {
         id: EntryId,
         fields: &Texts<impl AsRef<[u8]>>,
         settings: &ShardSettings,
+        rules: Rules,
     ) -> bool {
         self.raise_ahead_counts(id);
         let last_bytes = self.tail.as_ref().map_or(0, |tail| tail.open.bytes_count());
@@ -363,6 +365,9 @@ impl Stream {
         self.last_id = id;
         self.changed.tail = true;
         self.changed.meta = true;
+        if rules.has(Behaviour::LargeEntriesSeal) && Tail::is_filled_by(fields, settings) {
+            return self.seal();
+        }
         sealed
     }
 

@@ -159,6 +159,7 @@ tagged! {
         Tag::ScriptThirdEdition => Self::Script(read_script(from, Edition::Third)?),
         Tag::ScriptFourthEdition => Self::Script(read_script(from, Edition::Fourth)?),
         Tag::ScriptFifthEdition => Self::Script(read_script(from, Edition::Fifth)?),
+        Tag::ScriptSixthEdition => Self::Script(read_script(from, Edition::Sixth)?),
         Tag::UpdatePolicy => read_released_update(from, ReleasedPatch::Basic)?,
         Tag::UpdatePolicyWithControls => read_released_update(from, ReleasedPatch::WithControls)?,
         Tag::UpdatePolicyWithQuotas => read_released_update(from, ReleasedPatch::WithQuotas)?,

@@ -13,6 +13,7 @@ tagged! {
         BacklogFull { key, group },
         CollectionsFull { bytes_max },
         OutOfMemory(node),
+        TooManyIds(node),
         Overtaken,
         StringsFull { bytes_max },
         ClockAhead,

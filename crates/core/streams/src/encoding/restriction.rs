@@ -1,7 +1,8 @@
 //! The encoding of a leader's restriction of a command.
 //!
 //! ```text
-//! node | count | closed key ... | admits groups u8 | admits consumers u8 | count | (key | pending | blocked) ...
+//! node | count | closed key ... | admits groups u8 | flags u8 | count | (key | pending | blocked) ...
+//! flags   1: admits consumers; 2, from format 16: refuses surplus ids
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,9 +15,30 @@ use super::primitives::{Decoder, Put};
 use crate::api::error::Fault;
 use crate::api::restriction::{Intake, Restriction};
 
+/// The values of `admits_consumers` and `admits_surplus_ids`, in the order of their flags.
+const FLAGS: [(bool, bool); 4] = [(false, true), (true, true), (false, false), (true, false)];
+
 records! {
-    Restriction { node, closed_keys, admits_groups, admits_consumers, intakes }
     Intake { pending, blocked }
+}
+
+impl Encoded for Restriction {
+    fn put(&self, to: &mut impl Put) {
+        self.node.put(to);
+        self.closed_keys.put(to);
+        self.admits_groups.put(to);
+        to.put_choice(&FLAGS, &(self.admits_consumers, self.admits_surplus_ids));
+        self.intakes.put(to);
+    }
+
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
+        let node = Encoded::read(from)?;
+        let closed_keys = Encoded::read(from)?;
+        let admits_groups = Encoded::read(from)?;
+        let (admits_consumers, admits_surplus_ids) = from.choice(&FLAGS)?;
+        let intakes = Encoded::read(from)?;
+        Ok(Self { node, closed_keys, admits_groups, admits_consumers, admits_surplus_ids, intakes })
+    }
 }
 
 impl Encoded for NodeId {

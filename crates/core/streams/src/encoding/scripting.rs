@@ -1,7 +1,9 @@
 //! Scripts, their replies and their refusals as bytes.
 
 use crate::api::error::Fault;
-use crate::api::scripting::{Edition, Effect, Item, KeyScope, Message, Script, ScriptRefusal};
+use crate::api::scripting::{
+    Edition, Effect, Grant, Item, KeyScope, Message, Script, ScriptRefusal,
+};
 
 use super::encoded::{Encoded, numbered, records};
 use super::primitives::{Decoder, Put};
@@ -9,6 +11,7 @@ use super::tags::CommandTag as Tag;
 
 records! {
     Message { is_sharded, channel, payload }
+    Grant { commands, key_patterns }
 }
 
 numbered! {
@@ -16,6 +19,7 @@ numbered! {
         0 => Reads,
         1 => Changes,
         2 => Grows,
+        3 => Any,
     }
     KeyScope, "unknown KeyScope" {
         0 => Declared,
@@ -38,6 +42,9 @@ numbered! {
         4 => Undecodable,
         5 => ChannelDenied,
         6 => OverLimit(error),
+        7 => CommandDenied(path),
+        8 => KeyDenied,
+        9 => DiskFull,
     }
 }
 
@@ -48,6 +55,7 @@ pub(super) fn put_script(to: &mut impl Put, script: &Script) {
         Edition::Third => Tag::ScriptThirdEdition,
         Edition::Fourth => Tag::ScriptFourthEdition,
         Edition::Fifth => Tag::ScriptFifthEdition,
+        Edition::Sixth => Tag::ScriptSixthEdition,
     });
     to.put_bytes(&script.program);
     to.put_list(&script.keys, |to, key| to.put_bytes(key));
@@ -60,6 +68,9 @@ pub(super) fn put_script(to: &mut impl Put, script: &Script) {
     if script.edition >= Edition::Fifth {
         script.scope.put(to);
     }
+    if script.edition >= Edition::Sixth {
+        script.grants.put(to);
+    }
 }
 
 pub(super) fn read_script(from: &mut Decoder, edition: Edition) -> Result<Script, Fault> {
@@ -70,13 +81,9 @@ pub(super) fn read_script(from: &mut Decoder, edition: Edition) -> Result<Script
         effect: Effect::read(from)?,
         entry_bytes_max: from.number()?,
         edition,
-        channels: match edition {
-            Edition::First => None,
-            Edition::Second | Edition::Third | Edition::Fourth | Edition::Fifth => {
-                from.option(|from| from.list(Decoder::bytes))?
-            }
-        },
+        channels: if edition >= Edition::Second { Encoded::read(from)? } else { None },
         scope: if edition >= Edition::Fifth { KeyScope::read(from)? } else { KeyScope::Declared },
+        grants: if edition >= Edition::Sixth { Encoded::read(from)? } else { None },
     })
 }
 

@@ -115,6 +115,7 @@ tags! {
         ExpireIds = 221,
         ScriptFifthEdition = 222,
         StoreRange = 223,
+        ScriptSixthEdition = 230,
     }
 }
 
@@ -318,6 +319,7 @@ tags! {
         CollectionsFull = 221,
         OutOfMemory = 222,
         Overtaken = 223,
+        TooManyIds = 230,
     }
 }
 

@@ -86,6 +86,7 @@ impl State {
         options: &AddOptions,
     ) -> Option<EntryId> {
         let settings = self.settings;
+        let rules = self.rules;
         let now_ms = self.clock.now_ms;
         let AddOptions { trim, producer: None, is_damaged: false } = options else { return None };
         let stream = self.numbered_mut(number)?;
@@ -93,7 +94,7 @@ impl State {
             return None;
         }
         let id = next_id(stream.last_id, now_ms, AddId::Auto).ok()?;
-        if stream.append(id, fields, &settings) {
+        if stream.append(id, fields, &settings, rules) {
             self.dirty.parts += dirty::SEALED_BLOCK_PARTS;
         }
         self.dirty.bytes += dirty::ADDED_ENTRY_BYTES + fields.encoded_bytes();

@@ -14,9 +14,10 @@ use super::growth::{GROUP_BYTES, ITEM_BYTES, KEY_BYTES};
 use crate::api::command::Command;
 use crate::api::command::demands::{Demand, Member};
 use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX, READ_ENTRIES_MAX, REQUEST_ID_BYTES};
-use crate::api::memory::MemoryLevel::{self, Full, HalfReserve, Overdrawn, Short};
+use crate::api::memory::MemoryLevel::{self, Full, HalfReserve, Low, Overdrawn, Short};
 use crate::api::memory::{MemoryKind, NodeMemory};
 use crate::api::restriction::{Intake, Restriction};
+use crate::api::rules::Behaviour;
 use crate::api::scripting::{Effect, Script};
 use crate::commands::restriction::{SCRIPT_GROUPS_MAX, WINDOW_ENTRIES};
 use crate::data::groups::group::Group;
@@ -190,7 +191,17 @@ impl<'a> Judge<'a> {
         }
     }
 
+    /// Whether the surplus request ids of a stream must stop growing. They stop before anything else is refused,
+    /// so that one fast producer doesn't take the room of all other clients.
+    fn has_too_many_ids(&self, key: &[u8]) -> bool {
+        !self.is_below(Low)
+            && self.state.rules.has(Behaviour::IdRestrictions)
+            && self.state.loaded(key).is_some_and(|it| it.idempotence.has_surplus())
+            && self.headroom.memory.main_kind == MemoryKind::RequestIds
+    }
+
     fn data(&mut self, key: &Bytes, bytes: u64, ceiling: Option<MemoryLevel>) {
+        self.restriction.admits_surplus_ids &= ceiling.is_some() || !self.has_too_many_ids(key);
         let (bytes, ceiling_of_key) = match self.state.listed(key) {
             None => (bytes + KEY_BYTES + key.len() as u64, Short),
             Some(_) if self.large_kind(key).is_some() => (bytes, Short),

@@ -84,6 +84,11 @@ impl State {
         if let Command::AddEach(appends) = command {
             return self.add_each(blocks, stamp, appends);
         }
+        if self.evicted.has_resting() {
+            // An evicted stream may have reached its MAXBACKLOG.
+            let mut appended = command.with_steps().filter_map(Command::appends);
+            appended.try_for_each(|(key, _)| self.load_key(blocks, key))?;
+        }
         let refusal = self
             .check_restriction(blocks, stamp, command)?
             .or_else(|| self.check_intake(stamp, command))

@@ -79,7 +79,7 @@ impl State {
 
     /// Whether a group has an entry at `now_ms` for a reader that takes any.
     pub fn has_entry_for(&self, key: &[u8], group: &[u8], now_ms: u64) -> bool {
-        // Time changes nothing in an evicted stream: it has no policy and no pause.
+        // Time changes nothing in an evicted stream: it has no deadline, no pause, and nothing that waits for RATE.
         let next_ms = self.loaded(key).and_then(|stream| {
             Prospect::new(stream, stream.groups.get(group)?, self.rules, now_ms).next_ms()
         });

@@ -87,19 +87,11 @@ impl Command {
 
     /// Limits the command's scripts to their declared keys. Another key might have lost blocks.
     pub fn confine_scripts(&mut self) {
-        match self {
-            Self::Script(script) if script.scope != KeyScope::Declared => {
-                script.scope = KeyScope::Confined
+        self.change_scripts(|script| {
+            if script.scope != KeyScope::Declared {
+                script.scope = KeyScope::Confined;
             }
-            Self::Transaction(transaction) => {
-                for step in &mut transaction.steps {
-                    if let Step::Command(command) = step {
-                        command.confine_scripts();
-                    }
-                }
-            }
-            _ => {}
-        }
+        });
     }
 
     /// The keys of the scripts that the command runs. No forecast can tell which blocks a script

@@ -58,6 +58,8 @@ struct Mark {
     events_count: usize,
     replies_count: usize,
     has_changed: bool,
+    /// Whether only [`Compound::save_as_precaution`] has asked for the savepoint.
+    is_precaution: bool,
 }
 
 /// Why a transaction or script runs no further step. No script can catch this error.
@@ -242,13 +244,26 @@ impl<'a> Compound<'a> {
     pub(super) fn save(&mut self, items_max: u64) {
         if let Some(savepoint) = &mut self.state.savepoint {
             savepoint.items_max = savepoint.items_max.max(items_max);
-        } else if self.mark.is_none() && self.state.rules.has(Behaviour::WholeCompounds) {
+            self.mark.iter_mut().for_each(|mark| mark.is_precaution = false);
+        } else if self.mark.is_none_or(|mark| mark.is_precaution)
+            && self.state.rules.has(Behaviour::WholeCompounds)
+        {
             self.mark = Some(Mark {
                 events_count: self.events.len(),
                 replies_count: self.replies.len(),
                 has_changed: self.has_changed,
+                is_precaution: false,
             });
             self.state.begin_savepoint(items_max);
+        }
+    }
+
+    /// Sets a small savepoint in case a script makes a call that only Weir refuses. If this savepoint is given up,
+    /// the script can still get the one that it would have had without it.
+    pub(super) fn save_as_precaution(&mut self) {
+        if self.mark.is_none() {
+            self.save(SAVED_ITEMS_FEW);
+            self.mark.iter_mut().for_each(|mark| mark.is_precaution = true);
         }
     }
 

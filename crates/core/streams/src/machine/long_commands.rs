@@ -9,7 +9,7 @@ use script::{CallSite, Program};
 
 use crate::api::command::{Add, Appends, Command, Keep, Stamp, Trim};
 use crate::api::memory::{Footprint, MemoryKind};
-use crate::api::scripting::Script;
+use crate::api::scripting::{Edition, Script};
 use crate::api::string::StringCommand;
 use crate::shard::state::State;
 
@@ -162,5 +162,8 @@ fn has_rare_call(script: &Script) -> bool {
         (b"xgroup" | b"xtrim" | b"xsetid" | b"copy" | b"rename" | b"del" | b"unlink", _) => true,
         _ => false,
     };
-    Program::decode(&script.program).is_ok_and(|program| program.calls().iter().any(is_rare))
+    let may_call_any =
+        |program: &Program| script.edition >= Edition::Sixth && program.computes_names();
+    Program::decode(&script.program)
+        .is_ok_and(|program| may_call_any(&program) || program.calls().iter().any(is_rare))
 }

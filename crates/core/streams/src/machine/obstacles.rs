@@ -1,6 +1,7 @@
-//! Finds the entries that hold others back, for `weir status` and the metrics. Reads no block.
+//! Finds the entries that hold others back, for `weir status` and the metrics. Reads no sealed block.
 
 use base::EntryId;
+use bytes::Bytes;
 
 use crate::api::command::Stamp;
 use crate::api::controls::{Obstacle, ObstacleKind};
@@ -23,19 +24,21 @@ impl State {
         let view = self.as_of(stamp);
         let mut all = Vec::new();
         for stream in self.upkeep.iter().filter_map(|number| self.streams.get(number)) {
+            let mut add = |group: &Bytes, kind, id: Option<EntryId>| {
+                all.extend(id.map(|id| Obstacle {
+                    key: stream.key.clone(),
+                    group: group.clone(),
+                    id,
+                    kind,
+                }));
+            };
             for (name, group) in stream.groups_up_to(Criterion::Unfinished, EntryId::MAX) {
-                for (kind, id) in [
-                    (ObstacleKind::Rejected, group.parked_obstacle(self.rules, view.now_ms())),
-                    (ObstacleKind::HoldsRetention, holding_retention(view, stream, group)),
-                    (ObstacleKind::FillsGroup, filling_group(stream, group)),
-                ] {
-                    all.extend(id.map(|id| Obstacle {
-                        key: stream.key.clone(),
-                        group: name.clone(),
-                        id,
-                        kind,
-                    }));
-                }
+                add(name, ObstacleKind::Rejected, group.parked_obstacle(self.rules, view.now_ms()));
+                add(name, ObstacleKind::HoldsRetention, holding_retention(view, stream, group));
+                add(name, ObstacleKind::FillsGroup, filling_group(stream, group));
+            }
+            for (name, group) in stream.groups.iter() {
+                add(name, ObstacleKind::LacksField, lacking_field(stream, group));
             }
         }
         all
@@ -60,4 +63,18 @@ fn filling_group(stream: &Stream, group: &Group) -> Option<EntryId> {
     let order = group.order.as_ref().filter(|_| is_full)?;
     let of_tenant = order.largest().map(|key| key.first_blocked);
     of_tenant.chain(order.blocking().map(|key| key.first_blocked)).next()
+}
+
+/// Judges by the entries that the group has delivered, and by those of the open block.
+fn lacking_field(stream: &Stream, group: &Group) -> Option<EntryId> {
+    let field = group.order_field()?;
+    if group.has_unknown_keys() || group.order.as_ref().is_some_and(|order| order.has_seen_value) {
+        return None;
+    }
+    match &stream.tail {
+        Some(tail) => {
+            tail.open.entries().all(|it| it.value(field).is_none()).then(|| tail.open.last())
+        }
+        None => group.pending.first().filter(|(_, it)| !it.history.is_removed).map(|(id, _)| *id),
+    }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use base::{SlotId, slot_of};
 use bytes::Bytes;
-use script::{Cost, Ending, Host, Program, Run, Value};
+use script::{CallSite, Cost, Ending, Host, Program, Run, Value};
 
 use crate::api::command::{Command, Step};
 use crate::api::dialect::{Call, Dialect};
@@ -68,11 +68,14 @@ impl Compound<'_> {
         // Only its run tells whether the script drains a full shard or adds to it.
         let is_full =
             self.state.check_charges(self.state.charges, self.state.charges_max()).is_err();
-        if is_full && script.effect == Effect::Grows {
+        if is_full && script.effect >= Effect::Grows {
             self.save(SAVED_ITEMS_MAX);
         }
         if script.scope == KeyScope::Confined {
             self.save(SAVED_ITEMS_FEW);
+        }
+        if script.edition >= Edition::Sixth && self.may_refuse_call(dialect, script, &program) {
+            self.save_as_precaution();
         }
         self.note_handled(script.input_bytes());
         let admitted = script.keys.iter().cloned().collect();
@@ -91,6 +94,17 @@ impl Compound<'_> {
         } else {
             Reply::Publishing { items, messages }
         })
+    }
+
+    /// Whether a call may end the script after a change, for a key or a command that Redis would accept.
+    fn may_refuse_call(&self, dialect: &dyn Dialect, script: &Script, program: &Program) -> bool {
+        let is_unknown = |it: &CallSite| {
+            dialect.path_of(&it.command, it.first_argument.as_ref(), script.edition).is_none()
+        };
+        script.scope != KeyScope::Shard
+            || self.state.slots.owned.is_some()
+            || program.computes_names()
+            || program.calls().iter().any(is_unknown)
     }
 
     fn are_scripts_over_budget(&self) -> bool {
@@ -190,7 +204,8 @@ impl RunningScript<'_, '_> {
         if self.script.effect == Effect::Reads {
             return refused(ScriptRefusal::ReadOnly);
         }
-        if !self.may_publish_to(&message.channel) {
+        let script = self.script;
+        if !self.matches_any(script.channels.as_deref().unwrap_or_default(), &message.channel) {
             return refused(ScriptRefusal::ChannelDenied);
         }
         // A session may keep the reply, and slices would keep their whole batch in memory with it.
@@ -202,29 +217,49 @@ impl RunningScript<'_, '_> {
         Reply::Count(0)
     }
 
-    /// Whether one of the script's channel patterns allows `channel`. Each matching step is charged to the
+    /// Whether one of the patterns allows a channel or a key. Each matching step is charged to the
     /// script as one byte. The pattern `*` allows even a name that is too long to match.
-    fn may_publish_to(&mut self, channel: &[u8]) -> bool {
-        self.script.channels.iter().flatten().any(|pattern| {
-            let (is_match, steps) = glob::matches_with_steps(pattern, channel, Case::Sensitive);
+    fn matches_any(&mut self, patterns: &[Bytes], name: &[u8]) -> bool {
+        patterns.iter().any(|pattern| {
+            let (is_match, steps) = glob::matches_with_steps(pattern, name, Case::Sensitive);
             self.compound.state.script_bytes += steps as u64;
             is_match || pattern == "*"
         })
     }
 
-    /// The client's node has checked permissions, placement and disk space for the script's scope and
+    /// Why the script's user may not make a call, if so.
+    fn denial(&mut self, words: &[Bytes], call: &Call) -> Option<ScriptRefusal> {
+        let script = self.script;
+        let grants = script.grants.as_ref()?;
+        // The dialect has already turned the call of any other command into an error.
+        let path =
+            Bytes::from(self.dialect.path_of(words.first()?, words.get(1), script.edition)?);
+        let mut of_command =
+            grants.iter().filter(|grant| grant.commands.contains(&path)).peekable();
+        if of_command.peek().is_none() {
+            return Some(ScriptRefusal::CommandDenied(path));
+        }
+        let Call::Step(step) = call else { return None };
+        let is_allowed = of_command.any(|grant| {
+            keys_of(step).all(|key| {
+                !self.compound.are_scripts_over_budget()
+                    && self.matches_any(&grant.key_patterns, key)
+            })
+        });
+        (!is_allowed).then_some(ScriptRefusal::KeyDenied)
+    }
+
+    /// The client's node has checked placement and disk space for the script's scope and
     /// effect. No step may go beyond those.
     fn step(&mut self, step: &Step, steps_left: &mut usize) -> Result<Reply<Entry>, Halt> {
+        let halts = self.script.edition >= Edition::Sixth;
         if step.effect() > self.script.effect {
+            if halts && self.script.effect == Effect::Changes {
+                return Err(Halt::Limit(Refusal::Script(ScriptRefusal::DiskFull)));
+            }
             return Ok(refused(ScriptRefusal::ReadOnly));
         }
-        let dead_letter_key = match step {
-            Step::Command(Command::SetPolicy { policy: Some(policy), .. }) => {
-                policy.dead_letter_stream.as_ref()
-            }
-            _ => None,
-        };
-        for key in step.keys().into_iter().chain(dead_letter_key) {
+        for key in keys_of(step) {
             if self.admitted.contains(key) {
                 continue;
             }
@@ -242,7 +277,14 @@ impl RunningScript<'_, '_> {
                     ))));
                 }
                 KeyScope::Declared | KeyScope::Slots | KeyScope::Shard => {
-                    return Ok(refused(ScriptRefusal::UndeclaredKey(key.clone())));
+                    // A copy, because a session may keep the refusal, and the key may be a slice of a whole batch.
+                    let refusal =
+                        Refusal::Script(ScriptRefusal::UndeclaredKey(Bytes::copy_from_slice(key)));
+                    return if halts {
+                        Err(Halt::Limit(refusal))
+                    } else {
+                        Ok(Reply::Refused(refusal))
+                    };
                 }
             }
             self.compound.charge(steps_left, |_| UNDECLARED_KEY_STEPS)?;
@@ -260,7 +302,9 @@ impl Host for RunningScript<'_, '_> {
         if self.compound.are_scripts_over_budget() {
             return Err(Halt::Limit(OVER_BUDGET));
         }
-        let reply = match self.dialect.parse(&words, self.script, self.compound.state.clock) {
+        let call = self.dialect.parse(&words, self.script, self.compound.state.clock);
+        let reply = match call {
+            _ if let Some(denial) = self.denial(&words, &call) => refused(denial),
             Call::Answered(value) => return Ok(value),
             Call::OverLimit(error) => return self.meet(error),
             Call::Step(step) => self.step(&step, steps_left)?,
@@ -273,6 +317,21 @@ impl Host for RunningScript<'_, '_> {
         self.compound.note_handled(reply_bytes as u64);
         Ok(self.dialect.value_of(&reply))
     }
+
+    fn takes_any_name(&self) -> bool {
+        self.script.edition >= Edition::Sixth
+    }
+}
+
+/// The keys that a step names, with the dead-letter stream of a policy.
+fn keys_of(step: &Step) -> impl Iterator<Item = &Bytes> {
+    let dead_letter_key = match step {
+        Step::Command(Command::SetPolicy { policy: Some(policy), .. }) => {
+            policy.dead_letter_stream.as_ref()
+        }
+        _ => None,
+    };
+    step.keys().into_iter().chain(dead_letter_key)
 }
 
 /// Whether a step may take elements out of a collection.

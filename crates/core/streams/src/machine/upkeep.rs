@@ -27,6 +27,9 @@ use crate::shard::view::View;
 /// The most streams that one search examines.
 const STREAMS_MAX: usize = 1000;
 
+/// The most evicted streams that are loaded before one search, which takes some milliseconds.
+const WOKEN_MAX: usize = 100;
+
 /// The most entries that one command gives up: their blocks are read and their fields copied.
 const GIVEN_UP_MAX: usize = 100;
 
@@ -100,7 +103,21 @@ pub struct PartlySearched {
 impl State {
     /// Whether any stream has a retention or a group with a policy.
     pub fn has_upkeep(&self) -> bool {
-        !self.upkeep.is_empty()
+        !self.upkeep.is_empty() || self.evicted.has_resting()
+    }
+
+    /// Loads some of the evicted streams whose retention has become due, so that [`State::search_upkeep`] visits
+    /// them. They stay in memory until they have changed.
+    pub fn wake_due(&mut self, blocks: &dyn Blocks, stamp: Stamp) -> Result<(), Fault> {
+        if self.clock_ahead_ms(stamp).is_some() {
+            return Ok(());
+        }
+        let due = self.evicted.due(self.clock.max(stamp).now_ms).take(WOKEN_MAX);
+        for (number, key) in Vec::from_iter(due.map(|stub| (stub.number(), stub.key().to_vec()))) {
+            self.load_key(blocks, &key)?;
+            self.evictable.pin(number);
+        }
+        Ok(())
     }
 
     /// The number of searches needed to visit every stream with a retention or a policy once, if the

@@ -104,16 +104,20 @@ impl Evictable {
 }
 
 /// Whether a stream may leave memory once the store has it. Strings and
-/// collections stay because they have limits of their own, and streams with upkeep because the leader
-/// examines them all the time.
+/// collections stay because they have limits of their own.
 pub(crate) fn is_evictable(stream: &Stream, rules: Rules) -> bool {
     let groups = stream.groups.len();
-    if groups > EVICTED_ITEMS_MAX || stream.value.is_some() || stream.needs_upkeep() {
+    if groups > EVICTED_ITEMS_MAX
+        || stream.value.is_some()
+        || stream.needs_upkeep() && !stream.may_rest(rules)
+    {
         return false;
     }
     // A stub would have to keep the texts of these ids, for the state's hash.
     let ids_with_texts = stream.idempotence.texts().map_or(0, |ids| ids.additions.len());
-    let in_groups = stream.groups.values().map(|group| group.pending.len() + group.consumers.len());
+    let in_groups = stream.groups.values().map(|group| {
+        group.pending.len() + group.consumers.len() + group.delivery_times_count() as usize
+    });
     let items = ids_with_texts + in_groups.sum::<usize>();
     let timetable_pages = stream.timetable.as_ref().map_or(0, |it| it.pages_count());
     let indexed = stream.index.loose.len() + stream.index.folded.len() + timetable_pages;

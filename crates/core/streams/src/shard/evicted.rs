@@ -1,6 +1,6 @@
 //! The streams that are only in the store: their stubs, by number and by key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use crate::api::id::StreamNumber;
@@ -20,6 +20,8 @@ pub(crate) struct Evicted {
     /// needs only one key for each section. That key is a lower bound: the section has the streams from this
     /// key up to that of the next section. No section is empty.
     sections: BTreeMap<Box<[u8]>, Vec<StreamNumber>>,
+    /// The [resting](super::resting) streams, by their wake-up times.
+    resting: BTreeSet<(u64, StreamNumber)>,
 }
 
 impl Evicted {
@@ -34,7 +36,7 @@ impl Evicted {
         }
         let numbers = |keys: &[(_, StreamNumber)]| keys.iter().map(|it| it.1).collect();
         let sections = keys.chunks(SECTION_NUMBERS_MAX).map(|it| (it[0].0.into(), numbers(it)));
-        Some(Self { sections: sections.collect(), stubs })
+        Some(Self { sections: sections.collect(), ..Self::unsorted(stubs) })
     }
 
     /// The stubs whose keys meet a condition, and the others.
@@ -54,7 +56,8 @@ impl Evicted {
 
     /// Wraps `stubs` without indexing them by key. The caller must fill `sections`.
     fn unsorted(stubs: Stubs) -> Self {
-        Self { stubs, sections: BTreeMap::new() }
+        let resting = stubs.iter().filter_map(Stub::wake_up).collect();
+        Self { stubs, sections: BTreeMap::new(), resting }
     }
 
     fn add_section(&mut self, bound: &[u8], mut numbers: Vec<StreamNumber>) {
@@ -66,6 +69,17 @@ impl Evicted {
 
     pub(crate) fn len(&self) -> usize {
         self.stubs.len()
+    }
+
+    pub(crate) fn has_resting(&self) -> bool {
+        !self.resting.is_empty()
+    }
+
+    /// The resting streams whose wake-up time has come.
+    pub(crate) fn due(&self, now_ms: u64) -> impl Iterator<Item = Stub<'_>> {
+        self.resting
+            .range(..(now_ms, StreamNumber(0)))
+            .map(|(_, number)| listed(&self.stubs, *number))
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Option<Stub<'_>> {
@@ -94,6 +108,7 @@ impl Evicted {
     /// Adds a stub whose key and number are not taken.
     pub(crate) fn insert(&mut self, stub: Stub<'_>) {
         assert!(self.stubs.insert(stub), "a stream is evicted once");
+        self.resting.extend(stub.wake_up());
         let key = stub.key();
         let up_to_key = self.sections.range_mut::<[u8], _>((Unbounded, Included(key)));
         let section = match up_to_key.map(|(_, section)| section).next_back() {
@@ -121,7 +136,11 @@ impl Evicted {
             let bound = bound.clone();
             self.sections.remove(&bound);
         }
-        let outline = listed(&self.stubs, number).outline();
+        let stub = listed(&self.stubs, number);
+        let outline = stub.outline();
+        if let Some(wake_up) = stub.wake_up() {
+            self.resting.remove(&wake_up);
+        }
         self.stubs.remove(number);
         Some(outline)
     }
@@ -148,6 +167,7 @@ impl HeapBytes for Evicted {
         let keys_bytes = self.stubs.heap_bytes() / self.len().max(1) * self.sections.len();
         self.stubs.heap_bytes()
             + self.sections.heap_bytes()
+            + self.resting.heap_bytes()
             + keys_bytes
             + self.len() * size_of::<StreamNumber>()
     }

@@ -17,8 +17,7 @@ use super::stub::{Outline, Stub};
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Listed<'a> {
     Loaded(&'a Stream),
-    /// The stub of a stream that is only in the store. A string, or a stream with a retention of its
-    /// own, is never evicted.
+    /// The stub of a stream that is only in the store. A string or a collection is never evicted.
     Evicted(Stub<'a>),
 }
 
@@ -62,7 +61,7 @@ impl<'a> Listed<'a> {
     pub(crate) fn retention(self) -> Retention {
         match self {
             Self::Loaded(stream) => stream.retention,
-            Self::Evicted(_) => Retention::default(),
+            Self::Evicted(stub) => stub.retention(),
         }
     }
 

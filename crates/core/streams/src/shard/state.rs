@@ -68,7 +68,7 @@ pub struct State {
     pub(crate) missed: Cell<Option<StreamNumber>>,
     /// The streams that have an expiry, by their last millisecond.
     pub(crate) expiring: BTreeSet<(u64, StreamNumber)>,
-    /// The streams in which the leader searches for work that falls due without a client's command,
+    /// The streams in memory in which the leader searches for work that falls due without a client's command,
     /// such as trimming for retention. May also contain streams that no longer need the search.
     pub(crate) upkeep: BTreeSet<StreamNumber>,
     pub(crate) timers: Timers,

@@ -3,8 +3,9 @@
 //!
 //! ```text
 //! stub        number | size | key | bytes of blocks | memory | groups | flags | expiry ms if flagged
-//!             | id timer | last live id XOR last id | size | hash input | aging | sighting ...
-//! flags       1: it has an expiry; 2: the hash input has the sum of its blocks' hashes
+//!             | upkeep if flagged | id timer | last live id XOR last id | size | hash input | aging | sighting ...
+//! flags       1: it has an expiry; 2: the hash input has the sum of its blocks' hashes; 4: it is resting
+//! upkeep      wake-up ms | for each limit of its retention: 0, or 1 | limit
 //! id timer    0 for none; or 1 for a fixed time, or 2 plus the tier | ms
 //! hash input  length | last id | the rest of what the stream adds to the hash
 //! sighting    group number | consumer number | when the leader last saw that consumer
@@ -15,6 +16,7 @@ use base::EntryId;
 
 use crate::api::id::StreamNumber;
 use crate::api::number::read_number;
+use crate::api::policy::Retention;
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::groups::pending::ConsumerNumber;
 use crate::data::idempotence::IdTimer;
@@ -26,6 +28,7 @@ use super::aging::Aging;
 
 const EXPIRES: u64 = 1;
 const SUMMED: u64 = 2;
+const RESTING: u64 = 4;
 
 /// What is known of a key whether its stream is in memory or not.
 #[derive(Clone, Copy, Debug)]
@@ -85,9 +88,21 @@ fn take_id_timer(from: &mut &[u8]) -> Option<IdTimer> {
     Some(IdTimer { after, ms: take_number(from) })
 }
 
+fn put_retention(to: &mut Vec<u8>, Retention { age_ms, bytes, entries }: Retention) {
+    [age_ms, bytes, entries].into_iter().for_each(|limit| to.put_option(limit, Put::put_number));
+}
+
+fn take_retention(from: &mut &[u8]) -> Retention {
+    let [age_ms, bytes, entries] =
+        [(); 3].map(|()| (take_number(from) != 0).then(|| take_number(from)));
+    Retention { age_ms, bytes, entries }
+}
+
 /// The decoded fields of a stub that follow its key.
 struct Decoded<'a> {
     outline: Outline,
+    wake_ms: Option<u64>,
+    retention: Retention,
     is_summed: bool,
     hash_input: &'a [u8],
     aging: Aging,
@@ -119,8 +134,14 @@ impl<'a> Stub<'a> {
             .into_iter()
             .for_each(|number| to.put_number(number));
         let expires = u64::from(stream.expires_ms.is_some()) * EXPIRES;
-        to.put_number(expires + u64::from(rules.has(Behaviour::PagedIndex)) * SUMMED);
+        let wake_ms = stream.wake_ms();
+        let resting = u64::from(wake_ms.is_some()) * RESTING;
+        to.put_number(expires + resting + u64::from(rules.has(Behaviour::PagedIndex)) * SUMMED);
         stream.expires_ms.into_iter().for_each(|expires_ms| to.put_number(expires_ms));
+        if let Some(wake_ms) = wake_ms {
+            to.put_number(wake_ms);
+            put_retention(&mut to, stream.retention);
+        }
         put_id_timer(&mut to, id_timer);
         // Mostly two zeros.
         to.put_number(last_live_id.ms ^ last_id.ms);
@@ -149,6 +170,15 @@ impl<'a> Stub<'a> {
         self.read().outline
     }
 
+    /// The stream's item in the list of resting streams, if it has a policy or a retention.
+    pub(crate) fn wake_up(self) -> Option<(u64, StreamNumber)> {
+        Some((self.read().wake_ms?, self.number()))
+    }
+
+    pub(crate) fn retention(self) -> Retention {
+        self.read().retention
+    }
+
     pub(crate) fn aging(self) -> Aging {
         self.read().aging
     }
@@ -169,6 +199,8 @@ impl<'a> Stub<'a> {
         take_bytes(from);
         let [bytes, memory_bytes, groups_count, flags] = [(); 4].map(|()| take_number(from));
         let expires_ms = (flags & EXPIRES != 0).then(|| take_number(from));
+        let wake_ms = (flags & RESTING != 0).then(|| take_number(from));
+        let retention = wake_ms.map(|_| take_retention(from)).unwrap_or_default();
         let id_timer = take_id_timer(from);
         let [live_ms, live_seq] = [(); 2].map(|()| take_number(from));
         let hash_input = take_bytes(from);
@@ -186,7 +218,15 @@ impl<'a> Stub<'a> {
             memory_bytes: memory_bytes as usize,
         };
         let aging = Aging::take(from, outline.last_id);
-        Decoded { outline, is_summed: flags & SUMMED != 0, hash_input, aging, sightings: from }
+        Decoded {
+            outline,
+            wake_ms,
+            retention,
+            is_summed: flags & SUMMED != 0,
+            hash_input,
+            aging,
+            sightings: from,
+        }
     }
 
     /// Copies into a reloaded stream the times at which the leader last saw its consumers. The store

@@ -223,3 +223,20 @@ fn a_script_adds_no_consumers_to_a_node_that_consumers_fill() {
         REFUSED
     );
 }
+
+#[test]
+fn surplus_request_ids_stop_growing_before_anything_else_is_refused() {
+    let mut shard = Stored::default();
+    for id in 0..=streams::limits::IDEMPOTENCE_IDS_MAX {
+        shard.apply(NOW, &command(&format!("xadd s idmp p {id} * f v")));
+    }
+    let new_id = "xadd s idmp p new * f v";
+    let refused = Reply::Refused(Refusal::TooManyIds(NodeId(2)));
+    assert_eq!(run(&mut shard, Low, new_id), refused);
+    let low = headroom(&shard, Low);
+    assert_eq!(propose(&mut shard, low, &calling(["xadd t * f v", new_id])), refused);
+    for line in ["xadd s idmp p 0 * f v", "xadd s * f v", "xadd other idmp p new * f v"] {
+        assert!(matches!(run(&mut shard, Low, line), Reply::Added(_)), "{line}");
+    }
+    assert!(matches!(run(&mut shard, MemoryLevel::Ample, new_id), Reply::Added(_)));
+}

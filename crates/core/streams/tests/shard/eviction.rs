@@ -144,6 +144,56 @@ fn a_stream_that_takes_long_to_load_stays_in_memory() {
 }
 
 #[test]
+fn a_queue_leaves_memory_unless_it_has_deadlines() {
+    let queue = ["ensure s g 0 ackwait 20", "xadd s 1-1 f v", GROUP_READ, "xack s g 1-1"];
+    let evicted_counts = [1, 2, 3, 4].map(|steps| evicted(&queue[..steps]).state.evicted_count());
+    assert_eq!(evicted_counts, [1, 1, 0, 1]);
+}
+
+#[test]
+fn an_evicted_queue_keeps_its_bound_and_counts_its_losses() {
+    let mut shard = evicted(&["ensure s g 0 maxbacklog 2", "xadd s * f v"]);
+    let mut loaded = shard.clone();
+    loaded.load_and_answer(STAMP, &query("xrange s - +"));
+    for line in ["xadd s maxlen 1 * f v", "xadd s * f v", "xadd s * f v"] {
+        assert_eq!(shard.state.evicted_count(), 1);
+        assert_eq!(shard.apply(STAMP, &command(line)), loaded.apply(STAMP, &command(line)));
+        assert_eq!(shard.state.hash(), loaded.state.hash());
+        shard.evict_streams();
+    }
+    assert_eq!(shard.answer(STAMP, &query("xlen s")), Reply::Count(2));
+}
+
+#[test]
+fn the_retention_of_an_evicted_stream_fires_in_time() {
+    for restarts in [false, true] {
+        let mut shard = evicted(&["xadd s * f v", "xretain s keepms 5000"]);
+        if restarts {
+            let mut loader = Loader::new(&shard.state.checkpoint().header).unwrap().evicting();
+            shard.parts.iter().for_each(|(key, value)| loader.part(key, value).unwrap());
+            shard.state = loader.finish().unwrap();
+        }
+        assert_eq!(shard.search_upkeep(Stamp { now_ms: STAMP.now_ms + 5000 }), []);
+        assert_eq!(shard.state.evicted_count(), 1);
+        let later = Stamp { now_ms: STAMP.now_ms + 5501 };
+        for command in shard.search_upkeep(later) {
+            shard.apply(later, &command);
+        }
+        assert_eq!(shard.answer(later, &query("xlen s")), Reply::Count(0));
+        shard.evict_streams();
+        assert_eq!(shard.state.evicted_count(), 1);
+    }
+}
+
+#[test]
+fn a_large_last_entry_leaves_memory_while_its_queue_stays() {
+    let append = format!("xadd s * f {}", "x".repeat(200_000));
+    let shard = evicted(&["ensure s g 0 ackwait 20", &append, GROUP_READ]);
+    assert_eq!(shard.state.evicted_count(), 0);
+    assert!(shard.state.footprint().total() < 20_000, "{:?}", shard.state.footprint());
+}
+
+#[test]
 fn eviction_keeps_the_time_at_which_the_leader_saw_a_consumer() {
     let mut shard = evicted(&["xadd s * f v", "xgroup create s g 0", GROUP_READ]);
     let later = Stamp { now_ms: STAMP.now_ms + 500 };

@@ -3,11 +3,11 @@
 //! hashes and stored bytes with a recorded one.
 
 use base::{Entropy, SeededEntropy};
+use streams::Rules;
 use streams::clock::Outage;
 use streams::command::{Command, Stamp};
 use streams::query::Query;
 use streams::reply::Reply;
-use streams::{Rules, UpkeepPosition};
 use xxhash_rust::xxh3::Xxh3Default;
 
 use crate::script::{self, Request, Words};
@@ -57,6 +57,8 @@ struct Run<'a> {
     shard: Stored,
     random: SeededEntropy,
     stamp: Stamp,
+    /// Released versions kept queues in memory. Evicting them must make no difference.
+    evicts_streams: bool,
     /// For each group, the ids of its deliveries with the numbers of their tokens.
     delivered: Vec<Vec<(String, u64)>>,
     digest: &'a mut Xxh3Default,
@@ -79,9 +81,9 @@ impl Run<'_> {
         let mut words = Words::new(&line);
         match words.request() {
             Request::Command(command) => self.apply(group, &command),
-            Request::Query(query) => {
-                self.digest.update(script::shown(&self.shard.answer(self.stamp, &query)).as_bytes())
-            }
+            Request::Query(query) => self
+                .digest
+                .update(script::shown(&self.shard.load_and_answer(self.stamp, &query)).as_bytes()),
         }
         assert!(words.is_empty(), "left over in: {line}");
     }
@@ -111,13 +113,10 @@ impl Run<'_> {
                 self.shard.state.note_outage(Outage { from_ms, until_ms: self.stamp.now_ms });
             }
             1..4 => {
-                let due = self.shard.state.search_upkeep(
-                    &self.shard,
-                    self.stamp,
-                    &mut UpkeepPosition::default(),
-                );
-                due.unwrap().iter().for_each(|command| self.apply(0, command));
+                let due = self.shard.search_upkeep(self.stamp);
+                due.iter().for_each(|command| self.apply(0, command));
             }
+            4 if self.evicts_streams => self.shard.evict_streams(),
             4 => self.shard.evict(),
             5 => self.save(),
             _ => {
@@ -133,7 +132,9 @@ impl Run<'_> {
 
     fn save(&mut self) {
         let query = Query::GroupPage { key: "s".into(), from: "".into(), count: 100 };
-        let Reply::GroupPage(page) = self.shard.answer(self.stamp, &query) else { panic!() };
+        let Reply::GroupPage(page) = self.shard.load_and_answer(self.stamp, &query) else {
+            panic!()
+        };
         page.items.iter().for_each(|group| self.digest.update(&group.lost_count.to_le_bytes()));
         self.shard.reload();
         self.shard.parts.values().for_each(|part| self.digest.update(part));
@@ -148,6 +149,7 @@ fn digest_under(rules: Rules) -> u64 {
             shard: Stored::under(rules),
             random: SeededEntropy::new(seed),
             stamp: Stamp { now_ms: 1 },
+            evicts_streams: seed % 2 == 1,
             delivered: vec![vec![("1-0".into(), 0)]; groups_count],
             digest: &mut digest,
         };

@@ -61,8 +61,7 @@ impl Replicas {
         let commands =
             self.alone.search_upkeep(&NoBlocks, stamp, &mut UpkeepPosition::default()).unwrap();
         for (name, replica) in self.stored() {
-            let found = replica.state.search_upkeep(replica, stamp, &mut UpkeepPosition::default());
-            compare(name, &commands, &found.unwrap())?;
+            compare(name, &commands, &replica.search_upkeep(stamp))?;
         }
         commands.iter().try_for_each(|command| self.apply(stamp, command))
     }

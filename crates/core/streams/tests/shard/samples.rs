@@ -16,6 +16,7 @@ mod rules_12;
 mod rules_13;
 pub(crate) mod rules_14;
 pub(crate) mod rules_15;
+mod rules_16;
 pub(crate) mod scheduled;
 mod scripting;
 pub(crate) mod strings;
@@ -81,6 +82,7 @@ pub(crate) fn commands() -> Vec<Command> {
         lists::commands(),
         vec![crate::joined_appends::sample_with_options()],
         rules_15::commands(),
+        rules_16::commands(),
     ]
     .concat()
 }
@@ -480,6 +482,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(rules_14::replies());
     replies.extend(lists::replies());
     replies.extend(rules_15::replies());
+    replies.extend(rules_16::replies());
     replies
 }
 
@@ -528,6 +531,7 @@ pub(crate) fn batches() -> Vec<Batch> {
             runs: vec![empty],
         },
         rules_15::batch(),
+        rules_16::batch(),
     ]
 }
 

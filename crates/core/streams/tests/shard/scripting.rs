@@ -32,6 +32,10 @@ impl Dialect for Lines {
         }))
     }
 
+    fn path_of(&self, name: &[u8], _: Option<&Bytes>, _: Edition) -> Option<String> {
+        String::from_utf8(name.to_vec()).ok()
+    }
+
     fn value_of(&self, reply: &Reply<Entry>) -> Value {
         Value::Bulk(shown(reply).into())
     }
@@ -46,6 +50,7 @@ pub(crate) fn script(text: &str) -> Script {
         entry_bytes_max: u64::MAX,
         edition: Edition::Second,
         scope: KeyScope::Declared,
+        grants: None,
         channels: None,
     }
 }

@@ -93,6 +93,7 @@ impl Runner {
         let mut position = UpkeepPosition::default();
         let mut replies = Vec::new();
         loop {
+            self.shard.wake_due(stamp);
             let state = &self.shard.state;
             let mut commands = state.search_upkeep(&self.shard, stamp, &mut position).unwrap();
             commands.extend(state.search_scheduled(stamp));

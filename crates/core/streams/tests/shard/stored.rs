@@ -142,6 +142,18 @@ impl Stored {
         (self.resolve(applied.reply), applied.events)
     }
 
+    /// The leader's search for upkeep, from the first stream on.
+    pub(crate) fn search_upkeep(&mut self, stamp: Stamp) -> Vec<Command> {
+        self.wake_due(stamp);
+        self.state.search_upkeep(self, stamp, &mut streams::UpkeepPosition::default()).unwrap()
+    }
+
+    pub(crate) fn wake_due(&mut self, stamp: Stamp) {
+        let mut state = std::mem::take(&mut self.state);
+        state.wake_due(self, stamp).unwrap();
+        self.state = state;
+    }
+
     /// One step of the leader's search for what the defaults remove.
     pub(crate) fn search_defaults(&mut self, stamp: Stamp) -> streams::DefaultsDue {
         let mut state = std::mem::take(&mut self.state);

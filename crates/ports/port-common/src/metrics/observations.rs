@@ -9,7 +9,7 @@ use base::{Clock, ShardId, SystemClock};
 use parking_lot::{Mutex, const_mutex};
 use shard_api::{Observer, Outcome, ProposeError};
 use streams::command::Command;
-use streams::error::Refusal::OutOfMemory;
+use streams::error::Refusal::{OutOfMemory, TooManyIds};
 use streams::reply::Reply;
 
 /// The upper bounds of the latency buckets, in seconds: from a sync of a fast disk to the request
@@ -192,7 +192,7 @@ fn write_done(elapsed: Duration, count: u64, outcome: &Outcome) {
 /// Counts a write that was refused, or whose outcome is unknown.
 pub(super) fn count_failure(outcome: &Outcome) {
     match outcome {
-        Ok(Reply::Refused(OutOfMemory(_))) => count_refusal(Refusal::Memory),
+        Ok(Reply::Refused(OutOfMemory(_) | TooManyIds(_))) => count_refusal(Refusal::Memory),
         Ok(_) => {}
         Err(ProposeError::Unknown) => {
             WRITES_UNKNOWN.fetch_add(1, Ordering::Relaxed);

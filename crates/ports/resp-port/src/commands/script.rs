@@ -124,8 +124,9 @@ fn command(
                 effect: callable.map(|(_, effect)| *effect).max().unwrap_or(Effect::Reads),
                 entry_bytes_max: port.options.entry_bytes_max as u64,
                 edition,
-                // The connection widens these two by its user's rights.
+                // The connection sets these three by its user's rights.
                 scope: KeyScope::Declared,
+                grants: None,
                 channels: publishes.then(Vec::new),
             }))
         }

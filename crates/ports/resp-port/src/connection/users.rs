@@ -7,7 +7,7 @@ use dialect::protocol::error::SyntaxError;
 use dialect::spec::Spec;
 use port_common::access::audit;
 use streams::command::Command;
-use streams::scripting::{Edition, KeyScope};
+use streams::scripting::KeyScope;
 
 use super::Connection;
 use super::socket::Socket;
@@ -15,7 +15,7 @@ use crate::dispatch::blocking_read::Unblock;
 use crate::session::transaction::written_error;
 use crate::shared::inbox::CloseReason;
 use crate::shared::subscriptions::ChannelKind;
-use crate::table::{by_path, permissions};
+use crate::table::{by_path, permissions, script_rights};
 
 impl<S: Socket> Connection<S> {
     /// Adopts the newest rules of the connection's user.
@@ -104,22 +104,18 @@ impl<S: Socket> Connection<S> {
         command: &Command,
     ) -> Result<(), SyntaxError> {
         let Command::Script(script) = command else { return Ok(()) };
-        self.check_with(spec, args, |user| permissions::check_calls(user, script))
+        self.check_with(spec, args, |user| script_rights::check(user, script))
             .map_err(|denial| self.no_permission(&denial))
     }
 
-    /// Tells the replicas what the connection's user lets a script use: channels, and undeclared keys.
+    /// Tells the replicas what the connection's user lets a script use: commands, channels and undeclared keys.
     pub(super) fn grant_rights(&self, command: &mut Command) {
         let (Command::Script(script), Some(login)) = (command, self.session.login()) else {
             return;
         };
-        if script.channels.is_some() {
-            script.channels = Some(permissions::channels_of(&login.user, script));
-        }
-        if script.edition >= Edition::Fifth && permissions::allows_any_key(&login.user, script) {
-            script.scope =
-                if self.port.shards.map().len() == 1 { KeyScope::Shard } else { KeyScope::Slots };
-        }
+        let widest =
+            if self.port.shards.map().len() == 1 { KeyScope::Shard } else { KeyScope::Slots };
+        script_rights::grant(&login.user, script, widest);
     }
 
     fn no_permission(&self, denial: &Denial) -> SyntaxError {

@@ -320,7 +320,10 @@ impl ExecReply {
         // Like DISKFULL, FULL and OOM stay the code of the error: clients retry by them.
         if let Reply::Refused(refusal) = reply
             && refusal.is_limit()
-            && !matches!(refusal, Refusal::BacklogFull { .. } | Refusal::OutOfMemory(_))
+            && !matches!(
+                refusal,
+                Refusal::BacklogFull { .. } | Refusal::OutOfMemory(_) | Refusal::TooManyIds(_)
+            )
         {
             let text =
                 format!("EXECABORT Transaction discarded because of: {}", refusal_text(refusal));

@@ -69,16 +69,21 @@ impl PortState {
                 if let [Item::Error(text)] = &items[..]
                     && String::from_utf8_lossy(text).contains(NOT_DECLARED)
                 {
-                    self.note_unsupported(client, "a script's use of an undeclared key", FOR_KEYS);
+                    self.note_undeclared_key(client);
                 }
             }
             _ => {}
         }
     }
 
+    fn note_undeclared_key(&self, client: &Client) {
+        self.note_unsupported(client, "a script's use of an undeclared key", FOR_KEYS);
+    }
+
     fn note_limit(&self, client: &Client, refusal: &Refusal) {
         match refusal {
             Refusal::Interrupted(limit) => self.note_limit(client, limit),
+            Refusal::Script(ScriptRefusal::UndeclaredKey(_)) => self.note_undeclared_key(client),
             Refusal::String(StringRefusal::TooLong)
             | Refusal::Collection(CollectionRefusal::TooLong) => self.note_too_large(client),
             Refusal::Script(ScriptRefusal::OverBudget) => {

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dialect::protocol::callable::{self, Named};
+use dialect::protocol::callable::{self, Commands, Named};
 use dialect::protocol::error::SyntaxError;
 use dialect::protocol::lock_script::{LockScript, hash};
 use parking_lot::Mutex;
-use script::Access;
+use script::{Access, Program};
 use streams::scripting::{Edition, Effect};
 
 use crate::limits::{SCRIPTS_BYTES_MAX, SCRIPTS_MAX};
@@ -21,7 +21,7 @@ pub(crate) enum Runnable {
     Program {
         /// The compiled script, encoded.
         program: Bytes,
-        /// The effects of the commands that the script names, each with the first edition that can call it.
+        /// The effects of the commands that the script may call, each with the first edition that can call it.
         effects: Arc<[(Edition, Effect)]>,
         /// The first edition that supports all instructions and commands of the script.
         since: Edition,
@@ -38,9 +38,9 @@ impl Runnable {
         let Named { commands, since } = callable::named_by(&program)?;
         let effects = match program.access() {
             Access::ReadOnly => Arc::default(),
-            Access::ReadWrite => commands.values().map(|it| (it.since, it.effect)).collect(),
+            Access::ReadWrite => effects_of(&program, &commands),
         };
-        let publishes = commands.into_keys().any(callable::publishes);
+        let publishes = program.computes_names() || commands.into_keys().any(callable::publishes);
         Ok(Self::Program { program: program.encode(), effects, since, publishes })
     }
 
@@ -50,6 +50,19 @@ impl Runnable {
             Self::Program { program, .. } => program.len(),
         }
     }
+}
+
+/// The effects that a program's calls may have, each with the first edition in which they can.
+fn effects_of(program: &Program, named: &Commands) -> Arc<[(Edition, Effect)]> {
+    let mut effects = Vec::from_iter(named.values().map(|it| (it.since, it.effect)));
+    if program.computes_names() {
+        // Before the sixth edition, a computed name can only publish.
+        effects.push((Edition::Fourth, Effect::Changes));
+        if named.values().all(|it| it.effect < Effect::Grows) {
+            effects.push((Edition::Sixth, Effect::Any));
+        }
+    }
+    effects.into()
 }
 
 /// The command with which a client sent a script. A client that has sent SCRIPT LOAD may rely on the

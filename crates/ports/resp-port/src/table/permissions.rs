@@ -1,18 +1,14 @@
 //! The permissions that a request needs, and the subcommands of ACL that look commands up.
 
 use acl::{Denial, Object, Permission, Request, User};
-use bytes::Bytes;
 use dialect::commands::xgroup_policy;
 use dialect::protocol::arguments::{Args, is_word};
-use dialect::protocol::callable;
 use dialect::protocol::error::{Echo, SyntaxError};
 use dialect::spec::{Keys, Spec};
 use port_common::rights;
-use script::Program;
 use streams::command::Command;
 use streams::policy::Policy;
 use streams::reply::Reply;
-use streams::scripting::Script;
 
 use super::{find, unsupported};
 use crate::commands::acl::{Change, change};
@@ -48,58 +44,6 @@ pub(crate) fn check(user: &User, spec: &Spec, args: Args<'_>) -> Result<(), Deni
         _ => {}
     }
     user.check(&Request { command, first_argument: args.get(1).map(|arg| &arg[..]), objects })
-}
-
-/// Checks whether a user may call each command that a script names, on each of its keys.
-pub(crate) fn check_calls(user: &User, script: &Script) -> Result<(), Denial> {
-    check_calls_on(user, script, |permission| {
-        script.keys.iter().map(|key| Object::Key(key, permission)).collect()
-    })
-}
-
-/// Whether a user may call each command that a script names, on all keys.
-pub(crate) fn allows_any_key(user: &User, script: &Script) -> bool {
-    check_calls_on(user, script, |permission| vec![Object::AllKeys(permission)]).is_ok()
-}
-
-fn check_calls_on<'a>(
-    user: &User,
-    script: &Script,
-    keys: impl Fn(Permission) -> Vec<Object<'a>>,
-) -> Result<(), Denial> {
-    if user.may_do_everything() {
-        return Ok(());
-    }
-    for command in commands_of(script) {
-        if callable::publishes(command.name) {
-            user.check(&Request { command, first_argument: None, objects: Vec::new() })?;
-            continue;
-        }
-        let permission = match command.name {
-            // Their use of a key depends on arguments that only a run knows.
-            "copy" | "set" | "xgroup|setpolicy" | "zrangestore" => Permission::BOTH,
-            _ => command.keys,
-        };
-        user.check(&Request { command, first_argument: None, objects: keys(permission) })?;
-    }
-    Ok(())
-}
-
-/// The patterns of the channels to which a user's script may publish. The channels are known only when
-/// the script runs, so the replicas compare them with these patterns.
-pub(crate) fn channels_of(user: &User, script: &Script) -> Vec<Bytes> {
-    let mut commands = commands_of(script);
-    commands.retain(|command| callable::publishes(command.name));
-    user.channel_patterns(&commands).into_iter().map(Bytes::from).collect()
-}
-
-/// The commands that a script names, and that its edition can call.
-fn commands_of(script: &Script) -> Vec<&'static acl::Command> {
-    let program = Program::decode(&script.program).expect("this node has encoded it");
-    let mut named = callable::named_by(&program).expect("this node has checked its calls");
-    named.commands.retain(|_, it| it.since <= script.edition);
-    let command = |path| acl::Command::named(path).expect("rules can name every callable command");
-    named.commands.into_keys().map(command).collect()
 }
 
 /// The ACL objects (channels or patterns) that a user needs permission for to subscribe to `names`. Sentinel's

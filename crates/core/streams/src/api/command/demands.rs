@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use super::{AutoClaim, Claim, Command, ReadFrom, Step};
 use crate::api::delivery::Fetch;
+use crate::api::scripting::{Effect, Script};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Demand<'a> {
@@ -63,7 +64,7 @@ impl Command {
             Self::Nack(nack) | Self::NackFor { nack, .. } if nack.force => {
                 visit(Demand::Data(&nack.key))
             }
-            // A stream with a policy, a pause or a retention stays in memory.
+            // A policy, a pause or a retention can keep a stream in memory.
             Self::SetPolicy { key, policy: Some(_), .. }
             | Self::UpdatePolicy { key, .. }
             | Self::Pause { key, .. }
@@ -74,6 +75,40 @@ impl Command {
             Self::MoveItem(_) | Self::GroupDue { .. } => {}
             Self::Transaction(_) | Self::Script(_) | Self::AddEach(_) => {}
             _ if self.needs_disk_space() => self.keys().map(Demand::Data).for_each(visit),
+            _ => {}
+        }
+    }
+
+    /// Whether the command appends under a request id that outlasts its answer. A numbered id does not.
+    pub(crate) fn has_lasting_id(&self) -> bool {
+        let producer = match self {
+            Self::Add(add) | Self::AddIfLast { add, .. } => &add.producer,
+            Self::AddAll(all) => &all.producer,
+            _ => return false,
+        };
+        producer.as_ref().is_some_and(|it| it.answered.is_none())
+    }
+
+    /// Lets scripts with computed names run while disk space is low, up to a call that needs space.
+    pub fn forbid_computed_growth(&mut self) {
+        self.change_scripts(|script| {
+            if script.effect == Effect::Any {
+                script.effect = Effect::Changes;
+            }
+        });
+    }
+
+    /// Changes the command if it is a script, or the scripts among the steps of a transaction.
+    pub(crate) fn change_scripts(&mut self, change: fn(&mut Script)) {
+        match self {
+            Self::Script(script) => change(script),
+            Self::Transaction(transaction) => {
+                for step in &mut transaction.steps {
+                    if let Step::Command(Self::Script(script)) = step {
+                        change(script);
+                    }
+                }
+            }
             _ => {}
         }
     }

@@ -194,7 +194,7 @@ impl Command {
     pub fn needs_disk_space(&self) -> bool {
         let properties = self.properties();
         properties.needs_disk_space
-            || properties.steps().iter().any(|step| step.effect() == Effect::Grows)
+            || properties.steps().iter().any(|step| step.effect() >= Effect::Grows)
     }
 
     /// Whether the reply may contain entries, elements or a whole string, and so may be large.

@@ -162,7 +162,7 @@ impl Command {
                 changes(Streams, Keys::OfTransaction(transaction)).returning_data().on_any_type()
             }
             Self::Script(script) => changes(script.edition.feature(), Many(&script.keys))
-                .growing_if(script.effect == Effect::Grows)
+                .growing_if(script.effect >= Effect::Grows)
                 .returning_data()
                 .on_any_type()
                 .routed(Routing::KeysTogether)

@@ -5,11 +5,13 @@ use base::EntryId;
 
 use crate::api::command::{References, Trim};
 use crate::api::error::{Fault, Refusal, Stop};
+use crate::api::limits::{SPARSE_TRIM_APPENDS, SPARSE_TRIM_BLOCKED_MIN};
 use crate::api::rules::{Behaviour, Rules};
 use crate::commands::context::ApplyContext;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::{Section, Span};
 use crate::data::groups::group::Group;
+use crate::data::groups::group_index::Criterion;
 use crate::data::reading::budget::BlockBudget;
 use crate::data::stream::Stream;
 
@@ -231,6 +233,20 @@ impl<'a> ReferenceRule<'a> {
 }
 
 impl Stream {
+    /// Whether the latest append leaves its trim to a later append. A trim with ACKED searches for finished
+    /// entries among all blocked ones, which costs far more than an append. `~` allows the delay.
+    pub(in crate::commands) fn postpones(&self, trim: &Trim, rules: Rules) -> bool {
+        let has_many_blocked =
+            |(_, group): (_, &Group)| group.blocked_count() >= SPARSE_TRIM_BLOCKED_MIN;
+        trim.approximate
+            && trim.references == References::Acked
+            && rules.has(Behaviour::SparseAckedTrims)
+            && !self.entries_added.is_multiple_of(SPARSE_TRIM_APPENDS)
+            // With a lower LIMIT, the remaining trims would not keep up.
+            && trim.limit.is_none_or(|limit| limit == 0 || limit >= 2 * SPARSE_TRIM_APPENDS)
+            && self.groups_up_to(Criterion::Blocking, EntryId::MAX).any(has_many_blocked)
+    }
+
     /// Trims the stream with DELREF or ACKED, block by block. Returns the number of entries removed.
     pub(super) fn trim_by_entry(
         &mut self,

@@ -3,6 +3,7 @@
 use base::EntryId;
 
 use crate::api::id::BlockNumber;
+use crate::api::limits::BLOCK_BYTES_DEFAULT;
 use crate::api::settings::ShardSettings;
 use crate::api::texts::Texts;
 
@@ -50,6 +51,16 @@ impl Tail {
         u64::from(self.listpack_bytes) + fields.text_bytes() as u64 >= settings.block_bytes()
             || usize::from(self.open.entries_count()) >= settings.block_entries()
             || id <= self.open.last()
+    }
+
+    /// Whether an entry is large, and no other entry can follow it in its block.
+    pub(in crate::data) fn is_filled_by(
+        fields: &Texts<impl AsRef<[u8]>>,
+        settings: &ShardSettings,
+    ) -> bool {
+        let bytes_min = settings.block_bytes().max(BLOCK_BYTES_DEFAULT);
+        // The encoded size is never the smaller one, and needs no pass over the fields.
+        fields.encoded_bytes() as u64 >= bytes_min && fields.text_bytes() as u64 >= bytes_min
     }
 
     pub(in crate::data) fn push(&mut self, id: EntryId, fields: &Texts<impl AsRef<[u8]>>) {

@@ -121,6 +121,8 @@ pub(crate) struct Order {
     pub(crate) turns: Turns,
     /// The number of blocked entries that the keys in `turns` can deliver without exceeding PERKEY.
     in_line_count: u64,
+    /// Whether an entry has had a value in the field, since this replica loaded the group. Only for the status.
+    pub(crate) has_seen_value: bool,
 }
 
 impl Order {
@@ -317,6 +319,8 @@ impl Order {
     /// Enters an item of `keys` into the derived state.
     fn derive(&mut self, id: EntryId, key: Key, stage: Stage) {
         self.blocked_count += u64::from(stage == Stage::Blocked);
+        self.has_seen_value =
+            self.has_seen_value || matches!(key, Key::Hash(_)) && key != Key::of(Some(b""));
         match (key, stage) {
             (Key::Unknown, _) => drop(self.unknown.insert(id)),
             (Key::Missing, _) => drop(self.ready.insert(id)),

@@ -72,6 +72,7 @@ pub(crate) fn commands() -> Vec<Command> {
         entry_bytes_max: 1000,
         edition: Edition::Second,
         scope: KeyScope::Declared,
+        grants: None,
         channels: Some(vec![b("news:*")]),
     });
     let changes = changes().into_iter().map(|change| Command::Collection { key: b("c"), change });

@@ -42,6 +42,7 @@ pub(super) fn commands() -> Vec<Command> {
         entry_bytes_max: 100,
         edition: Edition::Third,
         scope: KeyScope::Declared,
+        grants: None,
         channels: None,
     };
     let others = [keeping(Feature::Controls), keeping(Feature::Quotas), Command::Script(script)];

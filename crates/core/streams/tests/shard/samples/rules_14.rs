@@ -37,6 +37,7 @@ pub(super) fn commands() -> Vec<Command> {
         entry_bytes_max: 100,
         edition: Edition::Fourth,
         scope: KeyScope::Declared,
+        grants: None,
         channels: None,
     };
     lines

@@ -17,6 +17,7 @@ pub(crate) fn commands() -> Vec<Command> {
             entry_bytes_max: 1000,
             edition,
             scope: KeyScope::Declared,
+            grants: None,
             channels: None,
         })
     };

@@ -44,6 +44,10 @@ impl Dialect for Encoded {
         }))
     }
 
+    fn path_of(&self, name: &[u8], _: Option<&Bytes>, _: Edition) -> Option<String> {
+        String::from_utf8(name.to_vec()).ok()
+    }
+
     fn value_of(&self, reply: &Reply<Entry>) -> Value {
         Value::Bulk(format!("{reply:?}").into())
     }
@@ -122,6 +126,7 @@ impl Requests {
             entry_bytes_max: u64::MAX,
             edition: Edition::Second,
             scope: KeyScope::Declared,
+            grants: None,
             channels: None,
         })))
     }

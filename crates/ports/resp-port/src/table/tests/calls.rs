@@ -34,6 +34,7 @@ fn call(edition: Edition, state: &mut State, words: &[Bytes]) -> (Option<Step>, 
         entry_bytes_max: ENTRY_BYTES_MAX,
         edition,
         scope: KeyScope::Declared,
+        grants: None,
         channels: None,
     };
     let step = match RedisDialect.parse(words, &script, NOW) {

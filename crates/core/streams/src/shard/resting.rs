@@ -1,0 +1,41 @@
+//! A stream with a policy or a retention is *resting* while it is evicted. The leader's search for upkeep
+//! doesn't visit it, so it may rest only while nothing but the age of its first entry can become due. The leader
+//! loads it again at that time.
+
+use crate::api::rules::Rules;
+use crate::data::blocks::block::NoBlocks;
+use crate::data::groups::group::Group;
+use crate::data::groups::group_index::Criterion;
+use crate::data::stream::Stream;
+
+/// The wake-up time of a stream in which only a command can make anything due.
+const NEVER_MS: u64 = u64::MAX;
+
+impl Stream {
+    /// Whether the leader need not visit the stream before [`Stream::wake_ms`].
+    ///
+    /// A stream with deadlines never rests. The log entry that reports an outage postpones all deadlines, and would
+    /// have to load all such streams at once.
+    pub(super) fn may_rest(&self, rules: Rules) -> bool {
+        let waits_for_rate =
+            |group: &Group| group.delivery_times_count() > 0 && group.last_id < self.last_live_id();
+        let is_retained = || {
+            matches!(self.retention_cut(&NoBlocks, self.retention.ageless(), rules, 0), Ok(None))
+        };
+        self.least(Criterion::Busy).is_none()
+            && self.least(Criterion::Blocking).is_none()
+            && !self.groups.values().any(waits_for_rate)
+            && is_retained()
+    }
+
+    /// The time at which the leader must load the stream if it is resting; `None` if it needs no upkeep.
+    pub(super) fn wake_ms(&self) -> Option<u64> {
+        self.needs_upkeep().then(|| {
+            let removable =
+                self.head().map(|head| head.first()).filter(|first| *first < self.protected_from());
+            removable
+                .zip(self.retention.age_ms)
+                .map_or(NEVER_MS, |(first, age_ms)| first.ms.saturating_add(age_ms))
+        })
+    }
+}

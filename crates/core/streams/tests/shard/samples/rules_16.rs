@@ -1,0 +1,41 @@
+//! Samples of what format 16 adds.
+
+use base::NodeId;
+use streams::command::Command;
+use streams::error::Refusal;
+use streams::reply::Reply;
+use streams::restriction::Restriction;
+use streams::scripting::{Edition, Effect, Grant, Script, ScriptRefusal};
+use streams::{Batch, CommandRun, Rules};
+
+use crate::scripting::script;
+
+pub(super) fn commands() -> Vec<Command> {
+    let grant = Grant { commands: vec!["xadd".into()], key_patterns: vec!["app:*".into()] };
+    vec![Command::Script(Script {
+        edition: Edition::Sixth,
+        effect: Effect::Any,
+        grants: Some(vec![grant]),
+        ..script("return 1")
+    })]
+}
+
+pub(super) fn replies<E>() -> impl Iterator<Item = Reply<E>> {
+    let refusals = [
+        Refusal::TooManyIds(NodeId(2)),
+        Refusal::Script(ScriptRefusal::CommandDenied("del".into())),
+        Refusal::Script(ScriptRefusal::KeyDenied),
+        Refusal::Script(ScriptRefusal::DiskFull),
+    ];
+    refusals.into_iter().map(Reply::Refused)
+}
+
+pub(super) fn batch() -> Batch {
+    let restriction = Restriction { admits_surplus_ids: false, ..Restriction::none(NodeId(2)) };
+    let run = CommandRun {
+        commands: vec![Command::Void],
+        restrictions: vec![(0, restriction)],
+        ..CommandRun::default()
+    };
+    Batch { rules: Rules::V16, runs: vec![run], ..Batch::default() }
+}
