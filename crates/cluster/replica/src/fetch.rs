@@ -56,6 +56,8 @@ pub struct Fetcher<'a> {
     reservation: Reservation,
     /// How many more times this fetcher may wait for a peer's copy of a lost part.
     waits_left: u32,
+    /// The limit for the next operations: see [`Data::reading_at_most`].
+    pub read_bytes_max: Option<u64>,
 }
 
 impl<'a> Fetcher<'a> {
@@ -66,6 +68,7 @@ impl<'a> Fetcher<'a> {
             held: Held::default(),
             reservation: data.reservation(),
             waits_left: REPAIRING_WAITS_MAX,
+            read_bytes_max: None,
         })
     }
 
@@ -121,7 +124,8 @@ impl<'a> Fetcher<'a> {
     /// Calls `run` on the replica's state machine, which can then use the values that this fetcher has
     /// read from the store.
     pub(crate) fn with_held<T>(&mut self, run: impl FnOnce(&mut Data) -> T) -> T {
-        self.replica.with(|data| data.holding(&mut self.held, run))
+        let limited = |data: &mut Data| data.reading_at_most(self.read_bytes_max, run);
+        self.replica.with(|data| data.holding(&mut self.held, limited))
     }
 
     /// Fetches values, and holds the results. If the node is short of memory for fetched values, the

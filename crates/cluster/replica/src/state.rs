@@ -199,6 +199,13 @@ impl<M: ReplicaMachine> Replica<M> {
         read(&mut self.state.lock().machine)
     }
 
+    /// Like [`Replica::with`], for another thread than the shard's. Returns `None` rather than wait for a long
+    /// command.
+    pub fn unless_busy<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {
+        const WAIT_MAX: Duration = Duration::from_millis(1);
+        self.state.try_lock_for(WAIT_MAX).map(|mut state| read(&mut state.machine))
+    }
+
     /// Like [`Replica::with`], but returns `None` if applying a log entry has failed halfway, because
     /// the machine's state may then be wrong.
     pub fn unless_torn<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {

@@ -112,6 +112,7 @@ fn corpus() -> Vec<Vec<u8>> {
         (
             11,
             codec::encode_queries(&Queries {
+                bounds: Vec::new(),
                 splits: 0,
                 list: vec![length_of(b"s"), Query::KeysCount],
             }),
@@ -129,7 +130,11 @@ fn corpus() -> Vec<Vec<u8>> {
             22,
             codec::encode_follower_read(
                 &follower,
-                &Queries { splits: 2, list: vec![length_of(b"s")] },
+                &Queries {
+                    splits: 2,
+                    list: vec![length_of(b"s")],
+                    bounds: vec![shard_api::ReplyBounds::NONE],
+                },
             ),
         ),
         (24, RefillRequest::Chunks { number: 1, at_least: 9, count: 4 }.encode()),

@@ -7,13 +7,12 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use base::{Format, NodeId, ShardId};
-use parking_lot::Mutex;
 use streams::reply::{Entry, Reply};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use topology::lineage::Successor;
 
-use crate::memory::MemoryShare;
+use crate::reply_room::ReplyRoom;
 use crate::send_state::SendState;
 
 /// The reply to a command or query, or the reason there is none.
@@ -25,8 +24,9 @@ pub struct Pending {
     answer: oneshot::Receiver<Outcome>,
     send_state: Option<SendState>,
     observer: Option<(Instant, u64, Observer)>,
-    /// Keeps the reply charged to the node's reply memory until the reply is written.
-    _memory: Option<Arc<Mutex<MemoryShare>>>,
+    /// Keeps the reply counted until it is written.
+    room: ReplyRoom,
+    is_deferred: bool,
 }
 
 /// Called once, with the time that the reply took, the number of requests that it answers, and its outcome.
@@ -36,7 +36,16 @@ impl Pending {
     /// A pending reply and the sender that completes it.
     pub fn new() -> (oneshot::Sender<Outcome>, Self) {
         let (sender, receiver) = oneshot::channel();
-        (sender, Self { answer: receiver, send_state: None, observer: None, _memory: None })
+        (
+            sender,
+            Self {
+                answer: receiver,
+                send_state: None,
+                observer: None,
+                room: ReplyRoom::default(),
+                is_deferred: false,
+            },
+        )
     }
 
     /// A reply that is already complete.
@@ -46,8 +55,24 @@ impl Pending {
         pending
     }
 
-    pub(crate) fn holding(self, memory: Arc<Mutex<MemoryShare>>) -> Self {
-        Self { _memory: Some(memory), ..self }
+    pub(crate) fn holding(self, room: ReplyRoom) -> Self {
+        Self { room, ..self }
+    }
+
+    /// The memory of the reply, for a caller that keeps the reply after it has arrived.
+    pub fn room(&self) -> ReplyRoom {
+        self.room.clone()
+    }
+
+    /// Marks a command that is proposed only once there is memory for its reply.
+    #[must_use]
+    pub fn deferred(self) -> Self {
+        Self { is_deferred: true, ..self }
+    }
+
+    /// Whether later commands may overtake this one. A caller that needs their order must await the reply first.
+    pub fn is_deferred(&self) -> bool {
+        self.is_deferred
     }
 
     /// Lets the caller withdraw the command until it is sent.

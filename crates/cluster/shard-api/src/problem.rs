@@ -96,6 +96,8 @@ pub enum ProblemKind {
     MemoryFull,
     /// The memory usage of a node's shard states is approaching `MemoryLevel::Short`.
     MemoryLow,
+    /// Large replies wait for memory that unsent replies hold.
+    RepliesWaiting,
     Clock,
     /// The clocks of a majority of the nodes have jumped far ahead, and the shards' timestamps don't follow
     /// them yet.
@@ -140,7 +142,7 @@ pub enum ProblemKind {
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 38] = [
+    pub const ALL: [Self; 39] = [
         Self::Fenced,
         Self::OtherCluster,
         Self::Unreachable,
@@ -156,6 +158,7 @@ impl ProblemKind {
         Self::DiskShort,
         Self::MemoryFull,
         Self::MemoryLow,
+        Self::RepliesWaiting,
         Self::Clock,
         Self::ClockJump,
         Self::ShardClock,
@@ -199,6 +202,7 @@ impl ProblemKind {
             Self::DiskShort => "disk_short",
             Self::MemoryFull => "memory_full",
             Self::MemoryLow => "memory_low",
+            Self::RepliesWaiting => "replies_waiting",
             Self::Clock => "clock",
             Self::ClockJump => "clock_jump",
             Self::ShardClock => "shard_clock",

@@ -15,10 +15,11 @@ use topology::health::Shedding;
 
 use crate::answer::Pending;
 use crate::bus::Bus;
+use crate::client_memory::ClientMemory;
 use crate::defaults::{DefaultsChange, PendingDefaults};
 use crate::pipeline::Pipeline;
 use crate::problem::Diagnosis;
-use crate::reply_memory::ReplyMemory;
+use crate::reply_room::ReplyKind;
 use crate::settings::Settings;
 use crate::status::NodeStatus;
 use crate::stop_delay::StopDelays;
@@ -72,8 +73,8 @@ pub trait ClusterView: Send + Sync + 'static {
 /// forwarded. As in [`ClusterView`], no method has a default.
 pub trait Shards: ClusterView {
     /// Proposes a command. The reply comes after commit, once the command is applied here or on the
-    /// leader. Commands to one shard are applied in the order of the calls. A failover appears as
-    /// latency, up to the request deadline.
+    /// leader. Commands to one shard are applied in the order of the calls, unless one is
+    /// [deferred](Pending::is_deferred). A failover appears as latency, up to the request deadline.
     fn write(&self, shard: ShardId, command: Command) -> Pending;
 
     /// Proposes the next command of a client's pipeline, with the guarantees of [`Shards::write`]. Once a shard
@@ -82,15 +83,16 @@ pub trait Shards: ClusterView {
 
     /// Runs a query behind a read barrier. The queries that one task sends to one shard see states
     /// in the order of the calls. One that waits for the disk may be overtaken by other tasks' queries.
+    /// The reply is not counted, so it must be small, or the caller must have reserved its memory.
     fn read(&self, shard: ShardId, query: Query) -> Pending;
 
-    /// Runs a query behind a read barrier, and charges the reply to [`Shards::reply_memory`] until the result
-    /// is dropped. While that memory is full, a large reply is refused. Queries are ordered as in
+    /// Runs a query behind a read barrier, and charges the reply to [`Shards::client_memory`] until the result
+    /// is dropped. While that memory is full, a large reply waits or is refused. Queries are ordered as in
     /// [`Shards::read`].
-    fn read_reserving(&self, shard: ShardId, query: Query) -> Pending;
+    fn read_reserving(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending;
 
-    /// The memory for the unsent replies of Redis clients.
-    fn reply_memory(&self) -> &ReplyMemory;
+    /// The memory for the requests and replies of all ports.
+    fn client_memory(&self) -> &ClientMemory;
 
     /// Runs a query on this node's own replica without a read barrier, so the result may be stale. The reply's
     /// memory is charged as in [`Shards::read_reserving`].

@@ -11,7 +11,7 @@ use replication::peers::memory::MemoryGauge;
 use replication::peers::router::{Me, Router};
 use replication::requests::gateway::handle::Budget;
 use replication::requests::routing::Routing;
-use shard_api::{Bus, NodeError};
+use shard_api::{Bus, ClientMemory, NodeError};
 use topology::ShardMap;
 
 use crate::disk::data_dir::DataDir;
@@ -35,6 +35,7 @@ pub(crate) struct CommonParts {
     pub(crate) data_dir: Arc<DataDir>,
     pub(crate) gauge: Arc<DiskGauge>,
     pub(crate) memory: Arc<MemoryGauge>,
+    pub(crate) client_memory: ClientMemory,
     pub(crate) router: Arc<Router>,
     pub(crate) clock: Arc<LeaderClock>,
     pub(crate) bus: Arc<Bus>,
@@ -72,6 +73,7 @@ impl CommonParts {
                 router.clone(),
             )),
             memory: Arc::new(MemoryGauge::new(options.node, router.clone(), state_memory)),
+            client_memory: ClientMemory::new(options.memory_bytes),
             clock: LeaderClock::new(environment.clock.clone(), router.clone()),
             bus: Bus::new(router.clone()),
             routing: Arc::new(Routing::new(first_map.clone())),

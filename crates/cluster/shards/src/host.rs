@@ -23,7 +23,7 @@ use replication::requests::waits::message::decode_message;
 use replication::requests::waits::server::{ReplyTo, WaitRequest};
 use replication::requests::{barrier, newcomer, replica_acks};
 use shard_api::tasks::Thread;
-use shard_api::{Bus, BusMessage};
+use shard_api::{Bus, BusMessage, ClientMemory};
 use streams::Batch;
 use tokio::sync::oneshot;
 
@@ -44,6 +44,7 @@ const NOT_HERE: &str = "the shard doesn't run here";
 pub(super) struct PeerRequests {
     pub(super) main: Thread,
     pub(super) router: Arc<Router>,
+    pub(super) client_memory: ClientMemory,
     pub(super) bus: Arc<Bus>,
     pub(super) groups: Arc<Groups>,
     pub(super) formation: Arc<Formation>,
@@ -220,7 +221,9 @@ impl PeerRequests {
         let bytes = run.commands.iter().map(|command| command.approximate_bytes()).sum();
         let (answer, outcome) = oneshot::channel();
         drop(shard.proposer.send(QueuedRun { run, bytes, answer }));
-        send_reply(&shard, call.responder, outcome, |outcome| encode_outcome(&outcome));
+        send_reply(&shard, self.client_memory.clone(), call.responder, outcome, |outcome| {
+            encode_outcome(&outcome)
+        });
     }
 
     /// Answers queries from another node's gateway.
@@ -236,7 +239,7 @@ impl PeerRequests {
         };
         let (answer, outcome) = oneshot::channel();
         drop(shard.reader.send(ReadRequest { queries: Arc::new(queries), asker, answer }));
-        send_reply(&shard, call.responder, outcome, encode_read_reply);
+        send_reply(&shard, self.client_memory.clone(), call.responder, outcome, encode_read_reply);
     }
 
     /// Handles a message about blocked reads of another node's clients.
@@ -271,11 +274,13 @@ impl PeerRequests {
 
 fn send_reply<T: Send + 'static>(
     shard: &Shard,
+    memory: ClientMemory,
     responder: Responder,
     outcome: oneshot::Receiver<Result<T, RequestError>>,
     encode: fn(Result<T, RequestError>) -> Bytes,
 ) {
     shard.group.thread.spawn(async move {
-        responder.send(encode(outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown))));
+        let outcome = outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown));
+        responder.send(memory.charged(encode(outcome)));
     });
 }

@@ -17,6 +17,7 @@ mod obstacles;
 mod outage;
 pub(crate) mod promotion;
 mod reply_bytes;
+mod reply_estimate;
 mod resolve;
 mod scheduled;
 mod scripting;

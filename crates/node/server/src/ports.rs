@@ -16,6 +16,10 @@ const BACKLOG: i32 = 4096;
 /// up the kernel's memory for TCP, and then it drops packets between the nodes.
 const SEND_BUFFER_BYTES: usize = 256 << 10;
 
+/// The part of that buffer for bytes that are not yet on their way. A control group counts them against the
+/// node's limit, so a slow client's replies should wait where the node counts them, too.
+const UNSENT_BYTES_MAX: u32 = 64 << 10;
+
 /// Binds the address of the setting `listen.NAME`.
 pub fn bind(name: &str, address: SocketAddr) -> Result<TcpListener, ServerFailure> {
     listen(address).map_err(|error| refused(name, address, error))
@@ -51,8 +55,9 @@ fn bound(address: SocketAddr) -> std::io::Result<socket2::Socket> {
     )?;
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
-    // Accepted connections inherit this.
+    // Accepted connections inherit these.
     socket.set_send_buffer_size(SEND_BUFFER_BYTES)?;
+    socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
     socket.bind(&address.into())?;
     Ok(socket)
 }

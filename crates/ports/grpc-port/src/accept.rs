@@ -8,9 +8,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use futures::Stream;
+use futures::future::BoxFuture;
+use futures::{FutureExt, Stream};
 use port_common::descriptors::{ConnectionKind, leaves_reserve};
 use port_common::linger::Linger;
+use port_common::sending::Sending;
 use tls::{Policy, Protocol};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -20,7 +22,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::transport::server::Connected;
 use tracing::warn;
 
-use super::limits::{FIRST_BYTE_TIMEOUT, RECEIVING_BYTES_MAX, WAITING_CALLS_MAX};
+use super::limits::{FIRST_BYTE_TIMEOUT, WAITING_CALLS_MAX};
 
 /// The pause after a failed `accept`. Usually no file descriptor is left, and an immediate retry
 /// would fail again.
@@ -63,10 +65,12 @@ async fn next(listener: &TcpListener, places: &Arc<Semaphore>) -> Accepted {
 }
 
 /// A client's connection, which counts against the limit until it is dropped.
-#[derive(Debug)]
 pub(super) struct Connection {
     stream: tls::Stream,
     linger: Linger,
+    sending: Sending,
+    /// `None` once the connection has stalled.
+    stalled: Option<BoxFuture<'static, ()>>,
     /// Cancelled to ask the client to reconnect. Shared with [`ConnectionInfo::sent_away`].
     pub(super) sent_away: CancellationToken,
     /// Cancels its token when the connection is dropped.
@@ -87,7 +91,10 @@ impl Connection {
         let first_byte_deadline = Some(Box::pin(tokio::time::sleep(FIRST_BYTE_TIMEOUT)));
         let stream =
             tokio::time::timeout(FIRST_BYTE_TIMEOUT, tls.accept(stream, Protocol::Grpc)).await??;
+        let sending = Sending::default();
         Ok(Self {
+            stalled: Some(sending.clone().stalled().boxed()),
+            sending,
             stream,
             linger: Linger::default(),
             sent_away: CancellationToken::new(),
@@ -95,6 +102,23 @@ impl Connection {
             first_byte_deadline,
             _place: place,
         })
+    }
+
+    /// Fails a read or a write that has to wait, once the connection has stalled. A graceful shutdown would wait for
+    /// the very responses that the client doesn't take.
+    fn unless_stalled<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        io: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if io.is_ready() {
+            return io;
+        }
+        if let Some(stalled) = &mut self.stalled {
+            ready!(stalled.poll_unpin(context));
+        }
+        self.stalled = None;
+        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 }
 
@@ -105,8 +129,7 @@ pub(super) struct ConnectionInfo {
     pub(super) from: Option<SocketAddr>,
     /// Limits the connection's calls that may wait indefinitely. Each such call holds one permit.
     pub(super) waiting_places: Arc<Semaphore>,
-    /// Limits the bytes of append requests that the connection is still receiving. Each byte holds one permit.
-    pub(super) receiving_bytes: Arc<Semaphore>,
+    pub(super) sending: Sending,
     /// Cancel this to ask the client to connect anew. Its open calls go on.
     pub(super) sent_away: CancellationToken,
 }
@@ -119,7 +142,7 @@ impl Connected for Connection {
         ConnectionInfo {
             from: self.stream.socket().peer_addr().ok(),
             waiting_places: Arc::new(Semaphore::new(WAITING_CALLS_MAX as usize)),
-            receiving_bytes: Arc::new(Semaphore::new(RECEIVING_BYTES_MAX)),
+            sending: self.sending.clone(),
             sent_away: self.sent_away.clone(),
         }
     }
@@ -139,7 +162,7 @@ impl AsyncRead for Connection {
             }
             _ => {
                 self.first_byte_deadline = None;
-                read
+                self.unless_stalled(context, read)
             }
         }
     }
@@ -159,7 +182,8 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
+        let write = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
+        self.unless_stalled(context, write)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -167,7 +191,8 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
+        let flush = Pin::new(&mut self.stream).poll_flush(context);
+        self.unless_stalled(context, flush)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -23,6 +23,7 @@ use tonic::{Request, Response, Status, Streaming};
 use weir_proto::v1;
 use weir_proto::v1::groups_server::Groups;
 
+use super::framing::{BodySlot, respond};
 use super::limits::CLIENT_MESSAGE_BYTES;
 use super::streams::Responses;
 use super::tonic_errors;
@@ -201,7 +202,8 @@ impl Groups for GroupsService {
     ) -> Answer<Self::ConsumeStream> {
         let translate = |status| tonic_errors::translated(&status).map_or(status, Status::from);
         let service = Self { backend: self.backend.of(&requests), ..*self };
+        let slot = BodySlot::of(&requests);
         let requests = requests.into_inner().map_err(translate).boxed();
-        Ok(Response::new(service.consume_from(requests).await?))
+        Ok(respond(slot, service.consume_from(requests).await?))
     }
 }

@@ -18,16 +18,17 @@ mod defaults;
 mod diagnosis;
 mod error;
 mod fences;
+mod framing;
 mod groups;
 mod health;
 mod joining;
 pub mod limits;
 mod list;
 mod lobby;
+mod memory;
 mod newcomers;
 mod options;
 mod range;
-mod receiving;
 mod remove;
 mod restore;
 mod scheduled;
@@ -119,6 +120,8 @@ fn routes(
     let cluster = ClusterService::new(Arc::clone(&shards), members, options, stopping.clone());
     let cluster = v1::cluster_server::ClusterServer::new(cluster)
         .max_decoding_message_size(message_bytes_max + limits::RESTORE_ROOM_BYTES);
+    let memory_limits =
+        memory::Limits { memory: shards.client_memory().clone(), message_bytes_max };
     let health = health::service(shards, stopping);
     let routes = Routes::new(streams)
         .add_service(groups)
@@ -129,7 +132,7 @@ fn routes(
     let router = routes
         .into_axum_router()
         .layer(from_fn(waiting::admit))
-        .layer(from_fn(receiving::charge))
+        .layer(from_fn_with_state(memory_limits, memory::count))
         .layer(from_fn_with_state(Arc::clone(&options.access), auth::admit))
         .layer(from_fn_with_state(options.node.clone(), fences::admit))
         .layer(from_fn_with_state(options.entry_bytes_max, tonic_errors::translate))

@@ -18,10 +18,6 @@ pub const WAITING_CALLS_MAX: u32 = 2000;
 /// leave room for others: HTTP/2 recommends at least 100 (RFC 9113, 6.5.2).
 pub const CALLS_MAX: u32 = WAITING_CALLS_MAX + 128;
 
-/// The most bytes of incomplete `Append` messages on a connection: 128 of the largest that a node
-/// accepts by default. Beyond it an append is refused as overload.
-pub const RECEIVING_BYTES_MAX: usize = 128 * CLIENT_MESSAGE_BYTES;
-
 /// The most bytes of a call's headers: a password and some metadata.
 pub const HEADER_BYTES_MAX: u32 = 16 << 10;
 

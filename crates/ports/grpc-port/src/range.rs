@@ -8,6 +8,7 @@ use futures::{Stream, StreamExt, TryStreamExt, stream};
 use port_common::failure::CallFailure;
 use port_common::range::Cursor;
 use port_common::search::Search;
+use shard_api::ReplyRoom;
 use tonic::Status;
 use weir_proto::{Message, v1};
 
@@ -25,6 +26,8 @@ pub(super) struct Reading {
     message_bytes_max: usize,
     /// Entries read and not yet sent.
     page: VecDeque<v1::Entry>,
+    /// The memory of `page`.
+    room: ReplyRoom,
     /// The greatest trimmed id, if trimming removed entries before this call read them. The next response
     /// reports it.
     trimmed_id: Option<EntryId>,
@@ -50,6 +53,7 @@ impl Reading {
             kind,
             message_bytes_max,
             page: VecDeque::new(),
+            room: ReplyRoom::default(),
             trimmed_id: None,
             reported_count: 0,
         }
@@ -104,6 +108,8 @@ impl Reading {
             entries.extend(self.page.pop_front());
         }
         let last_id = if self.page.is_empty() {
+            self.page.shrink_to_fit();
+            self.room.release();
             self.search.examined.last_id.map(convert::id_message)
         } else {
             entries.last().and_then(|it| it.id)
@@ -144,6 +150,7 @@ impl Reading {
         if service.backend.stopping.is_cancelled() {
             return Err(CallFailure::stopping());
         }
+        self.room.release();
         let found = match self.kind {
             CallKind::Range { .. } => self.search.read(&service.backend).await?,
             CallKind::Tail => self.search.follow(&service.backend).await?,
@@ -151,6 +158,7 @@ impl Reading {
         let Some(found) = found else { return Ok(false) };
         self.trimmed_id = self.trimmed_id.max(found.trimmed_id);
         self.page = found.entries.into_iter().filter_map(convert::entry_message).collect();
+        self.room = found.room;
         Ok(true)
     }
 }

@@ -20,6 +20,7 @@ use tonic::{Request, Response, Status, Streaming};
 use weir_proto::v1;
 use weir_proto::v1::streams_server::Streams;
 
+use super::framing::{BodySlot, respond};
 use super::options::Options;
 use super::{append_many, convert, defaults, list, range};
 
@@ -179,8 +180,9 @@ impl Streams for StreamsService {
         request: Request<v1::RangeRequest>,
     ) -> Result<Response<Self::RangeStream>, Status> {
         let service = self.of(&request);
+        let slot = BodySlot::of(&request);
         let reading = range::Reading::range(request.into_inner())?;
-        Ok(Response::new(Box::pin(range::responses(service, reading))))
+        Ok(respond(slot, Box::pin(range::responses(service, reading))))
     }
 
     type TailStream = Responses<v1::TailResponse>;
@@ -193,8 +195,9 @@ impl Streams for StreamsService {
             return Err(CallFailure::stopping().into());
         }
         let service = self.of(&request);
+        let slot = BodySlot::of(&request);
         let (reading, after) = range::Reading::tail(request.into_inner(), &service).await?;
-        Ok(Response::new(Box::pin(range::tail_responses(service, reading, after))))
+        Ok(respond(slot, Box::pin(range::tail_responses(service, reading, after))))
     }
 
     async fn describe(

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use base::ShardId;
 use bytes::Bytes;
 use futures::future::try_join_all;
-use shard_api::{Outcome, Shards, Subscription, Wait, Wake};
+use shard_api::{Outcome, ReplyKind, ReplyRoom, Shards, Subscription, Wait, Wake};
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::query::Query;
@@ -43,11 +43,24 @@ impl Backend {
         self.read_at(shard, query).await
     }
 
+    /// As [`Backend::read`], for a caller that keeps the reply. It stays counted until its room is dropped.
+    pub(crate) async fn read_and_hold(
+        &self,
+        query: Query,
+        kind: ReplyKind,
+    ) -> Result<(Reply<Entry>, ReplyRoom), CallFailure> {
+        let shard = self.shard_of(query.keys().next());
+        self.permit.admit(Step::Read(&query))?;
+        let pending = self.shards.read_reserving(shard, query, kind);
+        let room = pending.room();
+        Ok((self.answer(shard, Effect::Read, pending.await)?, room))
+    }
+
     /// As [`Backend::read`]; `None` if the key is no stream.
     pub async fn read_if_stream(&self, query: Query) -> Result<Option<Reply<Entry>>, CallFailure> {
         let shard = self.shard_of(query.keys().next());
         self.permit.admit(Step::Read(&query))?;
-        match self.shards.read(shard, query).await {
+        match self.shards.read_reserving(shard, query, ReplyKind::Whole).await {
             Ok(Reply::Refused(Refusal::NoKey | Refusal::WrongType)) => Ok(None),
             outcome => self.answer(shard, Effect::Read, outcome).map(Some),
         }
@@ -67,7 +80,11 @@ impl Backend {
 
     pub async fn read_at(&self, shard: ShardId, query: Query) -> Answer {
         self.permit.admit(Step::Read(&query))?;
-        self.answer(shard, Effect::Read, self.shards.read(shard, query).await)
+        self.answer(
+            shard,
+            Effect::Read,
+            self.shards.read_reserving(shard, query, ReplyKind::Whole).await,
+        )
     }
 
     /// Proposes a command to the shard of its first key, at once. The future waits for the reply until

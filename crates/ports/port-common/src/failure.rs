@@ -118,6 +118,11 @@ impl CallFailure {
         Self::refused(Code::DataLoss, "DAMAGED", message)
     }
 
+    pub fn no_request_memory() -> Self {
+        let message = "this node is receiving too many large requests; retry later";
+        Self::refused(ResourceExhausted, "OVERLOADED", message).retry_after(RETRY_AFTER)
+    }
+
     /// The node is stopping and did not begin the call.
     pub fn stopping() -> Self {
         Self::refused(Unavailable, "STOPPING", "the node is stopping; retry at another one")
@@ -384,8 +389,10 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
         Refusal::Stale => {
             CallFailure::unknown("STALE", "the write may have happened; its reply is lost")
         }
-        Refusal::TooManyKept => exhausted("OVERLOADED", "too many unanswered writes; retry later")
-            .retry_after(RETRY_AFTER),
+        Refusal::TooManyKept | Refusal::ReplyNeedsMemory(_) => {
+            exhausted("OVERLOADED", "too many unanswered writes; retry later")
+                .retry_after(RETRY_AFTER)
+        }
         Refusal::Misplaced | Refusal::ShardSplit => {
             let message = "the shard does not own the stream's slot; retry";
             CallFailure::refused(Unavailable, "MISPLACED", message)

@@ -29,6 +29,7 @@ mod queries;
 pub mod range;
 pub mod rights;
 pub mod search;
+pub mod sending;
 pub mod threads;
 pub mod times;
 pub mod token;

@@ -20,8 +20,13 @@ pub const WITHDRAW_TIME_MAX: Duration = Duration::from_millis(500);
 /// negligible.
 pub const PAGE_BYTES: usize = 256 << 10;
 
-/// The number of entries in the first query of a `Range`. It is small because each of them may have
-/// the greatest size.
+/// The size at which a shard ends a page, whatever its count. Queries ask for about two messages.
+pub const PAGE_READ_BYTES_MAX: u64 = 3 * PAGE_BYTES as u64;
+
+/// How long a client may hold memory without progress, while others have to wait for memory.
+pub const STALLED_WHILE_FULL_MAX: Duration = Duration::from_secs(5);
+
+/// The number of entries in the first query of a `Range`. It is small because their size is unknown.
 pub const PAGE_ENTRIES_FIRST: u64 = 16;
 
 /// The most entries in a later query of a `Range`, when the entries before were small.

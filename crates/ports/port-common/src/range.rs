@@ -2,7 +2,8 @@
 
 use base::{EntryId, Feature};
 use bytes::Bytes;
-use shard_api::{Wait, Wake};
+use shard_api::client_memory::{Reservation, SMALL_BYTES};
+use shard_api::{ReplyKind, ReplyRoom, Wait, Wake};
 use streams::Texts;
 use streams::command::ReadLimits;
 use streams::query::{After, Query};
@@ -10,7 +11,7 @@ use streams::reply::{Entry, Reply};
 
 use super::backend::Backend;
 use super::failure::{CallFailure, Effect};
-use super::limits::{PAGE_BYTES, PAGE_ENTRIES_FIRST, PAGE_ENTRIES_MAX};
+use super::limits::{PAGE_BYTES, PAGE_ENTRIES_FIRST, PAGE_ENTRIES_MAX, PAGE_READ_BYTES_MAX};
 
 /// A cursor's next query asks for at most this multiple of the number of entries in its last page.
 const PAGE_GROWTH_MAX: u64 = 16;
@@ -31,6 +32,7 @@ pub struct Cursor {
     query_count: u64,
     /// Trims up to this id need no further report. `None` before the first read.
     known_trim: Option<EntryId>,
+    kind: ReplyKind,
 }
 
 /// The result of one read.
@@ -39,6 +41,8 @@ pub struct Page {
     pub entries: Vec<Entry>,
     /// The stream's greatest trimmed id, if the reader has missed entries.
     pub trimmed_id: Option<EntryId>,
+    /// Keeps the entries counted against the node's memory. Drop it before the next read, which may wait for memory.
+    pub room: ReplyRoom,
 }
 
 impl Page {
@@ -59,6 +63,7 @@ impl Cursor {
             reverse: false,
             query_count: PAGE_ENTRIES_FIRST,
             known_trim: None,
+            kind: ReplyKind::Page(PAGE_READ_BYTES_MAX),
         }
     }
 
@@ -81,6 +86,21 @@ impl Cursor {
         Self { limit, ..self }
     }
 
+    /// Notes that the reader keeps earlier pages for one response. From then on a read fails rather than wait for
+    /// memory. Returns whether the response should end here, because others wait.
+    pub fn note_kept(&mut self, kept: &Reservation) -> bool {
+        if kept.bytes() <= SMALL_BYTES {
+            return false;
+        }
+        self.kind = ReplyKind::Part(PAGE_READ_BYTES_MAX);
+        kept.memory().is_full()
+    }
+
+    /// The id at which the next read begins; `None` at the end of the range.
+    pub fn position(&self) -> Option<EntryId> {
+        self.left.map(|(start, end)| if self.reverse { end } else { start })
+    }
+
     /// The next entries; none at the end.
     pub async fn read(&mut self, backend: &Backend) -> Result<Vec<Entry>, CallFailure> {
         Ok(self.read_page(backend).await?.entries)
@@ -100,7 +120,10 @@ impl Cursor {
         let mut page = self.query(backend, start, end, condition.filter(|_| !self.reverse)).await?;
         if page.trimmed_id.is_some() {
             // With the condition again, a stream that is trimmed all the time might never be read.
-            page.entries = self.query(backend, start, end, None).await?.entries;
+            page = Page {
+                trimmed_id: page.trimmed_id,
+                ..self.query(backend, start, end, None).await?
+            };
         } else if self.reverse && page.is_empty() && !ignores_trims {
             page = self.query(backend, start, end, condition).await?;
         }
@@ -141,11 +164,12 @@ impl Cursor {
             }
             None => Query::Range { key, start, end, count, reverse },
         };
-        match backend.read(query).await? {
+        let (reply, room) = backend.read_and_hold(query, self.kind).await?;
+        match reply {
             Reply::Entries(entries) | Reply::LongRange { entries, .. } => {
-                Ok(Page { entries, trimmed_id: None })
+                Ok(Page { entries, trimmed_id: None, room })
             }
-            Reply::Ids(ids) => Ok(Page { entries: Vec::new(), trimmed_id: ids.first().copied() }),
+            Reply::Ids(ids) => Ok(Page { trimmed_id: ids.first().copied(), ..Page::default() }),
             Reply::Nil => Ok(Page::default()),
             _ => Err(CallFailure::unexpected_reply("a range")),
         }

@@ -69,7 +69,7 @@ impl Examined {
 
 #[derive(Clone, Debug)]
 pub struct Search {
-    cursor: Cursor,
+    pub cursor: Cursor,
     filter: Option<Filter>,
     matches_left: u64,
     /// The sum of all steps.

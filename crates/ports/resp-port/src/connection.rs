@@ -13,9 +13,11 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use futures::future::join_all;
+use port_common::limits::STALLED_WHILE_FULL_MAX;
 use port_common::linger::Linger;
 use resp::RequestParser;
 use shard_api::Pipeline;
+use shard_api::client_memory::SMALL_BYTES;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -26,6 +28,7 @@ use crate::shared::inbox::CloseReason;
 use crate::shared::port::PortState;
 
 mod appends;
+mod input;
 mod joining;
 pub(crate) mod listener;
 mod long_range;
@@ -42,6 +45,7 @@ mod transactions;
 mod users;
 
 use appends::JoinedRequests;
+use input::InputMemory;
 use long_range::RangeBroken;
 use output::OutputFlow;
 use reply_queue::ReplyQueue;
@@ -58,6 +62,8 @@ enum Ended {
     OutputTooBig,
     #[error("the client has read no output for too long")]
     OutputStalled,
+    #[error("the client has stopped within a large request while memory is full")]
+    InputStalled,
     #[error("the client did not authenticate in time")]
     NotAuthenticated,
     #[error("CLIENT KILL")]
@@ -81,6 +87,7 @@ struct Connection<S> {
 
     parser: RequestParser,
     input: BytesMut,
+    input_memory: InputMemory,
     /// Whether the input buffer may hold requests that have not started because the connection reached a limit.
     has_buffered_requests: bool,
     /// The arguments of the latest request.
@@ -109,6 +116,7 @@ impl<S: Socket> Connection<S> {
             session,
             parser: RequestParser::new(),
             input: BytesMut::new(),
+            input_memory: InputMemory::default(),
             output: BytesMut::new(),
             args: Vec::new(),
             next: NextRequest::Unparsed,
@@ -231,7 +239,7 @@ impl<S: Socket> Connection<S> {
             }
             let client = &self.session.client;
             self.port.clients.set_blocked_on(client, self.replies.blocked_read());
-            self.flow.memory.set(self.unsent_bytes());
+            self.count_output();
             if !(has_written || has_finished_exec || has_killed) {
                 break;
             }
@@ -287,7 +295,17 @@ impl<S: Socket> Connection<S> {
         let stalled = |within| self.flow.stalled_since.map(|since| since + within);
         let is_too_large = self.is_output_too_large();
         let checks_disconnect = self.is_input_full() || self.is_paused();
+        let awaits_memory =
+            self.input_memory.is_awaited() || self.session.client.inbox.first_bytes() > SMALL_BYTES;
+        let received_at = self.input_memory.received_at();
+        let holds_up_others =
+            |_: &Instant| self.port.is_reply_memory_full() && self.awaits_rest_of_request();
         [
+            (awaits_memory.then(|| now + limits::MEMORY_CHECK_EVERY), None),
+            (
+                received_at.filter(holds_up_others).map(|at| at + STALLED_WHILE_FULL_MAX),
+                Some(Ended::InputStalled),
+            ),
             (self.phase.accepting_until().filter(|until| *until > now), None),
             (self.next.paused_until(), None),
             (self.pipeline.refuses_until().filter(|_| self.is_caught_up()), None),
@@ -297,7 +315,10 @@ impl<S: Socket> Connection<S> {
                 Some(Ended::OutputTooBig),
             ),
             (stalled(self.port.output_stalled_max()), Some(Ended::OutputStalled)),
-            (self.flow.stalled_since.map(|_| now + limits::OUTPUT_CHECK_EVERY), None),
+            (
+                self.flow.stalled_since.or(received_at).map(|_| now + limits::OUTPUT_CHECK_EVERY),
+                None,
+            ),
             (checks_disconnect.then(|| now + limits::DISCONNECT_CHECK_EVERY), None),
             (
                 self.unauthenticated_since.map(|since| since + limits::AUTHENTICATE_WITHIN),
@@ -315,6 +336,7 @@ impl<S: Socket> Connection<S> {
             && !self.next.is_parsed()
             && self.has_room()
             && !self.is_input_full()
+            && !self.input_memory.is_awaited()
     }
 
     /// Whether reading must stop because the input buffer has filled up behind a pending exclusive request.

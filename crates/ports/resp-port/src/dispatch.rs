@@ -3,7 +3,7 @@
 //! Each shard answers for its own keys atomically; several shards don't act together. If one of
 //! them fails, the whole answer is an error.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,9 +11,10 @@ use std::task::{Context, Poll, ready};
 
 use base::{Feature, ShardId};
 use bytes::Bytes;
-use shard_api::{Outcome, Pending, Pipeline, Shards};
+use shard_api::{Outcome, Pending, Pipeline, ReplyKind, Shards};
 use streams::Routing;
 use streams::command::{Command, ReadGroup};
+use streams::limits::READ_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio::time::Instant;
@@ -64,7 +65,8 @@ impl PendingAnswer {
 
     #[deny(clippy::wildcard_enum_match_arm)]
     fn read_once(shards: &Arc<dyn Shards>, query: Query) -> Self {
-        let send = |shard, query| shards.read_reserving(shard, query);
+        let kind = reply_kind(&**shards, &query);
+        let send = |shard, query| shards.read_reserving(shard, query, kind);
         match query {
             Query::Read { count, limits, streams } => {
                 let (parts, merge) = split_streams(&**shards, streams, limits);
@@ -127,7 +129,8 @@ impl PendingAnswer {
     /// Sends the same query to every shard.
     fn read_all(shards: &Arc<dyn Shards>, merge: Merge, query: &Query) -> Self {
         let parts = shards.shards().into_iter().map(|shard| (shard, ())).collect();
-        Self::of(parts, merge, false, |shard, ()| shards.read_reserving(shard, query.clone()))
+        let kind = reply_kind(&**shards, query);
+        Self::of(parts, merge, false, |shard, ()| shards.read_reserving(shard, query.clone(), kind))
     }
 
     /// Reads the keys of one slot.
@@ -217,10 +220,11 @@ impl PendingAnswer {
     }
 
     /// Whether the connection must wait for this answer before it starts another request. That holds for
-    /// a request that may block for as long as its client said, or that changes what the next request
-    /// means.
+    /// a request that may block for as long as its client said, that changes what the next request
+    /// means, or that the next request could overtake.
     pub(crate) fn is_exclusive(&self) -> bool {
         matches!(self, Self::Blocking(_) | Self::Replicas(_) | Self::Settings(_))
+            || matches!(self, Self::One(pending) if pending.is_deferred())
     }
 
     /// Whether the request is blocked at this moment, in the sense of CLIENT UNBLOCK: a WAIT, or a read
@@ -253,9 +257,10 @@ impl PendingAnswer {
     }
 
     /// Whether the request is a group read that is still asking its shards which of them have entries to
-    /// deliver, before it proposes the read to those shards.
+    /// deliver, or waits for memory, before it proposes the read to those shards.
     pub(crate) fn is_probing(&self) -> bool {
         matches!(self, Self::Probe(_))
+            || matches!(self, Self::Many(fan_out) if fan_out.has_deferred())
     }
 
     /// Sends each part to its shard. `changes` tells whether the request may change anything.
@@ -302,6 +307,21 @@ impl Future for PendingAnswer {
             }
         }
     }
+}
+
+/// The shards that answer one query share the limit of one read.
+fn reply_kind(shards: &dyn Shards, query: &Query) -> ReplyKind {
+    let shards_count = match query.keys().take(2).count() {
+        0 => shards.map().len().into(),
+        1 => 1,
+        _ => BTreeSet::from_iter(query.keys().map(|key| shards.shard_of(key))).len(),
+    };
+    if shards_count == 1 {
+        return ReplyKind::Whole;
+    }
+    ReplyKind::Part(
+        shards.client_memory().read_bytes_max().unwrap_or(READ_BYTES_MAX) / shards_count as u64,
+    )
 }
 
 /// Adds keys to the watched ones once their shard has replied with the revisions.

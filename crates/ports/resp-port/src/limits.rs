@@ -86,6 +86,12 @@ pub(crate) const READ_BYTES: usize = 16 << 10;
 /// Largest read from a socket, where a large request is arriving.
 pub(crate) const READ_BYTES_MAX: usize = 1 << 20;
 
+/// The input that a connection may hold without a reservation: a few reads from its socket.
+pub(crate) const UNRESERVED_INPUT_BYTES_MAX: usize = 4 * READ_BYTES;
+
+/// How often a connection tries again to get the memory for a large request or push message.
+pub(crate) const MEMORY_CHECK_EVERY: Duration = Duration::from_millis(50);
+
 /// Bytes of push messages (Pub/Sub, MONITOR) that wait for one client. A client that lets more
 /// accumulate is closed.
 pub(crate) const PUSH_BYTES_MAX: usize = 8 << 20;

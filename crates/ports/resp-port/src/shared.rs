@@ -13,6 +13,7 @@ pub(crate) mod pause;
 pub(crate) mod port;
 pub(crate) mod redact;
 pub(crate) mod refusals;
+pub(crate) mod request_memory;
 pub(crate) mod scripts;
 pub(crate) mod sentinel;
 pub(crate) mod settings;

@@ -1,15 +1,14 @@
 //! Receives the bodies of HTTP requests. It limits the size of each body, the time that it may take to
 //! arrive, and the memory of all bodies together.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
-use port_common::failure::{CallFailure, Code};
-use port_common::limits::RETRY_AFTER;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use port_common::failure::CallFailure;
+use shard_api::ClientMemory;
+use shard_api::client_memory::{Purpose, Reservation};
 use tokio::time::{Instant, timeout_at};
 
 use super::limits::{BODY_BYTES_PER_SECOND_MIN, STALL_TIMEOUT};
@@ -17,21 +16,17 @@ use super::limits::{BODY_BYTES_PER_SECOND_MIN, STALL_TIMEOUT};
 /// The error reason for a request body that is too large. It maps to an HTTP status code of its own.
 pub(super) const TOO_BIG: &str = "MESSAGE_TOO_BIG";
 
-/// The memory budget that all request bodies share: a semaphore with one permit for each byte.
-pub(super) struct Bodies(Arc<Semaphore>);
+/// Receives bodies within the node's memory for clients.
+pub(super) struct Bodies(pub(super) ClientMemory);
 
-/// A request's body. It counts against the limit for all bodies until it is dropped.
+/// A request's body. It counts against that memory until it is dropped.
 #[derive(Debug)]
 pub(super) struct Received {
     pub(super) bytes: Bytes,
-    _permits: OwnedSemaphorePermit,
+    _memory: Reservation,
 }
 
 impl Bodies {
-    pub(super) fn new(bytes_max: usize) -> Self {
-        Self(Arc::new(Semaphore::new(bytes_max)))
-    }
-
     pub(super) async fn receive(
         &self,
         bytes_max: usize,
@@ -39,25 +34,21 @@ impl Bodies {
     ) -> Result<Received, CallFailure> {
         let began = Instant::now();
         let mut bytes = BytesMut::new();
-        let mut permits = self.reserve(0)?;
+        let mut memory = self.0.charge(0);
+        // Otherwise many bodies could each get a part of their memory, and all be refused.
+        let announced_bytes = body.size_hint().lower().min(bytes_max as u64) as usize;
         while let Some(data) = next_data(&mut body, deadline(began, bytes.len())).await? {
             if bytes.len() + data.len() > bytes_max {
                 let message = format!("a body may have at most {bytes_max} bytes");
                 return Err(CallFailure::invalid(TOO_BIG, message));
             }
-            permits.merge(self.reserve(data.len())?);
+            if !memory.try_grow_to(announced_bytes.max(bytes.len() + data.len()), Purpose::Request)
+            {
+                return Err(CallFailure::no_request_memory());
+            }
             bytes.extend_from_slice(&data);
         }
-        Ok(Received { bytes: bytes.freeze(), _permits: permits })
-    }
-
-    fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, CallFailure> {
-        let count = u32::try_from(bytes).unwrap_or(u32::MAX);
-        self.0.clone().try_acquire_many_owned(count).map_err(|_| {
-            let message = "this node is receiving too many large requests; retry later";
-            let failure = CallFailure::refused(Code::ResourceExhausted, "OVERLOADED", message);
-            failure.retry_after(RETRY_AFTER)
-        })
+        Ok(Received { bytes: bytes.freeze(), _memory: memory })
     }
 }
 
@@ -98,7 +89,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_body_may_be_slow_but_must_not_trickle() {
-        let bodies = Bodies::new(ROOMY);
+        let bodies = Bodies(ClientMemory::new(u64::MAX));
         bodies.receive(ROOMY, in_pieces(BODY_BYTES_PER_SECOND_MIN)).await.unwrap();
         let failure = bodies.receive(ROOMY, in_pieces(1)).await.unwrap_err();
         assert_eq!(failure.reason(), "TOO_SLOW");
@@ -106,16 +97,18 @@ mod tests {
 
     #[tokio::test]
     async fn a_body_above_its_limit_is_refused() {
-        let failure = Bodies::new(ROOMY).receive(3, "1234".into()).await.unwrap_err();
+        let failure =
+            Bodies(ClientMemory::new(u64::MAX)).receive(3, "1234".into()).await.unwrap_err();
         assert_eq!(failure.reason(), TOO_BIG);
     }
 
     #[tokio::test]
     async fn a_body_occupies_memory_until_it_is_dropped() {
-        let bodies = Bodies::new(5);
-        let first = bodies.receive(5, "123".into()).await.unwrap();
-        assert_eq!(bodies.receive(5, "456".into()).await.unwrap_err().reason(), "OVERLOADED");
+        let bodies = Bodies(ClientMemory::new(4 << 20));
+        let large = || Body::from(vec![0; 1 << 20]);
+        let first = bodies.receive(ROOMY, large()).await.unwrap();
+        assert_eq!(bodies.receive(ROOMY, large()).await.unwrap_err().reason(), "OVERLOADED");
         drop(first);
-        assert_eq!(bodies.receive(5, "456".into()).await.unwrap().bytes, "456");
+        assert_eq!(bodies.receive(ROOMY, large()).await.unwrap().bytes.len(), 1 << 20);
     }
 }

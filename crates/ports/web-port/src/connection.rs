@@ -10,6 +10,7 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use port_common::linger::Linger;
+use port_common::sending::Sending;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
@@ -31,7 +32,9 @@ pub(super) enum Admission {
 
 pub(super) async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, peer: Peer, router: Router) {
     let socket = Socket { stream, stall: None, linger: Linger::default() };
-    let service = TowerToHyperService::new(router.layer(Extension(peer)));
+    let sending = Sending::default();
+    let service =
+        TowerToHyperService::new(router.layer((Extension(peer), Extension(sending.clone()))));
     let serving = http1::Builder::new()
         .timer(TokioTimer::new())
         // hyper also counts the time between two requests.
@@ -39,7 +42,12 @@ pub(super) async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, peer: Pee
         .max_buf_size(BUFFER_BYTES_MAX)
         .keep_alive(peer.admission == Admission::Regular)
         .serve_connection(TokioIo::new(socket), service);
-    if let Err(error) = serving.await {
+    let served = tokio::select! {
+        biased;
+        served = serving => served,
+        () = sending.stalled() => return,
+    };
+    if let Err(error) = served {
         tracing::debug!(client = %peer.address, %error, "an HTTP connection has failed");
     }
 }

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -30,6 +31,7 @@ use axum::routing::get;
 use axum::{Extension, Router};
 use port_common::failure::{CallFailure, Code};
 use port_common::metrics::{self, Port};
+use port_common::sending::Sending;
 use tls::Policy;
 use tokio::net::TcpListener;
 use tokio::runtime::Builder;
@@ -116,6 +118,7 @@ fn router(pages: Pages) -> Router {
 async fn web(
     State(pages): State<Pages>,
     Extension(peer): Extension<Peer>,
+    Extension(sending): Extension<Sending>,
     request: Request,
 ) -> Response {
     let Some(settings) = &pages.web else {
@@ -135,6 +138,10 @@ async fn web(
             (site::status_of(&failure), format!("{}\n", failure.message())).into_response()
         }
     };
+    if let Some(console) = pages.console() {
+        response =
+            response.map(|body| Body::new(sending.counted(body, console.site().client_memory())));
+    }
     metrics::observe_request(Port::Http, Some(began.elapsed()));
     let is_unserved =
         matches!(response.status(), StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT);

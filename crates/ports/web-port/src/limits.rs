@@ -27,10 +27,6 @@ pub(super) const BODY_BYTES_PER_SECOND_MIN: usize = 16 << 10;
 /// A body may exceed the largest entry by this much, as a request over RESP may.
 pub(super) const BODY_ROOM_BYTES: usize = 16 << 20;
 
-/// The bodies of all requests together may use the node's memory divided by this number. A single body
-/// always fits.
-pub(super) const BODIES_SHARE: u64 = 8;
-
 /// `limits.connections_max` divided by this number is reserved for short requests: clients that follow
 /// or export a stream can't use those connections.
 pub(super) const SHORT_REQUESTS_SHARE: usize = 10;

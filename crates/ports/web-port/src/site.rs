@@ -15,14 +15,14 @@ use port_common::metrics::figures::ProblemFigures;
 use port_common::permit::Permit;
 use port_common::rights::Operation;
 use shard_api::problem::Diagnosis;
-use shard_api::{Management, NodeStatus, Shards};
+use shard_api::{ClientMemory, Management, NodeStatus, Shards};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::bodies::{Bodies, Received, TOO_BIG};
 use super::guard;
-use super::limits::{BODIES_SHARE, BODY_ROOM_BYTES, SHORT_REQUESTS_SHARE};
+use super::limits::{BODY_ROOM_BYTES, SHORT_REQUESTS_SHARE};
 
 /// The configuration of the API and the console.
 #[derive(Clone, Debug)]
@@ -37,7 +37,6 @@ pub(super) struct Settings {
     pub(super) origins: Vec<String>,
     /// The most long-running responses at a time: followed streams, waiting fetches and exports.
     places_count: usize,
-    bodies_bytes: usize,
 }
 
 pub(super) struct Site {
@@ -71,7 +70,6 @@ impl Settings {
             hosts: [&config.node.web.hosts[..], &[advertised.grpc]].concat(),
             origins: config.node.web.origins.clone(),
             places_count: limits.connections_max - limits.connections_max / SHORT_REQUESTS_SHARE,
-            bodies_bytes: size(limits.memory / BODIES_SHARE),
         }
     }
 
@@ -81,6 +79,10 @@ impl Settings {
 }
 
 impl Site {
+    pub(super) fn client_memory(&self) -> &ClientMemory {
+        self.backend.shards.client_memory()
+    }
+
     pub(super) fn new(
         settings: Settings,
         node: Arc<dyn Management>,
@@ -91,7 +93,7 @@ impl Site {
     ) -> Self {
         Self {
             places: Arc::new(Semaphore::new(settings.places_count)),
-            bodies: Bodies::new(settings.bodies_bytes.max(settings.body_bytes_max())),
+            bodies: Bodies(shards.client_memory().clone()),
             backend: Backend::new(shards, stopping),
             settings,
             node,

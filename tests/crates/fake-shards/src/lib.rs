@@ -11,12 +11,14 @@ use shard_api::health::Shedding;
 use shard_api::problem::Diagnosis;
 use shard_api::settings::Settings;
 use shard_api::{
-    Bus, ClusterView, NodeStatus, Outcome, Pending, Pipeline, ProposeError, ReadAnswer,
-    ReplicaCount, ReplyMemory, Shards, StopDelays, Subscription, Wait,
+    Bus, ClientMemory, ClusterView, NO_REPLY_MEMORY, NodeStatus, Outcome, Pending, Pipeline,
+    ProposeError, ReplicaCount, ReplyKind, ReplyRoom, ReplySender, Shards, StopDelays,
+    Subscription, Wait,
 };
 use streams::command::{Command, Stamp};
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
+use streams::reply::Reply;
 use streams::{Budgets, NoBlocks, Rules, State};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -53,7 +55,7 @@ pub struct FakeShards {
     bus: Bus,
     stop_delays: StopDelays,
     pub shedding: watch::Sender<Shedding>,
-    reply_memory: ReplyMemory,
+    client_memory: ClientMemory,
     counts: watch::Sender<Counts>,
     inner: Mutex<Inner>,
 }
@@ -66,7 +68,7 @@ struct Inner {
     /// Whether commands change only a copy of the state.
     is_frozen: bool,
     /// The requests that are held back; `None` while requests are answered at once.
-    held: Option<VecDeque<(ShardId, Request, ReadAnswer)>>,
+    held: Option<VecDeque<(ShardId, Request, ReplySender)>>,
     /// The replies to the next requests, whatever those are.
     script: VecDeque<Outcome>,
     failure: Option<ProposeError>,
@@ -96,7 +98,7 @@ impl FakeShards {
             stop_delays: StopDelays::default(),
             shedding: watch::Sender::default(),
             bus: Bus::alone(),
-            reply_memory: ReplyMemory::new(u64::MAX),
+            client_memory: ClientMemory::new(u64::MAX),
             counts: watch::Sender::default(),
             inner: Mutex::new(Inner { shards, status, ..Inner::default() }),
         }
@@ -108,7 +110,7 @@ impl FakeShards {
     }
 
     pub fn with_memory(self, node_memory_bytes: u64) -> Self {
-        Self { reply_memory: ReplyMemory::new(node_memory_bytes), ..self }
+        Self { client_memory: ClientMemory::new(node_memory_bytes), ..self }
     }
 
     /// Replaces the shards by empty ones with these rules and limits.
@@ -179,7 +181,7 @@ impl FakeShards {
         let inner = &mut *self.inner.lock();
         let first = inner.held.as_mut().and_then(VecDeque::pop_front);
         let (shard, request, answer) = first.expect("a request is held back");
-        answer.send(self.answer(inner, shard, &request));
+        send_if_admitted(answer, self.answer(inner, shard, &request));
     }
 
     /// Answers the requests that are held back, oldest first. Later ones are held back, too.
@@ -214,28 +216,26 @@ impl FakeShards {
         request
     }
 
-    fn answer_all(&self, then: Option<VecDeque<(ShardId, Request, ReadAnswer)>>) {
+    fn answer_all(&self, then: Option<VecDeque<(ShardId, Request, ReplySender)>>) {
         let inner = &mut *self.inner.lock();
         for (shard, request, answer) in std::mem::replace(&mut inner.held, then).unwrap_or_default()
         {
-            answer.send(self.answer(inner, shard, &request));
+            send_if_admitted(answer, self.answer(inner, shard, &request));
         }
     }
 
-    fn call(&self, shard: ShardId, mut request: Request, memory: Option<&ReplyMemory>) -> Pending {
-        let (mut answer, pending) = ReadAnswer::new(memory);
-        let count: fn(&mut Counts) = match &mut request {
+    fn call(&self, shard: ShardId, request: Request, kind: Option<ReplyKind>) -> Pending {
+        let room = kind.map(|kind| ReplyRoom::new(&self.client_memory, kind));
+        let (answer, pending) = ReplySender::new(room.unwrap_or_default());
+        let count: fn(&mut Counts) = match &request {
             Request::Write(_) => |counts| counts.writes += 1,
-            Request::Read(query) => {
-                answer.cut_if_full(query);
-                |counts| counts.reads += 1
-            }
+            Request::Read(_) => |counts| counts.reads += 1,
         };
         let inner = &mut *self.inner.lock();
         inner.recorded.iter_mut().for_each(|all| all.push(request.clone()));
         match &mut inner.held {
             Some(held) => held.push_back((shard, request, answer)),
-            None => answer.send(self.answer(inner, shard, &request)),
+            None => send_if_admitted(answer, self.answer(inner, shard, &request)),
         }
         self.counts.send_modify(count);
         pending
@@ -350,6 +350,12 @@ impl ClusterView for FakeShards {
     }
 }
 
+/// Refuses a reply for which real shards would wait.
+fn send_if_admitted(answer: ReplySender, outcome: Outcome) {
+    let fits = answer.room.admit(outcome.as_ref().map_or(0, Reply::approximate_bytes));
+    answer.send(if fits { outcome } else { Err(NO_REPLY_MEMORY) });
+}
+
 impl Shards for FakeShards {
     fn write(&self, shard: ShardId, command: Command) -> Pending {
         self.call(shard, Request::Write(command), None)
@@ -363,17 +369,17 @@ impl Shards for FakeShards {
         self.call(shard, Request::Read(query), None)
     }
 
-    fn read_reserving(&self, shard: ShardId, query: Query) -> Pending {
-        self.call(shard, Request::Read(query), Some(&self.reply_memory))
+    fn read_reserving(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending {
+        self.call(shard, Request::Read(query), Some(kind))
     }
 
-    fn reply_memory(&self) -> &ReplyMemory {
-        &self.reply_memory
+    fn client_memory(&self) -> &ClientMemory {
+        &self.client_memory
     }
 
     fn read_here(&self, shard: ShardId, query: Query) -> Pending {
         self.counts.send_modify(|counts| counts.local_reads += 1);
-        self.read_reserving(shard, query)
+        self.read_reserving(shard, query, ReplyKind::Whole)
     }
 
     fn notify_when(&self, shard: ShardId, wait: Wait) -> Subscription {

@@ -52,6 +52,8 @@ pub struct Data {
     state: State,
     blocks: BlockReader,
     cursors: Cursors,
+    /// The limit of the query that is being answered: see [`Data::reading_at_most`].
+    read_bytes_max: Option<u64>,
     memory: MachineMemory,
     event_senders: Vec<EventSender>,
     /// `None` until the replica serves clients.
@@ -101,6 +103,7 @@ impl Data {
             state: State::new(),
             blocks,
             cursors: Cursors::default(),
+            read_bytes_max: None,
             memory: MachineMemory::new(memory),
             event_senders: Vec::new(),
             bus: None,
@@ -176,7 +179,7 @@ impl Data {
     pub fn answer(&mut self, query: &Query, stamp: Stamp) -> Result<Reply<Entry>, Broken> {
         let reply = self.blocks.open(|blocks| {
             self.state.load_for_query(blocks, query)?;
-            let reply = self.state.answer(blocks, stamp, query)?;
+            let reply = self.state.answer_within(blocks, stamp, query, self.read_bytes_max)?;
             self.state.resolve(blocks, reply)
         })?;
         self.cursors.answered(&self.state, &self.blocks, query, &reply);

@@ -3,12 +3,15 @@
 //! A query is *cold* if it needs data that only the store has. That data is fetched on another thread.
 //! The replica may apply more log entries meanwhile, which is safe: a later state also contains every
 //! write that the query must see.
+//!
+//! A reply for which its [`ReplyRoom`] has no memory is [`Refusal::ReplyNeedsMemory`].
 
 use std::collections::BTreeSet;
 
 use replica::fetch::{Fetcher, Unanswered};
 use replica::machine::Broken;
 use replica::machine::data::Data;
+use shard_api::ReplyRoom;
 use streams::command::Stamp;
 use streams::error::Refusal;
 use streams::query::Query;
@@ -59,12 +62,15 @@ impl Replied {
         self.bytes >= ANSWER_BYTES
     }
 
-    /// Applies the size limit to `reply`, and adds its size to the byte counts.
-    fn add(&mut self, mut reply: Reply<Entry>) -> Reply<Entry> {
+    /// Applies the size limits to `reply`, and adds its size to the byte counts.
+    fn add(&mut self, mut reply: Reply<Entry>, room: &ReplyRoom) -> Reply<Entry> {
         let bytes = limit_size(&mut reply);
         self.bytes += bytes;
         self.since_turn += bytes;
-        reply
+        if room.exceeds_budget(bytes) && room.exceeds_budget(reply.bytes_beside_entries()) {
+            return Reply::Refused(Refusal::ReadTooLarge);
+        }
+        refusal_for_memory(room, bytes as u64).unwrap_or(reply)
     }
 
     async fn yield_if_due(&mut self) {
@@ -89,18 +95,40 @@ impl<'a> Answerer<'a> {
     }
 
     /// Answers a query from memory. Returns `None` if it needs data from the store.
-    pub fn cached(self, query: &Query) -> Result<Option<Reply<Entry>>, RequestError> {
-        let attempt =
+    pub fn cached(
+        self,
+        query: &Query,
+        room: &ReplyRoom,
+    ) -> Result<Option<Reply<Entry>>, RequestError> {
+        Ok(self.build_cached(query, room)?.map(|reply| Replied::default().add(reply, room)))
+    }
+
+    /// Reserves the expected size of a reply, and builds it unless it needs data from the store.
+    fn build_cached(
+        self,
+        query: &Query,
+        room: &ReplyRoom,
+    ) -> Result<Option<Reply<Entry>>, RequestError> {
+        let answer =
             |data: &mut Data| data.without_store(Some(query), |data| self.answer(data, query));
+        let attempt = |data: &mut Data| match reserve(data, query, room) {
+            Some(refusal) => Ok(Ok(refusal)),
+            None => data.reading_at_most(room.read_bytes_max(), answer),
+        };
         let answered =
             self.group.replica.unless_torn(attempt).ok_or(RequestError::OutcomeUnknown)?;
         answered.ok().transpose().map_err(|broken| self.break_with(&broken))
     }
 
     /// Answers a query. If it needs data from the store, waits while another thread fetches that data.
-    pub async fn fetching(self, query: &Query) -> Result<Reply<Entry>, RequestError> {
+    pub async fn fetching(
+        self,
+        query: &Query,
+        room: &ReplyRoom,
+    ) -> Result<Reply<Entry>, RequestError> {
         let mut fetcher = Fetcher::new(&self.group.replica);
-        self.first_of(std::slice::from_ref(query), &mut fetcher).await
+        let reply = self.first_of(std::slice::from_ref(query), room, &mut fetcher).await?;
+        Ok(Replied::default().add(reply, room))
     }
 
     /// Answers the first queries, up to [`ANSWER_BYTES`] of replies, and yields to other tasks in
@@ -109,17 +137,19 @@ impl<'a> Answerer<'a> {
     pub(crate) async fn some_cached(
         self,
         queries: &[Query],
+        rooms: &[ReplyRoom],
         callers: &[Caller],
     ) -> Result<Vec<Option<Reply<Entry>>>, RequestError> {
         let mut replies = Vec::with_capacity(queries.len());
         let mut replied = Replied::default();
         let mut cold_callers = BTreeSet::new();
-        for (query, caller) in queries.iter().zip(callers) {
-            let reply = if cold_callers.contains(caller) { None } else { self.cached(query)? };
+        for ((query, room), caller) in queries.iter().zip(rooms).zip(callers) {
+            let reply =
+                if cold_callers.contains(caller) { None } else { self.build_cached(query, room)? };
             if reply.is_none() {
                 cold_callers.insert(*caller);
             }
-            replies.push(reply.map(|reply| replied.add(reply)));
+            replies.push(reply.map(|reply| replied.add(reply, room)));
             replied.yield_if_due().await;
             if replied.is_full() {
                 break;
@@ -133,12 +163,13 @@ impl<'a> Answerer<'a> {
     pub(crate) async fn until_cold(
         self,
         queries: &[Query],
+        rooms: &[ReplyRoom],
         replies: &mut Vec<Reply<Entry>>,
         replied: &mut Replied,
     ) -> Result<bool, RequestError> {
-        for query in queries {
-            let Some(reply) = self.cached(query)? else { return Ok(true) };
-            replies.push(replied.add(reply));
+        for (query, room) in queries.iter().zip(rooms) {
+            let Some(reply) = self.build_cached(query, room)? else { return Ok(true) };
+            replies.push(replied.add(reply, room));
             replied.yield_if_due().await;
             if replied.is_full() {
                 break;
@@ -153,16 +184,17 @@ impl<'a> Answerer<'a> {
     pub(crate) async fn some_fetching(
         self,
         queries: &[Query],
+        rooms: &[ReplyRoom],
         mut replied: Replied,
         mut take: impl FnMut(Reply<Entry>),
     ) -> Result<(), RequestError> {
         let mut fetcher = Fetcher::new(&self.group.replica);
-        for first in 0..queries.len() {
+        for (first, room) in rooms.iter().enumerate() {
             if replied.is_full() {
                 break;
             }
-            let reply = self.first_of(&queries[first..], &mut fetcher).await?;
-            take(replied.add(reply));
+            let reply = self.first_of(&queries[first..], room, &mut fetcher).await?;
+            take(replied.add(reply, room));
             replied.yield_if_due().await;
         }
         Ok(())
@@ -173,8 +205,13 @@ impl<'a> Answerer<'a> {
     async fn first_of(
         self,
         queries: &[Query],
+        room: &ReplyRoom,
         fetcher: &mut Fetcher<'_>,
     ) -> Result<Reply<Entry>, RequestError> {
+        if let Some(refusal) = self.group.replica.with(|data| reserve(data, &queries[0], room)) {
+            return Ok(refusal);
+        }
+        fetcher.read_bytes_max = room.read_bytes_max();
         match fetcher.run(queries, |data| self.answer(data, &queries[0])).await {
             // A torn replica stays so, which is why asking after the read is enough.
             Ok(_) if self.group.replica.is_torn() => Err(RequestError::OutcomeUnknown),
@@ -204,6 +241,15 @@ impl<'a> Answerer<'a> {
         drop(self.group.replica.break_with(broken));
         RequestError::OutcomeUnknown
     }
+}
+
+/// Reserves the memory that the reply to a query is expected to take. Returns the refusal if there is none.
+fn reserve(data: &Data, query: &Query, room: &ReplyRoom) -> Option<Reply<Entry>> {
+    refusal_for_memory(room, data.state().expected_query_bytes(query, room.read_bytes_max()))
+}
+
+fn refusal_for_memory(room: &ReplyRoom, bytes: u64) -> Option<Reply<Entry>> {
+    (!room.admit(bytes as usize)).then_some(Reply::Refused(Refusal::ReplyNeedsMemory(bytes)))
 }
 
 /// Leaves out the entries of an XREAD beyond [`REPLY_BYTES_MAX`], and refuses any other reply of that

@@ -22,12 +22,12 @@ use std::time::Duration;
 
 use base::planted::{Bug, is_planted};
 use base::{NodeId, ShardId};
-use shard_api::{Outcome, ProposeError, SendState, Turn};
+use shard_api::{ClientMemory, ProposeError, ReplySender, SendState, Turn};
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
 use streams::{CommandRun, Origin};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use crate::limits::MESSAGE_BYTES;
@@ -46,6 +46,7 @@ mod cold;
 pub mod handle;
 mod own_replica;
 mod reads;
+mod reply_memory;
 mod split;
 
 use backlog::{Backlog, PIPELINED_MIN};
@@ -72,11 +73,11 @@ struct PendingWrite {
     charged_bytes: usize,
     /// The original command's [`Command::requests_count`]. It does not change when the command is replaced.
     requests_count: usize,
-    waiter: Option<oneshot::Sender<Outcome>>,
+    waiter: Option<ReplySender>,
     send_state: SendState,
     turn: Turn,
     deadline: Instant,
-    /// Sends whose outcome is unknown. At zero the command was certainly never proposed, so it
+    /// Sends whose outcome is unknown. At zero the command was certainly never applied, so it
     /// expires with [`ProposeError::Expired`] instead of [`ProposeError::Unknown`].
     uncertain_sends: u32,
     answered: bool,
@@ -116,6 +117,7 @@ pub struct GatewaySetup {
     pub router: Arc<Router>,
     pub routing: Arc<Routing>,
     pub budget: Arc<Budget>,
+    pub memory: ClientMemory,
     pub timeout: Duration,
     pub requests: mpsc::UnboundedReceiver<GatewayRequest>,
 }
@@ -146,7 +148,7 @@ pub struct Gateway {
     /// Whether the shard has refused a request because of a split.
     is_map_outdated: bool,
     next_map: Option<Box<NextMap>>,
-    /// Ends the tasks of cold reads. Otherwise a split, and with it all writes, would wait for them.
+    /// Ends the tasks of waiting reads. Otherwise a split, and with it all writes, would wait for them.
     recall_cold: watch::Sender<()>,
     /// Given to the task of each call, which sends its result to `results`.
     result_sender: mpsc::UnboundedSender<CallResult>,
@@ -233,7 +235,7 @@ impl Gateway {
                 if let Some(error) = self.refusal(&turn, now) {
                     self.setup.budget.give_back(charged_bytes);
                     turn.note_failed(&error);
-                    return drop(answer.send(Err(error)));
+                    return answer.send(Err(error));
                 }
                 let waiter = Some(answer);
                 let requests_count = command.requests_count();
@@ -255,7 +257,13 @@ impl Gateway {
             }
             GatewayRequest::Read { query, caller, answer } => {
                 let waiter = Some(answer);
-                self.reads.waiting.push_back(PendingRead { query, caller, waiter, deadline });
+                self.reads.waiting.push_back(PendingRead {
+                    query,
+                    caller,
+                    waiter,
+                    deadline,
+                    missing_bytes: None,
+                });
             }
             GatewayRequest::Split(next) => {
                 self.next_map = Some(next);
@@ -340,6 +348,7 @@ impl Gateway {
         let most = to_index(self.sendable() - first);
         let mut commands = Vec::with_capacity(most);
         let mut bytes = 0;
+        let is_overdrawn = self.setup.memory.is_overdrawn();
         for write in self.writes.iter_mut().skip(from).take(most) {
             if bytes >= MESSAGE_BYTES {
                 break;
@@ -352,6 +361,8 @@ impl Gateway {
             // It must not overtake an earlier write of its pipeline that was withdrawn.
             if write.turn.refusal().is_some() {
                 write.expire();
+            } else if is_overdrawn {
+                write.refuse_if_unreserved();
             }
             write.uncertain_sends += 1;
             write.attempt = self.attempt;
@@ -392,9 +403,7 @@ impl Gateway {
     fn handle(&mut self, result: CallResult) {
         match result {
             CallResult::Run { attempt, first, count, outcome } => {
-                if matches!(outcome, Err(RequestError::NotLeader(_))) {
-                    self.note_refused(first, count);
-                }
+                self.note_unapplied(first, count, &outcome);
                 self.handle_run(attempt, first..first + count as u64, outcome);
             }
             CallResult::Reads { call, outcome } => self.handle_reads(call, outcome),
@@ -405,9 +414,13 @@ impl Gateway {
         }
     }
 
-    /// Notes that a leader refused a run, which it therefore did not propose.
-    fn note_refused(&mut self, first: u64, count: usize) {
-        for number in first..first + count as u64 {
+    /// Notes the commands that one send of a run has certainly not applied.
+    fn note_unapplied(&mut self, first: u64, count: usize, outcome: &RunOutcome) {
+        let is_unapplied = |at: &usize| match outcome {
+            Ok(replies) => replies.get(*at).is_none_or(out_of_order),
+            Err(failed) => matches!(failed, RequestError::NotLeader(_)),
+        };
+        for number in (0..count).filter(is_unapplied).map(|at| first + at as u64) {
             let Some(at) = number.checked_sub(self.lowest) else { continue };
             if let Some(write) = self.writes.get_mut(to_index(at)) {
                 write.uncertain_sends = write.uncertain_sends.saturating_sub(1);
@@ -481,7 +494,7 @@ impl Gateway {
         // the command may have been answered without a log entry.
         write.command = Command::Void;
         if let Some(waiter) = write.waiter.take() {
-            drop(waiter.send(Ok(reply)));
+            waiter.send(Ok(reply));
         }
         true
     }
@@ -513,14 +526,20 @@ impl Gateway {
 }
 
 impl PendingWrite {
+    fn expire(&mut self) {
+        self.fail(if self.uncertain_sends > 0 {
+            ProposeError::Unknown
+        } else {
+            ProposeError::Expired
+        });
+    }
+
     /// Fails a write that has no answer yet. Replaces its command with `Command::Void`, because its sequence
     /// number must still be sent.
-    fn expire(&mut self) {
+    fn fail(&mut self, error: ProposeError) {
         let Some(waiter) = self.waiter.take() else { return };
-        let error =
-            if self.uncertain_sends > 0 { ProposeError::Unknown } else { ProposeError::Expired };
         self.turn.note_failed(&error);
-        drop(waiter.send(Err(error)));
+        waiter.send(Err(error));
         self.command = Command::Void;
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use base::NodeId;
+use shard_api::ReplyBounds;
 use streams::CommandRun;
 use streams::command::Stamp;
 use streams::query::Query;
@@ -23,6 +24,8 @@ pub struct Queries {
     /// How often the shard had been split in the sender's map, like [`CommandRun::splits`].
     pub splits: u16,
     pub list: Vec<Query>,
+    /// The bounds of each reply. Empty before format 16, and on the way to a leader on the same node.
+    pub bounds: Vec<ReplyBounds>,
 }
 
 /// The task that has sent a query: a connection, or a call of the gRPC API. The queries of one

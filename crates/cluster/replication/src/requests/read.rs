@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use shard_api::{ClientMemory, ReplyBounds, ReplyKind, ReplyRoom};
 use streams::command::Stamp;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -23,9 +24,10 @@ const ALL: usize = usize::MAX >> 1;
 pub async fn serve(
     barrier: Arc<Barrier>,
     clock: Arc<LeaderClock>,
+    memory: ClientMemory,
     requests: mpsc::UnboundedReceiver<ReadRequest>,
 ) {
-    let reader = ReadServer { barrier, clock };
+    let reader = ReadServer { barrier, clock, memory };
     let (unconfirmed, for_rounds) = mpsc::unbounded_channel();
     tokio::join!(biased; reader.receive(requests, unconfirmed), reader.run_rounds(for_rounds));
 }
@@ -33,6 +35,7 @@ pub async fn serve(
 struct ReadServer {
     barrier: Arc<Barrier>,
     clock: Arc<LeaderClock>,
+    memory: ClientMemory,
 }
 
 impl ReadServer {
@@ -89,9 +92,12 @@ impl ReadServer {
         }
         let answerer = Answerer { group: &self.barrier.group, stamp, splits: one.queries.splits };
         let mut replies = Vec::with_capacity(one.queries.list.len());
+        let bounds = |at| one.queries.bounds.get(at).copied().unwrap_or(ReplyBounds::NONE);
+        let room = |at| ReplyRoom::new(&self.memory, ReplyKind::Forwarded(bounds(at)));
+        let rooms = Vec::from_iter((0..one.queries.list.len()).map(room));
         replied.restart();
-        match answerer.until_cold(&one.queries.list, &mut replies, replied).await {
-            Ok(true) => self.reply_later(one, stamp, replies, *replied),
+        match answerer.until_cold(&one.queries.list, &rooms, &mut replies, replied).await {
+            Ok(true) => self.reply_later(one, rooms, stamp, replies, *replied),
             Ok(false) => drop(one.answer.send(Ok(ReadReply::Replies(replies)))),
             Err(failed) => drop(one.answer.send(Err(failed))),
         }
@@ -102,6 +108,7 @@ impl ReadServer {
     fn reply_later(
         &self,
         one: ReadRequest,
+        rooms: Vec<ReplyRoom>,
         stamp: Stamp,
         mut replies: Vec<Reply<Entry>>,
         replied: Replied,
@@ -111,7 +118,9 @@ impl ReadServer {
         shard_api::tasks::spawn(async move {
             let answerer = Answerer { group: &barrier.group, stamp, splits: queries.splits };
             let rest = &queries.list[replies.len()..];
-            let outcome = answerer.some_fetching(rest, replied, |reply| replies.push(reply)).await;
+            let rooms = &rooms[replies.len()..];
+            let outcome =
+                answerer.some_fetching(rest, rooms, replied, |reply| replies.push(reply)).await;
             drop(answer.send(outcome.map(|()| ReadReply::Replies(replies))));
         });
     }
@@ -127,7 +136,7 @@ fn answer_hint(group: &DataGroup, clock: &LeaderClock, one: ReadRequest) -> Opti
     }
     let answerer = Answerer { group, stamp: clock.stamp(), splits: one.queries.splits };
     let positive = |query| {
-        let reply = answerer.cached(query).ok().flatten();
+        let reply = answerer.cached(query, &ReplyRoom::default()).ok().flatten();
         reply.filter(|reply| matches!(reply, Reply::Count(1..)))
     };
     let Some(replies) = one.queries.list.iter().map(positive).collect() else { return Some(one) };

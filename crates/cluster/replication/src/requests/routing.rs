@@ -180,7 +180,7 @@ impl Table {
                 shard,
                 Request::Write {
                     command,
-                    answer,
+                    answer: answer.into(),
                     send_state: SendState::default(),
                     turn: turn.clone(),
                 },

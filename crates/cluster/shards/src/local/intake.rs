@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{Feature, Format, NodeId, ShardId};
+use replica::machine::data::Data;
 use replication::group::typed::DataGroup;
 use replication::peers::router::Router;
 use replication::requests::answer::Answerer;
@@ -12,7 +13,10 @@ use replication::requests::gateway::handle::Request;
 use replication::requests::queued::Caller;
 use replication::requests::routing::{Routing, Table};
 use shard_api::format::legacy;
-use shard_api::{Outcome, Pending, ProposeError, ReadAnswer, ReplyMemory, SendState, Turn};
+use shard_api::{
+    ClientMemory, NO_REPLY_MEMORY, Outcome, Pending, ProposeError, ReplyKind, ReplyRoom,
+    ReplySender, SendState, Turn,
+};
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::query::Query;
@@ -42,7 +46,7 @@ pub(crate) struct Intake {
     /// The number of shards in `cluster.toml`.
     configured_shards: u16,
     request_timeout: Duration,
-    pub(crate) reply_memory: ReplyMemory,
+    memory: ClientMemory,
 }
 
 impl Intake {
@@ -57,11 +61,16 @@ impl Intake {
             router: parts.router.clone(),
             configured_shards: parts.first_map.len(),
             request_timeout: options.request_timeout,
-            reply_memory: ReplyMemory::new(options.memory_bytes),
+            memory: parts.client_memory.clone(),
         }
     }
 
-    pub(crate) fn write(&self, shard: ShardId, mut command: Command, turn: Turn) -> Pending {
+    pub(crate) fn write(
+        self: &Arc<Self>,
+        shard: ShardId,
+        mut command: Command,
+        turn: Turn,
+    ) -> Pending {
         if let Err(error) = self.groups.check_fence() {
             turn.note_failed(&error);
             return Pending::ready(Err(error));
@@ -83,24 +92,73 @@ impl Intake {
                 return Pending::ready(Err(error));
             }
         }
-        let (answer, pending) = Pending::new();
+        if command.may_return_much() {
+            return self.write_reserving(shard, command, turn);
+        }
+        let (answer, pending) = ReplySender::new(ReplyRoom::default());
         let send_state = SendState::default();
         self.send(shard, Request::Write { command, answer, send_state: send_state.clone(), turn });
         pending.withdrawable(send_state)
     }
 
-    pub(crate) fn read(
-        &self,
+    /// Reserves the memory for a command's reply, and then proposes it. Once it is applied, its reply can neither
+    /// wait nor be refused.
+    fn write_reserving(
+        self: &Arc<Self>,
         shard: ShardId,
-        query: Query,
-        memory: Option<&ReplyMemory>,
+        mut command: Command,
+        turn: Turn,
     ) -> Pending {
-        let (answer, pending) = ReadAnswer::new(memory);
+        let bytes = self.bound_reply(shard, &mut command);
+        let room = ReplyRoom::new(&self.memory, ReplyKind::Whole);
+        if room.exceeds_budget(bytes) && command.has_indivisible_reply() {
+            return Pending::ready(Ok(Reply::Refused(Refusal::ReadTooLarge)));
+        }
+        let (mut answer, pending) = ReplySender::new(room);
+        let send_state = SendState::default();
+        let pending = pending.withdrawable(send_state.clone());
+        if answer.room.admit(bytes) {
+            self.send(shard, Request::Write { command, answer, send_state, turn });
+            return pending;
+        }
+        let intake = self.clone();
+        shard_api::tasks::spawn(async move {
+            let waited = timeout(intake.request_timeout / 2, answer.reserve(bytes)).await;
+            let is_wanted = waited.is_ok() && !answer.is_closed();
+            let request = Request::Write { command, answer, send_state, turn };
+            if is_wanted {
+                intake.send(shard, request)
+            } else {
+                request.answer(Err(NO_REPLY_MEMORY))
+            }
+        });
+        pending.deferred()
+    }
+
+    /// Shortens a delivery to what this node can hold. Returns the expected size of the reply, or 0 if this node's
+    /// replica can't tell: the gateway then refuses the command while memory is overdrawn.
+    fn bound_reply(&self, shard: ShardId, command: &mut Command) -> usize {
+        if matches!(command, Command::Script(_)) {
+            return 0;
+        }
+        let bytes_max = self.memory.read_bytes_max();
+        bytes_max.into_iter().for_each(|bytes_max| command.limit_delivery(bytes_max));
+        let estimate = |data: &mut Data| {
+            bytes_max
+                .into_iter()
+                .for_each(|bytes_max| data.state().limit_claims(command, bytes_max));
+            data.state().expected_command_bytes(command) as usize
+        };
+        self.groups.data(shard).and_then(|group| group.replica.unless_busy(estimate)).unwrap_or(0)
+    }
+
+    pub(crate) fn read(&self, shard: ShardId, query: Query, room: ReplyRoom) -> Pending {
+        let (answer, pending) = ReplySender::new(room);
         self.ask_leader(shard, query, answer);
         pending
     }
 
-    fn ask_leader(&self, shard: ShardId, mut query: Query, answer: ReadAnswer) {
+    fn ask_leader(&self, shard: ShardId, mut query: Query, answer: ReplySender) {
         match self.fit_format(&mut query, Query::feature, legacy::fit_scan) {
             Ok(()) => self.send(shard, Request::Read { query, caller: Caller::current(), answer }),
             Err(error) => answer.send(Err(error)),
@@ -109,12 +167,11 @@ impl Intake {
 
     /// Answers a query from this node's replica of the shard if it can, and asks the shard's leader
     /// otherwise.
-    pub(crate) fn read_here(self: &Arc<Self>, shard: ShardId, mut query: Query) -> Pending {
-        let memory = Some(&self.reply_memory);
-        let Some(group) = self.groups.data(shard) else { return self.read(shard, query, memory) };
-        let (mut answer, pending) = ReadAnswer::new(memory);
-        answer.cut_if_full(&mut query);
-        match Answerer::unconfirmed(&group).cached(&query) {
+    pub(crate) fn read_here(self: &Arc<Self>, shard: ShardId, query: Query) -> Pending {
+        let room = ReplyRoom::new(&self.memory, ReplyKind::Whole);
+        let Some(group) = self.groups.data(shard) else { return self.read(shard, query, room) };
+        let (answer, pending) = ReplySender::new(room);
+        match Answerer::unconfirmed(&group).cached(&query, &answer.room) {
             Ok(Some(reply)) => self.reply_here(shard, query, reply, answer),
             Ok(None) => {
                 group.thread.clone().spawn(self.clone().fetch_here(group, query, answer));
@@ -125,8 +182,8 @@ impl Intake {
     }
 
     /// Answers a cold query from this node's replica.
-    async fn fetch_here(self: Arc<Self>, group: DataGroup, query: Query, answer: ReadAnswer) {
-        let answering = Answerer::unconfirmed(&group).fetching(&query);
+    async fn fetch_here(self: Arc<Self>, group: DataGroup, query: Query, answer: ReplySender) {
+        let answering = Answerer::unconfirmed(&group).fetching(&query, &answer.room);
         match timeout(self.request_timeout, answering).await {
             Ok(Ok(reply)) => self.reply_here(group.shard, query, reply, answer),
             // The replica was closed meanwhile.
@@ -135,10 +192,12 @@ impl Intake {
         }
     }
 
-    fn reply_here(&self, shard: ShardId, query: Query, reply: Reply<Entry>, answer: ReadAnswer) {
+    fn reply_here(&self, shard: ShardId, query: Query, reply: Reply<Entry>, answer: ReplySender) {
         match reply {
-            // The replica may have applied a split that the node's map lacks.
-            Reply::Refused(Refusal::Misplaced) => self.ask_leader(shard, query, answer),
+            // The replica may have applied a split that the node's map lacks. Only the gateway waits for memory.
+            Reply::Refused(Refusal::Misplaced | Refusal::ReplyNeedsMemory(_)) => {
+                self.ask_leader(shard, query, answer)
+            }
             reply => answer.send(Ok(reply)),
         }
     }

@@ -31,7 +31,7 @@ use replication::requests::shard::Shard;
 use replication::requests::waits::server::WaitServer;
 use replication::requests::waits::subscriptions::{Subscriptions, SubscriptionsSetup};
 use replication::requests::{read, scheduled, upkeep};
-use shard_api::{Bus, BusMessage, NodeError, Subscriber};
+use shard_api::{Bus, BusMessage, ClientMemory, NodeError, Subscriber};
 use streams::Origin;
 use tokio::sync::{mpsc, watch};
 use topology::ShardMap;
@@ -49,6 +49,7 @@ pub(super) struct GatewayStarter {
     router: Arc<Router>,
     routing: Arc<Routing>,
     budget: Arc<Budget>,
+    client_memory: ClientMemory,
     request_timeout: Duration,
     threads: ShardThreads,
 }
@@ -60,6 +61,7 @@ impl GatewayStarter {
             router: parts.router.clone(),
             routing: parts.routing.clone(),
             budget: parts.budget.clone(),
+            client_memory: parts.client_memory.clone(),
             request_timeout: parts.options.request_timeout,
             threads: parts.threads.clone(),
         }
@@ -85,6 +87,7 @@ impl GatewayStarter {
             router: self.router.clone(),
             routing: self.routing.clone(),
             budget,
+            memory: self.client_memory.clone(),
             timeout: self.request_timeout,
             requests,
         };
@@ -118,6 +121,7 @@ pub(super) struct GroupStarter {
     on_broken: OnBroken,
     gauge: Arc<DiskGauge>,
     memory: Arc<MemoryGauge>,
+    client_memory: ClientMemory,
 }
 
 impl GroupStarter {
@@ -132,6 +136,7 @@ impl GroupStarter {
             bus: parts.bus.clone(),
             gauge: parts.gauge.clone(),
             memory: parts.memory.clone(),
+            client_memory: parts.client_memory.clone(),
             on_broken: parts.data_dir.on_broken(&parts.fatal),
         }
     }
@@ -192,7 +197,7 @@ impl GroupStarter {
         tasks.spawn(proposing.run());
 
         let (reader, reads) = mpsc::unbounded_channel();
-        tasks.spawn(read::serve(barrier, clock.clone(), reads));
+        tasks.spawn(read::serve(barrier, clock.clone(), self.client_memory.clone(), reads));
 
         let shard = Arc::new(Shard { group, proposer, reader, waits });
         self.start_background_tasks(&shard, gateway, outages, tasks);

@@ -157,6 +157,7 @@ impl NodeParts {
 
         addresses.update();
         router.start(Arc::new(PeerRequests {
+            client_memory: self.common.client_memory.clone(),
             main: threads.main.clone(),
             router: router.clone(),
             bus: bus.clone(),

@@ -9,8 +9,8 @@ use shard_api::health::Shedding;
 use shard_api::problem::Diagnosis;
 use shard_api::settings::Settings;
 use shard_api::{
-    Bus, ClusterView, NodeStatus, Pending, Pipeline, ProposeError, ReplicaCount, ReplyMemory,
-    Shards, StopDelays, Subscription, Turn, Wait,
+    Bus, ClientMemory, ClusterView, NodeStatus, Pending, Pipeline, ProposeError, ReplicaCount,
+    ReplyKind, ReplyRoom, Shards, StopDelays, Subscription, Turn, Wait,
 };
 use streams::command::Command;
 use streams::defaults::PrefixDefaults;
@@ -83,15 +83,15 @@ impl Shards for ShardService {
     }
 
     fn read(&self, shard: ShardId, query: Query) -> Pending {
-        self.parts().intake.read(shard, query, None)
+        self.parts().intake.read(shard, query, ReplyRoom::default())
     }
 
-    fn read_reserving(&self, shard: ShardId, query: Query) -> Pending {
-        self.parts().intake.read(shard, query, Some(self.reply_memory()))
+    fn read_reserving(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending {
+        self.parts().intake.read(shard, query, ReplyRoom::new(self.client_memory(), kind))
     }
 
-    fn reply_memory(&self) -> &ReplyMemory {
-        &self.parts().intake.reply_memory
+    fn client_memory(&self) -> &ClientMemory {
+        &self.parts().common.client_memory
     }
 
     fn read_here(&self, shard: ShardId, query: Query) -> Pending {

@@ -5,6 +5,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use base::{Feature, NodeId, ShardId};
 use parking_lot::Mutex;
@@ -13,7 +14,7 @@ use replication::peers::memory::MemoryGauge;
 use shard_api::board::ProblemBoard;
 use shard_api::key_problems::of_obstacles;
 use shard_api::problem::{Diagnosis, Problem, ProblemKind, is_loopback, named};
-use shard_api::{NodeStatus, PeerStatus, ShardPlacement, problem};
+use shard_api::{ClientMemory, NodeStatus, PeerStatus, ShardPlacement, problem};
 use streams::command::Stamp;
 use streams::controls::{Obstacle, ObstacleKind};
 use streams::memory::MemoryLevel;
@@ -45,6 +46,7 @@ pub(crate) struct Diagnoser {
     data_dir: PathBuf,
     gauge: Arc<DiskGauge>,
     memory: Arc<MemoryGauge>,
+    client_memory: ClientMemory,
     groups: Arc<Groups>,
     intake: Arc<Intake>,
     keeper: Arc<ReplicaKeeper>,
@@ -70,6 +72,7 @@ impl Diagnoser {
             data_dir: parts.options.data_dir.clone(),
             gauge: parts.gauge.clone(),
             memory: parts.memory.clone(),
+            client_memory: parts.client_memory.clone(),
             groups,
             intake,
             keeper,
@@ -127,6 +130,7 @@ impl Diagnoser {
             problems.extend(self.stuck_moves(status));
             problems.extend(self.stuck_split(shards, &meta));
         }
+        problems.extend(self.waiting_replies());
         let mut obstacles = self.obstacles();
         // A node of an older version would show the names in this problem to every user.
         obstacles.retain(|it| {
@@ -174,6 +178,16 @@ impl Diagnoser {
         let remedy =
             problem::Remedy::of(status.waits_for().is_none(), status.lineage.successor().is_some());
         Some(problem::of_link(*id, cause, remedy))
+    }
+
+    fn waiting_replies(&self) -> Option<Problem> {
+        const NAMED_AFTER: Duration = Duration::from_secs(2);
+        let cause =
+            "large replies wait for memory, because its clients take earlier replies too slowly";
+        let next_step =
+            "look for slow readers, spread them over more nodes, or raise limits.memory";
+        (self.client_memory.longest_wait() >= NAMED_AFTER)
+            .then(|| ProblemKind::RepliesWaiting.at(self.me, cause, next_step))
     }
 
     fn disk(&self, peer: &PeerStatus) -> Option<Problem> {

@@ -122,7 +122,9 @@ pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::Collection(refusal) => collection_refusal_text(*refusal),
         Refusal::Script(refusal) => return script_refusal_text(refusal),
         Refusal::Stale => "UNKNOWN the write may have happened: its reply is no longer stored",
-        Refusal::TooManyKept => "BUSY too many replies to this node are unconfirmed; retry later",
+        Refusal::TooManyKept | Refusal::ReplyNeedsMemory(_) => {
+            "BUSY too many replies to this node are unconfirmed; retry later"
+        }
         Refusal::Misplaced | Refusal::ShardSplit => {
             "TRYAGAIN the shard does not own the slot of this key"
         }

@@ -59,6 +59,9 @@ pub enum Refusal {
     OutOfMemory(NodeId),
     /// Request ids fill the memory of this node, and the append would add one to a stream that has many.
     TooManyIds(NodeId),
+    /// The reply to a query would take about this many bytes, for which no memory is reserved. The client's node
+    /// reserves them and asks again, so no client gets this refusal.
+    ReplyNeedsMemory(u64),
     /// The producer of a numbered append has already added an entry with a higher number.
     Overtaken,
     /// The shard's strings would exceed `bytes_max`, a configured limit. For the default limit, the refusal is
@@ -151,6 +154,7 @@ impl Refusal {
             | Self::BacklogFull { .. }
             | Self::OutOfMemory(_)
             | Self::TooManyIds(_)
+            | Self::ReplyNeedsMemory(_)
             | Self::StringsFull { .. }
             | Self::CollectionsFull { .. }
             | Self::TrimReadsTooMuch

@@ -6,7 +6,6 @@ use bytes::Bytes;
 
 use super::collection::Value;
 use super::error::Refusal;
-use super::query::Query;
 use super::reply::{Claimed, Entry, EntryRef, GroupFullInfo, Reply};
 use super::scripting::{Item, ScriptRefusal};
 use super::texts::Texts;
@@ -15,7 +14,7 @@ use super::texts::Texts;
 pub(crate) const ITEM_BYTES: usize = 24;
 
 /// The bytes charged for a field name or value in addition to its text.
-const FIELD_BYTES: usize = 32;
+pub(crate) const FIELD_BYTES: usize = 32;
 
 impl<E> Reply<E> {
     /// Calls `visit` for every entry in order, except those inside [`Reply::Resolved`].
@@ -154,6 +153,11 @@ impl Reply<Entry> {
         bytes
     }
 
+    /// The part of [`Reply::approximate_bytes`] that is not entries, and that no limit on reading bounds.
+    pub fn bytes_beside_entries(&self) -> usize {
+        if matches!(self, Self::Scheduled(_)) { 0 } else { self.listed_bytes() }
+    }
+
     /// Leaves out the entries past about `bytes_max` bytes, as if COUNT had been smaller. Returns
     /// `false`, and changes nothing, unless this is the reply to XREAD, whose client reads on.
     pub fn truncate(&mut self, bytes_max: usize) -> bool {
@@ -176,29 +180,6 @@ impl Reply<EntryRef> {
         let mut bytes = self.listed_bytes();
         self.each_entry(&mut |_| bytes += ITEM_BYTES);
         bytes
-    }
-}
-
-impl Query {
-    /// Lowers the COUNT of a range read or XREAD, so that the read ends once its reply certainly
-    /// exceeds `bytes`, by [`Reply::approximate_bytes`]. Returns whether COUNT was lowered. If so, only
-    /// a reply within `bytes` is also the reply to the original query.
-    pub fn limit_reply_to(&mut self, bytes: usize) -> bool {
-        let smallest_entry_bytes = ITEM_BYTES + 2 * FIELD_BYTES;
-        let count_max = (bytes / smallest_entry_bytes + 1) as u64;
-        if let Self::Range { count, .. } | Self::RangeUnlessTrimmed { count, .. } = self
-            && count.is_none_or(|count| count > count_max)
-        {
-            *count = Some(count_max);
-            return true;
-        }
-        if let Self::Read { count, .. } = self
-            && (*count == 0 || *count > count_max)
-        {
-            *count = count_max;
-            return true;
-        }
-        false
     }
 }
 
@@ -265,6 +246,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::ArchiveDamaged
         | Refusal::OutOfMemory(_)
         | Refusal::TooManyIds(_)
+        | Refusal::ReplyNeedsMemory(_)
         | Refusal::Overtaken
         | Refusal::StringsFull { .. }
         | Refusal::CollectionsFull { .. }

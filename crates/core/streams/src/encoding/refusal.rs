@@ -14,6 +14,7 @@ tagged! {
         CollectionsFull { bytes_max },
         OutOfMemory(node),
         TooManyIds(node),
+        ReplyNeedsMemory(bytes),
         Overtaken,
         StringsFull { bytes_max },
         ClockAhead,

@@ -320,6 +320,7 @@ tags! {
         OutOfMemory = 222,
         Overtaken = 223,
         TooManyIds = 230,
+        ReplyNeedsMemory = 231,
     }
 }
 

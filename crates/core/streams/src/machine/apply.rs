@@ -144,10 +144,22 @@ impl State {
         stamp: Stamp,
         query: &Query,
     ) -> Result<Reply<EntryRef>, Fault> {
+        self.answer_within(blocks, stamp, query, None)
+    }
+
+    /// As [`State::answer`], with a lower limit for the entries of one read. The first entry may have any size.
+    pub fn answer_within(
+        &self,
+        blocks: &dyn Blocks,
+        stamp: Stamp,
+        query: &Query,
+        read_bytes_max: Option<u64>,
+    ) -> Result<Reply<EntryRef>, Fault> {
         if self.slots.owned.is_some() && !self.owns(query.keys()) {
             return Ok(Reply::Refused(Refusal::Misplaced));
         }
-        let reply = answer::<Entry>(self.as_of(stamp), blocks, query)?;
+        let reply =
+            answer::<Entry>(self.as_of(stamp).reading_at_most(read_bytes_max), blocks, query)?;
         self.check_loaded()?;
         Ok(reply)
     }

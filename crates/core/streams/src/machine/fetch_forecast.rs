@@ -45,6 +45,8 @@ pub struct FetchForecast<'a> {
     pub needs: Vec<(Need, u64)>,
     /// The size of all `needs`.
     pub bytes: u64,
+    /// The most bytes of blocks that one query reads.
+    read_bytes_max: u64,
 }
 
 /// The stretch of a stream that a forecast for a moving reader covers.
@@ -67,7 +69,13 @@ pub(super) struct Passed {
 impl<'a> FetchForecast<'a> {
     /// An empty forecast. `blocks` is asked only for pages and dead letters, and may lack any.
     pub fn new(blocks: &'a dyn Blocks) -> Self {
-        Self { blocks, needs: Vec::new(), bytes: 0 }
+        Self { blocks, needs: Vec::new(), bytes: 0, read_bytes_max: u64::MAX }
+    }
+
+    /// For queries that are answered by [`State::answer_within`].
+    #[must_use]
+    pub fn within(self, read_bytes_max: Option<u64>) -> Self {
+        Self { read_bytes_max: read_bytes_max.unwrap_or(u64::MAX), ..self }
     }
 
     /// Adds the stored parts that a query needs. For an evicted stream it adds only the stream itself,
@@ -171,7 +179,8 @@ impl<'a> FetchForecast<'a> {
 
     fn add_read(&mut self, state: &State, count: u64, limits: ReadLimits, of: &[(Bytes, After)]) {
         let mut entries_left = limits.entries.unwrap_or(u64::MAX);
-        let mut bytes_left = limits.bytes.unwrap_or(u64::MAX).clamp(1, READ_BYTES_MAX);
+        let mut bytes_left =
+            limits.bytes.unwrap_or(u64::MAX).min(self.read_bytes_max).clamp(1, READ_BYTES_MAX);
         for (key, after) in of {
             let range = match after {
                 After::Id(id) => RangeRead::after(*id, count, of.len()),
@@ -226,7 +235,7 @@ impl<'a> FetchForecast<'a> {
     ) -> Passed {
         let mut passed = Passed::default();
         while passed.entries < range.entries_max
-            && passed.bytes < range.bytes_max
+            && passed.bytes < range.bytes_max.min(self.read_bytes_max)
             && let Some(section) = walk.next()
         {
             let is_below = section.last() < range.start;

@@ -160,7 +160,7 @@ impl State {
         })
     }
 
-    fn query_bytes(&self, blocks: &dyn Blocks, query: &Query) -> Result<u64, Fault> {
+    pub(super) fn query_bytes(&self, blocks: &dyn Blocks, query: &Query) -> Result<u64, Fault> {
         Ok(match query {
             Query::Range { count: Some(0), .. } => 0,
             Query::Range { key, start, end, count, reverse }

@@ -130,7 +130,7 @@ fn read<E: Found>(
     streams: &[(Bytes, After)],
 ) -> Result<Reply<E>, Fault> {
     let mut found = Vec::new();
-    let mut budget = ReadBudget::new(limits);
+    let mut budget = ReadBudget::new(limits).within(view.read_bytes_max());
     for (key, after) in streams {
         let Some(stream) = view.stream(key).filter(|stream| stream.length > 0) else { continue };
         budget.start_stream(key);

@@ -55,11 +55,9 @@ impl Range<'_> {
 
     /// Reads the first entries of the range, within the limits of one read. Also returns the remaining range if
     /// those limits cut the read short.
-    fn first<E: Found>(
-        &self,
-        mut budget: ReadBudget,
-    ) -> Result<(Vec<E>, Option<RangeRead>), Fault> {
+    fn first<E: Found>(&self, budget: ReadBudget) -> Result<(Vec<E>, Option<RangeRead>), Fault> {
         let Self { view, blocks, stream, .. } = *self;
+        let mut budget = budget.within(view.read_bytes_max());
         let read = self.read.within(view.budgets());
         let Collected { found, stopped_at } =
             read.collect(stream, blocks, &mut budget, |entry| E::of(stream, entry))?;

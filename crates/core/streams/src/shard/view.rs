@@ -8,7 +8,7 @@ use crate::api::collection::CollectionType;
 use crate::api::command::Stamp;
 use crate::api::error::Refusal;
 use crate::api::policy::Retention;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::api::settings::ShardSettings;
 use crate::data::groups::group::{Consumer, Group};
 use crate::data::stream::Stream;
@@ -25,12 +25,14 @@ pub(crate) struct View<'a> {
     /// See [`State::clock_ahead_ms`].
     ahead_ms: Option<u64>,
     is_of_step: bool,
+    /// The node's own limit for a read of entries. A step never has one, because it differs between replicas.
+    read_bytes_max: Option<u64>,
 }
 
 impl State {
     /// The state at `now_ms`.
     pub(crate) fn at(&self, now_ms: u64) -> View<'_> {
-        View { state: self, now_ms, ahead_ms: None, is_of_step: false }
+        View { state: self, now_ms, ahead_ms: None, is_of_step: false, read_bytes_max: None }
     }
 
     /// The state at the greater of the shard clock and `stamp`.
@@ -44,6 +46,18 @@ impl<'a> View<'a> {
     /// knows, so that the step gives the same result on every replica.
     pub(crate) fn of_step(self) -> Self {
         Self { is_of_step: true, ..self }
+    }
+
+    /// Lowers the limit of one read. Under the rules that cut a range silently, it stays as it is.
+    pub(crate) fn reading_at_most(self, bytes_max: Option<u64>) -> Self {
+        Self {
+            read_bytes_max: bytes_max.filter(|_| self.rules().has(Behaviour::WholeReplies)),
+            ..self
+        }
+    }
+
+    pub(crate) fn read_bytes_max(&self) -> Option<u64> {
+        self.read_bytes_max
     }
 
     /// When a consumer last sent a command.

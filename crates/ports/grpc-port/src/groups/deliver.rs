@@ -51,7 +51,7 @@ impl Client {
         let bytes = bytes.min(message_bytes_max as u64 / DELIVERY_GROWTH_MAX);
         let fetching = call.fetch(self.recipient.clone(), entries, bytes, until);
         Box::pin(async move {
-            let Deliveries { entries, ack_wait_ms, policy } = fetching.await?;
+            let Deliveries { entries, ack_wait_ms, policy, .. } = fetching.await?;
             let response = v1::FetchResponse {
                 deliveries: entries.into_iter().filter_map(messages::delivery).collect(),
                 ack_wait_ms: ack_wait_ms.unwrap_or(0),

@@ -12,6 +12,7 @@ use base::planted::{Bug, is_planted};
 use base::{Feature, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use shard_api::client_memory::Reservation;
 use shard_api::{Subscription, Wait};
 use streams::command::{CallId, Command, Receiver};
 use streams::delivery::{Action, Fetch, Fetched, Token};
@@ -26,6 +27,7 @@ use super::call::GroupCall;
 use super::legacy::LastDelivery;
 use crate::failure::{CallFailure, OUT_OF_MEMORY};
 use crate::limits::{DELIVERIES_BYTES_MAX, ITEMS_MAX};
+use crate::range::entry_bytes;
 use crate::rights::Step;
 
 /// The pause before retrying a fetch that was refused for lack of memory. Only a call that spans many fetches
@@ -51,6 +53,8 @@ pub struct Deliveries {
     pub ack_wait_ms: Option<u64>,
     /// The group's policy as this node knows it after the fetch. A very recent change may be missing.
     pub policy: Option<Box<Policy>>,
+    /// Keeps the entries counted against the node's memory until they are in a response.
+    memory: Option<Reservation>,
 }
 
 /// Fetched deliveries that are not yet in a response. Either the call takes them, or the fetch task releases
@@ -96,7 +100,7 @@ impl Recipient {
             (Some(first), Receiver::OwnReply) if is_last => self.last_delivery.receive(first),
             _ => {}
         }
-        Ok(Deliveries { entries, ack_wait_ms, policy: None })
+        Ok(Deliveries { entries, ack_wait_ms, ..Deliveries::default() })
     }
 }
 
@@ -127,7 +131,9 @@ impl GroupCall {
         let kept = unsent.clone();
         shard_api::tasks::spawn(async move {
             let waited = self.wait_for_room(fetch, &recipient, until, &left, &kept).await;
-            if !kept.lock().entries.is_empty() {
+            let bytes = kept.lock().entries.iter().map(|it| entry_bytes(&it.entry)).sum();
+            if bytes > 0 {
+                kept.lock().memory = Some(self.backend.shards.client_memory().charge(bytes));
                 let policy = self.policy_here().await;
                 kept.lock().policy = policy;
             }
@@ -147,8 +153,8 @@ impl GroupCall {
         }
     }
 
-    /// Runs [`GroupCall::wait_for_entries`]. If the call spans many fetches, retries after an out-of-memory
-    /// error: returning the error would stop the worker, whose acknowledgements free memory.
+    /// Runs [`GroupCall::wait_for_entries`]. If the call spans many fetches, retries after a refusal for memory
+    /// or overload: returning the error would stop the worker, whose acknowledgements free memory.
     async fn wait_for_room(
         &self,
         fetch: Fetch,
@@ -159,7 +165,9 @@ impl GroupCall {
     ) -> Result<(), CallFailure> {
         loop {
             match self.wait_for_entries(fetch.clone(), recipient, until, left, unsent).await {
-                Err(failure) if failure.reason() == OUT_OF_MEMORY && recipient.call.is_some() => {}
+                Err(failure)
+                    if [OUT_OF_MEMORY, "OVERLOADED"].contains(&failure.reason())
+                        && recipient.call.is_some() => {}
                 outcome => return outcome,
             }
             tokio::select! {

@@ -9,8 +9,8 @@ use shard_api::health::Shedding;
 use shard_api::problem::Diagnosis;
 use shard_api::settings::Settings;
 use shard_api::{
-    Bus, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, ReplyMemory, Shards, StopDelays,
-    Subscription, Wait,
+    Bus, ClientMemory, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, ReplyKind, Shards,
+    StopDelays, Subscription, Wait,
 };
 use streams::command::{Command, ReadGroup};
 use streams::defaults::PrefixDefaults;
@@ -117,12 +117,12 @@ impl Shards for MeteredShards {
         self.shards.read(shard, query)
     }
 
-    fn read_reserving(&self, shard: ShardId, query: Query) -> Pending {
-        self.shards.read_reserving(shard, query)
+    fn read_reserving(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending {
+        self.shards.read_reserving(shard, query, kind)
     }
 
-    fn reply_memory(&self) -> &ReplyMemory {
-        self.shards.reply_memory()
+    fn client_memory(&self) -> &ClientMemory {
+        self.shards.client_memory()
     }
 
     fn read_here(&self, shard: ShardId, query: Query) -> Pending {

@@ -147,7 +147,7 @@ fn used_memory(port: &PortState, status: &NodeStatus) -> u64 {
     let unsaved = |it: &ShardStatus| it.applied_index.saturating_sub(it.checkpoint_index);
     let entries: u64 = status.shards.iter().map(unsaved).sum();
     let changed = status.unsaved_bytes + entries * APPLIED_ENTRY_BYTES;
-    port.shards.reply_memory().total.bytes() + port.request_memory.bytes() + changed
+    port.shards.client_memory().used_bytes() as u64 + port.request_memory.bytes() + changed
 }
 
 fn memory(text: &mut String, port: &PortState) -> std::fmt::Result {
@@ -160,7 +160,7 @@ fn memory(text: &mut String, port: &PortState) -> std::fmt::Result {
         write!(text, "total_system_memory:{bytes}\r\n")?;
     }
     write!(text, "maxmemory:{limit}\r\nmaxmemory_human:{}\r\n", human(limit))?;
-    let of_clients = port.shards.reply_memory().total.bytes() + port.request_memory.bytes();
+    let of_clients = port.shards.client_memory().used_bytes() as u64 + port.request_memory.bytes();
     write!(text, "maxmemory_policy:noeviction\r\nmem_clients_normal:{of_clients}\r\n")?;
     let NodeMemory { held_bytes, limit_bytes, .. } = status.memory;
     write!(text, "state_memory:{held_bytes}\r\nstate_memory_human:{}\r\n", human(held_bytes))?;

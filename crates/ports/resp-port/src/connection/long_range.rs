@@ -1,5 +1,6 @@
 //! Writes the rest of a long range, whose reply has begun. It asks for more entries only when the client
-//! has read the earlier ones, so a range of any length takes about a megabyte.
+//! has read the earlier ones, so a range of any length takes about a megabyte. A reply that has begun can't be
+//! refused, so it keeps that memory reserved until its end.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -9,7 +10,9 @@ use std::task::{Context, Poll, ready};
 use bytes::BytesMut;
 use dialect::protocol::reply;
 use resp::{Protocol, Writer};
+use shard_api::client_memory::Reservation;
 use shard_api::{Outcome, Pending, Shards};
+use streams::limits::RANGE_REST_BYTES;
 use streams::long_range::RangeRest;
 use streams::query::Query;
 use streams::reply::Reply;
@@ -25,11 +28,13 @@ pub(super) struct LongRange {
     protocol: Protocol,
     query: Option<Pending>,
     outcome: Option<Outcome>,
+    _memory: Reservation,
 }
 
 impl LongRange {
     pub(super) fn new(shards: Arc<dyn Shards>, rest: RangeRest, protocol: Protocol) -> Self {
-        Self { shards, rest, protocol, query: None, outcome: None }
+        let memory = shards.client_memory().charge(RANGE_REST_BYTES as usize);
+        Self { shards, rest, protocol, query: None, outcome: None, _memory: memory }
     }
 
     /// Asks for the next entries, and is ready when [`LongRange::write`] may be called.

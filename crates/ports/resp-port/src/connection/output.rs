@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::{Buf, BytesMut};
 use resp::{Protocol, Writer};
-use shard_api::memory::MemoryShare;
+use shard_api::client_memory::{Purpose, Reservation, SMALL_BYTES};
 use tokio::time::Instant;
 
 use super::Connection;
@@ -18,14 +18,15 @@ pub(super) struct OutputFlow {
     pub(super) stalled_since: Option<Instant>,
     /// The bytes that the client has sent since it last had no pending request and no unsent reply.
     pub(super) pipelined_bytes: usize,
-    /// The connection's part of [`shard_api::ReplyMemory`].
-    pub(super) memory: MemoryShare,
+    /// The most that the output buffer has held. Sending its front frees nothing.
+    buffer_bytes: usize,
+    memory: Reservation,
 }
 
 impl OutputFlow {
     pub(super) fn new(port: &PortState) -> Self {
-        let memory = MemoryShare::of(&port.shards.reply_memory().total);
-        Self { stalled_since: None, pipelined_bytes: 0, memory }
+        let memory = port.shards.client_memory().charge(0);
+        Self { stalled_since: None, pipelined_bytes: 0, buffer_bytes: 0, memory }
     }
 }
 
@@ -36,6 +37,7 @@ impl<S: Socket> Connection<S> {
             && let Some(message) = self.session.client.inbox.pop()
         {
             message.write(&mut Writer::new(&mut self.output, self.session.protocol));
+            self.count_output();
         }
     }
 
@@ -45,8 +47,29 @@ impl<S: Socket> Connection<S> {
     pub(super) fn may_push(&self) -> bool {
         let is_resp3 = self.session.protocol == Protocol::Resp3;
         (self.replies.is_empty() || (is_resp3 && !self.replies.has_written()))
-            && self.output.len() < limits::OUTPUT_BYTES_SOFT
+            && self.output.len() < self.port.output_bytes_soft()
             && self.users.are_current()
+            && !self.is_push_short_of_memory()
+    }
+
+    /// Whether a large message must stay in the inbox, where all its subscribers share one copy.
+    fn is_push_short_of_memory(&self) -> bool {
+        let bytes = self.session.client.inbox.first_bytes();
+        bytes > SMALL_BYTES
+            && !self.port.shards.client_memory().charge(0).try_grow_to(bytes, Purpose::Request)
+    }
+
+    /// Counts the unsent replies against the node's memory. Replaces a large buffer once most of it is sent.
+    pub(super) fn count_output(&mut self) {
+        let unsent = self.output.len();
+        if unsent < self.flow.buffer_bytes / 4 {
+            if self.flow.buffer_bytes > limits::READ_BYTES {
+                self.output = BytesMut::from(&self.output[..]);
+            }
+            self.flow.buffer_bytes = 0;
+        }
+        self.flow.buffer_bytes = self.flow.buffer_bytes.max(unsent);
+        self.flow.memory.set(self.flow.buffer_bytes + self.replies.written_bytes());
     }
 
     /// The bytes of encoded replies that are not yet sent, including replies that wait behind a pending
@@ -93,7 +116,7 @@ impl<S: Socket> Connection<S> {
             }
         }
         let sent = before - self.output.len();
-        self.flow.memory.set(self.unsent_bytes());
+        self.count_output();
         self.port.counters.output_bytes.add(sent);
         if self.output.is_empty() {
             self.flow.stalled_since = None;

@@ -12,6 +12,7 @@ use dialect::protocol::reply::{self, ReplyForm};
 use dialect::spec::Spec;
 use resp::{Protocol, Writer};
 use shard_api::Outcome;
+use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
 
 use super::long_range::LongRange;
@@ -52,6 +53,8 @@ pub(super) struct PendingRequest {
 /// Redis's error for CLIENT UNBLOCK with ERROR.
 const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
 
+const ABOVE_NODE_LIMIT: &str = "ERR the reply would exceed the limit of one read on this node; request less at a time, or raise limits.memory";
+
 impl PendingRequest {
     /// Whether no other request starts before this one is answered.
     pub(super) fn is_exclusive(&self) -> bool {
@@ -78,6 +81,13 @@ impl PendingRequest {
             _ if self.answer.was_unblocked_with_error() => {
                 out.error(UNBLOCKED);
                 Some(UNBLOCKED.into())
+            }
+            // The shard's text would name the shard's limit.
+            Some(Ok(Reply::Refused(Refusal::ReadTooLarge)))
+                if port.shards.client_memory().read_bytes_max().is_some() =>
+            {
+                out.error(ABOVE_NODE_LIMIT);
+                Some(ABOVE_NODE_LIMIT.into())
             }
             Some(Ok(reply)) => {
                 port.note_unsupported_calls(client, &reply);

@@ -8,7 +8,6 @@ use std::task::{Context, Poll};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use shard_api::Shards;
-use shard_api::memory::MemoryShare;
 
 use super::appends::{Joinable, JoinedRequests, PendingAppends};
 use super::long_range::{LongRange, RangeBroken};
@@ -20,6 +19,7 @@ use crate::limits;
 use crate::no_reply::RequestKind;
 use crate::shared::clients::Client;
 use crate::shared::port::PortState;
+use crate::shared::request_memory::MemoryShare;
 use crate::table::{Control, Handler, Row};
 
 enum PendingReply {

@@ -21,6 +21,7 @@ use tokio::io::{AsyncReadExt, ReadBuf};
 use tokio::time::Instant;
 
 use super::Connection;
+use super::input::InputMemory;
 use super::pending_request::{PendingRequest, memory_of};
 use super::route::{Route, check_command, check_query, route};
 use super::socket::Socket;
@@ -73,6 +74,7 @@ impl<S: Socket> Connection<S> {
             Some(0) => self.phase.close(),
             Some(bytes) => {
                 self.port.counters.input_bytes.add(bytes);
+                self.input_memory.note_received();
                 self.flow.pipelined_bytes = self.flow.pipelined_bytes.saturating_add(bytes);
                 self.session.client.set_active(self.port.now_ms());
             }
@@ -143,6 +145,11 @@ impl<S: Socket> Connection<S> {
         }
         self.end_joining();
         self.port.counters.commands.add(started);
+        if started > 0 && !self.session.transaction.is_open() {
+            // The next large request waits for its own memory.
+            self.input_memory = InputMemory::Unneeded;
+        }
+        self.reserve_input();
         self.release_large_args();
         self.note_limits();
     }
@@ -443,7 +450,7 @@ impl<S: Socket> Connection<S> {
     }
 
     /// Counts an error, and replies with it if the client wants a reply.
-    fn reply_error(&mut self, text: &str) {
+    pub(super) fn reply_error(&mut self, text: &str) {
         self.end_joining();
         self.port.record_error_for(&self.session.client, text);
         self.session.is_quitting |= self.session.client.are_replies_withheld();

@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 
 use base::ShardId;
 use bytes::Bytes;
-use shard_api::{Outcome, Pending, ProposeError, Shards};
+use shard_api::{Outcome, Pending, ProposeError, ReplyRoom, Shards};
 use streams::command::{Command, ReadGroup, ReadLimits};
 use streams::reply::Reply;
 
@@ -19,6 +19,13 @@ pub(super) enum ShardAnswer {
 }
 
 impl ShardAnswer {
+    fn pending(&self) -> Option<&Pending> {
+        match self {
+            Self::Pending(pending) => Some(pending),
+            Self::Done(_) => None,
+        }
+    }
+
     /// Polls the shard's answer if it is still pending, and returns whether it has arrived.
     pub(super) fn is_done(&mut self, context: &mut Context<'_>) -> bool {
         if let Self::Pending(pending) = self
@@ -53,6 +60,8 @@ pub(super) fn poll_all(
 /// The answers of several shards to one request.
 pub(crate) struct FanOut {
     answers: Vec<ShardAnswer>,
+    /// Keeps the replies counted while those of other shards are missing.
+    _rooms: Vec<ReplyRoom>,
     merge: Merge,
     /// Whether the request changes anything: if so, the error of one shard makes the whole outcome
     /// unknown.
@@ -61,7 +70,12 @@ pub(crate) struct FanOut {
 
 impl FanOut {
     pub(super) fn new(answers: Vec<ShardAnswer>, merge: Merge, changes: bool) -> Self {
-        Self { answers, merge, changes }
+        let rooms = answers.iter().filter_map(ShardAnswer::pending).map(Pending::room).collect();
+        Self { answers, _rooms: rooms, merge, changes }
+    }
+
+    pub(super) fn has_deferred(&self) -> bool {
+        self.answers.iter().filter_map(ShardAnswer::pending).any(Pending::is_deferred)
     }
 
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<Outcome> {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use shard_api::{Outcome, Pending, Shards};
+use shard_api::{Outcome, Pending, ReplyKind, Shards};
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::{KeyType, SCAN_POSITION_BITS};
@@ -33,9 +33,11 @@ impl Scan {
         let position = cursor & ((1 << SCAN_POSITION_BITS) - 1);
         let shard = usize::try_from(shard_index).ok().and_then(|index| all.get(index));
         let pending = match shard {
-            Some(shard) => {
-                shards.read_reserving(*shard, Query::Scan { position, count, pattern, only })
-            }
+            Some(shard) => shards.read_reserving(
+                *shard,
+                Query::Scan { position, count, pattern, only },
+                ReplyKind::Whole,
+            ),
             None => Pending::ready(Ok(Reply::Scanned { next: 0, keys: Vec::new() })),
         };
         Self { pending, shard_index, shards_count: all.len() as u64 }

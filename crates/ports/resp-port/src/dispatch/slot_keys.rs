@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use shard_api::{Outcome, Pending, Shards};
+use shard_api::{Outcome, Pending, ReplyKind, Shards};
 use streams::query::Query;
 use streams::reply::Reply;
 use topology::{SlotId, slot_of};
@@ -30,8 +30,11 @@ pub(crate) struct SlotKeys {
 impl SlotKeys {
     pub(super) fn read(shards: &Arc<dyn Shards>, query: SlotQuery) -> Self {
         let map = shards.map();
-        let keys = shards
-            .read_reserving(map.shard_of_slot(query.slot), Query::Keys { pattern: "*".into() });
+        let keys = shards.read_reserving(
+            map.shard_of_slot(query.slot),
+            Query::Keys { pattern: "*".into() },
+            ReplyKind::Whole,
+        );
         Self { shards: Arc::clone(shards), shards_count: map.len(), query, keys }
     }
 

@@ -108,6 +108,11 @@ impl TransactionQueue {
         Ok(())
     }
 
+    /// The size of the queued requests.
+    pub(crate) fn bytes(&self) -> usize {
+        if self.is_aborted { 0 } else { self.bytes }
+    }
+
     /// Queues a request whose size is `bytes`. All queued requests together may have `bytes_max` bytes.
     pub(crate) fn push(
         &mut self,

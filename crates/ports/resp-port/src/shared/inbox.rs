@@ -154,6 +154,14 @@ impl Inbox {
         self.has_any.load(Ordering::Acquire) && !self.contents.lock().messages.is_empty()
     }
 
+    /// The size of the next message; 0 if there is none.
+    pub(crate) fn first_bytes(&self) -> usize {
+        if !self.has_any.load(Ordering::Acquire) {
+            return 0;
+        }
+        self.contents.lock().messages.front().map_or(0, PushMessage::bytes)
+    }
+
     /// Removes published messages of ended subscriptions. Behind the confirmation of UNSUBSCRIBE, a
     /// client would take such a message for the reply to its next request.
     pub(crate) fn remove_published(&self, is_unwanted: impl Fn(&Published) -> bool) {

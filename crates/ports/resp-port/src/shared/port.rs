@@ -13,7 +13,6 @@ use dialect::protocol::error::SyntaxError;
 use dialect::spec::Spec;
 use port_common::access::audit;
 use port_common::metrics::{self, Port};
-use shard_api::memory::MemoryTotal;
 use shard_api::settings::Compatibility;
 use shard_api::{NodeStatus, Shards};
 use streams::reply::{Entry, Reply};
@@ -26,6 +25,7 @@ use super::keyspace::Classes;
 use super::latency::Latency;
 use super::options::Options;
 use super::pause::Pause;
+use super::request_memory::MemoryTotal;
 use super::scripts::Scripts;
 use super::settings::Settings;
 use super::slow_log::{SlowLog, SlowRequest};
@@ -145,7 +145,7 @@ impl PortState {
 
     /// Whether unread replies exceed their part of the node's memory. Stricter limits apply then.
     pub(crate) fn is_reply_memory_full(&self) -> bool {
-        self.shards.reply_memory().is_full()
+        self.shards.client_memory().is_full()
     }
 
     /// Unsent bytes above which a connection's next requests wait.

@@ -88,9 +88,11 @@ fn limit(params: &Params) -> Result<u64, CallFailure> {
 
 async fn read(backend: &Backend, mut search: Search) -> Result<Page, CallFailure> {
     let mut page = Page::default();
+    let has_filter = search.has_filter();
+    let end_at = |id: Option<EntryId>| id.filter(|_| has_filter);
+    let mut kept = backend.shards.client_memory().charge(0);
     while let Some(found) = search.read(backend).await? {
         page.trimmed_id = page.trimmed_id.max(found.trimmed_id);
-        let end_at = |id: Option<EntryId>| id.filter(|_| search.has_filter());
         for entry in &found.entries {
             if !page.list.is_empty() {
                 page.list.push(',');
@@ -100,7 +102,9 @@ async fn read(backend: &Backend, mut search: Search) -> Result<Page, CallFailure
                 return Ok(Page { next: end_at(Some(entry.id)), ..page });
             }
         }
-        if search.examined.fills_request() || search.is_at_limit() {
+        kept.set(page.list.len());
+        if search.cursor.note_kept(&kept) || search.examined.fills_request() || search.is_at_limit()
+        {
             return Ok(Page { next: end_at(search.examined.last_id), ..page });
         }
     }

@@ -41,7 +41,7 @@ impl Filter {
 }
 
 /// Reads entries from `cursor` until `matches` has accepted `found_max` of them, the entries end, or the
-/// request's budget of entries or bytes is spent.
+/// request's budget of entries or bytes is spent. It also ends early while the node's memory for replies is full.
 pub(super) async fn scan(
     backend: &Backend,
     mut cursor: Cursor,
@@ -49,6 +49,7 @@ pub(super) async fn scan(
     mut matches: impl FnMut(&Texts) -> bool,
 ) -> Result<Scanned, CallFailure> {
     let mut scanned = Scanned::default();
+    let mut kept = backend.shards.client_memory().charge(0);
     loop {
         let entries = cursor.read(backend).await?;
         if entries.is_empty() {
@@ -60,8 +61,12 @@ pub(super) async fn scan(
             }
             scanned.examined.add(&entry);
             if let Some(fields) = entry.fields.filter(&mut matches) {
+                kept.set(kept.bytes() + fields.encoded_bytes());
                 scanned.found.push((entry.id, fields));
             }
+        }
+        if cursor.note_kept(&kept) {
+            return Ok(Scanned { next: cursor.position(), ..scanned });
         }
     }
 }

@@ -53,10 +53,22 @@ impl Data {
         self.blocks.lacked.take().map_or(Ok(done), Err)
     }
 
+    /// Runs an operation whose queries and forecasts end a read of entries at `bytes_max`.
+    pub fn reading_at_most<T>(
+        &mut self,
+        bytes_max: Option<u64>,
+        run: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        self.read_bytes_max = bytes_max;
+        let done = run(self);
+        self.read_bytes_max = None;
+        done
+    }
+
     /// The first value of a query's forecast that must be fetched.
     fn first_missing(&self, query: &Query) -> Option<Need> {
         let pages = PagesInMemory(&self.blocks);
-        let mut forecast = FetchForecast::new(&pages);
+        let mut forecast = FetchForecast::new(&pages).within(self.read_bytes_max);
         forecast.add_query(&self.state, query);
         // The last block is ignored, because the read may end before it. Only blocks that are read enter the
         // cache, so every repeat of the query would otherwise fetch that block again.
@@ -93,7 +105,7 @@ impl Data {
     /// The values to fetch for the first query, and for a limited number of the queries after it.
     pub(crate) fn missing_for(&self, queries: &[Query]) -> Missing {
         let pages = PagesInMemory(&self.blocks);
-        let mut forecast = FetchForecast::new(&pages);
+        let mut forecast = FetchForecast::new(&pages).within(self.read_bytes_max);
         for query in queries.iter().take(1 + FOLLOWING_MAX) {
             if forecast.bytes >= FORECAST_BYTES {
                 break;

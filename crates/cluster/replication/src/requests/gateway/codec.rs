@@ -2,7 +2,8 @@
 //! disk. The encoding of a single query or reply is defined in `streams`.
 //!
 //! ```text
-//! queries   count u32, each: length u32, query; then, unless it is 0, splits u16
+//! queries   count u32, each: length u32, query; then, unless it is 0 and no bounds follow, splits u16;
+//!           then, from format 16, the bounds of each reply: reserved bytes u32, most bytes to read u32 (0: none)
 //! outcome   0, count u32, each: length u32, reply
 //!           | 1 not the leader, then 0 | 1, leader u64
 //!           | 2 lost
@@ -13,6 +14,7 @@
 
 use base::{Fields, NodeId};
 use bytes::{BufMut, Bytes, BytesMut};
+use shard_api::ReplyBounds;
 use streams::command::Stamp;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -79,20 +81,36 @@ pub(crate) fn encode_queries(queries: &Queries) -> Bytes {
 
 fn put_queries(out: &mut BytesMut, queries: &Queries) {
     put_list(out, queries.list.iter().map(Query::encode));
-    if queries.splits > 0 {
+    if queries.splits > 0 || !queries.bounds.is_empty() {
         out.put_u16_le(queries.splits);
+    }
+    for bounds in &queries.bounds {
+        out.put_u32_le(bounds.reserved_bytes.unwrap_or(0));
+        out.put_u32_le(bounds.read_bytes_max.unwrap_or(0));
     }
 }
 
 pub fn decode_queries(bytes: Bytes) -> Result<Queries, Malformed> {
     let (list, rest) = list(&bytes, |bytes| Query::decode(bytes).map_err(|_| Malformed))?;
-    match *rest {
-        [] => Ok(Queries { splits: 0, list }),
-        [low, high] if [low, high] != [0, 0] => {
-            Ok(Queries { splits: u16::from_le_bytes([low, high]), list })
-        }
-        _ => Err(Malformed),
+    let (splits, bounds) = match rest {
+        [] => (0, rest),
+        [_] | [0, 0] => return Err(Malformed),
+        [low, high, bounds @ ..] => (u16::from_le_bytes([*low, *high]), bounds),
+    };
+    let bounds = decode_bounds(bounds)?;
+    if !bounds.is_empty() && bounds.len() != list.len() {
+        return Err(Malformed);
     }
+    Ok(Queries { splits, list, bounds })
+}
+
+fn decode_bounds(bytes: &[u8]) -> Result<Vec<ReplyBounds>, Malformed> {
+    let of_query = |bytes| {
+        let mut fields = Fields::new(bytes, Malformed);
+        let mut limit = || fields.u32().map(|bytes| Some(bytes).filter(|it| *it > 0));
+        Ok(ReplyBounds { reserved_bytes: limit()?, read_bytes_max: limit()? })
+    };
+    bytes.chunks(2 * size_of::<u32>()).map(of_query).collect()
 }
 
 pub(crate) fn encode_follower_read(follower: &Follower, queries: &Queries) -> Bytes {
@@ -190,9 +208,9 @@ mod tests {
             }
         }
         let queries = vec![Query::KeysCount, Query::Length { key: Bytes::from_static(b"k") }];
-        let after_split = Queries { splits: 3, list: queries.clone() };
+        let after_split = Queries { bounds: Vec::new(), splits: 3, list: queries.clone() };
         assert_eq!(decode_queries(encode_queries(&after_split)), Ok(after_split));
-        let queries = Queries { splits: 0, list: queries };
+        let queries = Queries { bounds: Vec::new(), splits: 0, list: queries };
         let bytes = encode_queries(&queries);
         assert_eq!(decode_queries(bytes.clone()), Ok(queries));
         for cut in 0..bytes.len() {
@@ -214,5 +232,15 @@ mod tests {
         assert_eq!(&reply[..], b"\x03\x05\0\0\0\0\0\0\0\x06\0\0\0\0\0\0\0");
         assert_eq!(decode_read_reply(reply.clone()), Ok(delegated));
         assert!((0..reply.len()).all(|length| decode_read_reply(reply.slice(..length)).is_err()));
+    }
+
+    #[test]
+    fn the_bounds_of_replies_follow_the_queries() {
+        let bounds = vec![ReplyBounds { reserved_bytes: Some(0x4000), read_bytes_max: None }];
+        let queries = Queries { splits: 0, list: vec![Query::KeysCount], bounds };
+        let bytes = encode_queries(&queries);
+        assert!(bytes.ends_with(&[0, 0, 0, 0x40, 0, 0, 0, 0, 0, 0]));
+        assert_eq!(decode_queries(bytes.slice(..bytes.len() - 1)), Err(Malformed));
+        assert_eq!(decode_queries(bytes), Ok(queries));
     }
 }

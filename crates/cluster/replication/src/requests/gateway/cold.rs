@@ -2,9 +2,7 @@
 //! run in a separate task, so the gateway's next call doesn't wait for them. They have already passed
 //! the leader's read barrier, so a change of leaders doesn't affect them.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::future::poll_fn;
-use std::task::Poll;
+use std::collections::VecDeque;
 
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
@@ -17,12 +15,12 @@ use super::{CallResult, Gateway};
 use crate::requests::answer::Replied;
 use crate::requests::queued::{Caller, RequestError};
 
-/// The result of the task that answers one caller's cold reads, which need data from the store.
+/// The result of a task in which one caller's reads have waited for the store or for memory.
 pub(super) struct Fetched {
-    caller: Caller,
+    pub(super) caller: Caller,
     /// The reads that must be sent again, in their order.
-    unanswered: Vec<PendingRead>,
-    failure: Option<RequestError>,
+    pub(super) unanswered: Vec<PendingRead>,
+    pub(super) failure: Option<RequestError>,
 }
 
 impl Gateway {
@@ -41,15 +39,7 @@ impl Gateway {
             self.is_map_outdated = true;
             return self.reads.send_again();
         }
-        let mut cold: BTreeMap<Caller, Vec<PendingRead>> = BTreeMap::new();
-        for (mut read, reply) in self.reads.sent.drain(..replies.len()).zip(replies) {
-            match reply {
-                Some(reply) => read.answer(Ok(reply)),
-                None if read.is_open() => cold.entry(read.caller).or_default().push(read),
-                None => {}
-            }
-        }
-        for (caller, reads) in cold {
+        for (caller, reads) in self.reads.deliver(replies.into_iter()) {
             if self.next_map.is_some() {
                 self.reads.put_back(reads);
                 continue;
@@ -88,31 +78,22 @@ async fn answer(
 ) -> Fetched {
     let queries: Vec<_> = reads.iter().map(|read| read.query.clone()).collect();
     let deadline = reads[0].deadline;
-    let memory =
-        reads.iter().find_map(|it| it.waiter.as_ref()?.memory_for_large(&it.query)).cloned();
-    // This needs no waker: it is checked whenever the task wakes, before it fetches or makes a reply.
-    let is_full = poll_fn(|_| match &memory {
-        Some(memory) if memory.is_full() => Poll::Ready(()),
-        Some(_) | None => Poll::Pending,
-    });
+    let rooms: Vec<_> = reads.iter().map(PendingRead::room).collect();
     let mut reads = VecDeque::from(reads);
-    let mut is_outdated = false;
+    let mut must_repeat = false;
     let pass_on = |reply| {
         // The gateway learns of a split from its next call.
-        is_outdated |= is_split(&reply);
-        if let Some(mut read) = reads.pop_front_if(|_| !is_outdated) {
-            read.answer(Ok(reply));
-        }
+        must_repeat = must_repeat
+            || is_split(&reply)
+            || reads.pop_front_if(|it| it.try_answer(reply)).is_none();
     };
     let failure = tokio::select! {
         biased;
-        () = is_full => None,
-        answered = confirmed.answerer().some_fetching(&queries, Replied::default(), pass_on) => answered.err(),
+        answered = confirmed.answerer().some_fetching(&queries, &rooms, Replied::default(), pass_on) => answered.err(),
         // The gateway answers what has expired.
         () = sleep_until(deadline) => None,
         _ = recall.changed() => None,
     };
-    reads.iter_mut().for_each(PendingRead::cut_if_full);
     Fetched { caller, unanswered: reads.into(), failure }
 }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use shard_api::{Outcome, ProposeError, ReadAnswer, SendState, Turn};
+use shard_api::{Outcome, ProposeError, ReplySender, SendState, Turn};
 use streams::command::Command;
 use streams::query::Query;
 use tokio::sync::{mpsc, oneshot};
@@ -14,8 +14,8 @@ use crate::requests::queued::Caller;
 
 /// A request of a client, on its way to a gateway.
 pub enum Request {
-    Write { command: Command, answer: oneshot::Sender<Outcome>, send_state: SendState, turn: Turn },
-    Read { query: Query, caller: Caller, answer: ReadAnswer },
+    Write { command: Command, answer: ReplySender, send_state: SendState, turn: Turn },
+    Read { query: Query, caller: Caller, answer: ReplySender },
 }
 
 impl Request {
@@ -26,7 +26,7 @@ impl Request {
         (
             Self::Write {
                 command,
-                answer,
+                answer: answer.into(),
                 send_state: SendState::default(),
                 turn: Turn::default(),
             },
@@ -41,7 +41,7 @@ impl Request {
                 if let Err(error) = &outcome {
                     turn.note_failed(error);
                 }
-                drop(answer.send(outcome));
+                answer.send(outcome);
             }
             Self::Read { answer, .. } => answer.send(outcome),
         }
@@ -50,18 +50,8 @@ impl Request {
 
 /// A message for a gateway.
 pub enum GatewayRequest {
-    Write {
-        command: Command,
-        answer: oneshot::Sender<Outcome>,
-        bytes: usize,
-        send_state: SendState,
-        turn: Turn,
-    },
-    Read {
-        query: Query,
-        caller: Caller,
-        answer: ReadAnswer,
-    },
+    Write { command: Command, answer: ReplySender, bytes: usize, send_state: SendState, turn: Turn },
+    Read { query: Query, caller: Caller, answer: ReplySender },
     Split(Box<NextMap>),
 }
 
@@ -147,20 +137,14 @@ impl Handle {
         (Self { requests, budget }, receiver)
     }
 
-    pub fn write(
-        &self,
-        command: Command,
-        answer: oneshot::Sender<Outcome>,
-        send_state: SendState,
-        turn: Turn,
-    ) {
+    pub fn write(&self, command: Command, answer: ReplySender, send_state: SendState, turn: Turn) {
         let bytes = command.approximate_bytes();
         let charged_bytes = bytes + overhead_bytes(&command);
         if !self.budget.take(charged_bytes) {
             let over =
                 ProposeError::Overloaded("memory for pending commands is exhausted on this node");
             turn.note_failed(&over);
-            drop(answer.send(Err(over)));
+            answer.send(Err(over));
             return;
         }
         turn.note_crowded(self.budget.is_crowded());

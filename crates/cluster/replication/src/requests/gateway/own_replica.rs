@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::NodeId;
+use shard_api::ReplyRoom;
 use streams::command::Stamp;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -60,9 +61,10 @@ pub(super) async fn await_applied(group: &RaftGroup, index: u64) -> Result<(), R
     }
 }
 
-/// The queries of one call, with the caller of each.
+/// The queries of one call, with the memory for the reply and the caller of each.
 pub(super) struct ReadCall {
     pub(super) queries: Arc<Queries>,
+    pub(super) rooms: Vec<ReplyRoom>,
     pub(super) callers: Vec<Caller>,
 }
 
@@ -90,7 +92,8 @@ impl Confirmed {
     /// Answers the first queries of a call from this replica, as far as they need no data from the
     /// store.
     pub(super) async fn answer(self, call: &ReadCall) -> Result<Answered, RequestError> {
-        let replies = self.answerer().some_cached(&call.queries.list, &call.callers).await?;
+        let replies =
+            self.answerer().some_cached(&call.queries.list, &call.rooms, &call.callers).await?;
         Ok(if replies.iter().all(Option::is_some) {
             Answered::All(replies.into_iter().flatten().collect())
         } else {

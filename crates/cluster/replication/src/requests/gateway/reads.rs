@@ -4,18 +4,19 @@
 //! the replies are large. A second call could answer later queries from an earlier state than the
 //! repeated ones, or its queries would have to wait for them.
 //!
-//! Reads that wait for this node's store leave their call, and hold back only the later reads of
+//! Reads that wait for this node's store or for memory leave their call, and hold back only the later reads of
 //! their own caller.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use base::{Feature, NodeId};
 use futures::future::Either;
-use shard_api::{Outcome, ProposeError, ReadAnswer};
+use shard_api::client_memory::{Purpose, Reservation};
+use shard_api::{Outcome, ProposeError, ReplyBounds, ReplyRoom, ReplySender};
 use streams::error::Refusal;
 use streams::query::Query;
-use streams::reply::Reply;
+use streams::reply::{Entry, Reply};
 use tokio::time::Instant;
 
 use super::calls::{ask_own_leader, call_reads};
@@ -29,13 +30,18 @@ use crate::requests::shard::Shard;
 /// The most queries in one call: all their replies come in one message.
 const QUERIES_MAX: usize = 1024;
 
+/// The memory that the replies to one call share while plenty is free. A larger reply costs a second call.
+const SPARE_BYTES: usize = 2 << 20;
+
 pub(super) struct PendingRead {
     pub(super) query: Query,
     pub(super) caller: Caller,
     /// Where the reply goes. `None` once the read is answered, even if only by a timeout while the call
     /// was in flight.
-    pub(super) waiter: Option<ReadAnswer>,
+    pub(super) waiter: Option<ReplySender>,
     pub(super) deadline: Instant,
+    /// The size of the reply, if the read must wait for that memory before it is sent again.
+    pub(super) missing_bytes: Option<usize>,
 }
 
 impl PendingRead {
@@ -44,11 +50,20 @@ impl PendingRead {
         self.waiter.as_ref().is_some_and(|waiter| !waiter.is_closed())
     }
 
-    /// Applies [`ReadAnswer::cut_if_full`] to this read's query, if the read is still unanswered.
-    pub(super) fn cut_if_full(&mut self) {
-        if let Some(waiter) = &mut self.waiter {
-            waiter.cut_if_full(&mut self.query);
+    pub(super) fn room(&self) -> ReplyRoom {
+        self.waiter.as_ref().map(|waiter| waiter.room.clone()).unwrap_or_default()
+    }
+
+    /// Passes a reply on if there is memory for it. Otherwise notes what it needs, and returns `false`.
+    pub(super) fn try_answer(&mut self, reply: Reply<Entry>) -> bool {
+        self.missing_bytes = match &reply {
+            Reply::Refused(Refusal::ReplyNeedsMemory(bytes)) => Some(*bytes as usize),
+            reply => Some(reply.approximate_bytes()).filter(|bytes| !self.room().admit(*bytes)),
+        };
+        if self.missing_bytes.is_none() {
+            self.answer(Ok(reply));
         }
+        self.missing_bytes.is_none()
     }
 
     pub(super) fn answer(&mut self, outcome: Outcome) {
@@ -64,9 +79,13 @@ pub(super) struct ReadQueue {
     /// The reads of the call in flight.
     pub(super) sent: Vec<PendingRead>,
     pub(super) waiting: VecDeque<PendingRead>,
-    /// For each caller that has cold reads (which wait for the store), its later reads. The cold reads
+    /// For each caller with reads that wait for the store or for memory, its later reads. The waiting reads
     /// have earlier deadlines and end by them, so the deadlines of the later reads need no timer.
     pub(super) held_back: BTreeMap<Caller, Vec<PendingRead>>,
+    /// The reads that have just begun to hold back their callers, and need a task that waits for memory.
+    pub(super) short_of_memory: Vec<PendingRead>,
+    /// Memory for the replies of a remote leader, in case some of them are large.
+    spare: Option<Reservation>,
     /// The number of the latest call. Results of earlier calls are ignored.
     pub(super) call: u64,
     /// Whether the replies to the last call were above [`own_replica::LARGE_BYTES`].
@@ -90,6 +109,7 @@ impl ReadQueue {
     /// Puts the reads in flight back into the queue, and ignores the result of their call.
     pub(super) fn send_again(&mut self) {
         self.call += 1;
+        self.spare = None;
         let sent = std::mem::take(&mut self.sent);
         self.put_back(sent);
     }
@@ -125,6 +145,32 @@ impl ReadQueue {
         })
     }
 
+    /// Passes on the replies to the first reads of the call in flight. Returns the reads without a reply, by
+    /// caller. If there is no memory for a reply, its read stays in the call to be sent again, and so do the
+    /// later reads of its caller: they must not see an earlier state.
+    pub(super) fn deliver(
+        &mut self,
+        mut replies: impl Iterator<Item = Option<Reply<Entry>>>,
+    ) -> BTreeMap<Caller, Vec<PendingRead>> {
+        self.spare = None;
+        let mut cold: BTreeMap<Caller, Vec<PendingRead>> = BTreeMap::new();
+        let mut repeating = BTreeSet::new();
+        for mut read in std::mem::take(&mut self.sent) {
+            match replies.next().filter(|_| !repeating.contains(&read.caller)) {
+                _ if !read.is_open() => {}
+                Some(Some(reply)) => {
+                    if !read.try_answer(reply) {
+                        repeating.insert(read.caller);
+                        self.sent.push(read);
+                    }
+                }
+                Some(None) => cold.entry(read.caller).or_default().push(read),
+                None => self.sent.push(read),
+            }
+        }
+        cold
+    }
+
     /// Starts a call with as many reads as fit into a message, and returns their queries. `None` if
     /// all clients have gone or are held back.
     fn begin_call(&mut self) -> Option<Vec<Query>> {
@@ -132,13 +178,18 @@ impl ReadQueue {
         let mut bytes = 0;
         while bytes < MESSAGE_BYTES
             && self.sent.len() < QUERIES_MAX
-            && let Some(mut read) = self.waiting.pop_front()
+            && let Some(read) = self.waiting.pop_front()
         {
             if let Some(held_back) = self.held_back.get_mut(&read.caller) {
+                read.room().release();
                 held_back.push(read);
                 continue;
             }
-            read.cut_if_full();
+            if read.missing_bytes.is_some() {
+                self.held_back.insert(read.caller, Vec::new());
+                self.short_of_memory.push(read);
+                continue;
+            }
             bytes += read.query.approximate_bytes();
             self.sent.push(read);
         }
@@ -159,10 +210,14 @@ impl Gateway {
 
     /// Sends waiting reads to the leader in one call.
     pub(super) fn send_reads(&mut self, target: NodeId) {
-        let Some(list) = self.reads.begin_call() else { return };
-        let queries = Arc::new(Queries { splits: self.splits(), list });
+        let list = self.reads.begin_call();
+        self.wait_for_memory();
+        let Some(list) = list else { return };
+        let rooms = Vec::from_iter(self.reads.sent.iter().map(PendingRead::room));
+        let bounds = self.bounds_for_leader(&rooms);
+        let queries = Arc::new(Queries { splits: self.splits(), list, bounds });
         let callers = self.reads.sent.iter().map(|one| one.caller).collect();
-        let reads = ReadCall { queries, callers };
+        let reads = ReadCall { queries, rooms, callers };
         let results = self.result_sender.clone();
         let call = self.reads.call;
         let answered = if let Some(here) = self.setup.route.here() {
@@ -183,6 +238,17 @@ impl Gateway {
             };
             drop(results.send(result));
         });
+    }
+
+    /// Reserves memory for the replies of a remote leader, and returns how large each may be.
+    fn bounds_for_leader(&mut self, rooms: &[ReplyRoom]) -> Vec<ReplyBounds> {
+        let GatewaySetup { route, router, memory, .. } = &self.setup;
+        if route.here().is_some() || !router.format.has(Feature::ReplyBounds) {
+            return Vec::new();
+        }
+        let spare = self.reads.spare.insert(memory.charge(0));
+        spare.try_grow_to(SPARE_BYTES, Purpose::Precaution);
+        rooms.iter().map(|room| room.bounds(spare.bytes() / rooms.len())).collect()
     }
 
     /// Returns a description of this node's replica to send to the leader, and the replica itself. `None`
@@ -213,8 +279,7 @@ impl Gateway {
                     && replies.iter().map(Reply::approximate_bytes).sum::<usize>()
                         >= own_replica::LARGE_BYTES;
                 // If the replies are large, the leader answers only the first queries.
-                let answered = self.reads.sent.drain(..replies.len());
-                answered.zip(replies).for_each(|(mut one, reply)| one.answer(Ok(reply)));
+                self.reads.deliver(replies.into_iter().map(Some));
             }
             failed => {
                 self.setup.route.refused(match failed {

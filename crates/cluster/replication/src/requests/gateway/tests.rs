@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use shard_api::Pipeline;
-use shard_api::{Pending, ReadAnswer};
+use shard_api::{Outcome, Pending, ReplyRoom};
 use streams::Texts;
 use streams::command::{Add, AddId, Receiver};
 use streams::query::Query;
+use tokio::sync::oneshot;
 
 use super::handle::PENDING_OVERHEAD_BYTES;
 use super::*;
@@ -37,7 +38,7 @@ fn write(uncertain_sends: u32, deadline: Instant) -> (PendingWrite, Answer) {
         bytes,
         charged_bytes,
         requests_count: 1,
-        waiter: Some(answer),
+        waiter: Some(answer.into()),
         send_state,
         turn: Turn::default(),
         deadline,
@@ -99,7 +100,7 @@ async fn pending_commands_are_charged_with_their_overhead_and_refused_beyond_the
     let (handle, mut work) = Handle::new(Budget::new(room_for * each));
     let ask = || {
         let (answer, outcome) = oneshot::channel();
-        handle.write(command(), answer, SendState::default(), Turn::default());
+        handle.write(command(), answer.into(), SendState::default(), Turn::default());
         outcome
     };
     let mut outcomes: Vec<Answer> = (0..=room_for).map(|_| ask()).collect();
@@ -118,7 +119,7 @@ async fn no_append_overtakes_a_withdrawn_one_of_its_pipeline() {
         let send_state = SendState::default();
         gateway.accept_queued(Some(GatewayRequest::Write {
             command: write(0, Instant::now()).0.command,
-            answer,
+            answer: answer.into(),
             bytes: 1000,
             turn: pipeline.add(1, ShardId(0), true),
             send_state: send_state.clone(),
@@ -142,7 +143,7 @@ async fn a_command_can_be_withdrawn_unless_a_leader_may_have_proposed_it() {
         let send_state = SendState::default();
         gateway.accept_queued(Some(GatewayRequest::Write {
             command,
-            answer,
+            answer: answer.into(),
             bytes: 1000,
             turn: Turn::default(),
             send_state: send_state.clone(),
@@ -161,9 +162,9 @@ async fn a_command_can_be_withdrawn_unless_a_leader_may_have_proposed_it() {
     // A command sent to two leaders was certainly not proposed once both have refused it.
     gateway.restart();
     gateway.send_run(NodeId(3));
-    gateway.note_refused(1, 3);
+    gateway.note_unapplied(1, 3, &Err(RequestError::NotLeader(None)));
     assert!(!second.withdraw(), "the other leader may have proposed it");
-    gateway.note_refused(1, 3);
+    gateway.note_unapplied(1, 3, &Err(RequestError::NotLeader(None)));
     assert!(second.withdraw());
     gateway.restart();
     gateway.send_run(NodeId(2));
@@ -186,7 +187,7 @@ async fn an_empty_reply_is_ignored_once_the_command_was_sent_to_another_leader()
         let command = write(0, Instant::now()).0.command;
         gateway.accept_queued(Some(GatewayRequest::Write {
             command,
-            answer,
+            answer: answer.into(),
             bytes: 1000,
             turn: Turn::default(),
             send_state: SendState::default(),
@@ -219,16 +220,26 @@ fn router_without_peers() -> Gateway {
         router,
         routing: Arc::new(Routing::new(topology::ShardMap::new(1).unwrap())),
         budget: Budget::new(1 << 20),
+        memory: ClientMemory::new(64 << 20),
         timeout: Duration::from_secs(10),
         requests,
     })
 }
 
 fn read(key: Bytes) -> (PendingRead, Pending) {
-    let (waiter, answer) = ReadAnswer::new(None);
+    let (waiter, answer) = ReplySender::new(ReplyRoom::default());
     let deadline = Instant::now() + Duration::from_secs(9);
     let query = Query::Length { key };
-    (PendingRead { query, caller: Caller::default(), waiter: Some(waiter), deadline }, answer)
+    (
+        PendingRead {
+            missing_bytes: None,
+            query,
+            caller: Caller::default(),
+            waiter: Some(waiter),
+            deadline,
+        },
+        answer,
+    )
 }
 
 /// Otherwise reads would wait until the call to the old leader times out.
@@ -333,7 +344,12 @@ fn the_size_of_a_query_includes_every_name_in_it() {
         Query::Keys { pattern: name() },
         Query::WouldDeliver(read),
     ] {
-        let sent = codec::encode_queries(&Queries { splits: 0, list: vec![query.clone()] }).len();
+        let sent = codec::encode_queries(&Queries {
+            bounds: Vec::new(),
+            splits: 0,
+            list: vec![query.clone()],
+        })
+        .len();
         assert!(query.approximate_bytes() >= sent, "{sent} bytes");
     }
 }

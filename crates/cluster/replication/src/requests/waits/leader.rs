@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use base::NodeId;
+use base::{Feature, Format, NodeId};
 use bytes::Bytes;
 use streams::command::{Command, ReadGroup, Stamp, Step};
 use streams::event::Event;
@@ -21,6 +21,10 @@ use crate::requests::waits::seats::Ticket;
 /// The most bytes of replies that one poll carries, so that it arrives in time over the slowest line. The
 /// node asks for a reply that didn't fit by voiding the read's ticket.
 const CARRIED_BYTES_MAX: usize = 256 << 10;
+
+/// The largest expected reply to a standing read, for which its node has reserved no memory. For a larger one the
+/// client is woken, and reads by itself.
+pub(super) const STANDING_REPLY_BYTES_MAX: usize = 64 << 10;
 
 /// How long a poll is held while there is no reader to wake.
 const POLL_KEPT: Duration = Duration::from_secs(1);
@@ -64,6 +68,7 @@ pub(super) struct View<'a> {
     pub(super) state: &'a State,
     pub(super) now: Instant,
     pub(super) stamp: Stamp,
+    pub(super) format: Format,
     pub(super) connection_of: &'a dyn Fn(NodeId) -> Connection,
 }
 
@@ -173,7 +178,7 @@ impl<R> LeaderWaits<R> {
                     .extend(polls.map(|(to, _)| Action::Reply(to, WaitReply::NotLeader(leader))));
             }
         }
-        self.wake();
+        self.wake(view);
         std::mem::take(&mut self.actions)
     }
 
@@ -237,13 +242,21 @@ impl<R> LeaderWaits<R> {
     }
 
     /// Proposes the standing reads of woken readers, and answers the polls of nodes that have news.
-    fn wake(&mut self) {
+    fn wake(&mut self, view: &View<'_>) {
+        // An older node would hand the same read over again at once.
+        let is_large = |read: &Command| {
+            view.format.has(Feature::ReplyBounds)
+                && view.state.expected_command_bytes(read) > STANDING_REPLY_BYTES_MAX as u64
+        };
         for (of, id) in self.registry.take_woken() {
             let Some(node) = self.nodes.get_mut(&of) else { continue };
             match self.standing.remove(&(of, id)) {
                 None => node.woken.hinted.push(id),
-                // Its client may be gone with the node.
-                Some((ticket, _)) if self.registry.absent().contains(&of) => {
+                // The client of an absent node may be gone.
+                Some((ticket, run))
+                    if self.registry.absent().contains(&of)
+                        || run.commands.iter().any(is_large) =>
+                {
                     self.report(of, ticket, ReadResult::NotProposed);
                 }
                 Some((ticket, run)) => {

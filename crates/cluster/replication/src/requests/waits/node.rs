@@ -333,7 +333,7 @@ impl NodeWaits {
                 }
                 ReadResult::NotProposed => {
                     if let Some(id) = self.seats.give_back(ticket, Usage::Unused) {
-                        self.end_read(id, ticket, Wake::Read(Ok(Reply::Nil)));
+                        self.end_read(id, ticket, Wake::Hint);
                     }
                 }
                 ReadResult::Unknown => self.seats.void(ticket),

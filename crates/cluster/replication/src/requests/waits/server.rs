@@ -28,7 +28,8 @@ use crate::peers::router::Router;
 use crate::peers::router::call::Responder;
 use crate::requests::queued::QueuedRun;
 use crate::requests::waits::leader::{
-    Action, Connection, Input, LeaderWaits, ProposedRead, View, count_appends,
+    Action, Connection, Input, LeaderWaits, ProposedRead, STANDING_REPLY_BYTES_MAX, View,
+    count_appends,
 };
 use crate::requests::waits::message::{Message, WaitReply, encode_reply};
 
@@ -129,7 +130,10 @@ impl WaitServer {
     /// Returns the standing reads that wait for the stream entries which `runs` append. The reads must
     /// be proposed after the runs.
     pub(crate) fn reads_behind(&mut self, runs: &[QueuedRun]) -> Vec<QueuedRun> {
-        if !self.waits.has_standing_reads() {
+        // After a large append, only the applied state tells how large the replies are.
+        let is_large =
+            || runs.iter().map(|one| one.bytes).sum::<usize>() > STANDING_REPLY_BYTES_MAX;
+        if !self.waits.has_standing_reads() || is_large() {
             return Vec::new();
         }
         let mut counts = BTreeMap::new();
@@ -177,6 +181,7 @@ impl WaitServer {
             state: data.state(),
             now: Instant::now(),
             stamp: self.clock.stamp(),
+            format: self.router.format.get(),
             connection_of,
         };
         let actions = self.waits.step(&view, input);

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use crate::api::limits::{READ_BYTES_ALL_MAX, READ_BYTES_MAX, READ_TEXTS_MAX};
 use crate::api::read::ReadLimits;
 use crate::api::reply::Entry;
+use crate::api::reply_size::FIELD_BYTES;
 
 use super::resp_size;
 use crate::data::blocks::section::Span;
@@ -54,6 +55,16 @@ impl ReadBudget {
     /// With the full number, the reply could exceed the size of a message between nodes.
     pub(crate) fn of_long_range() -> Self {
         Self { texts: READ_TEXTS_MAX / 2, ..Self::unbounded() }
+    }
+
+    /// Also ends the read once its blocks, or the overhead of its fields, have `bytes_max` bytes.
+    pub(crate) fn within(self, bytes_max: Option<u64>) -> Self {
+        let Some(bytes_max) = bytes_max else { return self };
+        Self {
+            texts: self.texts.min(bytes_max / FIELD_BYTES as u64),
+            blocks_bytes: self.blocks_bytes.min(bytes_max),
+            ..self
+        }
     }
 
     /// Continues with another stream.

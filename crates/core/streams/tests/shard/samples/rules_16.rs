@@ -26,6 +26,7 @@ pub(super) fn replies<E>() -> impl Iterator<Item = Reply<E>> {
         Refusal::Script(ScriptRefusal::CommandDenied("del".into())),
         Refusal::Script(ScriptRefusal::KeyDenied),
         Refusal::Script(ScriptRefusal::DiskFull),
+        Refusal::ReplyNeedsMemory(70_000),
     ];
     refusals.into_iter().map(Reply::Refused)
 }
