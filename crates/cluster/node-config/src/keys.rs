@@ -288,7 +288,8 @@ pub(super) static LIMITS: SectionSpec = SectionSpec {
             "memory",
             Size(crate::memory::BYTES_MIN, crate::memory::BYTES_MAX),
             Computed("half of a container's limit, or else 1 GiB"),
-            "Caches, buffers and queues together. The process takes more: see \
+            "Caches, buffers and queues together. A value that does not fit the limit of the process is \
+             lowered, with a warning. The process takes more: see \
              [limits](limits.md#memory).",
         ),
         key(

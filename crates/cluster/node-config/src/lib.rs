@@ -124,6 +124,8 @@ pub struct Limits {
     pub memory: u64,
     /// Bytes for the states of the node's shards, which follow from `process_memory`.
     pub state_memory: u64,
+    /// The configured `memory`, if it does not fit the limit of the process.
+    pub memory_lowered_from: Option<u64>,
     pub entry_bytes_max: u64,
     /// Free bytes below which appends are refused. None: the node follows the size of its volume.
     pub disk_free_min: Option<u64>,
@@ -471,11 +473,13 @@ fn listen(section: &Section<'_>) -> Result<Listen, ConfigError> {
 
 fn limits(section: &Section<'_>) -> Result<Limits, ConfigError> {
     let connections_max = section.get("connections_max")?.number()?;
-    let process_memory = bytes_if_given(section, "process_memory")?.or_else(memory::limit);
-    let memory =
-        bytes_if_given(section, "memory")?.unwrap_or_else(|| memory::default_bytes(process_memory));
+    let process_memory =
+        bytes_if_given(section, "process_memory")?.into_iter().chain(memory::limit()).min();
+    let configured = bytes_if_given(section, "memory")?;
+    let memory = memory::effective_bytes(configured, process_memory);
     Ok(Limits {
         memory,
+        memory_lowered_from: configured.filter(|bytes| *bytes > memory),
         state_memory: memory::state_bytes(
             process_memory.unwrap_or_else(memory::machine_bytes),
             memory,

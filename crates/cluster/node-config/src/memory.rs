@@ -1,5 +1,5 @@
 //! How the memory limit of the process is divided. It is that of the control group, such as a container's or
-//! systemd's `MemoryMax`, or else the machine's memory. It is read once; nothing here watches memory.
+//! systemd's `MemoryMax` and `MemoryHigh`, or else the machine's memory. It is read once; nothing here watches memory.
 
 use std::path::Path;
 
@@ -26,9 +26,19 @@ const NO_LIMIT_MIN: u64 = 1 << 60;
 
 /// The default of `limits.memory` for this memory limit: half of it, within bounds. The other half is
 /// for overhead, and for the kernel's socket buffers and page cache, which count towards the limit.
-pub(crate) fn default_bytes(limit: Option<u64>) -> u64 {
+fn default_bytes(limit: Option<u64>) -> u64 {
     let Some(limit) = limit else { return UNLIMITED_DEFAULT };
     (limit / 2).min(limit.saturating_sub(OVERHEAD_BYTES)).clamp(BYTES_MIN, BYTES_MAX)
+}
+
+/// The `limits.memory` in effect. A configured value is lowered to the default if it leaves too little of the limit
+/// for the overhead and the least state, because the kernel would kill the node once its caches are full.
+pub(crate) fn effective_bytes(configured: Option<u64>, limit: Option<u64>) -> u64 {
+    let default = default_bytes(limit);
+    let fits = |bytes: &u64| {
+        *bytes <= default || limit.is_none_or(|limit| bytes + OVERHEAD_BYTES + limit / 8 <= limit)
+    };
+    configured.filter(fits).unwrap_or(default)
 }
 
 /// The memory for the states of a node's shards: half of what the program and `limits.memory` leave of the
@@ -57,18 +67,37 @@ pub(crate) fn machine_bytes() -> u64 {
 fn limit_in(root: &Path, groups: &str) -> Option<u64> {
     let of_line = |line: &str| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-        let (mount, file) = match controllers {
-            "" => ("", "memory.max"),
-            "memory" => ("memory", "memory.limit_in_bytes"),
-            _ => return None,
-        };
-        let of_group = |group: &Path| {
-            let text = std::fs::read_to_string(root.join(mount).join(group).join(file)).ok()?;
-            text.trim().parse::<u64>().ok()
+        let is_first_version = controllers.split(',').any(|it| it == "memory");
+        let of_group = |group: &Path| match controllers {
+            "" => limit_of_second_version(&root.join(group)),
+            _ if is_first_version => limit_of_first_version(&root.join("memory").join(group)),
+            _ => None,
         };
         Path::new(path.trim_start_matches('/')).ancestors().filter_map(of_group).min()
     };
     groups.lines().filter_map(of_line).min().filter(|bytes| *bytes < NO_LIMIT_MIN)
+}
+
+/// Above `memory.high`, the kernel throttles a process so hard that its peers take it for dead.
+fn limit_of_second_version(group: &Path) -> Option<u64> {
+    ["memory.max", "memory.high"]
+        .into_iter()
+        .filter_map(|file| number_in(&group.join(file), ""))
+        .min()
+}
+
+/// The statistics also show the limit of an ancestor that a container can't see.
+fn limit_of_first_version(group: &Path) -> Option<u64> {
+    let own = number_in(&group.join("memory.limit_in_bytes"), "");
+    own.into_iter().chain(number_in(&group.join("memory.stat"), "hierarchical_memory_limit ")).min()
+}
+
+/// The number that follows `label` in a line of a file.
+fn number_in(file: &Path, label: &str) -> Option<u64> {
+    std::fs::read_to_string(file)
+        .ok()?
+        .lines()
+        .find_map(|line| line.strip_prefix(label)?.parse().ok())
 }
 
 #[cfg(test)]
@@ -113,5 +142,32 @@ mod tests {
         let of = |limit_mib: u64| default_bytes(Some(limit_mib * MIB)) / MIB;
         assert_eq!([128, 512, 768, 2048, 65_536].map(of), [64, 128, 384, 1024, 32_768]);
         assert_eq!(default_bytes(None), 1024 * MIB);
+    }
+
+    #[test]
+    fn a_throttling_limit_and_the_limit_of_a_hidden_ancestor_count() {
+        assert_eq!(
+            limit_with("0::/\n", &[("memory.max", "max"), ("memory.high", "400")]),
+            Some(400)
+        );
+        let hidden = [
+            ("memory/memory.limit_in_bytes", "9223372036854771712"),
+            (
+                "memory/memory.stat",
+                "cache 7\nhierarchical_memory_limit 600\nhierarchical_memsw_limit 5",
+            ),
+        ];
+        assert_eq!(limit_with("4:memory:/pod/1\n", &hidden), Some(600));
+    }
+
+    #[test]
+    fn configured_memory_is_lowered_only_if_it_does_not_fit_the_limit() {
+        let of = |(mib, limit_mib): (u64, u64)| {
+            effective_bytes(Some(mib * MIB), Some(limit_mib * MIB)) / MIB
+        };
+        assert_eq!(
+            [(1024, 512), (100, 512), (1024, 1024), (6144, 8192)].map(of),
+            [128, 100, 512, 6144]
+        );
     }
 }

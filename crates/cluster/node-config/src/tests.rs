@@ -58,7 +58,7 @@ fn defaults_are_those_of_the_documents() {
     assert_eq!(config.cluster.shards, 8);
     assert_eq!(config.cluster.election.1.as_millis(), 1600);
     assert_eq!(config.node.listen.http.to_string(), "127.0.0.1:6383");
-    assert_eq!(config.node.limits.memory, memory::default_bytes(memory::limit()));
+    assert_eq!(config.node.limits.memory, memory::effective_bytes(None, memory::limit()));
     assert_eq!(config.node.reads, Reads::Quorum);
     assert!(config.node.data_dir.ends_with("node-1"));
     assert_eq!(config.advertised().grpc, "127.0.0.1:6381");

@@ -122,6 +122,7 @@ async fn serve(
     node.end_on_panic();
     pages.access.attach(node.clone());
     warn_without_password(config, &pages.access);
+    warn_of_lowered_memory(config);
     tokio::spawn(user_requests::serve(config.node.data_dir.clone(), Arc::clone(&pages.access)));
     pages.open(node.clone());
     let _watchdog =
@@ -257,5 +258,17 @@ fn warn_without_password(config: &Config, access: &Access) {
             "every user of this machine"
         };
         tracing::warn!("security.password_file is not set: {who} may read and write");
+    }
+}
+
+fn warn_of_lowered_memory(config: &Config) {
+    let limits = &config.node.limits;
+    if let Some(configured) = limits.memory_lowered_from {
+        tracing::warn!(
+            "limits.memory is lowered from {} MiB to {} MiB, to fit the memory limit of this process; \
+             remove the setting, or raise that limit",
+            configured >> 20,
+            limits.memory >> 20
+        );
     }
 }
