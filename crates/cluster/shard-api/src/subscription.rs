@@ -53,7 +53,8 @@ pub enum Wake {
     /// The read is worth repeating, but another client may be faster. A wait with a standing read may
     /// also end with a hint; the standing read has then taken no entries.
     Hint,
-    /// The outcome of the standing read. Any wait ends with an error here if the node sheds its shard.
+    /// The outcome of the standing read. Any wait ends with an error here if the node sheds its shard, and a
+    /// wait for a delivery if the cluster is fenced.
     Read(Outcome),
 }
 

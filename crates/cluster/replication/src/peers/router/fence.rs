@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::RwLock;
 use shard_api::ProposeError;
+use tokio::sync::watch;
 use topology::lineage::Lineage;
 
 /// Whether this node may propose writes, and the lineage from which that follows.
@@ -16,6 +17,7 @@ pub struct FenceGate {
     /// Whether the lineage has a successor. Writes check this flag so that they need not lock `lineage`.
     is_fenced: AtomicBool,
     is_asking: AtomicBool,
+    pub(crate) changed: watch::Sender<()>,
 }
 
 impl FenceGate {
@@ -27,6 +29,7 @@ impl FenceGate {
         let mut known = self.lineage.write();
         self.is_fenced.store(lineage.successor().is_some(), Ordering::Release);
         *known = Arc::new(lineage);
+        self.changed.send_replace(());
     }
 
     /// Fails while the cluster is fenced.

@@ -212,6 +212,15 @@ impl NodeWaits {
         self.woken.push((id, Wake::Read(Err(error))));
     }
 
+    /// Wakes a client with an error if it waits for a delivery, which is a write.
+    pub(super) fn refuse_delivery(&mut self, id: u64, error: &ProposeError) {
+        let Some(open) = self.open.get_mut(&id) else { return };
+        if matches!(open.wait.query, Query::WouldDeliver(_)) && open.stage != Stage::Awake {
+            open.stage = Stage::Awake;
+            self.woken.push((id, Wake::Read(Err(error.clone()))));
+        }
+    }
+
     /// Starts a new epoch: all pending waits are sent again, in the order in which they arrived.
     pub(super) fn restart(&mut self) {
         let pending = self.open.iter().filter(|(_, open)| open.stage != Stage::Awake);

@@ -60,12 +60,16 @@ impl Subscriptions {
     /// Runs until every subscriber is dropped or the node stops.
     pub async fn run(mut self) {
         let mut shards = self.setup.routing.count();
+        let mut fence = self.setup.router.fence.changed.subscribe();
         loop {
             if self.setup.route.update_target() {
                 self.waits.restart();
             }
             if self.setup.route.is_shed() && !is_planted(Bug::ReaderStranded) {
                 self.sleepers.keys().for_each(|id| self.waits.fail(*id));
+            }
+            if let Err(fenced) = self.setup.router.fence.check() {
+                self.sleepers.keys().for_each(|id| self.waits.refuse_delivery(*id, &fenced));
             }
             self.make_calls();
             let deadline = self.waits.expire(Instant::now());
@@ -92,6 +96,7 @@ impl Subscriptions {
                     Change::RaftGroup => self.waits.restart(),
                     Change::End => return,
                 },
+                Ok(()) = fence.changed() => {}
                 Ok(()) = shards.changed() => {
                     let ids: Vec<u64> = self.sleepers.keys().copied().collect();
                     ids.into_iter().for_each(|id| self.wake_if_moved(id));
