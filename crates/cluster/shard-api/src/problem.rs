@@ -80,6 +80,8 @@ pub enum ProblemKind {
     DiskHung,
     /// A node gets too little processor time.
     NodeSlow,
+    /// A node has not taken or not kept a leadership that it was given.
+    TransferFailed,
     /// A node that is configured by name waits to be enrolled, or the record that the cluster has
     /// formed cannot be kept.
     Enrolment,
@@ -142,7 +144,7 @@ pub enum ProblemKind {
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 39] = [
+    pub const ALL: [Self; 40] = [
         Self::Fenced,
         Self::OtherCluster,
         Self::Unreachable,
@@ -150,6 +152,7 @@ impl ProblemKind {
         Self::LinkStalled,
         Self::DiskHung,
         Self::NodeSlow,
+        Self::TransferFailed,
         Self::Enrolment,
         Self::Address,
         Self::Certificate,
@@ -194,6 +197,7 @@ impl ProblemKind {
             Self::LinkStalled => "link_stalled",
             Self::DiskHung => "disk_hung",
             Self::NodeSlow => "node_slow",
+            Self::TransferFailed => "transfer_failed",
             Self::Enrolment => "enrolment",
             Self::Address => "address",
             Self::Certificate => "certificate",

@@ -20,6 +20,7 @@ use crate::disk::volume;
 use crate::environment::{Environment, ShardThreads};
 use crate::fatal::{FatalCause, FatalSignal};
 use crate::options::Options;
+use crate::transfer_record::TransferRecord;
 
 /// Divisor of the memory limit: pending commands may use a quarter of it.
 const PENDING_PART: u64 = 4;
@@ -38,6 +39,7 @@ pub(crate) struct CommonParts {
     pub(crate) client_memory: ClientMemory,
     pub(crate) router: Arc<Router>,
     pub(crate) clock: Arc<LeaderClock>,
+    pub(crate) transfers: Arc<TransferRecord>,
     pub(crate) bus: Arc<Bus>,
     /// The map that `cluster.toml` describes. It is used only while the cluster forms.
     pub(crate) first_map: ShardMap,
@@ -75,6 +77,7 @@ impl CommonParts {
             memory: Arc::new(MemoryGauge::new(options.node, router.clone(), state_memory)),
             client_memory: ClientMemory::new(options.memory_bytes),
             clock: LeaderClock::new(environment.clock.clone(), router.clone()),
+            transfers: Arc::new(TransferRecord::new(router.clone())),
             bus: Bus::new(router.clone()),
             routing: Arc::new(Routing::new(first_map.clone())),
             budget: Budget::new(pending_bytes_max(&options)),

@@ -53,6 +53,7 @@ mod standby;
 mod status;
 mod supervisor;
 mod tasks;
+mod transfer_record;
 mod users;
 
 pub use archive::Options as ArchiveOptions;

@@ -15,13 +15,14 @@ use replication::peers::clock::LeaderClock;
 use replication::peers::memory::MemoryGauge;
 use replication::peers::router::Router;
 use tokio::time::{Instant, sleep};
+use topology::health::Leaders;
 
 use crate::common::CommonParts;
 use crate::defaults::DefaultsSync;
 use crate::disk::gauge::DiskGauge;
 use crate::fatal::FatalCause;
 use crate::leadership::stalls::Stalls;
-use crate::leadership::transfers::{LeaderTransfers, Leaders};
+use crate::leadership::transfers::LeaderTransfers;
 use crate::local::groups::Groups;
 use crate::local::memory;
 use crate::local::shards::LocalShards;
@@ -135,11 +136,12 @@ impl Supervisor {
         let expired = groups.iter().filter_map(|group| Some((group.shard, group.expired_lease()?)));
         self.lease_warnings.log(expired);
         self.observe_leaders();
+        self.leader_transfers.judge_earlier(shards, &self.leaders);
         self.clock.follow(members, || latest_clock_ms(&shards.data_groups()));
         if !self.clock.may_lead() {
             self.leader_transfers.give_up_one_for_clock(shards).await;
         } else if self.settled_since.elapsed() >= BALANCE_PAUSE {
-            let has_transferred = self.leader_transfers.return_to_zone(shards).await
+            let has_transferred = self.leader_transfers.return_to_zone(shards, &self.leaders).await
                 || self.leader_transfers.balance(shards, &self.leaders).await;
             // A leader accepts no writes during a transfer, so a failed transfer costs an election.
             // The next one waits for `BALANCE_PAUSE` again, whether this one succeeds or not.

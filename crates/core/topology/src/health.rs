@@ -13,11 +13,13 @@ mod processor;
 mod shedding;
 #[cfg(test)]
 mod tests;
+mod trials;
 mod view;
 mod vitals;
 
 pub use back_off::BackOff;
 pub use observer::{LinkSample, Observer, Sample, ShardSample};
 pub use shedding::Shedding;
+pub use trials::{Leaders, Trials, led_count};
 pub use view::{Fitness, Health};
 pub use vitals::{Bulletin, DiskFault, LinkFault, SAMPLE_EVERY, Service, Vitals};

@@ -1,6 +1,6 @@
 //! The simulation of faults that never end, with `--liveness`. It picks a majority that stays healthy, breaks
 //! the other nodes and their links, and judges the rule in `docs/guarantees.md`. Some seeds make all nodes
-//! slow instead, which must change nothing.
+//! slow instead, which must change nothing, and some give one node a fault that is too mild to count as sickness.
 
 mod clients;
 mod faults;
@@ -27,8 +27,11 @@ const BALANCED_AFTER: Duration = Duration::from_secs(25);
 
 const WATCH_EVERY: Duration = Duration::from_millis(200);
 
-/// One of so many seeds makes all nodes slow.
-const ALL_SLOW_EVERY: u64 = 8;
+/// One of so many seeds makes all nodes slow, and one has a mild fault.
+const KINDS_OF_SEEDS: u64 = 8;
+
+/// Long enough for balancing to try a node fifteen times, or twice with its back-off.
+const MILD_FAULT_LASTS: Duration = Duration::from_secs(180);
 
 /// Panics if the rule is broken.
 pub(crate) async fn run(drawn: Options, entropy: Arc<SeededEntropy>, trace: Trace) -> Report {
@@ -53,10 +56,10 @@ pub(crate) async fn run(drawn: Options, entropy: Arc<SeededEntropy>, trace: Trac
     if has_users {
         add_users(&cluster).await;
     }
-    let appends_count = if cluster.options.seed.is_multiple_of(ALL_SLOW_EVERY) {
-        slow_down_all(&cluster, is_busy).await
-    } else {
-        break_minority(&mut cluster, is_busy).await
+    let appends_count = match cluster.options.seed % KINDS_OF_SEEDS {
+        0 => slow_down_all(&cluster, is_busy).await,
+        7 => restart_with_mild_fault(&mut cluster, is_busy).await,
+        _ => break_minority(&mut cluster, is_busy).await,
     };
     Report::of(&trace, appends_count)
 }
@@ -93,6 +96,29 @@ async fn break_minority(cluster: &mut Cluster, is_busy: bool) -> u64 {
         leaders.iter().all(|it| !expected.unfit.contains(it)),
         "a sick node leads: {leaders:?}"
     );
+    clients.finish().await
+}
+
+/// The node leads nothing when it is back, so balancing gives it leaderships that it may be unable to keep.
+async fn restart_with_mild_fault(cluster: &mut Cluster, is_busy: bool) -> u64 {
+    let mut healthy = cluster.all();
+    let ailing = healthy.remove(cluster.entropy.below(healthy.len() as u64) as usize);
+    cluster.kill(ailing);
+    sleep(OUTAGE_MAX).await;
+    cluster.start(ailing).await;
+    faults::inject_mild(cluster, ailing);
+    cluster.options.faults_for = MILD_FAULT_LASTS;
+    let clients = Clients::start(cluster, &healthy, is_busy).await;
+    // Each healthy node may try twice, and each failure changes the leader there and back.
+    let leaders = watch_leaders(cluster, healthy[0], 4 * healthy.len()).await;
+    let is_balanced = leaders.contains(&ailing) || leaders.len() <= healthy.len();
+    let is_named = |cluster: &Cluster| {
+        let mut problems = healthy.iter().flat_map(|by| cluster.node(*by).diagnosis().problems);
+        problems.any(|it| it.node == Some(ailing))
+    };
+    if !is_balanced {
+        cluster.until("naming the node that leads nothing", 3 * OUTAGE_MAX, is_named).await;
+    }
     clients.finish().await
 }
 

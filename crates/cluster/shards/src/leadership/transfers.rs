@@ -1,15 +1,16 @@
 //! Gives leaderships away: to the preferred zone, to balance the nodes, if this node's clock is off or
 //! its disk is full, and before it stops.
 
-use std::collections::BTreeMap;
+use std::cell::LazyCell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{NodeId, ShardId};
+use base::NodeId;
 use futures::future::join_all;
 use replication::group::shard::RaftGroup;
 use replication::peers::clock::LeaderClock;
 use tokio::time::{Instant, sleep, timeout};
+use topology::health::{Leaders, led_count};
 use topology::{Meta, Nodes};
 
 use crate::common::CommonParts;
@@ -17,6 +18,7 @@ use crate::disk::gauge::DiskGauge;
 use crate::leadership::stalls::has_large_entry_in_flight;
 use crate::leadership::successors::{Successors, prefer, request_transfer, should_lead, take_turn};
 use crate::local::shards::LocalShards;
+use crate::transfer_record::TransferRecord;
 
 /// Time limit for transferring all leaderships at shutdown.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,9 +30,6 @@ const HAND_OVER_EVERY: Duration = Duration::from_millis(100);
 /// this node. With a smaller difference, a transfer would only reverse the imbalance.
 const IMBALANCE_MIN: usize = 2;
 
-/// The leader of each shard, as far as this node knows.
-pub(crate) type Leaders = BTreeMap<ShardId, Option<NodeId>>;
-
 /// Chooses which of this node's leaderships go to which peer.
 #[derive(Clone)]
 pub(crate) struct LeaderTransfers {
@@ -38,6 +37,7 @@ pub(crate) struct LeaderTransfers {
     successors: Successors,
     gauge: Arc<DiskGauge>,
     clock: Arc<LeaderClock>,
+    record: Arc<TransferRecord>,
 }
 
 impl LeaderTransfers {
@@ -47,13 +47,26 @@ impl LeaderTransfers {
             successors: Successors::new(parts),
             gauge: parts.gauge.clone(),
             clock: parts.clock.clone(),
+            record: parts.transfers.clone(),
         }
+    }
+
+    /// Finds out whether the peers have kept the leaderships that this node gave them.
+    pub(crate) fn judge_earlier(&self, shards: &LocalShards, leaders: &Leaders) {
+        let meta = LazyCell::new(|| shards.meta().unwrap_or_default());
+        self.record.judge(leaders, |node, shard| {
+            let leader = leaders.get(&shard).copied().flatten().unwrap_or(node);
+            should_lead(&meta, node, shard)
+                && (meta.is_preferred_leader(node) || !meta.is_preferred_leader(leader))
+                && self.successors.has_right_clock(node)
+                && self.gauge.has_spare(node)
+        });
     }
 
     /// Transfers one leadership to the follower that leads the fewest shards, if that spreads the
     /// leaderships more evenly. Returns whether a transfer was requested.
     pub(crate) async fn balance(&self, shards: &LocalShards, leaders: &Leaders) -> bool {
-        let led_by = |node: NodeId| leaders.values().filter(|it| **it == Some(node)).count();
+        let led_by = |node| led_count(leaders, node);
         let meta = shards.meta().unwrap_or_default();
         for group in shards.groups().iter().filter(|group| group.leads()) {
             let shard = group.shard;
@@ -69,6 +82,7 @@ impl LeaderTransfers {
                 && !has_large_entry_in_flight(shards.storage(), group)
             {
                 tracing::info!(%shard, %to, "transferring a leadership to balance the nodes");
+                self.record.add(shard, to, leaders);
                 request_transfer(group, to).await;
                 return true;
             }
@@ -78,17 +92,19 @@ impl LeaderTransfers {
 
     /// Transfers every leadership that a voter in the preferred zone can take, if this node is in
     /// another. Returns whether a transfer was requested.
-    pub(crate) async fn return_to_zone(&self, shards: &LocalShards) -> bool {
+    pub(crate) async fn return_to_zone(&self, shards: &LocalShards, leaders: &Leaders) -> bool {
         let meta = shards.meta().unwrap_or_default();
         if meta.is_preferred_leader(self.me) {
             return false;
         }
         let mut led = shards.groups();
         led.retain(|group| group.leads() && !has_large_entry_in_flight(shards.storage(), group));
-        join_all(led.iter().map(|group| self.return_one(group, &meta))).await.contains(&true)
+        join_all(led.iter().map(|group| self.return_one(group, &meta, leaders)))
+            .await
+            .contains(&true)
     }
 
-    async fn return_one(&self, group: &RaftGroup, meta: &Meta) -> bool {
+    async fn return_one(&self, group: &RaftGroup, meta: &Meta, leaders: &Leaders) -> bool {
         let shard = group.shard;
         let mut voters = Nodes::from_iter(group.voters());
         voters.retain(|it| {
@@ -99,6 +115,7 @@ impl LeaderTransfers {
         let voters = Vec::from_iter(self.successors.keeping_up(group, &voters, 0).await);
         let Some(to) = take_turn(&voters, usize::from(shard.0)) else { return false };
         tracing::info!(%shard, %to, "transferring a leadership to the preferred zone");
+        self.record.add(shard, to, leaders);
         request_transfer(group, to).await;
         true
     }
@@ -110,6 +127,7 @@ impl LeaderTransfers {
             && self.successors.has_right_clock(peer)
             && self.gauge.has_spare(peer)
             && self.successors.is_as_healthy(group, peer)
+            && !self.record.resting().contains(&peer)
     }
 
     /// Transfers one leadership, because this node's clock is off.

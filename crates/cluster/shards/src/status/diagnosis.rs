@@ -33,6 +33,7 @@ use crate::repair::keeper::{ReplicaKeeper, all_shards};
 use crate::split::state::fork_of;
 use crate::status::delays::Delays;
 use crate::status::{clusters, memory, sickness, storage, zones};
+use crate::transfer_record::TransferRecord;
 
 const FREE_SPACE: &str = "enlarge its volume, or delete data with XTRIM or DEL";
 
@@ -43,6 +44,7 @@ pub(crate) struct Diagnoser {
     board: ProblemBoard,
     link: Arc<dyn Link>,
     clock: Arc<LeaderClock>,
+    transfers: Arc<TransferRecord>,
     data_dir: PathBuf,
     gauge: Arc<DiskGauge>,
     memory: Arc<MemoryGauge>,
@@ -69,6 +71,7 @@ impl Diagnoser {
             board: parts.options.problems.clone(),
             link: parts.environment.link.clone(),
             clock: parts.clock.clone(),
+            transfers: parts.transfers.clone(),
             data_dir: parts.options.data_dir.clone(),
             gauge: parts.gauge.clone(),
             memory: parts.memory.clone(),
@@ -105,6 +108,7 @@ impl Diagnoser {
             problems.extend(standby_behind(peer));
         }
         problems.extend(sickness::problems(&status.health));
+        problems.extend(self.transfers.problems());
         problems.extend(clocks(status));
         problems.extend(self.clock.awaited_jump().map(problem::of_clock_jump));
         problems.extend(problem::of_shard_clocks(&status.shards));

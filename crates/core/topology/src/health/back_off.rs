@@ -62,8 +62,12 @@ impl BackOff {
     }
 
     fn rest(&self) -> Duration {
-        self.episodes_count
-            .checked_sub(1)
-            .map_or(Duration::ZERO, |earlier| REST_FIRST * REST_FACTOR.pow(earlier))
+        rest_after(self.episodes_count)
     }
+}
+
+/// How long balancing gives a node no leadership after so many episodes.
+pub(super) fn rest_after(episodes_count: u32) -> Duration {
+    let earlier = episodes_count.min(EPISODES_MAX).checked_sub(1);
+    earlier.map_or(Duration::ZERO, |earlier| REST_FIRST * REST_FACTOR.pow(earlier))
 }

@@ -57,7 +57,7 @@ fn break_node(cluster: &mut Cluster, node: NodeId) -> Option<ProblemKind> {
             ProblemKind::DiskHung
         }
         2 => {
-            throttle(cluster, node);
+            throttle(cluster, node, THROTTLED);
             ProblemKind::NodeSlow
         }
         _ => return None,
@@ -89,18 +89,50 @@ pub(super) fn slow_down_all(cluster: &Cluster) {
         cluster.all().into_iter().for_each(|node| cluster.set_pace(node, SLOW_SYNC));
     } else {
         cluster.trace.fault("all nodes are throttled");
-        cluster.all().into_iter().for_each(|node| throttle(cluster, node));
+        cluster.all().into_iter().for_each(|node| throttle(cluster, node, THROTTLED));
     }
 }
 
-fn throttle(cluster: &Cluster, node: NodeId) {
+/// Gives a node a fault that stays just below a threshold of `topology::health`.
+pub(super) fn inject_mild(cluster: &Cluster, node: NodeId) {
+    let fault = match cluster.entropy.below(4) {
+        0 => {
+            cluster.set_pace(node, Duration::from_millis(800));
+            "its syncs take about as long as an election"
+        }
+        1 => {
+            cluster.set_pace(node, Duration::from_millis(1900));
+            "its syncs nearly count as hung"
+        }
+        2 => {
+            throttle(cluster, node, Duration::from_millis(25));
+            "it nearly counts as slow"
+        }
+        _ => {
+            interrupt_links(cluster, node);
+            "its links nearly count as silent, again and again"
+        }
+    };
+    cluster.trace.fault(format!("node {node}: {fault}"));
+}
+
+/// To its peers, a node that stands still now and then has links that fall silent.
+fn interrupt_links(cluster: &Cluster, node: NodeId) {
+    stop_and_go(cluster, node, Duration::from_millis(1900), Duration::from_secs(15));
+}
+
+fn throttle(cluster: &Cluster, node: NodeId, stopped: Duration) {
+    stop_and_go(cluster, node, stopped, RUNNING);
+}
+
+fn stop_and_go(cluster: &Cluster, node: NodeId, stopped: Duration, running: Duration) {
     let gate = cluster.process(node).gate;
     tokio::spawn(async move {
         loop {
             gate.close();
-            sleep(THROTTLED).await;
+            sleep(stopped).await;
             gate.open();
-            sleep(RUNNING).await;
+            sleep(running).await;
         }
     });
 }

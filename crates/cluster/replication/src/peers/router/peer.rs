@@ -15,7 +15,7 @@ pub(crate) const CLOCK_KEPT: Duration = Duration::from_secs(5);
 pub struct Peer {
     pub connected: bool,
     /// When the peer's last connection opened, on this node's monotonic clock.
-    pub(crate) connected_at: Duration,
+    pub connected_at: Duration,
     /// When its last greeting arrived.
     pub(super) greeted_at: Duration,
     /// Whether the peer's process has probably ended: its connection has closed, and it has neither
