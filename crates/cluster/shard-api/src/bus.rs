@@ -11,6 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use base::{NodeId, ShardId};
+use bytes::Bytes;
+use futures::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
 use streams::event::Event;
 use streams::scripting::Message;
@@ -35,7 +37,15 @@ pub trait BusListener: Send + Sync {
     fn notices_of(&self, _events: &[Event]) -> Vec<Notice> {
         Vec::new()
     }
+
+    /// Answers a question of [`Bus::ask_peers`]. The listeners define its contents.
+    fn answer(&self, _question: &Bytes) -> Option<Bytes> {
+        None
+    }
 }
+
+/// The answers of all connected peers, or a connected peer that has not answered.
+pub type PeerAnswers = Result<Vec<Bytes>, NodeId>;
 
 /// The links of a bus to the other nodes. Calls must not block.
 pub trait BusPeers: Send + Sync {
@@ -46,6 +56,9 @@ pub trait BusPeers: Send + Sync {
 
     /// Sends a message to a peer, so that it arrives before any later reply to that peer's commands.
     fn send_before_replies(&self, peer: NodeId, message: &BusMessage);
+
+    /// Has every connected peer call [`Bus::answer`]. Asks nobody while the cluster's format doesn't allow it.
+    fn ask_all(&self, question: Bytes) -> BoxFuture<'_, PeerAnswers>;
 }
 
 /// What the scripts of one log entry have published.
@@ -96,6 +109,22 @@ impl Bus {
     pub fn attach(&self, listener: Weak<dyn BusListener>) {
         self.listeners.lock().push(listener);
         self.refresh();
+    }
+
+    /// Asks the listeners on the other nodes about their subscribers.
+    pub async fn ask_peers(&self, question: Bytes) -> PeerAnswers {
+        match &self.peers {
+            Some(peers) => peers.ask_all(question).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// This node's answer to a peer; empty if it has no listener yet.
+    pub fn answer(&self, question: &Bytes) -> Bytes {
+        self.live_listeners()
+            .iter()
+            .find_map(|listener| listener.answer(question))
+            .unwrap_or_default()
     }
 
     /// Asks every listener again whether it wants key events.

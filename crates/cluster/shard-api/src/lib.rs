@@ -30,7 +30,9 @@ mod users;
 
 pub use answer::{AdminError, Observer, Outcome, Pending, ProposeError};
 pub use backup::{BackupError, ShardBackup};
-pub use bus::{Bus, BusListener, BusMessage, BusPeers, MessagePosition, Notice, Publication};
+pub use bus::{
+    Bus, BusListener, BusMessage, BusPeers, MessagePosition, Notice, PeerAnswers, Publication,
+};
 pub use client_memory::ClientMemory;
 pub use management::Management;
 pub use member::Member;

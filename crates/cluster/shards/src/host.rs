@@ -77,6 +77,9 @@ impl Host for PeerRequests {
             Method::Fork => self.on_main(call, |host, call| answer_stage(&host.groups, call)),
             Method::Parts => self.on_main(call, |host, call| repairer::serve(&host.groups, call)),
             Method::Position => self.on_main(call, |host, call| host.write_offs.serve(call)),
+            Method::Subscribers => self.on_main(call, |host, call| {
+                call.responder.send(host.bus.answer(&call.content.head))
+            }),
             Method::Figures => self.on_main(call, |host, call| host.figures.clone().serve(call)),
             Method::SnapshotBegin if self.split_guard.guards(call.shard) => {
                 self.begin_snapshot_as_standby(call)

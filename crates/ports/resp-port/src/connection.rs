@@ -41,6 +41,7 @@ mod route;
 mod share;
 pub(crate) mod socket;
 mod states;
+mod subscribers;
 mod transactions;
 mod users;
 
@@ -230,6 +231,7 @@ impl<S: Socket> Connection<S> {
                     .write_ready(&mut self.output, &self.port, &self.session.client)
                     .await?;
             let has_finished_exec = self.finish_exec();
+            let has_asked = self.ask_peers().await;
             let has_killed = self.wait_for_killed().await;
             if self.session.client.are_replies_withheld() {
                 self.output.clear();
@@ -240,7 +242,7 @@ impl<S: Socket> Connection<S> {
             let client = &self.session.client;
             self.port.clients.set_blocked_on(client, self.replies.blocked_read());
             self.count_output();
-            if !(has_written || has_finished_exec || has_killed) {
+            if !(has_written || has_finished_exec || has_asked || has_killed) {
                 break;
             }
         }

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use base::ShardId;
+use base::{NodeId, ShardId};
 use dialect::protocol::arguments::{Args, is_word};
 use dialect::protocol::error::SyntaxError;
 use dialect::spec::Spec;
 use port_common::access::Login;
 use resp::{Protocol, Writer};
 
+use crate::shared::census::Counts;
 use crate::shared::clients::Client;
 use crate::shared::port::PortState;
 
@@ -68,6 +69,8 @@ pub(crate) struct ClientState {
     /// The blocked clients that this client's last request has killed. The reply to that request waits
     /// until their connections have ended.
     pub(crate) killed: Vec<Arc<Client>>,
+    /// What the peers have answered for the current PUBSUB or EXEC, or a peer that is silent.
+    pub(crate) subscribers_at_peers: Option<Result<Counts, NodeId>>,
     /// The part of the client's state that other connections see.
     pub(crate) client: Arc<Client>,
 }
@@ -88,6 +91,7 @@ impl ClientState {
             has_asked_for_masters: false,
             transaction: TransactionQueue::default(),
             killed: Vec::new(),
+            subscribers_at_peers: None,
             client,
         };
         session.set_login(port, port.options.access.anonymous());

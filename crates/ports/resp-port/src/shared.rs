@@ -1,5 +1,6 @@
 //! What all connections of a node share, on whichever of its RESP ports they are.
 
+pub(crate) mod census;
 pub(crate) mod channels;
 pub(crate) mod clients;
 pub(crate) mod compatibility;

@@ -288,8 +288,8 @@ static PUBSUB: &[Row] = &[
     row("HELP",          2, Keys::None, NONE,     Local(pubsub::help),        &HELP_DOC),
     row("NUMPAT",        2, Keys::None, NONE,     Local(pubsub::count_patterns), &pubsub::NUMPAT),
     row("NUMSUB",       -2, Keys::None, NONE,     Local(pubsub::count_subscribers), &pubsub::NUMSUB),
-    row("SHARDCHANNELS", -2, Keys::None, NONE,    Local(pubsub::shard_channels), &pubsub::SHARDCHANNELS),
-    row("SHARDNUMSUB",  -2, Keys::None, NONE,     Local(pubsub::count_shard_subscribers), &pubsub::SHARDNUMSUB),
+    row("SHARDCHANNELS", -2, Keys::None, NONE,    Local(pubsub::channels),    &pubsub::SHARDCHANNELS),
+    row("SHARDNUMSUB",  -2, Keys::None, NONE,     Local(pubsub::count_subscribers), &pubsub::SHARDNUMSUB),
 ];
 
 #[rustfmt::skip]

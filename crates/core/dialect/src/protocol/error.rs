@@ -104,6 +104,8 @@ pub enum SyntaxError {
     WatchInMulti,
     #[error("ERR Command not allowed inside a transaction")]
     NotInMulti,
+    #[error("TRYAGAIN node {0} has not reported its subscribers; retry in a few seconds")]
+    PeerSilent(base::NodeId),
     #[error("EXECABORT Transaction discarded because of previous errors.")]
     ExecAbort,
     #[error("EXECABORT Transaction discarded because a WATCH before it has failed.")]

@@ -15,6 +15,7 @@ use streams::memory::{MemoryKind, NodeMemory};
 use crate::address::host_and_port;
 use crate::commands::cluster;
 use crate::session::HandlerContext;
+use crate::shared::census::{Names, Question};
 use crate::shared::options::PortMode;
 use crate::shared::port::PortState;
 use crate::shared::subscriptions::ChannelKind;
@@ -231,7 +232,7 @@ fn stats(text: &mut String, port: &PortState) -> std::fmt::Result {
         let kib_a_second = rate.update(bytes.get(), port.now_ms()) as f64 / 1024.0;
         write!(text, "instantaneous_{name}_kbps:{kib_a_second:.2}\r\n")?;
     }
-    let channels = |kind| port.channels.all(kind).len();
+    let channels = |kind| port.channels.count(&Question(vec![(kind, Names::All)])).len();
     write!(text, "pubsub_channels:{}\r\n", channels(ChannelKind::Channel))?;
     write!(text, "pubsub_patterns:{}\r\n", channels(ChannelKind::Pattern))?;
     write!(text, "pubsubshard_channels:{}\r\n", channels(ChannelKind::Sharded))?;

@@ -1,16 +1,18 @@
 //! Pub/Sub: messages from client to client across all nodes of the cluster. They are delivered at
 //! most once and never stored.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use dialect::commands::publish;
 use dialect::protocol::arguments::Args;
 use dialect::protocol::error::SyntaxError;
 use dialect::spec::{Doc, DocGroup};
-use streams::glob::{self, Case};
 use streams::scripting::Message;
 
 use crate::commands::help::write_help;
 use crate::session::HandlerContext;
+use crate::shared::census::{self, Question};
 use crate::shared::port::PortState;
 use crate::shared::subscriptions::ChannelKind;
 
@@ -72,7 +74,7 @@ pub(crate) static SPUBLISH: Doc = Doc {
 };
 
 pub(crate) static PUBSUB: Doc = Doc {
-    summary: "Container for commands about subscriptions at this node.",
+    summary: "Container for commands about subscriptions: at all nodes, or on the cluster port at this node.",
     group: DocGroup::PubSub,
     since: "2.8.0",
     complexity: "Depends on the subcommand",
@@ -257,38 +259,22 @@ pub(crate) fn channels(
     context: &mut HandlerContext<'_>,
     args: Args<'_>,
 ) -> Result<(), SyntaxError> {
-    list(context, ChannelKind::Channel, "pubsub|channels", &args[2..])
-}
-
-pub(crate) fn shard_channels(
-    context: &mut HandlerContext<'_>,
-    args: Args<'_>,
-) -> Result<(), SyntaxError> {
-    list(context, ChannelKind::Sharded, "pubsub|shardchannels", &args[2..])
-}
-
-fn list(
-    context: &mut HandlerContext<'_>,
-    kind: ChannelKind,
-    path: &str,
-    pattern: &[Bytes],
-) -> Result<(), SyntaxError> {
-    let mut found = context.port.channels.all(kind);
-    match pattern {
-        [] => {}
-        [pattern] => found.retain(|(name, _)| glob::matches(pattern, name, Case::Sensitive)),
-        _ => return Err(SyntaxError::Arity(path.to_owned())),
+    if args.len() > 3 {
+        let subcommand = args[1].to_ascii_lowercase();
+        return Err(SyntaxError::Arity(format!("pubsub|{}", subcommand.escape_ascii())));
     }
+    let found = subscribers(context, args)?;
     context.out.array(found.len());
-    found.iter().for_each(|(name, _)| context.out.bulk(name));
+    found.keys().for_each(|name| context.out.bulk(name));
     Ok(())
 }
 
 pub(crate) fn count_patterns(
     context: &mut HandlerContext<'_>,
-    _: Args<'_>,
+    args: Args<'_>,
 ) -> Result<(), SyntaxError> {
-    context.out.unsigned(context.port.channels.all(ChannelKind::Pattern).len() as u64);
+    let found = subscribers(context, args)?;
+    context.out.unsigned(found.len() as u64);
     Ok(())
 }
 
@@ -296,24 +282,26 @@ pub(crate) fn count_subscribers(
     context: &mut HandlerContext<'_>,
     args: Args<'_>,
 ) -> Result<(), SyntaxError> {
-    count(context, ChannelKind::Channel, &args[2..]);
-    Ok(())
-}
-
-pub(crate) fn count_shard_subscribers(
-    context: &mut HandlerContext<'_>,
-    args: Args<'_>,
-) -> Result<(), SyntaxError> {
-    count(context, ChannelKind::Sharded, &args[2..]);
-    Ok(())
-}
-
-fn count(context: &mut HandlerContext<'_>, kind: ChannelKind, names: &[Bytes]) {
-    let counts: std::collections::BTreeMap<_, _> =
-        context.port.channels.all(kind).into_iter().collect();
+    let found = subscribers(context, args)?;
+    let names = &args[2..];
     context.out.array(names.len() * 2);
     for name in names {
         context.out.bulk(name);
-        context.out.unsigned(counts.get(name).copied().unwrap_or(0) as u64);
+        context.out.unsigned(found.get(name).copied().unwrap_or(0).into());
     }
+    Ok(())
+}
+
+/// The names that a PUBSUB request asks for, with their subscribers here and at the peers that were asked.
+fn subscribers(
+    context: &HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<BTreeMap<Bytes, u32>, SyntaxError> {
+    let question = Question::of(args);
+    let mut counts = context.port.channels.count(&question);
+    if let Some(of_peers) = &context.session.subscribers_at_peers {
+        let of_peers = of_peers.as_ref().map_err(|node| SyntaxError::PeerSilent(*node))?;
+        census::add(&mut counts, question.select(of_peers, |count| *count));
+    }
+    Ok(counts.into_iter().map(|((_, name), count)| (name, count)).collect())
 }

@@ -114,7 +114,9 @@ impl<S: Socket> Connection<S> {
                 continue;
             }
             self.end_joining();
-            if !self.replies.may_start(row, self.proposes_at_once(row)) {
+            if !self.replies.may_start(row, self.proposes_at_once(row))
+                || self.question_for_peers(row).is_some()
+            {
                 self.next = NextRequest::Waiting(row);
                 break;
             }
@@ -204,6 +206,7 @@ impl<S: Socket> Connection<S> {
     /// Parses input up to the next acceptable request, and leaves its arguments in `args`. Requests that are
     /// skipped, such as unknown or oversized ones, get an error reply.
     fn next_request(&mut self) -> Option<&'static Row> {
+        self.session.subscribers_at_peers = None;
         loop {
             if self.session.is_quitting || !self.has_room() {
                 return None;

@@ -12,6 +12,7 @@ use shard_api::{BusListener, Notice};
 use streams::event::Event;
 use streams::glob::{self, Case};
 
+use super::census::{self, Counts, Question};
 use super::clients::Client;
 use super::inbox::{Published, PushMessage};
 use super::keyspace::{self, Classes};
@@ -70,11 +71,9 @@ impl Channels {
         subscriptions.iter().for_each(|one| remove(&mut subscribers, client.id, one));
     }
 
-    /// Every name of one kind with at least one subscriber, and the number of its subscribers.
-    pub(crate) fn all(&self, wanted: ChannelKind) -> Vec<(Bytes, usize)> {
-        let subscribers = self.subscribers.lock();
-        let wanted = subscribers.iter().filter(|((kind, _), _)| *kind == wanted);
-        wanted.map(|((_, name), clients)| (name.clone(), clients.len())).collect()
+    /// Counts the subscribers at this node.
+    pub(crate) fn count(&self, question: &Question) -> Counts {
+        question.select(&self.subscribers.lock(), |clients| clients.len() as u32)
     }
 
     /// Delivers a message to the subscribers at this node.
@@ -157,6 +156,10 @@ fn remove(subscribers: &mut Subscribers, client_id: u64, subscription: &(Channel
 }
 
 impl BusListener for Channels {
+    fn answer(&self, question: &Bytes) -> Option<Bytes> {
+        Some(census::encode_counts(&self.count(&Question::decode(question))))
+    }
+
     fn on_notice(&self, notice: &Notice) {
         match notice.class {
             Notice::CHANNEL => self.deliver(false, &notice.channel, &notice.payload),

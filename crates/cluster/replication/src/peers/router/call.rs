@@ -69,9 +69,11 @@ pub enum Method {
     History,
     /// The sender's lineage, for the receiver to merge into its own.
     Lineage,
+    /// Asks for the subscribers of channels at a node.
+    Subscribers,
 }
 
-const METHODS: [Method; 26] = [
+const METHODS: [Method; 27] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -98,6 +100,7 @@ const METHODS: [Method; 26] = [
     Method::Position,
     Method::History,
     Method::Lineage,
+    Method::Subscribers,
 ];
 
 impl Method {
@@ -133,6 +136,7 @@ impl Method {
             | Method::Fork
             | Method::Loss
             | Method::Position
+            | Method::Subscribers
             | Method::History
             | Method::Lineage
             | Method::Probe => Lane::Urgent,

@@ -6,14 +6,20 @@
 //! head, body      the notice's channel and payload, if there is one
 //! ```
 
-use base::NodeId;
+use std::time::Duration;
+
+use base::{Feature, NodeId, ShardId};
 use bytes::Bytes;
-use shard_api::{BusMessage, BusPeers, MessagePosition, Notice};
+use futures::future::{BoxFuture, try_join_all};
+use shard_api::{BusMessage, BusPeers, MessagePosition, Notice, PeerAnswers};
 use transport::{Lane, Message};
 
 use crate::peers::router::call::Method;
 use crate::peers::router::violation::Violation;
 use crate::peers::router::{Router, kind};
+
+/// How long a peer may take to report its subscribers. The client's connection waits meanwhile.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Router {
     /// Sends a message of the bus to one peer. It uses the lane of snapshots, so that no vote and no log
@@ -24,6 +30,31 @@ impl Router {
 }
 
 impl BusPeers for Router {
+    fn ask_all(&self, question: Bytes) -> BoxFuture<'_, PeerAnswers> {
+        let ask = |peer| {
+            let call = self.call(
+                peer,
+                ShardId::META,
+                Method::Subscribers,
+                question.clone(),
+                ANSWER_TIMEOUT,
+            );
+            async move {
+                match call.await {
+                    Ok(answer) => Ok(answer.head),
+                    Err(_) if self.is_connected(peer) => Err(peer),
+                    // Its subscribers get no message from here either.
+                    Err(_) => Ok(Bytes::new()),
+                }
+            }
+        };
+        let peers = self
+            .connected_peers()
+            .into_iter()
+            .filter(|_| self.format.has(Feature::SubscriberCounts));
+        Box::pin(try_join_all(peers.map(ask)))
+    }
+
     fn own_id(&self) -> NodeId {
         self.me().node
     }
