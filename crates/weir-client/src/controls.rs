@@ -44,6 +44,8 @@ pub struct Holds {
     /// The keys with the most blocked entries in a group whose keys take turns, the largest first. Only
     /// [`ConsumerGroup::holds`](crate::ConsumerGroup::holds) returns them.
     pub largest_keys: Vec<KeyBacklog>,
+    /// The first entry that is pending or blocked. Only [`Group::holds`] sets it, and only while entries are blocked.
+    pub oldest_unacknowledged_id: Option<EntryId>,
     /// Whether [`Controls::pending_max`] allows no further entry. `None` without it, and before format 14.
     pub pending_full: Option<bool>,
     /// Whether the group has no consumer, or has entries that none has asked for in 5 s. Only
@@ -134,6 +136,7 @@ impl From<v1::Holds> for Holds {
             pause: holds.paused.then(|| left.map_or(Pause::UntilResumed, Pause::For)),
             blocked_count: holds.blocked_count,
             blocking_keys: holds.blocking_keys.into_iter().map(BlockingKey::from).collect(),
+            oldest_unacknowledged_id: holds.oldest_unacknowledged_id.map(Into::into),
             keys_in_line: holds.keys_in_line,
             rate_wait: Duration::from_millis(holds.rate_wait_ms),
             backlog: holds.backlog,

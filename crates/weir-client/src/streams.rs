@@ -1,5 +1,6 @@
 //! Listing streams, and removing their entries at once or by retention.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -120,6 +121,26 @@ impl Client {
         let trim = Some(trim.into());
         let message = v1::TrimStreamRequest { stream_bytes, trim, ..Default::default() };
         Ok(self.unary(Effect::Write, message, method!(streams, trim_stream)).await?.removed)
+    }
+
+    /// Counts the entries in a range of ids, without reading them. A missing stream has none.
+    ///
+    /// # Errors
+    ///
+    /// Fails at a node before version 0.7.0.
+    pub async fn count(
+        &self,
+        stream: impl Into<Bytes>,
+        ids: RangeInclusive<EntryId>,
+    ) -> Result<u64, Error> {
+        let (start, end) = ids.into_inner();
+        let message = v1::CountEntriesRequest {
+            stream_bytes: stream.into(),
+            start: Some(start.into()),
+            end: Some(end.into()),
+            ..Default::default()
+        };
+        Ok(self.unary(Effect::Read, message, method!(streams, count_entries)).await?.count)
     }
 
     /// Removes entries by their ids, and returns how many of them existed.

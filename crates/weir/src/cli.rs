@@ -305,10 +305,10 @@ pub(crate) struct Read {
     #[arg(long, short, value_name = "KEY")]
     pub(crate) stream: String,
     /// Start here, inclusive: an id, milliseconds alone, an age such as 2h, `yesterday`, or a time such as
-    /// '2026-01-31 12:00', which is UTC unless it has an offset.
+    /// '2026-01-31 12:00', which is UTC unless it has an offset or a zone such as Europe/Berlin.
     #[arg(long, value_name = "ID")]
     pub(crate) from: Option<String>,
-    /// End here, inclusive. It takes the same forms as --from.
+    /// End here, inclusive. It takes the same forms as --from, and a bare day means its end.
     #[arg(long, value_name = "ID")]
     pub(crate) to: Option<String>,
     /// Print only the entries that contain this text, ignoring ASCII case, or that have the field NAME=VALUE.

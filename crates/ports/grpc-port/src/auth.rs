@@ -26,6 +26,7 @@ pub(super) const METHODS: &[(&str, Operation)] = &[
     ("Streams/Range", Operation::Range),
     ("Streams/Tail", Operation::Follow),
     ("Streams/Describe", Operation::Describe),
+    ("Streams/CountEntries", Operation::Describe),
     ("Streams/ListStreams", Operation::ListStreams),
     ("Streams/SetRetention", Operation::SetRetention),
     ("Streams/TrimStream", Operation::Trim),

@@ -203,3 +203,13 @@ pub(super) fn tail_responses(
         v1::TailResponse { entries, after, trimmed_id, examined }
     })
 }
+
+pub(super) async fn count(
+    service: &StreamsService,
+    request: v1::CountEntriesRequest,
+) -> Result<v1::CountEntriesResponse, CallFailure> {
+    let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
+    let start = request.start.map_or(EntryId::MIN, convert::entry_id);
+    let end = request.end.map_or(EntryId::MAX, convert::entry_id);
+    Ok(v1::CountEntriesResponse { count: service.backend.count_entries(key, start, end).await? })
+}

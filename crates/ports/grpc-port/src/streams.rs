@@ -222,6 +222,13 @@ impl Streams for StreamsService {
         Ok(Response::new(self.of(&request).retain(request.into_inner(), deadline).await?))
     }
 
+    async fn count_entries(
+        &self,
+        request: Request<v1::CountEntriesRequest>,
+    ) -> Result<Response<v1::CountEntriesResponse>, Status> {
+        Ok(Response::new(range::count(&self.of(&request), request.into_inner()).await?))
+    }
+
     async fn trim_stream(
         &self,
         request: Request<v1::TrimStreamRequest>,

@@ -16,6 +16,7 @@ const READS: &[&str] = &[
     "/weir.v1.Streams/Range",
     "/weir.v1.Streams/Tail",
     "/weir.v1.Streams/Describe",
+    "/weir.v1.Streams/CountEntries",
     "/weir.v1.Streams/ListStreams",
     "/weir.v1.Streams/ListScheduled",
     "/weir.v1.Streams/ListDefaults",

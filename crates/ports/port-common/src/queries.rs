@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use base::{EntryId, Feature};
 use bytes::Bytes;
+use shard_api::{ProposeError, ReplyKind};
 use streams::Texts;
 use streams::controls::Holds;
 use streams::error::Refusal;
@@ -13,10 +14,31 @@ use streams::reply::{ConsumerInfo, GroupStatus, Page, PendingStatus, Reply, Stre
 use streams::schedule::ScheduledPage;
 
 use super::backend::Backend;
-use super::failure::{CallFailure, refusal_failure};
+use super::failure::{CallFailure, Effect, refusal_failure};
 use super::range::Cursor;
 
 impl Backend {
+    /// The number of entries from `start` to `end`. The shard reads the first, and counts the rest by its index.
+    pub async fn count_entries(
+        &self,
+        key: Bytes,
+        start: EntryId,
+        end: EntryId,
+    ) -> Result<u64, CallFailure> {
+        let format = self.shards.format();
+        if !format.has(Feature::RulesV13) {
+            let too_old =
+                ProposeError::NeedsFormat { needed: Feature::RulesV13.since(), used: format };
+            self.answer(self.shard_of(Some(&key)), Effect::Read, Err(too_old))?;
+        }
+        let range = Query::Range { key, start, end, count: None, reverse: false };
+        match self.read_and_hold(range, ReplyKind::Page(1)).await?.0 {
+            Reply::Entries(entries) => Ok(entries.len() as u64),
+            Reply::LongRange { entries, rest } => Ok(entries.len() as u64 + rest.count),
+            _ => Err(CallFailure::unexpected_reply("a range")),
+        }
+    }
+
     /// The first `count` streams, across all shards, whose keys begin with `prefix`, from the key `from`
     /// on. The caller may not be allowed to see them all.
     pub async fn streams(

@@ -289,6 +289,13 @@ fn until_stopped<T: Send + 'static>(
 
 #[tonic::async_trait]
 impl Streams for Service {
+    async fn count_entries(
+        &self,
+        _: Request<v1::CountEntriesRequest>,
+    ) -> Result<Response<v1::CountEntriesResponse>, Status> {
+        Err(Status::unimplemented("CountEntries"))
+    }
+
     async fn append(
         &self,
         request: Request<v1::AppendRequest>,

@@ -3426,6 +3426,9 @@ pub struct Holds {
     /// Whether the group has no consumer, or has entries that none has asked for in 5 s. Only from `GetHolds`.
     #[prost(bool, tag = "11")]
     pub no_worker: bool,
+    /// The first entry that is pending or blocked. Only `GetHolds` sets it, and only while entries are blocked.
+    #[prost(message, optional, tag = "12")]
+    pub oldest_unacknowledged_id: ::core::option::Option<EntryId>,
 }
 /// A value of the field `fair_by`, and its entries that the group has read and not finished.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6355,6 +6358,29 @@ pub struct GroupDescription {
     #[prost(uint64, optional, tag = "6")]
     pub lag: ::core::option::Option<u64>,
 }
+/// The request of `CountEntries`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CountEntriesRequest {
+    /// The name of the stream.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// The first id of the range. Unset: from the first entry.
+    #[prost(message, optional, tag = "3")]
+    pub start: ::core::option::Option<EntryId>,
+    /// The last id of the range. Unset: to the last entry.
+    #[prost(message, optional, tag = "4")]
+    pub end: ::core::option::Option<EntryId>,
+}
+/// The response of `CountEntries`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CountEntriesResponse {
+    /// The number of entries in the range.
+    #[prost(uint64, tag = "1")]
+    pub count: u64,
+}
 /// Generated client implementations.
 pub mod streams_client {
     #![allow(
@@ -6714,6 +6740,31 @@ pub mod streams_client {
                 .insert(GrpcMethod::new("weir.v1.Streams", "SetRetention"));
             self.inner.unary(req, path, codec).await
         }
+        /// Counts the entries in a range of ids, without reading most of them. A missing stream has none.
+        pub async fn count_entries(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CountEntriesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CountEntriesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Streams/CountEntries",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Streams", "CountEntries"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Removes the oldest entries of a stream. A missing stream has none.
         pub async fn trim_stream(
             &mut self,
@@ -6982,6 +7033,14 @@ pub mod streams_server {
             request: tonic::Request<super::SetRetentionRequest>,
         ) -> std::result::Result<
             tonic::Response<super::SetRetentionResponse>,
+            tonic::Status,
+        >;
+        /// Counts the entries in a range of ids, without reading most of them. A missing stream has none.
+        async fn count_entries(
+            &self,
+            request: tonic::Request<super::CountEntriesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CountEntriesResponse>,
             tonic::Status,
         >;
         /// Removes the oldest entries of a stream. A missing stream has none.
@@ -7589,6 +7648,51 @@ pub mod streams_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetRetentionSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Streams/CountEntries" => {
+                    #[allow(non_camel_case_types)]
+                    struct CountEntriesSvc<T: Streams>(pub Arc<T>);
+                    impl<
+                        T: Streams,
+                    > tonic::server::UnaryService<super::CountEntriesRequest>
+                    for CountEntriesSvc<T> {
+                        type Response = super::CountEntriesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CountEntriesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Streams>::count_entries(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CountEntriesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use clap::Args;
 
+const DEV_NODES: [&str; 3] = ["127.0.0.1:6381", "127.0.0.1:6391", "127.0.0.1:6401"];
+
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Login {
     /// The user to act as [default: default].
@@ -34,14 +36,9 @@ pub(crate) struct Tls {
 /// The arguments of every command that connects to a cluster.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Cluster {
-    /// A node's gRPC address. Name several nodes, separated by commas, to continue when one fails.
-    #[arg(
-        long = "node",
-        value_name = "HOST:PORT",
-        env = "WEIR_NODE",
-        value_delimiter = ',',
-        default_value = "127.0.0.1:6381"
-    )]
+    /// A node's gRPC address. Name several nodes, separated by commas, to continue when one fails
+    /// [default: 127.0.0.1:6381, or else the other two nodes of `weir dev`].
+    #[arg(long = "node", value_name = "HOST:PORT", env = "WEIR_NODE", value_delimiter = ',')]
     pub(crate) nodes: Vec<String>,
     #[command(flatten)]
     pub(crate) login: Login,
@@ -51,6 +48,11 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
+    /// The addresses to try, in order.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        if self.nodes.is_empty() { DEV_NODES.map(str::to_owned).into() } else { self.nodes.clone() }
+    }
+
     /// The timeout of a call.
     pub(crate) fn limit(&self) -> Duration {
         Duration::from_secs(self.timeout.max(1))

@@ -84,9 +84,12 @@ pub(crate) struct Trim {
     /// Keep this many of the newest entries.
     #[arg(long, value_name = "ENTRIES", group = "keep")]
     pub(crate) keep_newest: Option<u64>,
-    /// Remove the entries before an id, an age such as 2h, or a UTC time such as 2026-01-31T12:00:00Z.
+    /// Remove the entries before an id, an age such as 2h, or a time as for `weir read --from`.
     #[arg(long, value_name = "ID", group = "keep", value_parser = |text: &str| position(text, 0))]
     pub(crate) before: Option<EntryId>,
+    /// Do not ask. Without a terminal, nothing is asked anyway.
+    #[arg(long, short)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) common: Common,
 }

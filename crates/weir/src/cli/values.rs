@@ -55,6 +55,19 @@ pub(crate) fn position(text: &str, seq: u64) -> Result<EntryId, ValueError> {
     position_at(text, seq, SystemClock.wall_ms())
 }
 
+/// Parses the inclusive end of a range, where a bare day means its end.
+pub(crate) fn last_position(text: &str) -> Result<EntryId, ValueError> {
+    match times::past_period_ms(text, SystemClock.wall_ms()) {
+        Some(period) => Ok(EntryId::new(*period.end(), u64::MAX)),
+        None => position(text, u64::MAX),
+    }
+}
+
+/// An id with the time that it stands for, so that the user sees what was understood.
+pub(crate) fn with_time(id: EntryId) -> String {
+    times::shown(id.ms).map_or_else(|| id.to_string(), |time| format!("{id} ({time})"))
+}
+
 fn position_at(text: &str, seq: u64, now_ms: u64) -> Result<EntryId, ValueError> {
     match time_ms(text, now_ms) {
         Some(ms) => Ok(EntryId::new(ms, seq)),

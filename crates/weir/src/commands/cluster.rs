@@ -40,8 +40,8 @@ pub(super) async fn connect_choosing(
 ) -> Result<(Client, Vec<FoundCluster>), CommandError> {
     let (first_client, status) = connect_to_first(args).await?;
     let mut clusters = match args.nodes.len() {
-        1 => Vec::new(),
-        _ => choice::find(&client(args, args.nodes.iter().cloned())?, &args.nodes).await,
+        0 | 1 => Vec::new(),
+        _ => choice::find(&client(args, args.addresses())?, &args.nodes).await,
     };
     if clusters.len() < 2 {
         if let Some(successor) =
@@ -79,19 +79,19 @@ pub(super) fn stay_with(
 async fn connect_to_first(args: &Cluster) -> Result<(Client, NodeStatus), CommandError> {
     args.nodes.iter().try_for_each(|node| check(node))?;
 
-    let client = client(args, args.nodes.iter().cloned())?;
+    let client = client(args, args.addresses())?;
     let mut answer = pin!(client.status());
     let answered = match timeout(PORT_CHECK_DELAY, &mut answer).await {
         Ok(answered) => answered,
         Err(_) => {
-            let nodes = args.nodes.join(", ");
+            let nodes = args.addresses().join(", ");
             let delay =
                 format!("waiting up to {} s for a reply from {nodes}", args.limit().as_secs());
             // The call continues during the check, so that a slow check cannot make it time out.
             tokio::select! {
                 biased;
                 answered = report_delay(&mut answer, async { delay }) => answered,
-                Err(wrong) = check_ports(args, args.nodes.len()) => return Err(wrong),
+                Err(wrong) = check_ports(args, args.addresses().len()) => return Err(wrong),
             }
         }
     };
@@ -121,7 +121,7 @@ fn unreachable(args: &Cluster, error: &Error) -> CommandError {
     match error {
         Error::Unavailable(detail) if detail.reason.is_empty() => CommandError::machine(format!(
             "no node answers at {}: {detail}; name a running one with --node HOST:PORT",
-            args.nodes.join(", ")
+            args.addresses().join(", ")
         )),
         _ => failed(args, error),
     }
@@ -149,8 +149,9 @@ pub(super) fn has_host_and_port(address: &str) -> bool {
 /// Fails if at least this many of the addresses have the wrong protocol or the wrong TLS.
 async fn check_ports(args: &Cluster, at_least: usize) -> Result<(), CommandError> {
     let tls = args.login.tls.connector()?;
+    let addresses = args.addresses();
     let checks =
-        args.nodes.iter().map(|node| ports::obstacle(node, Port::Grpc, tls.as_ref(), args.limit()));
+        addresses.iter().map(|node| ports::obstacle(node, Port::Grpc, tls.as_ref(), args.limit()));
     let found: Vec<String> = join_all(checks).await.into_iter().flatten().collect();
     if found.len() < at_least { Ok(()) } else { Err(CommandError::request(found.join("; "))) }
 }
@@ -209,12 +210,12 @@ pub(super) fn failed(args: &Cluster, error: &Error) -> CommandError {
                  another user with --user. If that user is off or nobody can log in, see \
                  --data-dir in `weir user add --help`",
                 path.display(),
-                args.nodes.join(", ")
+                args.addresses().join(", ")
             ),
             None => format!(
                 "{} requires a password: name the file that has it with --password-file FILE or \
                  WEIR_PASSWORD_FILE",
-                args.nodes.join(", ")
+                args.addresses().join(", ")
             ),
         }),
         Error::Unexpected(detail) if detail.reason.is_empty() => {
@@ -222,7 +223,7 @@ pub(super) fn failed(args: &Cluster, error: &Error) -> CommandError {
             CommandError::request(format!(
                 "{} is not a gRPC port for clients{separator}{detail}; do not use the port for \
                  peers",
-                args.nodes.join(", ")
+                args.addresses().join(", ")
             ))
         }
         Error::Unavailable(_) | Error::Unknown(_) | Error::Exhausted(_) => {
@@ -241,7 +242,7 @@ pub(super) fn failed(args: &Cluster, error: &Error) -> CommandError {
 /// A client for these nodes, with the login and the timeout of `args`.
 pub(super) fn client(
     args: &Cluster,
-    nodes: impl Iterator<Item = String>,
+    nodes: impl IntoIterator<Item = String>,
 ) -> Result<Client, CommandError> {
     client_within(args.limit(), args, nodes)
 }
@@ -250,7 +251,7 @@ pub(super) fn client(
 pub(super) fn client_within(
     limit: Duration,
     args: &Cluster,
-    nodes: impl Iterator<Item = String>,
+    nodes: impl IntoIterator<Item = String>,
 ) -> Result<Client, CommandError> {
     let builder = Client::builder(nodes).timeout(limit);
     args.login.apply(builder)?.build().map_err(|error| failed(args, &error))

@@ -20,3 +20,21 @@ pub(super) fn ask(danger: &str) -> Result<(), CommandError> {
         _ => Err(CommandError::request("nothing was changed")),
     }
 }
+
+/// Asks only at a terminal, and otherwise says what will happen: scripts have always run this change without --yes.
+pub(super) fn ask_or_tell(danger: &str, yes: bool) -> Result<(), CommandError> {
+    if !yes && stdin().is_terminal() {
+        return ask(danger);
+    }
+    out::note(danger);
+    Ok(())
+}
+
+/// A number of entries, which an older node or a missing permission may leave unknown.
+pub(super) fn entries(count: Option<u64>) -> String {
+    match count {
+        Some(1) => "1 entry".to_owned(),
+        Some(count) => format!("{count} entries"),
+        None => "the entries".to_owned(),
+    }
+}

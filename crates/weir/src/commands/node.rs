@@ -93,7 +93,7 @@ fn with_client<T>(
             Error::Unavailable(detail) if detail.reason.is_empty() => {
                 CommandError::machine(format!(
                     "no member answers at {}: {detail}; `weir status` says which nodes are down",
-                    args.nodes.join(", ")
+                    args.addresses().join(", ")
                 ))
             }
             error => cluster::failed(args, &error),
@@ -113,8 +113,8 @@ pub(super) async fn connect_to_all(args: &Cluster) -> Result<Client, CommandErro
         .nodes
         .iter()
         .map(|node| node.grpc.clone())
-        .filter(|it| cluster::check(it).is_ok() && !args.nodes.contains(it));
-    let client = cluster::client(args, args.nodes.iter().cloned().chain(others))?;
+        .filter(|it| cluster::check(it).is_ok() && !args.addresses().contains(it));
+    let client = cluster::client(args, args.addresses().into_iter().chain(others))?;
     cluster::stay_with(args, &client, &known)?;
     Ok(client)
 }

@@ -16,8 +16,13 @@ use port_common::entry_json;
 pub(crate) fn run(args: &cli::Read) -> Result<(), CommandError> {
     let range = Range {
         stream: args.stream.clone().into(),
-        start: args.from.as_deref().map(|text| id(text, 0)).transpose()?,
-        end: args.to.as_deref().map(|text| id(text, u64::MAX)).transpose()?,
+        start: args
+            .from
+            .as_deref()
+            .map(|text| cli::values::position(text, 0))
+            .transpose()
+            .map_err(invalid)?,
+        end: args.to.as_deref().map(cli::values::last_position).transpose().map_err(invalid)?,
         limit: args.limit,
         reverse: args.reverse,
     };
@@ -44,8 +49,8 @@ pub(crate) fn run(args: &cli::Read) -> Result<(), CommandError> {
     })
 }
 
-fn id(text: &str, seq: u64) -> Result<EntryId, CommandError> {
-    cli::values::position(text, seq).map_err(|error| CommandError::request(error.to_string()))
+fn invalid(error: impl ToString) -> CommandError {
+    CommandError::request(error.to_string())
 }
 
 /// `length` is that of the whole stream, if it is known.
@@ -168,8 +173,8 @@ mod tests {
 
     #[test]
     fn milliseconds_alone_are_a_valid_id() {
-        assert_eq!(id("7", 0), Ok(EntryId::new(7, 0)));
-        assert_eq!(id("7-3", 0), Ok(EntryId::new(7, 3)));
-        assert!(id("7-", 0).is_err());
+        assert_eq!(cli::values::position("7", 0), Ok(EntryId::new(7, 0)));
+        assert_eq!(cli::values::position("7-3", 0), Ok(EntryId::new(7, 3)));
+        assert!(cli::values::position("7-", 0).is_err());
     }
 }

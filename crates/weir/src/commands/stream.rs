@@ -3,17 +3,18 @@
 pub(super) mod defaults;
 mod retention;
 mod scheduled;
+mod trim;
 
 use bytesize::ByteSize;
 use futures::TryStreamExt;
 use serde_json::{Value, json};
-use weir_client::{Retention, StreamStatus, Trim};
+use weir_client::{Retention, StreamStatus};
 
 use super::cluster::with_client;
 use super::confirm;
 use super::listing::{self, Row, duration, or_dash};
 use crate::cli::stream::{Command, Remove};
-use crate::cli::values::{implausible_time_warning, ms};
+use crate::cli::values::ms;
 use crate::command_error::CommandError;
 use crate::out::{self, word};
 use port_common::entry_json::Text;
@@ -30,19 +31,7 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
             }
         }),
         Command::Set(args) => crate::runtime::block_on(retention::set(args)),
-        Command::Trim(args) => with_client(&args.common.cluster, async |client| {
-            // Trimming a mistyped key would succeed.
-            let last_id = client.describe(args.stream.clone()).await?.last_id;
-            args.before
-                .and_then(|it| implausible_time_warning(it, last_id))
-                .into_iter()
-                .for_each(out::note);
-            let trim = args.keep_newest.map(Trim::Newest).or(args.before.map(Trim::From));
-            let trim = trim.expect("one of the two arguments is required");
-            let removed = client.trim(args.stream.clone(), trim).await?;
-            listing::print_counts(&[("removed", removed)], args.common.json);
-            Ok(())
-        }),
+        Command::Trim(args) => trim::run(args),
         Command::Scheduled(args) => {
             with_client(&args.common.cluster, async |client| scheduled::list(client, args).await)
         }
@@ -55,11 +44,14 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
 fn remove(args: &Remove) -> Result<(), CommandError> {
     let Remove { stream, yes, common } = args;
     let found = with_client(&common.cluster, async |client| client.describe(stream.clone()).await)?;
-    if !yes {
-        confirm::ask(&format!(
-            "this deletes {stream} for good: its entries ({}), groups and scheduled entries",
-            found.length
-        ))?;
+    let danger = format!(
+        "this deletes {stream} for good: its entries ({}), groups and scheduled entries",
+        found.length
+    );
+    if *yes {
+        out::note(danger)
+    } else {
+        confirm::ask(&danger)?
     }
     let existed =
         with_client(&common.cluster, async |client| client.delete_stream(stream.clone()).await)?;

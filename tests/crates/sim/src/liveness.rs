@@ -105,7 +105,7 @@ async fn restart_with_mild_fault(cluster: &mut Cluster, is_busy: bool) -> u64 {
     let ailing = healthy.remove(cluster.entropy.below(healthy.len() as u64) as usize);
     cluster.kill(ailing);
     sleep(OUTAGE_MAX).await;
-    cluster.start(ailing).await;
+    cluster.start(ailing).await.expect("its disk has no fault");
     faults::inject_mild(cluster, ailing);
     cluster.options.faults_for = MILD_FAULT_LASTS;
     let clients = Clients::start(cluster, &healthy, is_busy).await;

@@ -83,7 +83,7 @@ class Controls(_message.Message):
     def __init__(self, order_by: _Optional[str] = ..., order_by_bytes: _Optional[bytes] = ..., pending_max: _Optional[int] = ..., jitter_percent: _Optional[int] = ...) -> None: ...
 
 class Holds(_message.Message):
-    __slots__ = ("paused", "pause_left_ms", "blocked_count", "blocking_keys", "keys_in_line", "rate_wait_ms", "backlog", "backlog_full", "largest_keys", "pending_full", "no_worker")
+    __slots__ = ("paused", "pause_left_ms", "blocked_count", "blocking_keys", "keys_in_line", "rate_wait_ms", "backlog", "backlog_full", "largest_keys", "pending_full", "no_worker", "oldest_unacknowledged_id")
     PAUSED_FIELD_NUMBER: _ClassVar[int]
     PAUSE_LEFT_MS_FIELD_NUMBER: _ClassVar[int]
     BLOCKED_COUNT_FIELD_NUMBER: _ClassVar[int]
@@ -95,6 +95,7 @@ class Holds(_message.Message):
     LARGEST_KEYS_FIELD_NUMBER: _ClassVar[int]
     PENDING_FULL_FIELD_NUMBER: _ClassVar[int]
     NO_WORKER_FIELD_NUMBER: _ClassVar[int]
+    OLDEST_UNACKNOWLEDGED_ID_FIELD_NUMBER: _ClassVar[int]
     paused: bool
     pause_left_ms: int
     blocked_count: int
@@ -106,7 +107,8 @@ class Holds(_message.Message):
     largest_keys: _containers.RepeatedCompositeFieldContainer[KeyBacklog]
     pending_full: bool
     no_worker: bool
-    def __init__(self, paused: bool = ..., pause_left_ms: _Optional[int] = ..., blocked_count: _Optional[int] = ..., blocking_keys: _Optional[_Iterable[_Union[BlockingKey, _Mapping]]] = ..., keys_in_line: _Optional[int] = ..., rate_wait_ms: _Optional[int] = ..., backlog: _Optional[int] = ..., backlog_full: bool = ..., largest_keys: _Optional[_Iterable[_Union[KeyBacklog, _Mapping]]] = ..., pending_full: bool = ..., no_worker: bool = ...) -> None: ...
+    oldest_unacknowledged_id: _types_pb2.EntryId
+    def __init__(self, paused: bool = ..., pause_left_ms: _Optional[int] = ..., blocked_count: _Optional[int] = ..., blocking_keys: _Optional[_Iterable[_Union[BlockingKey, _Mapping]]] = ..., keys_in_line: _Optional[int] = ..., rate_wait_ms: _Optional[int] = ..., backlog: _Optional[int] = ..., backlog_full: bool = ..., largest_keys: _Optional[_Iterable[_Union[KeyBacklog, _Mapping]]] = ..., pending_full: bool = ..., no_worker: bool = ..., oldest_unacknowledged_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ...) -> None: ...
 
 class KeyBacklog(_message.Message):
     __slots__ = ("value", "value_bytes", "blocked_count", "pending_count")

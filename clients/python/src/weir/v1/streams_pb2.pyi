@@ -498,3 +498,21 @@ class GroupDescription(_message.Message):
     entries_read: int
     lag: int
     def __init__(self, name: _Optional[bytes] = ..., consumers_count: _Optional[int] = ..., pending_count: _Optional[int] = ..., last_delivered_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., entries_read: _Optional[int] = ..., lag: _Optional[int] = ...) -> None: ...
+
+class CountEntriesRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "start", "end")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    start: _types_pb2.EntryId
+    end: _types_pb2.EntryId
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., start: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., end: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ...) -> None: ...
+
+class CountEntriesResponse(_message.Message):
+    __slots__ = ("count",)
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    count: int
+    def __init__(self, count: _Optional[int] = ...) -> None: ...

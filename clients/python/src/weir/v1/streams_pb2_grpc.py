@@ -91,6 +91,11 @@ class StreamsStub(object):
                 request_serializer=weir_dot_v1_dot_streams__pb2.SetRetentionRequest.SerializeToString,
                 response_deserializer=weir_dot_v1_dot_streams__pb2.SetRetentionResponse.FromString,
                 _registered_method=True)
+        self.CountEntries = channel.unary_unary(
+                '/weir.v1.Streams/CountEntries',
+                request_serializer=weir_dot_v1_dot_streams__pb2.CountEntriesRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_streams__pb2.CountEntriesResponse.FromString,
+                _registered_method=True)
         self.TrimStream = channel.unary_unary(
                 '/weir.v1.Streams/TrimStream',
                 request_serializer=weir_dot_v1_dot_streams__pb2.TrimStreamRequest.SerializeToString,
@@ -215,6 +220,13 @@ class StreamsServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def CountEntries(self, request, context):
+        """Counts the entries in a range of ids, without reading most of them. A missing stream has none.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def TrimStream(self, request, context):
         """Removes the oldest entries of a stream. A missing stream has none.
         """
@@ -315,6 +327,11 @@ def add_StreamsServicer_to_server(servicer, server):
                     servicer.SetRetention,
                     request_deserializer=weir_dot_v1_dot_streams__pb2.SetRetentionRequest.FromString,
                     response_serializer=weir_dot_v1_dot_streams__pb2.SetRetentionResponse.SerializeToString,
+            ),
+            'CountEntries': grpc.unary_unary_rpc_method_handler(
+                    servicer.CountEntries,
+                    request_deserializer=weir_dot_v1_dot_streams__pb2.CountEntriesRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_streams__pb2.CountEntriesResponse.SerializeToString,
             ),
             'TrimStream': grpc.unary_unary_rpc_method_handler(
                     servicer.TrimStream,
@@ -646,6 +663,33 @@ class Streams(object):
             '/weir.v1.Streams/SetRetention',
             weir_dot_v1_dot_streams__pb2.SetRetentionRequest.SerializeToString,
             weir_dot_v1_dot_streams__pb2.SetRetentionResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CountEntries(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Streams/CountEntries',
+            weir_dot_v1_dot_streams__pb2.CountEntriesRequest.SerializeToString,
+            weir_dot_v1_dot_streams__pb2.CountEntriesResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -8,8 +8,9 @@ use port_common::group::GroupCall;
 use port_common::group::workers::has_no_worker;
 use streams::command::Command;
 use streams::controls::{BlockingKey, Holds, KeyBacklog, Pause};
+use streams::query::Query;
 use streams::quotas::QuotaUsage;
-use streams::reply::GroupStatus;
+use streams::reply::{GroupStatus, Reply};
 use weir_proto::v1;
 
 use super::messages;
@@ -56,8 +57,20 @@ pub(super) async fn holds(
     let holds = call.backend.holds(&call.key, &call.group, keys_max).await?;
     Ok(v1::Holds {
         no_worker: lacks_worker(&call, &holds).await.unwrap_or(false),
+        oldest_unacknowledged_id: if holds.blocked_count > 0 {
+            oldest_unacknowledged(&call).await
+        } else {
+            None
+        },
         ..message(holds)
     })
+}
+
+/// `None` also if the cluster's format lacks the query.
+async fn oldest_unacknowledged(call: &GroupCall) -> Option<v1::EntryId> {
+    let query = Query::OldestUnacknowledged { key: call.key.clone(), group: call.group.clone() };
+    let Ok(Reply::Ids(ids)) = call.backend.read(query).await else { return None };
+    ids.first().copied().map(convert::id_message)
 }
 
 /// Whether the group lacks a worker. Fails for a user who may not see the group's consumers.
@@ -106,6 +119,7 @@ fn message(holds: Holds) -> v1::Holds {
         largest_keys: holds.largest.into_iter().flatten().map(backlog_message).collect(),
         pending_full: holds.is_pending_full,
         no_worker: false,
+        oldest_unacknowledged_id: None,
     }
 }
 

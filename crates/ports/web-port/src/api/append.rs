@@ -4,7 +4,9 @@ use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
 use base::{EntryId, Feature, Format};
+use bytes::Bytes;
 use port_common::append::{self, Entries, RequestName};
+use port_common::backend::Backend;
 use port_common::entry_json::Text;
 use port_common::failure::{CallFailure, Outcome};
 use port_common::rights::Operation;
@@ -32,8 +34,8 @@ pub(super) async fn run(
     let backend =
         request.doing(if when.is_some() { Operation::Schedule } else { Operation::Append })?;
     let idempotency_key = idempotency_key(request.headers)?;
-    let last_id = condition(request.headers)?;
-    if last_id.is_some() && when.is_some() {
+    let allowed_ids = allowed_last_ids(request.headers)?;
+    if !allowed_ids.is_empty() && when.is_some() {
         return Err(CallFailure::invalid(
             "BAD_PARAMETER",
             "a scheduled entry cannot have a condition",
@@ -58,6 +60,7 @@ pub(super) async fn run(
         return Ok(response::json(StatusCode::OK, json!({ "name": Text(&name) }).to_string()));
     }
     let Entries { all, is_list } = entries;
+    let last_id = expected_id(&backend, &key, &allowed_ids).await?;
     let answers = append::run(&backend, &key, all, producer, last_id).await;
     if is_list {
         return Ok(respond_to_list(&answers));
@@ -80,17 +83,40 @@ fn when(params: &Params) -> Result<Option<When>, CallFailure> {
     }
 }
 
-/// The last id that the stream must have for a conditional append: the id in `If-Match`, or 0-0 for
-/// `If-None-Match: *`. `If-Match: *` sets no condition.
-fn condition(headers: &HeaderMap) -> Result<Option<EntryId>, CallFailure> {
-    let values = Vec::from_iter(
-        headers.get_all(header::IF_MATCH).iter().map(|it| String::from_utf8_lossy(it.as_bytes())),
-    );
-    if values.is_empty() || values == ["*"] {
-        let must_be_new = headers.get(header::IF_NONE_MATCH).is_some_and(|it| it == "*");
-        return Ok(must_be_new.then_some(EntryId::MIN));
-    }
-    params::id("If-Match", values.join(", ").trim_matches('"')).map(Some)
+/// The ids of which one must be the stream's last for a conditional append: those in `If-Match`, or 0-0 for
+/// `If-None-Match: *`. Empty if there is no condition, as with `If-Match: *`.
+fn allowed_last_ids(headers: &HeaderMap) -> Result<Vec<EntryId>, CallFailure> {
+    let tags = |name| {
+        let tags = headers
+            .get_all(name)
+            .into_iter()
+            .flat_map(|it| it.as_bytes().split(|byte| *byte == b','));
+        Vec::from_iter(tags.map(|tag| String::from_utf8_lossy(tag.trim_ascii())))
+    };
+    let matching = Some(tags(header::IF_MATCH)).filter(|tags| *tags != ["*"]).unwrap_or_default();
+    let ids: Vec<_> = matching
+        .iter()
+        .map(|tag| params::id("If-Match", tag.trim_matches('"')))
+        .collect::<Result<_, _>>()?;
+    let message = match &tags(header::IF_NONE_MATCH)[..] {
+        [] => return Ok(ids),
+        others if others != ["*"] => {
+            "`If-None-Match` can only be *; name the expected last id in `If-Match`"
+        }
+        _ if ids.is_empty() || ids.contains(&EntryId::MIN) => return Ok(vec![EntryId::MIN]),
+        _ => "`If-None-Match: *` demands a new stream, which contradicts `If-Match`",
+    };
+    Err(CallFailure::invalid("BAD_PARAMETER", message))
+}
+
+/// The id that the append checks. Of several, it is the one that is the stream's last id now, if any.
+async fn expected_id(
+    backend: &Backend,
+    key: &Bytes,
+    allowed: &[EntryId],
+) -> Result<Option<EntryId>, CallFailure> {
+    let present = if allowed.len() > 1 { Some(backend.last_id(key).await?) } else { None };
+    Ok(present.filter(|id| allowed.contains(id)).or(allowed.first().copied()))
 }
 
 fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, CallFailure> {

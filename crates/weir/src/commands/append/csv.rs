@@ -12,10 +12,14 @@ use csv::ByteRecord;
 use super::error::ENTRY_BYTES_MAX;
 use super::error::{Flaw, InputError};
 use super::record::{Place, Record, Records};
+use crate::out;
 
 /// The separators that are detected in the first line. A tab wins over the others, because column
 /// names contain no tabs.
 const SEPARATORS: [u8; 4] = *b"\t,;|";
+
+/// The most bytes of a value that a warning repeats.
+const SHOWN_BYTES_MAX: usize = 40;
 
 /// The rows of a table after its header.
 pub(super) struct Table<R> {
@@ -23,6 +27,8 @@ pub(super) struct Table<R> {
     /// The columns' names. A column with an empty name must have no values.
     names: Vec<Bytes>,
     row: ByteRecord,
+    /// The line of the header, until the first entry has been read.
+    header_line: Option<u64>,
 }
 
 impl<R: BufRead> Table<R> {
@@ -74,7 +80,7 @@ impl<R: BufRead> Table<R> {
         reader.get_mut().open_rows.clear();
         let names = row.iter().map(|name| text(name.trim_ascii())).collect::<Result<_, _>>();
         let names = names.map_err(|flaw| flaw.at(line))?;
-        Ok(Self { reader, names, row })
+        Ok(Self { reader, names, row, header_line: Some(line) })
     }
 
     /// The current row as the fields of an entry.
@@ -110,6 +116,17 @@ impl<R: BufRead> Records for Table<R> {
                 continue;
             }
             let fields = self.fields().map_err(|flaw| flaw.at(line))?;
+            // A title above several columns makes their rows too long, which is an error.
+            if let (Some(header_line), [(name, value)]) = (self.header_line.take(), &fields[..])
+                && line > header_line + 1
+            {
+                out::note(format!(
+                    "warning: {:?} in line {header_line} is taken for the header, and {:?} for the first value. \
+                     If that line is a title, remove it",
+                    String::from_utf8_lossy(name),
+                    String::from_utf8_lossy(&value[..value.len().min(SHOWN_BYTES_MAX)]),
+                ));
+            }
             return Ok(Some(Record { place: Place::Line(line), id: None, fields }));
         }
     }

@@ -40,7 +40,7 @@ impl<'a> Surveyor<'a> {
         choice: Choice,
     ) -> Result<Self, CommandError> {
         let (client, other_clusters) = cluster::connect_choosing(args, choice).await?;
-        let brief = cluster::client_within(BRIEF_TIMEOUT, args, args.nodes.iter().cloned())?;
+        let brief = cluster::client_within(BRIEF_TIMEOUT, args, args.addresses())?;
         Ok(Self { args, client, brief, tls: args.login.tls.connector()?, other_clusters })
     }
 
