@@ -1,6 +1,7 @@
 //! What the tests of the whole product share: clusters of real processes, clients, load, faults, and the fault
 //! campaigns of `scripts/`. Nodes are observed as clients observe them, never from inside.
 
+mod balancer;
 pub mod blocked;
 pub mod cargo;
 pub mod client;

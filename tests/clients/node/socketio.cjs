@@ -16,10 +16,12 @@ async function open(port, name) {
 
 async function main() {
   const [port, name, seconds] = args();
-  const [one, two] = [await open(port, name), await open(port, name)];
+  const [one, two, three] = [await open(port, name), await open(port, name), await open(port, name)];
   const heard = [];
   two.io.on("told", (number) => heard.push(number));
   await sleep(500);
+  // `fetchSockets()` and acknowledgements wait for as many servers as this counts.
+  assert.strictEqual(await three.io.of("/").adapter.serverCount(), 3);
   const ends = Date.now() + seconds * 1000;
   let told = 0;
   while (Date.now() < ends) {

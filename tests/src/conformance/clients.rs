@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 
+use crate::balancer::Balancer;
 use crate::cluster::{Cluster, Node};
 use crate::patience::HANG_LIMIT;
 use crate::wait;
@@ -142,22 +143,25 @@ impl Program {
         Ok(last)
     }
 
-    /// Runs it against another node while the leader is killed and started again. Returns the last line of output.
+    /// Runs it behind a load balancer for the other nodes, while the leader is killed and started again. Returns the
+    /// last line of output.
     ///
     /// # Errors
     /// It failed; contains its output.
     pub fn through_a_kill(&self, cluster: &mut Cluster, dir: &Path) -> anyhow::Result<String> {
         let leader = cluster.leader_of_most().unwrap_or_default();
-        let other = (leader + 1) % cluster.nodes.len();
-        let address = cluster.nodes[other].resp();
+        let mut others = Vec::from_iter(cluster.nodes.iter().map(Node::resp));
+        others.remove(leader);
+        let balancer = Balancer::start(others)?;
+        let address = &balancer.address;
         let said = if self.pauses {
-            let child = self.start_until_paused(dir, &address)?;
+            let child = self.start_until_paused(dir, address)?;
             cluster.nodes[leader].kill();
             let said = finish(child);
             cluster.nodes[leader].start()?;
             said
         } else {
-            let child = self.start(dir, &address, SECONDS.1)?;
+            let child = self.start(dir, address, SECONDS.1)?;
             wait::pause(BEFORE_KILL);
             cluster.nodes[leader].kill();
             wait::pause(AWAY);

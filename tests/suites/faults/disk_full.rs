@@ -142,6 +142,9 @@ fn with_full_disks_on_a_majority_appends_are_refused_and_space_can_still_be_free
     assert_eq!(client.text("XLEN s"), format!(":{added}"), "acknowledged entries are missing");
     assert!(client.text("XGROUP CREATE s other 0").starts_with("-DISKFULL"));
     assert!(client.text("EVAL redis.call('xadd',KEYS[1],'*',1,2) 1 s").starts_with("-DISKFULL"));
+    let computed = "EVAL return(redis.call(unpack(ARGV))) 1 s";
+    assert!(client.text(&format!("{computed} XADD s * f v")).starts_with("-DISKFULL"));
+    assert_eq!(client.text(&format!("{computed} PUBLISH c m")), ":0");
     assert_eq!(client.text("EVAL return(redis.call('xdel',KEYS[1],1)) 1 s"), ":0");
     assert_eq!(client.text(&format!("XACK s g {id}")), ":1");
     assert_eq!(client.text(&format!("XDEL s {id}")), ":1");

@@ -35,6 +35,7 @@ mod overload;
 mod power_cut;
 mod probes;
 mod production;
+mod pubsub;
 mod regions;
 mod released;
 mod replace;

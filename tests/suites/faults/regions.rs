@@ -207,3 +207,20 @@ fn a_fence_that_has_not_arrived_is_withdrawn_at_the_promoted_node() {
     wait_for_problems(&deployment, 0, &["other_cluster"]);
     wait_for_reply(&deployment, 0, "DEL none", ":0");
 }
+
+#[test]
+fn a_fence_ends_the_waits_for_deliveries() {
+    let mut deployment = with_standby(1);
+    ask(&deployment, 0, "XGROUP CREATE jobs g $");
+    deployment.nodes.iter_mut().for_each(Node::kill);
+    deployment.run("promote --fence --yes --config node-2/node.toml").unwrap();
+    deployment.nodes[0].start().unwrap();
+    wait_for_reply(&deployment, 0, "DEL none", ":0");
+    let connect = || deployment.client(&deployment.nodes[0].resp()).unwrap();
+    let mut worker = connect();
+    worker.send_line("XREADGROUP GROUP g c BLOCK 0 STREAMS jobs >").unwrap();
+    tests::blocked::until_blocked(&mut connect(), 1).unwrap();
+    deployment.nodes[1].start().unwrap();
+    let reply = worker.reply().unwrap().to_string();
+    assert!(reply.starts_with("-READONLY"), "{reply}");
+}

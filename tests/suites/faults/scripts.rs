@@ -272,15 +272,19 @@ fn a_script_runs_once_and_whole_while_its_leader_is_killed() {
 }
 
 #[test]
-fn only_a_user_of_all_keys_may_use_undeclared_ones_and_a_denied_watch_guards_its_exec() {
+fn undeclared_keys_obey_the_patterns_of_the_user_and_a_denied_watch_guards_its_exec() {
     const READ: &str = "return redis.call('GET', ARGV[1])";
     let cluster = Cluster::start(&Options::one_node()).unwrap();
     let mut admin = cluster.client(0);
     admin.ask("SET {a}secret 7");
     let mut user = cluster.client(0);
-    for (keys, may_read) in
-        [("~*", true), ("~a %W~*", false), ("~a (+set ~*)", false), ("~a", false)]
-    {
+    for (keys, may_read) in [
+        ("~*", true),
+        ("~a %R~{a}*", true),
+        ("~a %W~*", false),
+        ("~a (+set ~*)", false),
+        ("~a", false),
+    ] {
         admin.ask(&format!("ACL SETUSER u reset on >secret +@all {keys}"));
         user.ask("AUTH u secret");
         let reply = eval(&mut user, READ, "1 a {a}secret").to_string();
@@ -290,4 +294,42 @@ fn only_a_user_of_all_keys_may_use_undeclared_ones_and_a_denied_watch_guards_its
     user.ask("MULTI");
     user.ask("SET a 1");
     assert!(user.text("EXEC").starts_with("-EXECABORT"));
+}
+
+#[test]
+fn a_computed_command_runs_with_the_permissions_of_its_user() {
+    const RUN: &str = "return redis.call(unpack(ARGV))";
+    let cluster = Cluster::start(&Options::one_node()).unwrap();
+    let mut client = cluster.client(0);
+    client.ask("ACL SETUSER u on >secret +@all -del ~{app}:* %R~{app}shared &news");
+    client.ask("AUTH u secret");
+    let mut run = |call| eval(&mut client, RUN, &format!("1 {{app}}:a {call}")).to_string();
+    assert_eq!(run("XADD {app}:b 1 f v"), "'1-0'");
+    assert_eq!(run("XLEN {app}shared"), ":0");
+    assert_eq!(run("PUBLISH news m"), ":0");
+    for denied in
+        ["DEL {app}:b", "SET {app}shared v", "GET {app}other", "PUBLISH other m", "FLUSHALL"]
+    {
+        assert!(run(denied).starts_with('-'), "{denied}");
+    }
+    assert_eq!(run("XLEN {app}:b"), ":1");
+}
+
+#[test]
+fn after_a_split_a_script_that_leaves_its_slot_is_undone_but_a_failing_one_is_not() {
+    const MOVE: &str =
+        "redis.call('ZREM', KEYS[1], 'job') return redis.call('XADD', ARGV[1], 1, 'f', 'v')";
+    let cluster = Cluster::start(&Options::one_shard()).unwrap();
+    shell::printed(&cluster, &["shards", "split"], "");
+    let mut client = cluster.client(0);
+    // The last append repeats an id, which is an error in Redis, too.
+    for (target, fails, left) in
+        [("elsewhere", true, ":1"), ("{app}:jobs", false, ":0"), ("{app}:jobs", true, ":0")]
+    {
+        client.ask("ZADD {app}:due 1 job");
+        let reply = eval(&mut client, MOVE, &format!("1 {{app}}:due {target}"));
+        assert_eq!(reply.as_error().is_some(), fails, "{target}: {reply}");
+        assert_eq!(client.text("ZCARD {app}:due"), left, "{target}");
+    }
+    cluster.wait_equal(HANG_LIMIT).unwrap();
 }

@@ -24,6 +24,7 @@ const ORDERS: &[(&str, &[&str])] = &[
             "fatal",
             "tasks",
             "disk",
+            "transfer_record",
             "common",
             "local",
             "standby",

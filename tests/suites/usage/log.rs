@@ -3,6 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures::TryStreamExt;
+use tests::cluster::Cluster;
 use tests::grpc::block_on;
 use tests::shell::{printed, refused};
 use tokio::sync::Notify;
@@ -37,13 +38,63 @@ fn the_command_line_searches_replays_and_warns_of_slips() {
         ("-s log --from 1600000000", "write 1600000000000"),
         ("-s log --from 1d", "were trimmed"),
     ] {
-        let line = format!("read --node {} {line}", cluster.nodes[0].grpc());
-        let output = tests::cluster::run(&words(&line)).unwrap();
-        assert!(
-            output.status.success() && String::from_utf8_lossy(&output.stderr).contains(warning),
-            "{output:?}"
-        );
+        let (_, said) = outputs(&cluster, &format!("read {line}"));
+        assert!(said.contains(warning), "{said}");
     }
+}
+
+/// Runs a command that must succeed. Returns its standard output and its standard error.
+fn outputs(cluster: &Cluster, line: &str) -> (String, String) {
+    let line = format!("{line} --node {}", cluster.nodes[0].grpc());
+    let output = tests::cluster::run(&words(&line)).unwrap();
+    assert!(output.status.success(), "{output:?}");
+    (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
+}
+
+#[test]
+fn a_trim_says_what_it_has_understood_and_asks_no_script() {
+    let cluster = one_node();
+    let ids = ["1700000000000", "1700000000001", "1750000000000"];
+    cluster.client(0).ask_all(ids.map(|id| format!("XADD dated {id} f v"))).unwrap();
+    let (printed, said) =
+        outputs(&cluster, "stream trim -s dated --before 2024-06-15T12:00Z --json");
+    assert_eq!(printed.trim(), r#"{"removed":2}"#);
+    assert!(["2 entries", "2024-06-1", "leaves 1"].iter().all(|it| said.contains(it)), "{said}");
+    let (_, said) = outputs(&cluster, "stream trim -s dated --before 20261201000000");
+    assert!(["2612-", "leaves it empty"].iter().all(|it| said.contains(it)), "{said}");
+}
+
+#[test]
+fn a_seek_to_the_end_skips_blocked_entries_and_its_way_back_restores_them() {
+    let cluster = one_node();
+    let mut client = cluster.client(0);
+    for control in ["ORDERBY", "FAIRBY"] {
+        client.ask_all((1..=20).map(|id| format!("XADD {control} {id} k a"))).unwrap();
+        client.ask(&format!("XGROUP CREATE {control} g 0"));
+        client.ask(&format!("XGROUP SETPOLICY {control} g {control} k"));
+        client.ask(&format!("XREADGROUP GROUP g c COUNT 1 STREAMS {control} >"));
+        let seek = format!("group seek -s {control} -g g --yes --to");
+        let (printed, said) = outputs(&cluster, &format!("{seek} end"));
+        assert!(said.contains("skips 19 entries"), "{said}");
+        client.ask(&format!("XACK {control} g 1"));
+        assert!(!client.text(&format!("XREADGROUP GROUP g c STREAMS {control} >")).contains("'k'"));
+        let way_back = printed.split_whitespace().last().unwrap();
+        assert!(json_of(&cluster, &format!("{seek} {way_back}"))["lag"].as_u64() >= Some(19));
+    }
+}
+
+#[test]
+fn a_title_above_a_single_column_gets_a_warning() {
+    let cluster = one_node();
+    let file = cluster.dir().join("titled.csv");
+    std::fs::write(&file, "Customers\r\n\r\nemail\r\nann@example.com\r\n").unwrap();
+    let mut append = tests::cluster::weir_command().unwrap();
+    append.args(words("append -s titled --csv --node")).arg(cluster.nodes[0].grpc());
+    let output = append.stdin(std::fs::File::open(file).unwrap()).output().unwrap();
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains(r#""Customers" in line 1"#),
+        "{output:?}"
+    );
 }
 
 #[test]

@@ -49,3 +49,17 @@ fn every_node_that_is_configured_so_notifies_of_changed_keys() {
         }
     }
 }
+
+#[test]
+fn pubsub_counts_the_subscribers_of_all_nodes_except_on_the_cluster_port() {
+    let cluster = three_nodes();
+    let mut subscribers = clients(&cluster, &["SUBSCRIBE counted", "SSUBSCRIBE counted"]);
+    subscribers[2].ask("SUBSCRIBE counted-once");
+    for (node, mut client) in cluster.nodes.iter().zip(clients(&cluster, &[])) {
+        assert_eq!(client.text("PUBSUB NUMSUB counted none"), "*4['counted', :3, 'none', :0]");
+        assert_eq!(client.text("PUBSUB SHARDNUMSUB counted"), "*2['counted', :3]");
+        assert_eq!(client.text("PUBSUB CHANNELS counted*"), "*2['counted', 'counted-once']");
+        let mut cluster_client = Client::open(&node.resp_cluster()).unwrap();
+        assert_eq!(cluster_client.text("PUBSUB NUMSUB counted"), "*2['counted', :1]");
+    }
+}

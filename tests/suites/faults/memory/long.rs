@@ -1,6 +1,8 @@
 //! Fills each kind of state on three nodes with 512 MiB. The kernel's record of each node's peak shows whether a
 //! container with that limit would have killed it.
 
+mod readers;
+
 use std::ops::Range;
 
 use tests::cluster::{Cluster, Options};
@@ -9,6 +11,11 @@ use tests::patience::HANG_LIMIT;
 use super::{create_queue, drain, fill, hoard, info, wait_for_problem};
 
 const LIMIT_BYTES: u64 = 512 << 20;
+
+fn limited_to(bytes: u64) -> Options {
+    Options::one_shard()
+        .with(format!("[limits]\nprocess_memory = {bytes}\n[web]\nenabled = true\n"))
+}
 
 /// The numbers of the items of a round.
 fn numbers(round: u64) -> Range<u64> {
@@ -27,8 +34,7 @@ fn check_peaks(cluster: &Cluster, when: &str) {
 }
 
 fn fill_restart_and_drain(setup: &[&str], kind: &str, round: impl Fn(u64) -> Vec<String>) {
-    let options = Options::one_shard().with(format!("[limits]\nprocess_memory = {LIMIT_BYTES}\n"));
-    let mut cluster = Cluster::start(&options).unwrap();
+    let mut cluster = Cluster::start(&limited_to(LIMIT_BYTES)).unwrap();
     let mut client = cluster.client(0);
     create_queue(&mut client);
     client.ask_all(setup.iter().map(|line| (*line).to_owned()).chain(hoard(0))).unwrap();
@@ -69,6 +75,23 @@ fn blocked_entries_end_no_node() {
 
 #[test]
 #[ignore = "only in the long form"]
+fn request_ids_stop_only_the_appends_that_add_more_of_them() {
+    let cluster = Cluster::start(&limited_to(LIMIT_BYTES / 2)).unwrap();
+    let mut client = cluster.client(0);
+    let append = |it| format!("XADD events IDMP producer {it} MAXLEN ~ 1000 * f v");
+    let first_id = client.ask(&append(0));
+    let refusal = fill(&mut client, |round| numbers(round).map(append).collect());
+    assert!(refusal.contains("IDMP-MAXSIZE"), "{refusal}");
+    assert_eq!(client.ask(&append(0)), first_id);
+    client.ask("XADD events * f v");
+    create_queue(&mut client);
+    client.ask_all(hoard(0)).unwrap();
+    drain(&mut client);
+    check_peaks(&cluster, "full of ids");
+}
+
+#[test]
+#[ignore = "only in the long form"]
 fn request_ids_end_no_node() {
     with_items(&[], "request ids", |it| {
         format!("XADD events:{} IDMP client-{it} {it} * f v", it % 20)
@@ -83,11 +106,34 @@ fn consumers_end_no_node() {
 
 #[test]
 #[ignore = "only in the long form"]
-fn idle_queues_end_no_node() {
+fn paused_queues_end_no_node() {
     with_items(&[], "groups", |it| match it % 2 {
         0 => format!("XGROUP CREATE queue:{it} g 0 MKSTREAM"),
-        _ => format!("XGROUP SETPOLICY queue:{} g ACKWAIT 30000", it - 1),
+        _ => format!("XGROUP PAUSE queue:{} g", it - 1),
     });
+}
+
+#[test]
+#[ignore = "only in the long form"]
+fn finished_jobs_leave_memory() {
+    let mut cluster = Cluster::start(&limited_to(LIMIT_BYTES)).unwrap();
+    let job = "x".repeat(200_000);
+    for customers in [0..1500, 1500..3000] {
+        let mut client = cluster.client(0);
+        for queue in customers {
+            let requests = [
+                format!("XGROUP CREATE {queue} g 0 MKSTREAM"),
+                format!("XGROUP SETPOLICY {queue} g ACKWAIT 30000"),
+                format!("XADD {queue} 1 f {job}"),
+                format!("XREADGROUP GROUP g c STREAMS {queue} >"),
+                format!("XACK {queue} g 1"),
+            ];
+            client.ask_all(requests).unwrap();
+        }
+        check_peaks(&cluster, "finished");
+        cluster.nodes.iter_mut().for_each(|node| node.kill());
+        cluster.start_all().unwrap();
+    }
 }
 
 #[test]

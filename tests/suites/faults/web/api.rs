@@ -199,4 +199,10 @@ fn a_log_is_appended_on_a_condition_searched_and_resumed() {
     cluster.client(0).ask("XTRIM a/b MAXLEN 0");
     assert_eq!(read("after=0"), json!({"entries": []}));
     assert_eq!(read("after=1"), json!({"entries": [], "trimmed_id": ids[2]}));
+
+    let unless_last = format!("If-None-Match: {}", ids[2]);
+    api.append(ENTRY, &["-H", &unless_last]).assert_refused(400, "BAD_PARAMETER");
+    let one_of = format!("If-Match: {}, {}", ids[0], ids[2]);
+    api.append(ENTRY, &["-H", &one_of]).ok();
+    api.append(ENTRY, &["-H", &one_of]).assert_refused(412, "LAST_ID_DIFFERS");
 }

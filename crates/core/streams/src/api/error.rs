@@ -140,14 +140,29 @@ pub enum StringRefusal {
     ConditionOnStream,
 }
 
+impl ScriptRefusal {
+    fn is_limit(&self) -> bool {
+        match self {
+            Self::OverBudget | Self::OverLimit(_) | Self::DiskFull => true,
+            Self::UndeclaredKey(_)
+            | Self::ReadOnly
+            | Self::Undecodable
+            | Self::ChannelDenied
+            | Self::CommandDenied(_)
+            | Self::KeyDenied => false,
+        }
+    }
+}
+
 impl Refusal {
     /// Whether the refusal is caused by a limit that Weir has and Redis doesn't. Such a refusal ends a
     /// transaction or script.
     #[deny(clippy::wildcard_enum_match_arm)]
     #[expect(clippy::too_many_lines, reason = "a table with one line for each refusal")]
     pub fn is_limit(&self) -> bool {
-        use {CollectionRefusal as Collection, ScriptRefusal as Script, StringRefusal as String};
+        use {CollectionRefusal as Collection, StringRefusal as String};
         match self {
+            Self::Script(refusal) => refusal.is_limit(),
             Self::TooBigToCopy
             | Self::TransactionReadsTooMuch
             | Self::ReadTooLarge
@@ -166,8 +181,7 @@ impl Refusal {
             | Self::String(String::TooLong | String::Full)
             | Self::Collection(
                 Collection::TooLong | Collection::Full | Collection::ReplyTooLarge,
-            )
-            | Self::Script(Script::OverBudget | Script::OverLimit(_) | Script::DiskFull) => true,
+            ) => true,
             Self::IdNotAbove
             | Self::ClockAhead
             | Self::IdsExhausted
@@ -205,14 +219,6 @@ impl Refusal {
                 | Collection::IndexOutOfRange
                 | Collection::NotDecimal
                 | Collection::DecimalTooLarge,
-            )
-            | Self::Script(
-                Script::UndeclaredKey(_)
-                | Script::ReadOnly
-                | Script::Undecodable
-                | Script::ChannelDenied
-                | Script::CommandDenied(_)
-                | Script::KeyDenied,
             )
             | Self::Overtaken
             | Self::Misplaced

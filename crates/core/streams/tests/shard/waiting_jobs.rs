@@ -5,6 +5,7 @@ use base::EntryId;
 use streams::command::Stamp;
 use streams::controls::ObstacleKind;
 use streams::limits::{ORDER_BLOCKED_MAX, SNOOZED_WITHOUT_PLACE_MAX};
+use streams::query::Query;
 use streams::reply::{Entry, Reply};
 
 use crate::joined_appends::joined;
@@ -171,4 +172,27 @@ mod long {
             );
         }
     }
+}
+
+#[test]
+fn behind_many_blocked_jobs_few_appends_trim_and_finished_jobs_still_leave() {
+    let mut queue = Queue::new("fairby same", 1500);
+    let length = |queue: &Queue| match queue
+        .shard
+        .answer(Stamp { now_ms: 0 }, &Query::Length { key: "s".into() })
+    {
+        Reply::Count(length) => length,
+        other => panic!("{other:?}"),
+    };
+    let mut trims_count = 0;
+    for _ in 0..1000 {
+        for id in queue.read(READS[0]) {
+            queue.run(&format!("xack s g {id}"));
+        }
+        let before = length(&queue);
+        queue.run("xadd s maxlen ~ 10 acked * same b");
+        trims_count += u64::from(length(&queue) <= before);
+    }
+    assert!((1..=10).contains(&trims_count), "{trims_count}");
+    assert!((1500..1800).contains(&length(&queue)), "{}", length(&queue));
 }

@@ -172,6 +172,9 @@ async fn a_transaction_with_too_large_replies_closes_its_connection_and_changes_
     assert!(client.call("EXEC").await.ends_with(", +PONG]"));
 }
 
+/// Its reply is as large as those that the deaf clients of these tests leave unread.
+const LARGE_READ: &str = "XRANGE s - +";
+
 fn is_busy(reply: &str) -> bool {
     reply.starts_with("-BUSY memory for replies is exhausted")
 }
@@ -187,7 +190,7 @@ async fn clients_that_read_nothing_leave_a_part_of_the_memory_unread_together() 
         assert!(!client.call(&format!("XADD s * f {value}")).await.starts_with('-'));
     }
     let mut deaf = Vec::new();
-    while !is_busy(&client.call("XRANGE s - + COUNT 2").await) {
+    while !is_busy(&client.call(LARGE_READ).await) {
         assert!(deaf.len() < 50, "no read is refused");
         let one = server.client().await;
         (0..8).for_each(|_| drop(one.stream.try_write(&request("XRANGE s - +"))));
@@ -199,16 +202,15 @@ async fn clients_that_read_nothing_leave_a_part_of_the_memory_unread_together() 
     assert!(!client.call("XADD s * f v").await.starts_with('-'));
     // Clients that read nothing for a second are closed, which frees the memory.
     let began = Instant::now();
-    while is_busy(&client.call("XRANGE s - + COUNT 2").await) {
+    while is_busy(&client.call(LARGE_READ).await) {
         assert!(began.elapsed() < Duration::from_secs(5), "memory for replies is still exhausted");
         tokio::time::sleep(Duration::from_millis(250)).await;
     }
     assert!(server.handle.stats().clients <= deaf.len(), "no client was closed");
 }
 
-/// Large replies that were made only to be refused left appends a tenth of their rate.
 #[tokio::test(start_paused = true)]
-async fn a_read_without_memory_for_its_reply_ends_early_and_is_never_answered_in_part() {
+async fn a_read_without_memory_for_its_reply_is_refused_and_never_answered_in_part() {
     let server = TestServer::open_with(|options| options.memory_bytes = 8 << 20);
     let mut client = server.client().await;
     for number in 1..=300 {
@@ -234,8 +236,7 @@ async fn a_read_without_memory_for_its_reply_ends_early_and_is_never_answered_in
         drop(deaf);
         server.wait_until(|stats| stats.clients == 1).await;
         server.shards.release();
-        assert!(is_busy(&client.reply_text().await), "it began without memory");
-        assert!(client.call(read).await.contains("300-0"));
+        assert!(client.reply_text().await.contains("300-0"));
     }
 }
 
@@ -280,12 +281,12 @@ async fn answers_that_wait_for_their_turn_count_with_what_lies_unread() {
     tokio::time::sleep(Duration::from_millis(10)).await;
     server.shards.release();
     let began = Instant::now();
-    while !is_busy(&client.call("XRANGE s - + COUNT 2").await) {
+    while !is_busy(&client.call(LARGE_READ).await) {
         assert!(began.elapsed() < Duration::from_secs(5), "no read is refused");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     // The client is closed, which frees the memory.
-    while is_busy(&client.call("XRANGE s - + COUNT 2").await) {
+    while is_busy(&client.call(LARGE_READ).await) {
         assert!(began.elapsed() < Duration::from_secs(10), "memory for replies is still exhausted");
         tokio::time::sleep(Duration::from_millis(250)).await;
     }

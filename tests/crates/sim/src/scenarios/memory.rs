@@ -30,7 +30,7 @@ impl Cluster {
         self.node(NodeId(1)).write(SHARD, command).await.unwrap()
     }
 
-    /// Creates queues until one is refused. They have a policy, so they stay in memory.
+    /// Creates queues until one is refused. They are too few to be evicted.
     async fn create_queues(&self) -> Option<Refusal> {
         for number in 0..QUEUES {
             let key = number.to_string().into();

@@ -419,7 +419,7 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(3);
         (0..2).for_each(|id| waits.withdraw(id, deadline));
         waits.wake(Woken { hinted: Vec::new(), reads: vec![(second, ReadResult::NotProposed)] });
-        assert_eq!(waits.take_woken(), [(1, Wake::Read(Ok(Reply::Nil)))]);
+        assert_eq!(waits.take_woken(), [(1, Wake::Hint)]);
         waits.resume(1);
         assert_eq!(tickets(&send(&mut waits)), [second]);
 
