@@ -28,6 +28,9 @@ pub mod v1 {
     /// sends the last such value back with each request, and the nodes of those clusters refuse it.
     pub const FENCES: &str = "weir-fences";
 
+    /// The metadata key with which a response names its cluster's format. Nodes of 0.6.0 or earlier leave it out.
+    pub const FORMAT: &str = "weir-format";
+
     /// The encoded `FileDescriptorSet` of this package, for gRPC reflection.
     pub const DESCRIPTORS: &[u8] = include_bytes!("generated/weir.v1.descriptors");
 }

@@ -5,6 +5,7 @@
 //! ```text
 //! weir-cluster   cluster id
 //! weir-fences    cluster id ":" fence id, separated by ","
+//! weir-format    the cluster's format, in responses only
 //! ```
 
 use std::sync::Arc;
@@ -28,13 +29,17 @@ pub(super) async fn admit(
     request: Request,
     next: Next,
 ) -> Response {
-    let known = node.map(|node| node.lineage()).filter(|(cluster, _)| *cluster != ClusterId(0));
-    let Some((cluster, lineage)) = known else { return next.run(request).await };
+    let Some(node) = node else { return next.run(request).await };
+    let (cluster, lineage) = node.lineage();
+    if cluster == ClusterId(0) {
+        return next.run(request).await;
+    }
     let cluster = cluster.to_string();
     if let Err(failure) = check(&cluster, &lineage, request.uri().path(), request.headers()) {
         return Status::from(failure).into_http();
     }
     let mut response = next.run(request).await;
+    response.headers_mut().insert(v1::FORMAT, node.format().number().into());
     let fences = lineage.fenced().map(|(former, fence)| format!("{former}:{fence}"));
     let fences = Vec::from_iter(fences).join(",");
     for (name, text) in [(v1::CLUSTER, cluster), (v1::FENCES, fences)] {

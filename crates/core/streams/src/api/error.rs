@@ -158,7 +158,6 @@ impl Refusal {
     /// Whether the refusal is caused by a limit that Weir has and Redis doesn't. Such a refusal ends a
     /// transaction or script.
     #[deny(clippy::wildcard_enum_match_arm)]
-    #[expect(clippy::too_many_lines, reason = "a table with one line for each refusal")]
     pub fn is_limit(&self) -> bool {
         use {CollectionRefusal as Collection, StringRefusal as String};
         match self {

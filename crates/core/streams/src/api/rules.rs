@@ -130,6 +130,8 @@ pub enum Behaviour {
     /// A seek to the end, or beyond the last delivered id, skips the blocked entries of any group. Under
     /// earlier rules it does so only with FAIRBY.
     SeekSkipsBlocked,
+    /// XADD and an XADDALL of one entry find each other's request ids.
+    SharedSingleIds,
 }
 
 impl Behaviour {
@@ -180,7 +182,8 @@ impl Behaviour {
             Self::LargeEntriesSeal
             | Self::IdRestrictions
             | Self::SparseAckedTrims
-            | Self::SeekSkipsBlocked => Rules::V16,
+            | Self::SeekSkipsBlocked
+            | Self::SharedSingleIds => Rules::V16,
         }
     }
 }

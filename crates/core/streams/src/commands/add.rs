@@ -8,6 +8,7 @@ use crate::api::event::Event;
 use crate::api::reply::Reply;
 use crate::shard::dirty;
 
+use super::add_all::other_form;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
@@ -34,7 +35,10 @@ impl ApplyContext<'_> {
     pub(super) fn added_before(&mut self, add: &Add) -> Option<EntryId> {
         let number = self.state.stream_mut(&add.key)?.number;
         let producer = add.producer.as_ref()?;
-        self.state.change_ids(number, |ids| ids.find_duplicate(producer))
+        let other = other_form(producer, self.state.rules);
+        self.state.change_ids(number, |ids| {
+            ids.find_duplicate(producer).or_else(|| ids.find_duplicate(&other?))
+        })
     }
 
     pub(super) fn add(&mut self, add: &Add) -> Outcome {
@@ -62,8 +66,8 @@ impl ApplyContext<'_> {
                 self.state.add_stream(&add.key).number
             }
         };
-        if let Some(producer) = &add.producer
-            && let Some(id) = self.state.change_ids(number, |ids| ids.find_duplicate(producer))
+        if add.producer.is_some()
+            && let Some(id) = self.added_before(add)
         {
             return Ok(Reply::Added(id));
         }

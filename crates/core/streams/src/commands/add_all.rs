@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crate::api::command::{Add, AddAll, AddId, Producer};
 use crate::api::error::Refusal;
 use crate::api::reply::Reply;
+use crate::api::rules::{Behaviour, Rules};
 use crate::api::texts::Texts;
 
 use super::add::next_id;
@@ -49,6 +50,18 @@ impl ApplyContext<'_> {
 pub(super) fn for_count(producer: &Producer, count: usize) -> Producer {
     let id = [&producer.id[..], format!("\0{count}").as_bytes()].concat();
     Producer { id: Bytes::from(id), ..producer.clone() }
+}
+
+/// The form in which XADD would have stored the id of an XADDALL with one entry, and the other way round. A numbered
+/// id has only one form.
+pub(super) fn other_form(producer: &Producer, rules: Rules) -> Option<Producer> {
+    if producer.answered.is_some() || !rules.has(Behaviour::SharedSingleIds) {
+        return None;
+    }
+    Some(match &producer.id[..] {
+        [plain @ .., 0, b'1'] => Producer { id: producer.id.slice_ref(plain), ..producer.clone() },
+        _ => for_count(producer, 1),
+    })
 }
 
 fn consecutive(first: EntryId, count: usize) -> Result<Vec<EntryId>, Refusal> {

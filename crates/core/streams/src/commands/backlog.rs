@@ -14,7 +14,7 @@ use crate::api::scripting::Effect;
 use crate::data::stream::Stream;
 use crate::shard::state::State;
 
-use super::add_all::for_count;
+use super::add_all::{for_count, other_form};
 use super::schedule::request;
 
 /// The pending entries that a transaction acknowledges, by stream and group.
@@ -87,6 +87,10 @@ impl State {
             _ => None,
         };
         let window = stream.idempotence.window(&self.settings);
-        producer.is_some_and(|it| stream.idempotence.find(&it, window, now_ms).is_some())
+        let other = producer.as_ref().and_then(|it| other_form(it, self.rules));
+        producer
+            .into_iter()
+            .chain(other)
+            .any(|it| stream.idempotence.find(&it, window, now_ms).is_some())
     }
 }
