@@ -44,10 +44,11 @@ impl Client {
     /// [`Error::Unknown`]: either all entries were appended, or none.
     pub async fn append_all(
         &self,
-        append: AppendAll,
+        mut append: AppendAll,
         conditions: Conditions,
     ) -> Result<Vec<EntryId>, Error> {
         self.require_format(FORMAT_QUEUES).await?;
+        let span = self.0.tracing.sending(&append.stream, &mut append.entries);
         let entry = |fields| v1::NewEntry { fields: field_messages(fields), ..Default::default() };
         let message = v1::AppendAllRequest {
             stream_bytes: append.stream,
@@ -62,6 +63,6 @@ impl Client {
                 self.idempotent(message, method!(streams, append_all)).await
             }
         };
-        Ok(response?.ids.into_iter().map(EntryId::from).collect())
+        Ok(span.end(response)?.ids.into_iter().map(EntryId::from).collect())
     }
 }

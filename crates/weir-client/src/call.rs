@@ -26,10 +26,11 @@ impl Client {
     /// # Errors
     ///
     /// [`Error::Unknown`]: the entry may have been appended. After any other error it was not.
-    pub async fn append(&self, append: Append) -> Result<EntryId, Error> {
+    pub async fn append(&self, mut append: Append) -> Result<EntryId, Error> {
+        let span = self.0.tracing.sending(&append.stream, [&mut append.fields]);
         let message = weir_proto::v1::AppendRequest::from(append);
         let response = self.unary(Effect::Write, message, method!(streams, append));
-        Ok(response.await?.id.unwrap_or_default().into())
+        Ok(span.end(response.await)?.id.unwrap_or_default().into())
     }
 
     /// Returns the length, ids, groups and shard of a stream.
@@ -54,8 +55,7 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let deadline = Instant::now() + self.0.timeout;
-        let attempt = |node| {
+        let attempt = &|node, deadline: Instant| {
             let mut request = self.request(message.clone());
             if effect == Effect::Write {
                 // The node gives up shortly before this timeout and reports whether the write may
@@ -64,7 +64,14 @@ impl Client {
             }
             send(node, request)
         };
-        self.call(effect, attempt).await
+        let gate = match effect {
+            Effect::Write => &self.0.gates.writes,
+            Effect::Read => &self.0.gates.reads,
+        };
+        gate.in_turn(self.0.timeout, |deadline| {
+            self.call_until(deadline, effect, move |node| attempt(node, deadline))
+        })
+        .await
     }
 
     /// Sends a write that is safe to repeat. It is retried like a read, but if no node answers, its
@@ -100,7 +107,19 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let mut retries = Retries::new(self);
+        self.call_until(Instant::now() + self.0.timeout, effect, attempt).await
+    }
+
+    pub(crate) async fn call_until<T, F>(
+        &self,
+        deadline: Instant,
+        effect: Effect,
+        attempt: impl Fn(ChosenNode) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let mut retries = Retries::until(self, deadline);
         loop {
             let node = self.chosen_node();
             let status =
@@ -148,9 +167,13 @@ pub(crate) struct Retries {
 
 impl Retries {
     pub(crate) fn new(client: &Client) -> Self {
+        Self::until(client, Instant::now() + client.0.timeout)
+    }
+
+    pub(crate) fn until(client: &Client, deadline: Instant) -> Self {
         let nodes_count = client.nodes_count();
         Self {
-            deadline: Instant::now() + client.0.timeout,
+            deadline,
             nodes_count,
             read_timeout: limits::turn(client.0.timeout, nodes_count),
             attempts: 0,

@@ -64,10 +64,11 @@ impl Client {
     /// `FORMAT_TOO_OLD`: nodes of this cluster would ignore the conditions, so nothing was sent.
     pub async fn append_if(
         &self,
-        append: Append,
+        mut append: Append,
         conditions: Conditions,
     ) -> Result<EntryId, Error> {
         self.require_format(FORMAT_CONDITIONS).await?;
+        let span = self.0.tracing.sending(&append.stream, [&mut append.fields]);
         let message =
             v1::AppendRequest { last_id: conditions.last_id.map(Into::into), ..append.into() };
         let response = match conditions.into_request()? {
@@ -77,6 +78,6 @@ impl Client {
                 self.idempotent(message, method!(streams, append)).await
             }
         };
-        Ok(response?.id.unwrap_or_default().into())
+        Ok(span.end(response)?.id.unwrap_or_default().into())
     }
 }

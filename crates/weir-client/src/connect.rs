@@ -22,12 +22,19 @@ use weir_proto::v1::cluster_client::ClusterClient;
 use weir_proto::v1::groups_client::GroupsClient;
 use weir_proto::v1::streams_client::StreamsClient;
 
+use crate::gate::Gates;
+use crate::spans::Tracing;
 use crate::{Error, limits};
 use clusters::{KnownClusters, NodeChannel};
 
-/// A client of a Weir cluster. Clones are cheap and share one connection to each node. A node
-/// serves 2,000 tails, consumers and `append_many` calls on a connection, and refuses further ones with
-/// [`Error::Exhausted`]; for more, build several clients.
+/// The most tails, ranges and consumers on one connection. By default, HAProxy allows 100 calls, and nginx 128.
+const OPEN_CALLS_MAX: usize = 64;
+
+/// The connections to a node that stay open without calls: enough for a steady stream of ranges.
+const KEPT_CONNECTIONS: usize = 32;
+
+/// A client of a Weir cluster. Clones are cheap and share its connections. It opens a further connection for each 64
+/// tails, ranges and consumers.
 #[derive(Clone)]
 pub struct Client(pub(crate) Arc<Inner>);
 
@@ -39,6 +46,7 @@ pub struct Builder {
     user: Option<String>,
     tls: Option<tls::Settings>,
     timeout: Option<Duration>,
+    pub(crate) tracing: Tracing,
 }
 
 pub(crate) struct Inner {
@@ -48,6 +56,8 @@ pub(crate) struct Inner {
     pub(crate) timeout: Duration,
     /// The newest format that the cluster has reported. It is never lowered.
     pub(crate) format: AtomicU32,
+    pub(crate) gates: Gates,
+    pub(crate) tracing: Tracing,
     builder: Builder,
     /// Runs the connections.
     runtime: Handle,
@@ -60,10 +70,10 @@ struct Nodes {
     current: usize,
 }
 
-#[derive(Clone)]
 struct Node {
     address: String,
-    channel: Channel,
+    /// The first one also carries the unary calls. Each open call holds a reference to its connection.
+    connections: Vec<Arc<Channel>>,
     opened: Instant,
 }
 
@@ -72,6 +82,8 @@ struct Node {
 pub(crate) struct ChosenNode {
     index: usize,
     channel: NodeChannel,
+    /// Counts an open call.
+    _connection: Option<Arc<Channel>>,
 }
 
 impl Builder {
@@ -156,6 +168,8 @@ impl Builder {
             authorization,
             timeout,
             format: AtomicU32::new(0),
+            gates: Gates::default(),
+            tracing: self.tracing,
             builder: self,
             runtime: Handle::current(),
         })))
@@ -202,7 +216,11 @@ impl Node {
                     .connect_with_connector_lazy(connector)
             }
         };
-        Ok(Self { address: address.to_owned(), channel, opened: Instant::now() })
+        Ok(Self {
+            address: address.to_owned(),
+            connections: vec![Arc::new(channel)],
+            opened: Instant::now(),
+        })
     }
 }
 
@@ -264,9 +282,32 @@ impl Client {
     /// The node that new calls go to.
     pub(crate) fn chosen_node(&self) -> ChosenNode {
         let nodes = self.0.nodes.lock();
-        let channel = nodes.known[nodes.current].channel.clone();
+        let channel = Channel::clone(&nodes.known[nodes.current].connections[0]);
         let clusters = self.0.clusters.clone();
-        ChosenNode { index: nodes.current, channel: NodeChannel { channel, clusters } }
+        ChosenNode {
+            index: nodes.current,
+            channel: NodeChannel { channel, clusters },
+            _connection: None,
+        }
+    }
+
+    /// The same node, by a connection with room for a call that stays open. Keep the result until the call has ended.
+    pub(crate) fn for_open_call(&self, chosen: &ChosenNode) -> ChosenNode {
+        let mut nodes = self.0.nodes.lock();
+        let node = &mut nodes.known[chosen.index];
+        let calls_count = |connection: &Arc<Channel>| Arc::strong_count(connection) - 1;
+        let spare = KEPT_CONNECTIONS.min(node.connections.len())..;
+        node.connections.extract_if(spare, |it| calls_count(it) == 0).for_each(drop);
+        let with_room = node.connections.iter().position(|it| calls_count(it) < OPEN_CALLS_MAX);
+        if with_room.is_none()
+            && let Some(another) = self.connect_again(&node.address)
+        {
+            node.connections.extend(another.connections);
+        }
+        let connection = node.connections[with_room.unwrap_or(node.connections.len() - 1)].clone();
+        let channel =
+            NodeChannel { channel: Channel::clone(&connection), clusters: self.0.clusters.clone() };
+        ChosenNode { index: chosen.index, channel, _connection: Some(connection) }
     }
 
     pub(crate) fn nodes_count(&self) -> usize {
@@ -293,15 +334,18 @@ impl Client {
     /// Gives `node` a new connection, unless its connection is younger than `RECONNECT_AFTER`. Calls that are
     /// under way keep the old connection.
     fn reconnect(&self, node: &mut Node) {
-        if node.opened.elapsed() < limits::RECONNECT_AFTER {
-            return;
-        }
-        let _runtime = self.0.runtime.enter();
-        let turn = limits::turn(self.0.timeout, 1);
-        // The same arguments were valid when the client was built.
-        if let Ok(new) = Node::new(&node.address, self.0.builder.tls.as_ref(), turn) {
+        if node.opened.elapsed() >= limits::RECONNECT_AFTER
+            && let Some(new) = self.connect_again(&node.address)
+        {
             *node = new;
         }
+    }
+
+    /// The same arguments were valid when the client was built.
+    fn connect_again(&self, address: &str) -> Option<Node> {
+        let _runtime = self.0.runtime.enter();
+        let turn = limits::turn(self.0.timeout, self.0.builder.addresses.len());
+        Node::new(address, self.0.builder.tls.as_ref(), turn).ok()
     }
 
     /// A gRPC request with the client's password.

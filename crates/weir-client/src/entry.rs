@@ -7,6 +7,9 @@ use weir_proto::v1::trim::Keep;
 
 use crate::EntryId;
 
+/// The names and values of an entry.
+pub(crate) type Fields = Vec<(Bytes, Bytes)>;
+
 /// An entry to append to a stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Append {

@@ -21,6 +21,7 @@ mod diagnosis;
 mod entry;
 mod entry_page;
 mod error;
+mod gate;
 mod groups;
 mod id;
 pub mod limits;
@@ -34,10 +35,14 @@ mod random;
 mod range;
 mod schedule;
 mod shards;
+#[cfg_attr(not(feature = "opentelemetry"), path = "no_spans.rs")]
+mod spans;
 mod streams;
 mod tail;
 #[cfg(test)]
 mod tests;
+#[cfg(feature = "serde")]
+mod typed;
 mod users;
 mod worker;
 
@@ -66,5 +71,7 @@ pub use range::Range;
 pub use schedule::{Repeat, Schedule, ScheduledEntry, When};
 pub use shards::{ShardSlots, Split};
 pub use streams::{Retention, StreamStatus};
+#[cfg(feature = "serde")]
+pub use typed::{Payload, TypedEntry, TypedStream};
 pub use users::User;
 pub use worker::Worker;

@@ -12,6 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use crate::cluster::FORMAT_CONDITIONS;
+use crate::spans::Tracing;
 use crate::{Append, Client, Detail, EntryId, Error};
 use attempt::{Attempted, CallKind, attempt};
 use queue::{BATCH_APPENDS, Queue, Waiting};
@@ -25,7 +26,10 @@ const LINGER: Duration = Duration::from_millis(100);
 /// Appends entries once, and those of one stream in the order of the calls, whichever nodes fail. Concurrent
 /// appends share their messages. Clones share the order.
 #[derive(Clone, Debug)]
-pub struct Producer(mpsc::UnboundedSender<Waiting>);
+pub struct Producer {
+    appends: mpsc::UnboundedSender<Waiting>,
+    tracing: Tracing,
+}
 
 impl Client {
     /// Starts a [`Producer`]. Its task ends once all clones are dropped and all appends are answered.
@@ -37,7 +41,7 @@ impl Client {
         self.require_format(FORMAT_CONDITIONS).await?;
         let (sender, appends) = mpsc::unbounded_channel();
         tokio::spawn(run(self.clone(), appends));
-        Ok(Producer(sender))
+        Ok(Producer { appends: sender, tracing: self.0.tracing })
     }
 }
 
@@ -53,11 +57,35 @@ impl Producer {
         &self,
         append: Append,
     ) -> impl Future<Output = Result<EntryId, Error>> + Send + use<> {
+        self.queue(append, None)
+    }
+
+    /// As [`Producer::append`], but only if this is the stream's last id, which is 0-0 for a missing stream.
+    ///
+    /// # Errors
+    ///
+    /// Also [`Error::Refused`] with the reason `LAST_ID_DIFFERS`, which has the actual `last_id` in its metadata.
+    pub fn append_after(
+        &self,
+        last_id: EntryId,
+        append: Append,
+    ) -> impl Future<Output = Result<EntryId, Error>> + Send + use<> {
+        self.queue(append, Some(last_id))
+    }
+
+    fn queue(
+        &self,
+        mut append: Append,
+        last_id: Option<EntryId>,
+    ) -> impl Future<Output = Result<EntryId, Error>> + Send + use<> {
+        let span = self.tracing.sending(&append.stream, [&mut append.fields]);
         let (answer, answered) = oneshot::channel();
-        drop(self.0.send(Waiting::new(append, answer)));
+        let mut waiting = Waiting::new(append, answer);
+        waiting.request.last_id = last_id.map(Into::into);
+        drop(self.appends.send(waiting));
         async {
             let ended = |_| Err(Error::Unknown(Detail::new("the producer's runtime has ended")));
-            answered.await.unwrap_or_else(ended)
+            span.end(answered.await.unwrap_or_else(ended))
         }
     }
 }

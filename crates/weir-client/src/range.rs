@@ -157,15 +157,30 @@ impl RangeReader {
         if self.range.as_ref().is_none_or(Range::is_empty) {
             return Ok(None);
         }
-        let Some(response) = self.next_response().await? else { return Ok(None) };
+        let client = self.client.clone();
+        let response = if self.call.is_some() {
+            self.next_response(Retries::new(&client)).await?
+        } else {
+            client
+                .0
+                .gates
+                .ranges
+                .in_turn(client.0.timeout, |deadline| {
+                    self.next_response(Retries::until(&client, deadline))
+                })
+                .await?
+        };
+        let Some(response) = response else { return Ok(None) };
         self.range = self.range.take().and_then(|range| range.after(&response));
         EntryPage::new(response, &self.filter).map(Some)
     }
 
     /// Gets the next page from the current node, or from another one if that fails. `None` is the
     /// end.
-    async fn next_response(&mut self) -> Result<Option<v1::RangeResponse>, Error> {
-        let mut retries = Retries::new(&self.client);
+    async fn next_response(
+        &mut self,
+        mut retries: Retries,
+    ) -> Result<Option<v1::RangeResponse>, Error> {
         let mut may_restart_timeout = true;
         loop {
             let node = match &self.call {
@@ -220,8 +235,9 @@ impl RangeReader {
         }
         let Some(range) = &self.range else { return Ok(RangeStep::Page(None)) };
         let request = self.client.request(range.message(&self.filter));
+        let node = self.client.for_open_call(node);
         let response = node.streams().range(request).await?;
-        self.call = Some((node.clone(), response.into_inner()));
+        self.call = Some((node, response.into_inner()));
         Ok(RangeStep::Started)
     }
 }

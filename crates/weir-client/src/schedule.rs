@@ -150,7 +150,17 @@ impl Client {
     ///
     /// [`Error::Unknown`]: the entry may be scheduled, under the `name` in the error's metadata. Until
     /// it is due, a call with that name adds no second one.
-    pub async fn schedule(&self, schedule: Schedule) -> Result<Bytes, Error> {
+    pub async fn schedule(&self, mut schedule: Schedule) -> Result<Bytes, Error> {
+        let span = match schedule.timing {
+            Timing::Once(_) => self.0.tracing.sending(&schedule.stream, [&mut schedule.fields]),
+            Timing::Repeating(_) => {
+                self.0.tracing.sending_repeatedly(&schedule.stream, &mut schedule.fields)
+            }
+        };
+        span.end(self.send_schedule(schedule).await)
+    }
+
+    async fn send_schedule(&self, schedule: Schedule) -> Result<Bytes, Error> {
         let is_repeatable = schedule.is_repeatable(self.0.timeout);
         let replace = matches!(schedule.naming, Naming::Replacing(_));
         let name = match schedule.naming {

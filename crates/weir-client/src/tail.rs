@@ -92,13 +92,18 @@ impl TailReader {
             message_bytes_max: limits::MESSAGE_BYTES_MAX as u64,
             ..v1::TailRequest::default()
         };
-        let started = self.client.call(Effect::Read, |node| {
-            let request = self.client.request(message.clone());
+        let client = &self.client;
+        let attempt = |node| {
+            let node = client.for_open_call(&node);
+            let request = client.request(message.clone());
             async move {
                 let mut responses = node.streams().tail(request).await?.into_inner();
                 let first = responses.message().await?.unwrap_or_default();
                 Ok(Response::new((node, responses, first)))
             }
+        };
+        let started = client.0.gates.tails.in_turn(client.0.timeout, |deadline| {
+            client.call_until(deadline, Effect::Read, attempt)
         });
         let (node, responses, first) = started.await?;
         self.call = Some((node, responses));

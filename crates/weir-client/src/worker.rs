@@ -7,15 +7,17 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures::StreamExt;
+use futures::future::{Either, ready};
 use tokio::time::{sleep, timeout};
 
 use crate::{ConsumerGroup, ConsumerOptions, Entry, Error, Verdict, limits};
-use runs::Runs;
+use runs::{Runs, failure};
 
-/// Runs a handler for each entry of a group, from [`ConsumerGroup::worker`].
+/// Runs a handler for each entry of a group, from [`ConsumerGroup::worker`]. The handler gets a `J`.
 #[derive(Clone, Debug)]
 #[must_use]
-pub struct Worker {
+pub struct Worker<J = Entry> {
+    conversion: Conversion<J>,
     group: ConsumerGroup,
     name: String,
     concurrency: u32,
@@ -23,10 +25,22 @@ pub struct Worker {
     drain_timeout: Duration,
 }
 
+/// How an entry becomes what a handler gets.
+#[derive(Clone, Debug)]
+pub(crate) struct Conversion<J> {
+    pub(crate) job_of: fn(Entry) -> Result<J, Error>,
+    pub(crate) entry_of: fn(&J) -> &Entry,
+}
+
 impl ConsumerGroup {
     /// Returns a worker that handles one entry at a time.
     pub fn worker(&self) -> Worker {
+        self.worker_with(Conversion { job_of: Ok, entry_of: |entry| entry })
+    }
+
+    pub(crate) fn worker_with<J>(&self, conversion: Conversion<J>) -> Worker<J> {
         Worker {
+            conversion,
             group: self.clone(),
             name: String::new(),
             concurrency: 1,
@@ -36,7 +50,7 @@ impl ConsumerGroup {
     }
 }
 
-impl Worker {
+impl<J> Worker<J> {
     /// Sets the worker's name, shown in lists and dead letters; `grpc` by default. It need not be
     /// unique.
     pub fn name(self, name: impl Into<String>) -> Self {
@@ -73,12 +87,36 @@ impl Worker {
     /// could not be confirmed.
     pub async fn run<F>(
         self,
-        mut handler: impl FnMut(Entry, u64) -> F,
+        mut handler: impl FnMut(J, u64) -> F,
         shutdown: impl Future,
     ) -> Result<(), Error>
     where
         F: Future<Output = Verdict> + Send + 'static,
     {
+        let group = self.group.clone();
+        let entry_of = self.conversion.entry_of;
+        let traced = |job, deliveries| {
+            let span = group.client.0.tracing.processing(&group, entry_of(&job), deliveries);
+            span.around(handler(job, deliveries))
+        };
+        self.consume(traced, shutdown).await
+    }
+
+    async fn consume<F>(
+        self,
+        mut handler: impl FnMut(J, u64) -> F,
+        shutdown: impl Future,
+    ) -> Result<(), Error>
+    where
+        F: Future<Output = Verdict> + Send + 'static,
+    {
+        let mut handler = |entry, deliveries| match (self.conversion.job_of)(entry) {
+            Ok(job) => Either::Left(handler(job, deliveries)),
+            Err(error) => {
+                tracing::warn!(%error, "an entry does not fit the stream's type");
+                Either::Right(ready(failure(error.to_string())))
+            }
+        };
         let options = ConsumerOptions::default()
             .name(self.name)
             .credit(self.concurrency)

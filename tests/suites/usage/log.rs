@@ -3,6 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures::TryStreamExt;
+use futures::future::try_join_all;
 use tests::cluster::Cluster;
 use tests::grpc::block_on;
 use tests::shell::{printed, refused};
@@ -95,6 +96,28 @@ fn a_title_above_a_single_column_gets_a_warning() {
         String::from_utf8_lossy(&output.stderr).contains(r#""Customers" in line 1"#),
         "{output:?}"
     );
+}
+
+#[test]
+fn in_rust_one_client_follows_more_streams_than_a_connection_takes_and_appends_on_conditions() {
+    let cluster = one_node();
+    let streams = Vec::from_iter(
+        (0..if test_size::is_long() { 10_000 } else { 2200 }).map(|it| format!("followed:{it}")),
+    );
+    block_on(async {
+        let client = &tests::grpc::client(&cluster, 0);
+        let mut tails =
+            Vec::from_iter(streams.iter().map(|it| client.tail_pages(it.clone(), None, "")));
+        try_join_all(tails.iter_mut().map(TryStreamExt::try_next)).await.unwrap();
+        let producer = client.producer().await.unwrap();
+        let append =
+            |stream: &String| producer.append_after(EntryId::MIN, tests::grpc::numbered(stream, 0));
+        let ids = try_join_all(streams.iter().map(append)).await.unwrap();
+        assert!(matches!(append(&streams[0]).await, Err(Error::Refused(_))));
+        for (mut tail, id) in tails.into_iter().zip(ids) {
+            assert_eq!(tail.try_next().await.unwrap().unwrap().entries[0].id, id);
+        }
+    });
 }
 
 #[test]

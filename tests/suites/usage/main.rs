@@ -9,9 +9,11 @@ mod groups;
 mod grpc;
 mod import;
 mod log;
+mod payloads;
 mod pubsub;
 mod queue_commands;
 mod queues;
+mod traces;
 
 use tests::cluster::{Cluster, Options};
 

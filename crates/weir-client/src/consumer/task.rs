@@ -111,6 +111,7 @@ impl Task {
     async fn start(&self) -> Result<Call, Error> {
         let client = self.group.checked().await?;
         let attempt = |node: ChosenNode| async move {
+            let node = client.for_open_call(&node);
             // 0 bytes would mean no limit.
             let credit_bytes = 1;
             let consumer = self.options.name.clone();

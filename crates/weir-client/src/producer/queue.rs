@@ -141,7 +141,12 @@ impl Queue {
                 append.request.answered = answered;
                 append.deadline.get_or_insert(now + self.timeout);
                 bytes += append.bytes;
+                let has_condition = append.request.last_id.is_some();
                 appends.push(append);
+                // If its condition failed and the answer was lost, its repeat must not meet a later append.
+                if has_condition {
+                    break;
+                }
             }
             if appends.len() == count_before {
                 break;
@@ -186,6 +191,8 @@ impl Queue {
             }
             drop(append.answer.send(result.map_err(|error| match error {
                 Error::Unknown(_) => error,
+                // A node looks for the request id before it checks the condition, so no earlier attempt has appended.
+                Error::Refused(ref detail) if detail.reason == "LAST_ID_DIFFERS" => error,
                 _ if append.may_have_happened => Error::Unknown(Detail::new(error.to_string())),
                 _ => error,
             })));

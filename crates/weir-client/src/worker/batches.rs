@@ -1,35 +1,50 @@
 //! Calls a handler with lists of entries, one list at a time. Each entry is an ordinary job of the worker,
 //! and awaits the verdict of its batch.
+//!
+//! A redelivered entry gets a batch of its own, so that it cannot make other entries fail. After a failure the handler
+//! gets single entries, ever more rarely, until one succeeds. So an outage of its database uses up few deliveries.
 
-use std::pin::pin;
+use std::collections::VecDeque;
 use std::time::Duration;
 
-use futures::stream::Peekable;
-use futures::{FutureExt, StreamExt};
+use futures::FutureExt;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
-use tokio_stream::wrappers::UnboundedReceiverStream;
+use tokio::time::{Instant, sleep};
 
 use super::Worker;
 use super::runs::{failure, within};
-use crate::{Entry, Error, Verdict};
+use crate::{Error, Verdict};
 
-struct Job {
-    entry: Entry,
-    /// A redelivered entry gets a batch of its own, so that it cannot make other entries fail.
-    is_alone: bool,
+/// The pause after the second failure in a row. It doubles with each further one.
+const PAUSE_FIRST: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// Dropping it releases its entry.
+struct Waiting<J> {
+    job: J,
+    is_new: bool,
+    arrived_at: Instant,
     verdict: oneshot::Sender<Verdict>,
 }
 
-type Jobs = Peekable<UnboundedReceiverStream<Job>>;
+struct Batches<J> {
+    size: usize,
+    wait_max: Duration,
+    new: VecDeque<Waiting<J>>,
+    redelivered: VecDeque<Waiting<J>>,
+    /// While the handler keeps failing: when it last did, and the pause after that.
+    failed: Option<(Instant, Duration)>,
+    is_stopping: bool,
+}
 
-impl Worker {
+impl<J> Worker<J> {
     /// As [`Worker::run`], with a list of entries once there are `size` of them or the first has waited
     /// `wait_max`. One batch runs at a time, whatever the worker's concurrency is.
     ///
     /// The verdict counts for all entries of the batch, but [`Verdict::DeadLetter`] is a retry if there
-    /// are several. After a retry each entry comes again alone, so a bad one fails only itself.
+    /// are several. After a retry each entry comes again alone, so a bad one fails only itself. While the handler
+    /// keeps failing, it gets single entries, with pauses of up to 5 s.
     ///
     /// # Errors
     ///
@@ -38,7 +53,7 @@ impl Worker {
         mut self,
         size: u32,
         wait_max: Duration,
-        mut handler: impl FnMut(Vec<Entry>) -> F,
+        mut handler: impl FnMut(Vec<J>) -> F,
         shutdown: impl Future,
     ) -> Result<(), Error>
     where
@@ -46,63 +61,150 @@ impl Worker {
     {
         let timeout = self.timeout.take();
         let shutdown = shutdown.map(drop).shared();
-        let (sender, jobs) = mpsc::unbounded_channel();
-        let submit = |entry, deliveries| {
+        let (sender, mut arriving) = mpsc::unbounded_channel();
+        let submit = |job, deliveries| {
             let (verdict, judged) = oneshot::channel();
-            drop(sender.send(Job { entry, is_alone: deliveries > 1, verdict }));
+            drop(sender.send(Waiting {
+                job,
+                is_new: deliveries == 1,
+                arrived_at: Instant::now(),
+                verdict,
+            }));
             judged.map(|it| it.unwrap_or(Verdict::Release))
         };
+        let group = self.group.clone();
+        let entry_of = self.conversion.entry_of;
+        let mut traced = |jobs: Vec<J>| {
+            let span = group.client.0.tracing.processing_batch(&group, jobs.iter().map(entry_of));
+            span.around(within(timeout, handler(jobs)))
+        };
         let handle_all = async {
-            let mut jobs = UnboundedReceiverStream::new(jobs).peekable();
-            while let Some(first) = jobs.next().await {
-                let time_is_up = pin!(sleep(wait_max));
-                let end = futures::future::select(time_is_up, shutdown.clone());
-                let batch = gather(first, &mut jobs, size as usize, end).await;
-                handle(batch, |entries| within(timeout, handler(entries))).await;
+            let mut batches = Batches::new(size.max(1) as usize, wait_max);
+            loop {
+                let wait = batches.time_until_due();
+                tokio::select! {
+                    biased;
+                    Some(waiting) = arriving.recv() => batches.add(waiting),
+                    () = shutdown.clone(), if !batches.is_stopping => batches.is_stopping = true,
+                    () = async {}, if wait.is_zero() => batches.handle_next(&mut traced).await,
+                    () = sleep(wait) => {}
+                }
             }
         };
         tokio::select! {
-            ended = self.concurrency(size).run(submit, shutdown.clone()) => ended,
-            () = handle_all => unreachable!("the sender of the jobs outlives this future"),
+            ended = self.concurrency(size).consume(submit, shutdown.clone()) => ended,
+            never = handle_all => never,
         }
     }
 }
 
-async fn gather(
-    first: Job,
-    jobs: &mut Jobs,
-    size: usize,
-    mut end: impl Future + Unpin,
-) -> Vec<Job> {
-    let size = if first.is_alone { 1 } else { size };
-    let mut batch = vec![first];
-    while batch.len() < size {
-        let next = tokio::select! {
-            biased;
-            next = std::pin::Pin::new(&mut *jobs).next_if(|it| !it.is_alone) => next,
-            _ = &mut end => None,
-        };
-        let Some(job) = next else { break };
-        batch.push(job);
+impl<J> Batches<J> {
+    fn new(size: usize, wait_max: Duration) -> Self {
+        Self {
+            size,
+            wait_max,
+            new: VecDeque::new(),
+            redelivered: VecDeque::new(),
+            failed: None,
+            is_stopping: false,
+        }
     }
-    batch
+
+    fn add(&mut self, waiting: Waiting<J>) {
+        let queue = if waiting.is_new { &mut self.new } else { &mut self.redelivered };
+        queue.push_back(waiting);
+    }
+
+    fn time_until_due(&self) -> Duration {
+        match self.failed {
+            _ if self.new.is_empty() && self.redelivered.is_empty() => Duration::MAX,
+            Some((at, pause)) if !self.is_stopping => pause.saturating_sub(at.elapsed()),
+            _ if self.redelivered.is_empty() => self.time_to_gather(),
+            _ => Duration::ZERO,
+        }
+    }
+
+    fn time_to_gather(&self) -> Duration {
+        match self.new.front() {
+            None => Duration::MAX,
+            Some(_) if self.is_stopping || self.new.len() >= self.size => Duration::ZERO,
+            Some(first) => self.wait_max.saturating_sub(first.arrived_at.elapsed()),
+        }
+    }
+
+    fn take_next(&mut self) -> Vec<Waiting<J>> {
+        if self.failed.is_some() {
+            // A new entry has the most deliveries left. A worker that stops releases it instead.
+            let probe = self.new.pop_front().or_else(|| self.redelivered.pop_front());
+            Vec::from_iter(probe.filter(|_| !self.is_stopping))
+        } else if self.time_to_gather().is_zero() {
+            self.new.drain(..self.size.min(self.new.len())).collect()
+        } else {
+            Vec::from_iter(self.redelivered.pop_front())
+        }
+    }
+
+    async fn handle_next<F>(&mut self, handler: impl FnOnce(Vec<J>) -> F)
+    where
+        F: Future<Output = Verdict> + Send + 'static,
+    {
+        let awaited = self.take_next().into_iter().filter(|it| !it.verdict.is_closed());
+        let (jobs, waiters): (Vec<_>, Vec<_>) = awaited.map(|it| (it.job, it.verdict)).unzip();
+        if jobs.is_empty() {
+            return;
+        }
+        // The set cancels the handler when the worker ends.
+        let mut task = JoinSet::from_iter([handler(jobs)]);
+        let verdict = match task.join_next().await {
+            Some(Ok(Verdict::DeadLetter(reason))) if waiters.len() > 1 => failure(reason),
+            Some(Ok(verdict)) => verdict,
+            Some(Err(_)) | None => failure("the handler has panicked"),
+        };
+        let has_failed = matches!(
+            verdict,
+            Verdict::Retry | Verdict::RetryAfter(_) | Verdict::RetryBecause { .. }
+        );
+        let pause = self
+            .failed
+            .map_or(Duration::ZERO, |(_, last)| (2 * last).clamp(PAUSE_FIRST, PAUSE_MAX));
+        self.failed = has_failed.then(|| (Instant::now(), pause));
+        waiters.into_iter().for_each(|waiter| drop(waiter.send(verdict.clone())));
+    }
 }
 
-async fn handle<F>(batch: Vec<Job>, handler: impl FnOnce(Vec<Entry>) -> F)
-where
-    F: Future<Output = Verdict> + Send + 'static,
-{
-    let awaited = batch.into_iter().filter(|job| !job.verdict.is_closed());
-    let (entries, waiters): (Vec<_>, Vec<_>) = awaited.map(|job| (job.entry, job.verdict)).unzip();
-    if entries.is_empty() {
-        return;
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_outage_is_probed_with_single_new_entries_ever_more_rarely() {
+        let mut batches = Batches::new(10, Duration::MAX);
+        let mut verdicts = Vec::new();
+        for job in 0..25 {
+            let (verdict, judged) = oneshot::channel();
+            verdicts.push(judged);
+            batches.add(Waiting { job, is_new: job > 0, arrived_at: Instant::now(), verdict });
+        }
+        let mut calls = Vec::new();
+        for call in 0..7 {
+            let pause_ms = batches.time_until_due().as_millis();
+            let handler = |jobs: Vec<u32>| {
+                calls.push((pause_ms, jobs[0], jobs.len()));
+                std::future::ready(if call < 4 { Verdict::Retry } else { Verdict::Ack })
+            };
+            batches.handle_next(handler).await;
+        }
+        assert_eq!(
+            calls,
+            [
+                (0, 1, 10),
+                (0, 11, 1),
+                (100, 12, 1),
+                (200, 13, 1),
+                (400, 14, 1),
+                (0, 15, 10),
+                (0, 0, 1)
+            ]
+        );
     }
-    // The set cancels the handler when the worker ends.
-    let mut task = JoinSet::from_iter([handler(entries)]);
-    let verdict = match task.join_next().await {
-        Some(Ok(Verdict::DeadLetter(reason))) if waiters.len() > 1 => failure(reason),
-        Some(Ok(verdict)) => verdict,
-        Some(Err(_)) | None => failure("the handler has panicked"),
-    };
-    waiters.into_iter().for_each(|waiter| drop(waiter.send(verdict.clone())));
 }

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
+use bytes::Bytes;
 use shard_api::Shards;
 use streams::command::{Command, GroupStart};
+use streams::controls::Pause;
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
 use tokio::time::sleep;
@@ -30,10 +32,12 @@ impl Cluster {
         self.node(NodeId(1)).write(SHARD, command).await.unwrap()
     }
 
-    /// Creates queues until one is refused. They are too few to be evicted.
+    /// Creates queues until one is refused. They are paused, so they stay in memory.
     async fn create_queues(&self) -> Option<Refusal> {
         for number in 0..QUEUES {
-            let key = number.to_string().into();
+            let key = Bytes::from(number.to_string());
+            let pause =
+                Command::Pause { key: key.clone(), group: "g".into(), pause: Pause::UntilResumed };
             let create = Command::GroupEnsure {
                 key,
                 group: "g".into(),
@@ -43,6 +47,7 @@ impl Cluster {
             if let Reply::Refused(refusal) = self.write_at_first_node(create).await {
                 return Some(refusal);
             }
+            self.write_at_first_node(pause).await;
             sleep(Duration::from_millis(20)).await;
         }
         None

@@ -44,7 +44,7 @@ enum Read {
 const READS: [Read; 17] = [
     Read::Resp("XRANGE s - +"),
     Read::Resp("XREAD BLOCK 0 STREAMS s 0"),
-    Read::Resp("XINFO STREAM s FULL COUNT 1000\r\nXINFO STREAM s FULL"),
+    Read::Resp("XINFO STREAM s FULL COUNT 1000\r\nXINFO STREAM s FULL COUNT 5"),
     Read::Resp("XREADGROUP GROUP OWN c NOACK STREAMS s >"),
     Read::Resp("XREADGROUP GROUP held c STREAMS s 0"),
     Read::Resp("XAUTOCLAIM s held c 0 0 COUNT 1000"),
@@ -200,7 +200,7 @@ fn run_readers(cluster: &Cluster, shape: &Shape, read: Read, count: usize, pace:
     let has_read_enough = || {
         cluster.nodes.iter().for_each(assert_that_small_requests_are_served);
         received_bytes.load(SeqCst) >= PROGRESS_BYTES
-            && (count < CROWD || began.elapsed() >= CROWD_TIME)
+            && (count < CROWD || wait::now() - began >= CROWD_TIME)
     };
     wait::until_true(&format!("replies to {read:?}"), HANG_LIMIT, has_read_enough).unwrap();
     drop(runtime);
@@ -209,7 +209,7 @@ fn run_readers(cluster: &Cluster, shape: &Shape, read: Read, count: usize, pace:
         &format!(
             "{count} x {read:?} at {pace:?} a byte, {} MiB read in {:.1?}",
             received_bytes.load(SeqCst) >> 20,
-            began.elapsed()
+            wait::now() - began
         ),
     );
     client.ask_all(groups.map(|it| format!("XGROUP DESTROY s {it}"))).unwrap();
