@@ -16,7 +16,10 @@ export class AppendCall {
   constructor(private readonly nodes: Nodes) {
     this.#stub = nodes.current.streams;
     this.#call = nodes.watch(this.#stub.appendMany(nodes.metadata));
-    this.#call.on("data", (response) => this.#waiter?.resolve(response));
+    this.#call.on("data", (response) => {
+      this.#waiter?.resolve(response);
+      this.#waiter = undefined;
+    });
     this.#call.on("error", (failure) => {
       this.#hasEnded = true;
       this.#waiter?.reject(failure);
@@ -28,7 +31,7 @@ export class AppendCall {
     return !this.#hasEnded && this.#stub === this.nodes.current.streams;
   }
 
-  /** Takes one request at a time. After a failure, cancel the call. */
+  /** Takes one request at a time. After a failure, end the call. */
   async exchange(request: AppendManyRequest, limitMs: number): Promise<AppendManyResponse__Output> {
     let timer: NodeJS.Timeout | undefined;
     try {
@@ -43,7 +46,9 @@ export class AppendCall {
     }
   }
 
-  cancel(): void {
-    this.#call.cancel();
+  /** Cancels only a call that owes a response, since a trace shows a cancelled call as an error. */
+  end(): void {
+    if (this.#waiter) this.#call.cancel();
+    else this.#call.end();
   }
 }

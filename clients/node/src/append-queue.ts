@@ -4,6 +4,7 @@
 
 import { randomBytes } from "node:crypto";
 import { Failure, type WeirError } from "./errors";
+import { Fifo } from "./fifo";
 import type { AppendAllRequest } from "./generated/weir/v1/AppendAllRequest";
 import type { AppendRequest } from "./generated/weir/v1/AppendRequest";
 
@@ -16,6 +17,9 @@ const ATTEMPT_MS_MIN = 1000;
 
 /** Half of the time for which a stream remembers numbered ids. With a longer timeout, ids are ordinary ones. */
 const NUMBERED_TIMEOUT_MS_MAX = 300_000;
+
+/** From this format on, a stream finds the request id of a single entry whichever method has stored it. */
+const FORMAT_OF_SHARED_IDS = 16;
 
 export interface Append {
   stream: string;
@@ -54,29 +58,6 @@ export class Batch {
   }
 }
 
-/** `Array.shift` moves all items of a long array. */
-class Fifo<T> {
-  #newest: T[] = [];
-  #oldestLast: T[] = [];
-
-  get first(): T | undefined {
-    return this.#oldestLast.at(-1) ?? this.#newest[0];
-  }
-
-  get all(): T[] {
-    return this.#oldestLast.concat(this.#newest);
-  }
-
-  push(item: T): void {
-    this.#newest.push(item);
-  }
-
-  dropFirst(): void {
-    if (this.#oldestLast.length === 0) this.#oldestLast = this.#newest.splice(0).reverse();
-    this.#oldestLast.pop();
-  }
-}
-
 export class AppendQueue {
   #producer = randomName();
   #lastNumber = 0;
@@ -108,8 +89,8 @@ export class AppendQueue {
   }
 
   /** Takes appends of the ready streams, and numbers them. */
-  nextBatch(): Batch {
-    const waiting = this.#takeReady();
+  nextBatch(clusterFormat: number): Batch {
+    const waiting = this.#takeReady(clusterFormat);
     const deadline = performance.now() + this.timeoutMs;
     const answered = this.timeoutMs <= NUMBERED_TIMEOUT_MS_MAX ? this.#lastNumber : undefined;
     let bytes = 0;
@@ -127,20 +108,23 @@ export class AppendQueue {
   }
 
   /** A large append is alone, since a node refuses a message that is too large as a whole. So is one of `appendAll`. */
-  #takeReady(): Waiting[] {
+  #takeReady(clusterFormat: number): Waiting[] {
     const taken: Waiting[] = [];
     let bytes = 0;
     for (let ofStream = this.#ready.first; ofStream; ofStream = this.#ready.first) {
       const countBefore = taken.length;
       for (let it = ofStream.first; it && taken.length < BATCH_APPENDS; it = ofStream.first) {
+        if (clusterFormat >= FORMAT_OF_SHARED_IDS) it.append.request = asSingle(it.append.request);
         const bytesWithIt = isAll(it.append.request) ? Infinity : bytes + it.append.bytes;
         if (taken.length > 0 && bytesWithIt > BATCH_BYTES) break;
         bytes = bytesWithIt;
         taken.push(it);
-        ofStream.dropFirst();
+        ofStream.take();
+        // If its condition failed and the answer was lost, its repeat must not meet a later append.
+        if (it.append.request.lastId) break;
       }
       if (taken.length === countBefore) break;
-      this.#ready.dropFirst();
+      this.#ready.take();
     }
     return taken;
   }
@@ -184,7 +168,7 @@ export class AppendQueue {
     if (!ofStream) return;
     for (const it of ofStream.all) it.deadline = it.calledAt + this.timeoutMs;
     for (let it = ofStream.first; it && it.deadline <= performance.now(); it = ofStream.first) {
-      ofStream.dropFirst();
+      ofStream.take();
       it.append.answer(new Failure(cause, false));
     }
   }
@@ -198,6 +182,13 @@ export class AppendQueue {
 
 export function isAll(request: Append["request"]): request is AppendAllRequest {
   return "entries" in request;
+}
+
+/** A request of one entry, in the form that can share a batch. */
+function asSingle(request: Append["request"]): Append["request"] {
+  if (!isAll(request) || request.entries?.length !== 1) return request;
+  const { stream, entries, lastId, producer, requestId } = request;
+  return { streamText: stream, fields: entries[0]?.fields, lastId, producer, requestId };
 }
 
 export function randomName(): string {

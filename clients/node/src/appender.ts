@@ -42,8 +42,9 @@ export class Appender {
   append(stream: string, request: Append["request"]): Promise<string[]> {
     if (this.#closing) throw new Error("the client is closed");
     return new Promise((resolve, reject) => {
-      const answer = (outcome: Outcome) => (outcome instanceof Failure ? reject(this.#errorOf(outcome, request)) : resolve(outcome));
-      this.#queue.push({ stream: String(stream), request, bytes: stream.length + bytesOf(request), answer });
+      const answer = (outcome: Outcome) => (outcome instanceof Failure ? reject(this.#errorOf(outcome, append.request)) : resolve(outcome));
+      const append: Append = { stream: String(stream), request, bytes: stream.length + bytesOf(request), answer };
+      this.#queue.push(append);
       this.#sendSoon();
     });
   }
@@ -73,7 +74,9 @@ export class Appender {
 
   readonly #sendReady = (): void => {
     this.#isSendingDue = false;
-    while (this.#queue.hasReady && !this.#isGathering && this.#batchesCount < BATCHES_MAX) void this.#send(this.#queue.nextBatch());
+    while (this.#queue.hasReady && !this.#isGathering && this.#batchesCount < BATCHES_MAX) {
+      void this.#send(this.#queue.nextBatch(this.nodes.format));
+    }
     if (this.#onClosed && this.#queue.isEmpty) {
       this.#endCall();
       this.nodes.close();
@@ -127,7 +130,7 @@ export class Appender {
   /** It has half the time, since the streams beside a stuck one get their results only from the next attempt. */
   async #byOpenCall(batch: Batch): Promise<Outcome[]> {
     if (!this.#call?.isUsable) {
-      this.#call?.cancel();
+      this.#call?.end();
       this.#call = new AppendCall(this.nodes);
     }
     const node = this.nodes.current;
@@ -156,7 +159,7 @@ export class Appender {
   #endCall(): void {
     clearTimeout(this.#linger);
     this.#linger = undefined;
-    this.#call?.cancel();
+    this.#call?.end();
     this.#call = undefined;
   }
 }

@@ -1,69 +1,152 @@
 // Calls a handler with arrays of jobs, one array at a time. Each job is an ordinary one of a worker, and awaits its batch.
+//
+// A redelivered job gets a batch of its own, so that it cannot make other jobs fail. After a failure the handler gets single
+// jobs, ever more rarely, until one succeeds. So an outage of its database uses up the deliveries of few jobs.
 
-import { TIMER_MS_MAX } from "./alarm";
+import { Alarm, TIMER_MS_MAX } from "./alarm";
 import { refuseUnknown, whole } from "./entry";
-import { callHandler, checkHandler, isFailure, type Job, Reject, Retry, settlementOf } from "./job";
-import type { Nodes } from "./nodes";
+import type { Internals } from "./group";
+import { callHandler, checkHandler, isFailure, type Job, Reject, Retry, Snooze, settlementOf } from "./job";
 import type { Warn } from "./runs";
 import { type Names, Worker, type WorkOptions, warnOnConsole } from "./worker";
 
-export type BatchHandler = (jobs: Job[]) => unknown;
+/** The pause after the second failure in a row. It doubles with each further one. */
+const PAUSE_MS_FIRST = 100;
+const PAUSE_MS_MAX = 5000;
 
-export interface BatchOptions extends Omit<WorkOptions, "concurrency" | "timeoutMs"> {
+export type BatchHandler<J extends Job = Job> = (jobs: J[]) => unknown;
+
+export interface BatchOptions extends Omit<WorkOptions, "concurrency"> {
   /** The most jobs in a batch; 100 by default. */
   size?: number;
   /** How long a job waits for its batch to fill; 1,000 by default. */
   maxWaitMs?: number;
 }
 
-export async function workInBatches(nodes: Nodes, names: Names, handler: BatchHandler, options: BatchOptions): Promise<void> {
-  const { size = 100, maxWaitMs = 1000, name, signal, drainTimeoutMs, warn = warnOnConsole, ...rest } = options;
+export async function workInBatches<J extends Job>(
+  { nodes, tracing, convert }: Internals<J>,
+  names: Names,
+  handler: BatchHandler<J>,
+  options: BatchOptions,
+): Promise<void> {
+  const { size = 100, maxWaitMs = 1000, timeoutMs, name, signal, drainTimeoutMs, warn = warnOnConsole, ...rest } = options;
   refuseUnknown(rest);
   checkHandler(handler);
   if (!Number.isInteger(size) || size < 1) throw new RangeError("size must be a whole number of at least 1");
-  const batches = new Batches(handler, size, Math.min(whole("maxWaitMs", maxWaitMs), TIMER_MS_MAX), warn);
-  const worker = new Worker(nodes, names, batches.add, { concurrency: size, name, signal, drainTimeoutMs, warn });
-  worker.stopping.addEventListener("abort", batches.flush);
+  const handle = (jobs: J[]) => tracing.processing(names, jobs, () => callForAll(handler, jobs));
+  const batches = new Batches(handle, size, whole("maxWaitMs", maxWaitMs), whole("timeoutMs", timeoutMs), warn);
+  const worker = new Worker(nodes, names, (job, lost) => batches.add(convert(job), lost), { concurrency: size, name, signal, drainTimeoutMs, warn });
+  worker.stopping.addEventListener("abort", batches.stop);
   await worker.run();
 }
 
-class Batches {
-  #gathered: { job: Job; follow(outcome: Promise<void>): void }[] = [];
-  #timer?: NodeJS.Timeout;
-  /** Resolves when the handler has ended for all batches so far. */
-  #handled = Promise.resolve();
+async function callForAll<J extends Job>(handler: BatchHandler<J>, jobs: J[]): Promise<void> {
+  const result = await callHandler(handler, jobs);
+  // `jobs.map(async ...)` returns before its work is done.
+  if (Array.isArray(result)) await Promise.allSettled(result).then(() => Promise.all(result));
+}
 
-  constructor(private readonly handler: BatchHandler, private readonly size: number, private readonly maxWaitMs: number, private readonly warn: Warn) {}
+interface Waiting<J> {
+  job: J;
+  lost: AbortController;
+  arrivedAt: number;
+  resolve(): void;
+  reject(outcome: unknown): void;
+}
 
-  /** A redelivered job gets a batch of its own, so that it cannot make other jobs fail. */
-  readonly add = (job: Job): Promise<void> =>
-    new Promise((follow) => {
-      const isAlone = job.deliveries > 1;
-      if (isAlone) this.flush();
-      this.#gathered.push({ job, follow });
-      if (isAlone || this.#gathered.length === this.size) this.flush();
-      else this.#timer ??= setTimeout(this.flush, this.maxWaitMs);
+class Batches<J extends Job> {
+  readonly #new: Waiting<J>[] = [];
+  readonly #redelivered: Waiting<J>[] = [];
+  readonly #alarm = new Alarm(() => this.#beginDue());
+  /** Set while the handler keeps failing. */
+  #probeAt?: number;
+  #nextPauseMs = 0;
+  #isRunning = false;
+  #isStopping = false;
+
+  constructor(
+    private readonly handle: (jobs: J[]) => Promise<void>,
+    private readonly size: number,
+    private readonly maxWaitMs: number,
+    private readonly timeoutMs: number,
+    private readonly warn: Warn,
+  ) {}
+
+  add(job: J, lost: AbortController): Promise<void> {
+    return new Promise((resolve, reject) => {
+      (job.deliveries > 1 ? this.#redelivered : this.#new).push({ job, lost, arrivedAt: performance.now(), resolve, reject });
+      this.#beginDue();
     });
+  }
 
-  readonly flush = (): void => {
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
-    const batch = this.#gathered.splice(0);
-    const outcome = this.#handled.then(() => this.#handle(batch.map((it) => it.job).filter((job) => !job.signal.aborted)));
-    this.#handled = outcome.catch(() => {});
-    for (const { follow } of batch) follow(outcome);
+  readonly stop = (): void => {
+    this.#isStopping = true;
+    this.#alarm.clear();
+    this.#beginDue();
   };
 
-  async #handle(jobs: Job[]): Promise<void> {
-    try {
-      const result = jobs.length > 0 && (await callHandler(this.handler, [...jobs]));
-      // `jobs.map(async ...)` returns before its work is done.
-      if (Array.isArray(result)) await Promise.allSettled(result).then(() => Promise.all(result));
-    } catch (error) {
-      if (isFailure(error)) this.warn(`the handler has failed at a batch of ${jobs.length} from entry ${jobs[0]?.id} on`, error);
-      // Only a batch of one shows which job the handler rejects.
-      const isRetry = isFailure(error) || (error instanceof Reject && jobs.length > 1);
-      throw isRetry ? new Retry(settlementOf(error).reason) : error;
-    }
+  #beginDue(): void {
+    if (this.#isRunning) return;
+    if (this.#isStopping && this.#probeAt !== undefined) release([...this.#redelivered.splice(0), ...this.#new.splice(0)]);
+    const batch = this.#takeDue();
+    if (batch.length === 0) return;
+    this.#isRunning = true;
+    void this.#run(batch).finally(() => {
+      this.#isRunning = false;
+      this.#beginDue();
+    });
   }
+
+  #takeDue(): Waiting<J>[] {
+    const [first] = this.#new;
+    if (this.#probeAt !== undefined) {
+      // A new job has the most deliveries left.
+      return this.#isDue(this.#probeAt) ? (first ? this.#new : this.#redelivered).splice(0, 1) : [];
+    }
+    const isReady = first && (this.#new.length >= this.size || this.#isDue(first.arrivedAt + this.maxWaitMs));
+    return isReady ? this.#new.splice(0, this.size) : this.#redelivered.splice(0, 1);
+  }
+
+  /** Sets the alarm if the time has yet to come. */
+  #isDue(at: number): boolean {
+    const isDue = this.#isStopping || at <= performance.now();
+    if (!isDue) this.#alarm.ringBy(at);
+    return isDue;
+  }
+
+  async #run(taken: Waiting<J>[]): Promise<void> {
+    release(taken.filter((it) => it.lost.signal.aborted));
+    const batch = taken.filter((it) => !it.lost.signal.aborted);
+    if (batch.length === 0) return;
+    let hasFailed = false;
+    try {
+      await this.#handleInTime(batch);
+      for (const { resolve } of batch) resolve();
+    } catch (error) {
+      // Only a batch of one shows which job the handler rejects.
+      const isRetry = isFailure(error) || (error instanceof Reject && batch.length > 1);
+      const outcome = isRetry ? new Retry(settlementOf(error).reason) : error;
+      hasFailed = outcome instanceof Retry;
+      for (const { reject } of batch) reject(outcome);
+      if (isFailure(error)) this.warn(`the handler has failed at a batch of ${batch.length} from entry ${batch[0]?.job.id} on`, error);
+    }
+    this.#probeAt = hasFailed ? performance.now() + this.#nextPauseMs : undefined;
+    this.#nextPauseMs = hasFailed ? Math.min(2 * this.#nextPauseMs || PAUSE_MS_FIRST, PAUSE_MS_MAX) : 0;
+  }
+
+  #handleInTime(batch: Waiting<J>[]): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const giveUp = () => {
+        const error = new Error(`the handler has taken longer than ${this.timeoutMs} ms`);
+        reject(error);
+        for (const { lost } of batch) lost.abort(error);
+      };
+      const timer = this.timeoutMs ? setTimeout(giveUp, Math.min(this.timeoutMs, TIMER_MS_MAX)).unref() : undefined;
+      void this.handle(batch.map((it) => it.job)).then(resolve, reject).finally(() => clearTimeout(timer));
+    });
+  }
+}
+
+function release(jobs: Waiting<Job>[]): void {
+  for (const { reject } of jobs) reject(new Snooze({ delayMs: 0 }));
 }

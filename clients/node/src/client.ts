@@ -1,15 +1,18 @@
 // `Client`: appending, scheduling and reading.
 
-import { readFileSync } from "node:fs";
 import { randomName } from "./append-queue";
 import { Appender } from "./appender";
 import { type Entry, type Fields, fieldMessages, idMessage, refuseUnknown, whole } from "./entry";
+import { loginOfEnvironment, passwordOfEnvironment } from "./environment";
 import { UnknownOutcome } from "./errors";
 import type { ScheduleRequest } from "./generated/weir/v1/ScheduleRequest";
 import type { UnscheduleResponse__Output } from "./generated/weir/v1/UnscheduleResponse";
 import { Group } from "./group";
 import { type Attempt, Nodes, type Settings } from "./nodes";
+import type { Schema } from "./payload";
 import { follow, type RangeOptions, type ReadOptions, read } from "./reading";
+import { Stream } from "./stream";
+import { type Tracing, tracingOf } from "./tracing";
 
 const DEV_NODES = "127.0.0.1:6381,127.0.0.1:6391,127.0.0.1:6401";
 
@@ -19,9 +22,11 @@ const LATE_WRITE_MS = 60_000;
 export interface ClientOptions extends Settings {
   /**
    * The nodes' gRPC addresses. Without them, the client reads `WEIR_NODE`, `WEIR_USER`, `WEIR_PASSWORD` and the paths
-   * `WEIR_TLS_CA`, `WEIR_TLS_CERT` and `WEIR_TLS_KEY`, and falls back to the nodes of `weir dev`.
+   * `WEIR_PASSWORD_FILE`, `WEIR_TLS_CA`, `WEIR_TLS_CERT` and `WEIR_TLS_KEY`, and falls back to the nodes of `weir dev`.
    */
   nodes?: string | readonly string[];
+  /** Entries carry OpenTelemetry's context from their append to their handler. It needs `@opentelemetry/api`. */
+  tracing?: boolean;
 }
 
 export interface AppendOptions {
@@ -52,12 +57,14 @@ export interface When {
 export class Client {
   readonly #nodes: Nodes;
   readonly #appender: Appender;
+  readonly #tracing: Tracing;
 
   constructor(options: ClientOptions | string = {}) {
-    const stated = typeof options === "string" ? { nodes: options } : options;
-    const all: ClientOptions = stated.nodes === undefined ? { ...loginOfEnvironment(), ...stated } : stated;
-    const { nodes = process.env.WEIR_NODE || DEV_NODES, user, password, tls, timeoutMs, proxy, ...rest } = all;
+    const stated: ClientOptions = typeof options === "string" ? { nodes: options } : options;
+    const all = stated.nodes === undefined ? { ...loginOfEnvironment(), password: stated.password ?? passwordOfEnvironment(), ...stated } : stated;
+    const { nodes = process.env.WEIR_NODE || DEV_NODES, user, password, tls, timeoutMs, proxy, tracing, ...rest } = all;
     refuseUnknown(rest);
+    this.#tracing = tracingOf(tracing);
     const addresses = typeof nodes === "string" ? nodes.split(/[,\s]+/).filter(Boolean) : nodes;
     this.#nodes = new Nodes(addresses, { user, password, tls, timeoutMs, proxy });
     this.#appender = new Appender(this.#nodes);
@@ -76,7 +83,7 @@ export class Client {
     // The oldest servers ignore the condition of an `AppendRequest`, but refuse `AppendAll`.
     if ("lastId" in options) return (await this.appendAll(stream, [fields], options))[0] as string;
     const request = { stream: Buffer.from(stream), fields: fieldMessages(fields), ...ownId(options) };
-    return (await this.#appender.append(stream, request))[0] as string;
+    return (await this.#tracing.sending(stream, [request], () => this.#appender.append(stream, request)))[0] as string;
   }
 
   /** As `append`, for up to 1,000 entries: all or none. */
@@ -88,7 +95,7 @@ export class Client {
     if (!Array.isArray(entries)) throw new TypeError("appendAll takes an array of entries");
     if (entries.length === 0) return [];
     const request = { stream, entries: entries.map((fields) => ({ fields: fieldMessages(fields) })), ...id, ...condition };
-    return await this.#appender.append(stream, request);
+    return await this.#tracing.sending(stream, request.entries, () => this.#appender.append(stream, request));
   }
 
   /** Appends an entry later, and returns its name. The metadata of an `UnknownOutcome` has that, too. */
@@ -96,11 +103,12 @@ export class Client {
     const due = dueOf(time);
     // The others need the caller's name, and the node says so.
     const named = { name: name || replace || due.repeat ? name : randomName() };
-    const request = { stream, fields: fieldMessages(fields), replace, ...due, ...named };
+    const request = { ...due, stream, fields: fieldMessages(fields), replace, ...named };
     // A name is free again once its entry is due, and a late replacement would undo a newer one.
     const isFar = (time.delayMs ?? 0) >= this.#nodes.timeoutMs + LATE_WRITE_MS;
     const repeatable = !replace && (isFar || due.repeat !== undefined);
-    await this.call((node, ...rest) => node.streams.schedule(request, ...rest), { repeatable }).catch(addIfUnknown(named));
+    const send = () => this.call((node, ...rest) => node.streams.schedule(request, ...rest), { repeatable });
+    await this.#tracing.sending(stream, [request], send, due.repeat !== undefined).catch(addIfUnknown(named));
     return named.name;
   }
 
@@ -117,7 +125,10 @@ export class Client {
 
   /** The newest entry, if the stream has any. */
   async last(stream: string): Promise<Entry | undefined> {
-    for await (const entry of this.read(stream, { reverse: true, limit: 1 })) return entry;
+    let newest: Entry | undefined;
+    // A return from the loop would cancel the call, which a trace shows as an error.
+    for await (const entry of this.read(stream, { reverse: true, limit: 1 })) newest = entry;
+    return newest;
   }
 
   /** As `read`, but without end. By default, the entries that are appended once the loop has begun. */
@@ -127,7 +138,12 @@ export class Client {
 
   /** A consumer group, which need not exist yet. */
   group(stream: string, name: string): Group {
-    return new Group(this.#nodes, stream, name);
+    return new Group({ nodes: this.#nodes, tracing: this.#tracing, convert: (job) => job }, stream, name);
+  }
+
+  /** A stream whose entries fit a schema, such as one of zod. */
+  stream<Input, Output>(name: string, schema: Schema<Input, Output>): Stream<Input, Output> {
+    return new Stream(this, name, schema);
   }
 
   /**
@@ -164,10 +180,4 @@ function ownId({ requestId, producer = "app", ...rest }: AppendOptions): { produ
   // The encoder has always made text of a number. Of `null` or an object it would make the same id for all.
   if (!["string", "number", "bigint"].includes(typeof requestId)) throw new TypeError("requestId must be text or a number");
   return { producer, requestId: String(requestId) };
-}
-
-function loginOfEnvironment(): Settings {
-  const { WEIR_USER, WEIR_PASSWORD, WEIR_TLS_CA, WEIR_TLS_CERT, WEIR_TLS_KEY } = process.env;
-  const [ca, cert, key] = [WEIR_TLS_CA, WEIR_TLS_CERT, WEIR_TLS_KEY].map((path) => (path ? readFileSync(path) : undefined));
-  return { user: WEIR_USER, password: WEIR_PASSWORD, tls: ca || cert || key ? { ca, cert, key } : undefined };
 }

@@ -6,7 +6,7 @@ import type { ConsumeResponse__Output } from "./generated/weir/v1/ConsumeRespons
 import type { Settlement } from "./generated/weir/v1/Settlement";
 import type { SettleResult__Output } from "./generated/weir/v1/SettleResult";
 import { FIRST_ATTEMPT_MS } from "./nodes";
-import { cancelledAtEnd } from "./reading";
+import { cancelledAtEnd } from "./responses";
 
 export class ConsumeCall {
   /** It is open from its first response. */
@@ -31,7 +31,7 @@ export class ConsumeCall {
         if (response.results.length > 0) this.#answer(response.results);
         if (response.deliveries.length > 0) accept(response);
         hasStopped ||= response.stopped;
-        if (hasStopped && !this.#onResults) return;
+        if (hasStopped && !this.#onResults) this.call.end();
       }
     } finally {
       this.#state = "stopping";
@@ -40,8 +40,8 @@ export class ConsumeCall {
   }
 
   stop(): void {
+    if (this.#state !== "stopping") this.call.write({ stop: true });
     this.#state = "stopping";
-    this.call.write({ stop: true });
   }
 
   /** Raises the credit to the number of free places. */

@@ -49,6 +49,16 @@ export class Trimmed extends WeirError {
   }
 }
 
+/** Data for a typed stream would not read back equal, or an entry doesn't fit the schema. */
+export class InvalidPayload extends TypeError {
+  override name = "InvalidPayload";
+
+  /** A read can go on after `entryId`. */
+  constructor(message: string, readonly entryId?: string) {
+    super(message);
+  }
+}
+
 /** The error of an attempt, and whether its write may have taken effect. */
 export class Failure {
   readonly mayHaveHappened: boolean;

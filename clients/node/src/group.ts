@@ -7,9 +7,10 @@ import type { DeclareGroupResponse__Output } from "./generated/weir/v1/DeclareGr
 import type { Group__Output } from "./generated/weir/v1/Group";
 import type { Policy } from "./generated/weir/v1/Policy";
 import type { RedriveResponse__Output } from "./generated/weir/v1/RedriveResponse";
-import type { Handler } from "./job";
+import { callHandler, checkHandler, type Handler, type Job } from "./job";
 import type { Nodes } from "./nodes";
 import type { Warn } from "./runs";
+import type { Tracing } from "./tracing";
 import { type Names, Worker, type WorkOptions, warnOnConsole } from "./worker";
 
 /** The options of `XGROUP SETPOLICY`. 0 is no limit. */
@@ -72,21 +73,36 @@ export interface Depth {
   dead: number;
 }
 
-/** For the helpers of tests. */
-export const NODES = Symbol("nodes");
+export interface Internals<J extends Job> {
+  nodes: Nodes;
+  tracing: Tracing;
+  /** Throws if the job doesn't fit the stream's type. */
+  convert(job: Job): J;
+}
+
+/** For typed streams and the helpers of tests. */
+export const INTERNALS = Symbol("internals");
+
+/** Calls a handler as a worker of this group does. */
+export function handle<J extends Job>(group: Group<J>, handler: Handler<J>, job: Job): Promise<unknown> {
+  const { tracing, convert } = group[INTERNALS];
+  return tracing.processing({ stream: group.stream, group: group.name }, job, () => callHandler(handler, convert(job)));
+}
 
 /** A consumer group, from `Client.group`. */
-export class Group {
+export class Group<J extends Job = Job> {
+  readonly #internals: Internals<J>;
   readonly #nodes: Nodes;
   readonly #names: Names;
 
-  constructor(nodes: Nodes, readonly stream: string, readonly name: string) {
-    this.#nodes = nodes;
+  constructor(internals: Internals<J>, readonly stream: string, readonly name: string) {
+    this.#internals = internals;
+    this.#nodes = internals.nodes;
     this.#names = { stream, group: name };
   }
 
-  get [NODES](): Nodes {
-    return this.#nodes;
+  get [INTERNALS](): Internals<J> {
+    return this.#internals;
   }
 
   /**
@@ -152,16 +168,18 @@ export class Group {
    * A delivery is extended for as long as its handler runs, so that must not block the event loop.
    * A return acknowledges the entry. An exception is the reason for a retry. The worker waits out any outage of the cluster.
    */
-  async work(handler: Handler, options: WorkOptions = {}): Promise<void> {
-    await new Worker(this.#nodes, this.#names, handler, options).run();
+  async work(handler: Handler<J>, options: WorkOptions = {}): Promise<void> {
+    checkHandler(handler);
+    await new Worker(this.#nodes, this.#names, (job) => handle(this, handler, job), options).run();
   }
 
   /**
    * As `work`, with an array of jobs once there are `size` of them or the first has waited `maxWaitMs`. The handler's outcome
-   * counts for all of them. After a failure each comes again alone, so a bad one fails only itself.
+   * counts for all of them. After a failure each comes again alone, so a bad one fails only itself. While the handler keeps
+   * failing, it gets single jobs, with pauses of up to 5 s.
    */
-  async workInBatches(handler: BatchHandler, options: BatchOptions = {}): Promise<void> {
-    await workInBatches(this.#nodes, this.#names, handler, options);
+  async workInBatches(handler: BatchHandler<J>, options: BatchOptions = {}): Promise<void> {
+    await workInBatches(this.#internals, this.#names, handler, options);
   }
 }
 

@@ -14,7 +14,7 @@ const REASON_MAX = 1024;
 const RETRY_MS_FIRST = 1000;
 const RETRY_MS_MAX = 300_000;
 
-export type Handler = (job: Job) => unknown;
+export type Handler<J extends Job = Job> = (job: J) => unknown;
 
 /** Missing from an older node, and for a group without a policy. */
 export type RetryRules = RetryRules__Output | null;

@@ -21,6 +21,8 @@ const CHANNEL_OPTIONS = {
   "grpc.max_reconnect_backoff_ms": 1000,
   // Otherwise a new channel would share the connection of an old one.
   "grpc.use_local_subchannel_pool": 1,
+  // Closes the connections that only a burst has needed.
+  "grpc.client_idle_timeout_ms": 60_000,
 };
 
 /** In the order in which grpc-js reads them. */

@@ -2,8 +2,9 @@
 
 import { EventEmitter } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type CallOptions, Metadata, type requestCallback } from "@grpc/grpc-js";
-import { errorOf, Failure, Unavailable, UnknownOutcome, type WeirError } from "./errors";
+import { type CallOptions, connectivityState, Metadata, type requestCallback } from "@grpc/grpc-js";
+import { errorOf, Failure, Unavailable, UnknownOutcome, WeirError } from "./errors";
+import { Gate } from "./gate";
 import { connect, type Node, PING_TIMEOUT_MS, proxyHint, type Tls } from "./node";
 
 /** The time doubles after each attempt that has used it up, for a slow line or a busy cluster. */
@@ -11,6 +12,9 @@ export const FIRST_ATTEMPT_MS = 2000;
 
 /** How long a client with one address keeps a new connection whose calls fail. */
 const RECONNECT_AFTER_MS = 1000;
+
+/** The most streaming calls on one connection. By default, HAProxy allows 100 calls, and nginx 128. */
+const OPEN_CALLS_MAX = 64;
 
 const NEVER_REACHED = "no node has answered; check TLS, and that these are gRPC ports (6381, not 6379)";
 
@@ -27,13 +31,24 @@ export interface Settings {
   proxy?: boolean;
 }
 
+interface Connection {
+  stubs: Node;
+  openCallsCount: number;
+  /** Set while it connects. */
+  probe?: Promise<void>;
+}
+
 /** All calls go to one node, until it fails. */
 export class Nodes {
   current: Node;
   /** What each call sends: the login, and the fences that this client has learnt of. */
   readonly metadata = new Metadata();
   readonly timeoutMs: number;
+  readonly gates: Record<"unary" | "range" | "follower", Gate>;
+  /** That of the cluster; 0 until a node has named it. */
+  format = 0;
   readonly #all: Node[];
+  readonly #connections = new Map<Node, Connection[]>();
   readonly #tls?: Tls;
   readonly #proxy: boolean;
   #connectedAt = performance.now();
@@ -49,13 +64,49 @@ export class Nodes {
     if (!this.#all[0]) throw new TypeError('name the gRPC ports of the nodes, such as "127.0.0.1:6381,127.0.0.1:6391"');
     this.current = this.#all[0];
     this.timeoutMs = timeoutMs;
+    this.gates = { unary: new Gate(timeoutMs), range: new Gate(timeoutMs), follower: new Gate(timeoutMs) };
     const login = Buffer.from(`${user || "default"}:${password ?? ""}`).toString("base64");
     if (user || password) this.metadata.set("authorization", `Basic ${login}`);
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const node of this.#all) node.streams.close();
+    for (const node of this.#all) this.#disconnect(node);
+  }
+
+  /** The first one also carries the unary calls. */
+  #connectionsOf(node: Node): Connection[] {
+    const connections = this.#connections.get(node) ?? [{ stubs: node, openCallsCount: 0 }];
+    this.#connections.set(node, connections);
+    return connections;
+  }
+
+  #disconnect(node: Node): void {
+    for (const { stubs } of this.#connectionsOf(node)) stubs.streams.close();
+    this.#connections.delete(node);
+  }
+
+  /** A connection with room for one more streaming call. The caller lowers its `openCallsCount` when that has ended. */
+  async reserve(node: Node, timeoutMs = PING_TIMEOUT_MS): Promise<Connection> {
+    if (this.#isClosed) throw new Error("the client is closed");
+    const all = this.#connectionsOf(node);
+    const connection = all.find((it) => it.openCallsCount < OPEN_CALLS_MAX) ?? { stubs: connect(node.address, this.#tls, this.#proxy), openCallsCount: 0 };
+    if (!all.includes(connection)) all.push(connection);
+    connection.openCallsCount++;
+    try {
+      // grpc-js waits for ever to connect to a frozen node.
+      if (connection.stubs.streams.getChannel().getConnectivityState(false) !== connectivityState.READY) {
+        connection.probe ??= this.#probe(connection.stubs, Math.min(timeoutMs, PING_TIMEOUT_MS)).finally(() => {
+          connection.probe = undefined;
+        });
+      }
+      await connection.probe;
+      if (this.#connections.get(node) !== all) throw new WeirError("the connection was replaced");
+      return connection;
+    } catch (failure) {
+      connection.openCallsCount--;
+      throw failure;
+    }
   }
 
   /** Leaves a node that doesn't serve. Calls that fail there together move on by one node only. */
@@ -72,14 +123,18 @@ export class Nodes {
   /** The only address may be that of a load balancer, which gives a new connection to another node. Open calls go on. */
   #reconnect(node: Node): void {
     if (this.#isClosed || performance.now() - this.#connectedAt < RECONNECT_AFTER_MS) return;
-    node.streams.close();
+    this.#disconnect(node);
     Object.assign(node, connect(node.address, this.#tls, this.#proxy));
     this.#connectedAt = performance.now();
   }
 
   /** Sends a request until a node answers it, or it must not be sent again. */
-  async call<T>(attempt: Attempt<T>, repeatable: boolean): Promise<T> {
-    const deadline = performance.now() + this.timeoutMs;
+  call<T>(attempt: Attempt<T>, repeatable: boolean): Promise<T> {
+    return this.gates.unary.inTurn((deadline) => this.callAtOnce(attempt, repeatable, deadline));
+  }
+
+  /** As `call`, but it waits for no other call. */
+  async callAtOnce<T>(attempt: Attempt<T>, repeatable: boolean, deadline = performance.now() + this.timeoutMs): Promise<T> {
     let limitMs = FIRST_ATTEMPT_MS;
     let mayHaveHappened = false;
     for (let failures = 0; ; failures++) {
@@ -101,7 +156,7 @@ export class Nodes {
     let isSent = false;
     try {
       // grpc-js doesn't say whether a failed call was sent, so the node must first show that it is there.
-      if (deadline !== undefined || !this.#hasAnswer) await this.probe(node, limitMs);
+      if (deadline !== undefined || !this.#hasAnswer) await this.#probe(node, limitMs);
       isSent = true;
       return await this.#send(node, attempt, deadline === undefined ? limitMs : deadline - performance.now());
     } catch (failure) {
@@ -119,8 +174,8 @@ export class Nodes {
     return error.isTemporary ? new Unavailable(`${summary}: ${error.message}`, error) : error;
   }
 
-  /** Fails unless the node answers. A call without a deadline needs this: grpc-js waits for ever to connect to a frozen node. */
-  async probe(node: Node, timeoutMs = PING_TIMEOUT_MS): Promise<void> {
+  /** Fails unless the node answers. */
+  async #probe(node: Node, timeoutMs: number): Promise<void> {
     const same = (bytes: Buffer) => bytes;
     const check: Attempt<Buffer> = ({ streams }, ...rest) =>
       streams.makeUnaryRequest("/grpc.health.v1.Health/Check", same, same, Buffer.alloc(0), ...rest);
@@ -143,6 +198,7 @@ export class Nodes {
 
   /** Learns which cluster has answered. The clusters that it has fenced will refuse this client's calls. */
   #noteCluster(said: Metadata): void {
+    this.format = Number(said.get("weir-format")[0] ?? 0);
     const [fences] = said.get("weir-fences");
     if (fences) this.metadata.set("weir-fences", fences);
     const cluster = said.get("weir-cluster")[0]?.toString() ?? this.#cluster;

@@ -1,14 +1,14 @@
-// Reading and following a stream, at whichever node serves.
+// Reading and following a stream.
 
-import { setTimeout as sleep } from "node:timers/promises";
 import { types } from "node:util";
-import { type ClientReadableStream, status } from "@grpc/grpc-js";
+import { status } from "@grpc/grpc-js";
 import { Entry, idBefore, idMessage, idOf, refuseUnknown, whole } from "./entry";
-import { Failure, Trimmed, WeirError } from "./errors";
+import { Trimmed, WeirError } from "./errors";
 import type { EntryId__Output } from "./generated/weir/v1/EntryId";
 import type { RangeResponse__Output } from "./generated/weir/v1/RangeResponse";
 import { MESSAGE_BYTES_MAX, type Node } from "./node";
-import { type Nodes, pauseMs } from "./nodes";
+import type { Nodes } from "./nodes";
+import { responses } from "./responses";
 
 export interface ReadOptions {
   after?: string;
@@ -32,23 +32,21 @@ export interface RangeOptions extends ReadOptions {
 export async function* read(nodes: Nodes, stream: string, { before, reverse, limit, ...options }: RangeOptions): AsyncGenerator<Entry> {
   const end = before === undefined ? null : idBefore(idMessage(before));
   const request = { ...requestOf(options), streamText: stream, end, reverse, limit: whole("limit", limit), allowEmptyPages: true };
-  if (limit === 0) return;
+  const isDone = () => limit !== undefined && request.limit === 0;
   const start = (node: Node) => node.streams.range(request, nodes.metadata);
-  for await (const response of responses(nodes, start, options.signal)) {
+  for await (const response of responses(nodes, { kind: "range", start, isDone, signal: options.signal })) {
     yield* entriesOf(stream, response, options);
     const last = response.examined?.lastId ?? response.entries.at(-1)?.id;
     if (last && reverse) request.end = idBefore(last);
     else if (last) request.after = last;
-    if (limit === undefined) continue;
-    request.limit -= response.entries.length;
-    if (request.limit === 0) return;
+    if (limit !== undefined) request.limit -= response.entries.length;
   }
 }
 
 export async function* follow(nodes: Nodes, stream: string, options: ReadOptions): AsyncGenerator<Entry> {
   const request = { ...requestOf(options), stream };
   const start = (node: Node) => node.streams.tail(request, nodes.metadata);
-  for await (const response of responses(nodes, start, options.signal)) {
+  for await (const response of responses(nodes, { kind: "follower", start, isDone: () => false, signal: options.signal })) {
     yield* entriesOf(stream, response, options);
     request.after = response.after;
   }
@@ -79,45 +77,4 @@ function entriesOf(stream: string, response: RangeResponse__Output, options: Rea
     process.emitWarning(trimmed.message, "Trimmed");
   }
   return response.entries.map((entry) => new Entry(entry));
-}
-
-/** The responses of a call. After a failure, `start` must go on behind the last one. An abort ends them. */
-async function* responses<T>(
-  nodes: Nodes,
-  start: (node: Node) => ClientReadableStream<T>,
-  signal?: AbortSignal,
-): AsyncGenerator<T> {
-  let failingSince: number | undefined;
-  for (let failures = 0; ; failures++) {
-    const node = nodes.current;
-    try {
-      await nodes.probe(node);
-      if (signal?.aborted) return;
-      for await (const response of cancelledAtEnd(nodes.watch(start(node)), signal)) {
-        failingSince = undefined;
-        yield response;
-      }
-      return;
-    } catch (failure) {
-      if (signal?.aborted) return;
-      const error = nodes.noteFailure(node, failure);
-      failingSince ??= performance.now();
-      if (!error.isTemporary || performance.now() - failingSince > nodes.timeoutMs) throw nodes.lastError(new Failure(error, false));
-    }
-    await sleep(pauseMs(failures));
-  }
-}
-
-/** Leaving a loop over a call would leave the call open at its node. */
-export async function* cancelledAtEnd<T>(call: ClientReadableStream<T>, signal?: AbortSignal): AsyncGenerator<T> {
-  const cancel = () => call.cancel();
-  // Cancelling emits an error when the loop no longer listens.
-  call.on("error", () => {});
-  signal?.addEventListener("abort", cancel);
-  try {
-    yield* call;
-  } finally {
-    signal?.removeEventListener("abort", cancel);
-    cancel();
-  }
 }

@@ -4,10 +4,14 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { Client } from "./client";
+import { idMessage } from "./entry";
+import type { Delivery__Output } from "./generated/weir/v1/Delivery";
 import type { FetchResponse__Output } from "./generated/weir/v1/FetchResponse";
 import type { Settlement } from "./generated/weir/v1/Settlement";
-import { type Group, NODES } from "./group";
-import { callHandler, delayed, type Handler, isFailure, Job, settlementOf } from "./job";
+import { type Group, handle, INTERNALS } from "./group";
+import { delayed, type Handler, isFailure, Job, settlementOf } from "./job";
+import { fieldsOf } from "./payload";
+import type { TypedJob } from "./stream";
 
 /** A node with its client. Each address is `HOST:PORT`. */
 export interface Server {
@@ -44,25 +48,33 @@ export async function temporaryServer(test?: { after(hook: () => Promise<void>):
   return { client, grpc, resp, http, stop };
 }
 
+/** A job for a handler, without a server. */
+export function makeJob<T extends object>(data: T, { id = "1-0", deliveries = 1 } = {}): TypedJob<T> {
+  const fields = Object.entries(fieldsOf(data)).map(([name, value]) => ({ name: Buffer.from(name), value }));
+  const delivery = { entry: { id: idMessage(id), fields }, deliveries: String(deliveries) } as Delivery__Output;
+  return Object.assign(new Job(delivery, new AbortController()), { data });
+}
+
 /**
  * Handles one entry after the other until none is due, and returns their number. It throws the handler's error, unless that is
  * a `Retry`, `Reject` or `Snooze`.
  */
-export async function workUntilEmpty(group: Group, handler: Handler): Promise<number> {
+export async function workUntilEmpty<J extends Job>(group: Group<J>, handler: Handler<J>): Promise<number> {
+  const { nodes } = group[INTERNALS];
   const names = { stream: group.stream, group: group.name };
   for (let count = 0; ; count++) {
-    const fetched = await group[NODES].call<FetchResponse__Output>((node, ...rest) => node.groups.fetch(names, ...rest), true);
+    const fetched = await nodes.call<FetchResponse__Output>((node, ...rest) => node.groups.fetch(names, ...rest), true);
     const [delivery] = fetched.deliveries;
     if (!delivery) return count;
     const job = new Job(delivery, new AbortController());
     let outcome: Settlement = { action: "ACK" };
     try {
-      await callHandler(handler, job);
+      await handle(group, handler, job);
     } catch (error) {
       if (isFailure(error)) throw error;
       outcome = delayed(settlementOf(error), job.deliveries, fetched.retryRules);
     }
     const settlements = [{ token: delivery.token, ...outcome }];
-    await group[NODES].call((node, ...rest) => node.groups.settle({ ...names, settlements }, ...rest), true);
+    await nodes.call((node, ...rest) => node.groups.settle({ ...names, settlements }, ...rest), true);
   }
 }

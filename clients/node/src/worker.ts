@@ -14,7 +14,7 @@ import type { ConsumeResponse__Output } from "./generated/weir/v1/ConsumeRespons
 import type { Settlement } from "./generated/weir/v1/Settlement";
 import type { SettleResponse__Output } from "./generated/weir/v1/SettleResponse";
 import type { SettleResult__Output } from "./generated/weir/v1/SettleResult";
-import { callHandler, checkHandler, type Handler, isFailure, Job, settlementOf } from "./job";
+import { isFailure, Job, settlementOf } from "./job";
 import { MESSAGE_BYTES_MAX, type Node } from "./node";
 import { type Nodes, pauseMs } from "./nodes";
 import { type Batch, type Run, Runs, TIMEOUT_TICKS, type Warn } from "./runs";
@@ -44,6 +44,8 @@ export interface WorkOptions {
   warn?: Warn;
 }
 
+type Handle = (job: Job, lost: AbortController) => Promise<unknown>;
+
 export const warnOnConsole: Warn = (message, ...cause) => console.warn("weir:", message, ...cause);
 
 export class Worker {
@@ -66,10 +68,9 @@ export class Worker {
   #call?: ConsumeCall;
   #failure: unknown;
 
-  constructor(private readonly nodes: Nodes, private readonly names: Names, private readonly handler: Handler, options: WorkOptions) {
+  constructor(private readonly nodes: Nodes, private readonly names: Names, private readonly handle: Handle, options: WorkOptions) {
     const { concurrency = 1, name = hostname(), signal, timeoutMs, drainTimeoutMs = 25_000, warn = warnOnConsole, ...rest } = options;
     refuseUnknown(rest);
-    checkHandler(handler);
     if (!Number.isInteger(concurrency) || concurrency < 1) throw new RangeError("concurrency must be a whole number of at least 1");
     const times = { timeoutMs: whole("timeoutMs", timeoutMs) || Infinity, drainTimeoutMs: whole("drainTimeoutMs", drainTimeoutMs) };
     this.#options = { concurrency, name, signal, warn, ...times };
@@ -131,8 +132,7 @@ export class Worker {
     for (let failures = 0; !stopping.aborted; failures++) {
       const node = this.nodes.current;
       try {
-        await this.nodes.probe(node);
-        if (!stopping.aborted) await this.#consumeAt(node);
+        await this.#consumeAt(node);
         if (!stopping.aborted) throw new WeirError("the node has not answered settlements in time");
       } catch (failure) {
         if (stopping.aborted) return;
@@ -149,12 +149,15 @@ export class Worker {
   }
 
   async #consumeAt(node: Node): Promise<void> {
+    const connection = await this.nodes.reserve(node);
     const first = { ...this.names, consumer: this.#options.name, creditEntries: this.#freeCount, messageBytesMax: MESSAGE_BYTES_MAX };
-    this.#call = new ConsumeCall(this.nodes.watch(node.groups.consume(this.nodes.metadata)), first);
     try {
+      if (this.stopping.aborted) return;
+      this.#call = new ConsumeCall(this.nodes.watch(connection.stubs.groups.consume(this.nodes.metadata)), first);
       await this.#call.receive((response) => this.#accept(response), this.#drainEnded.signal);
     } finally {
       this.#call = undefined;
+      connection.openCallsCount--;
     }
   }
 
@@ -197,7 +200,7 @@ export class Worker {
 
   async #handle(run: Run): Promise<void> {
     try {
-      await callHandler(this.handler, run.job);
+      await this.handle(run.job, run.lost);
       this.#runs.end(run, { action: "ACK" });
     } catch (error) {
       this.#runs.end(run, settlementOf(error));
@@ -239,7 +242,7 @@ export class Worker {
     const request = { ...this.names, settlements };
     for (;;) {
       try {
-        return (await this.nodes.call<SettleResponse__Output>((node, ...rest) => node.groups.settle(request, ...rest), true)).results;
+        return (await this.nodes.callAtOnce<SettleResponse__Output>((node, ...rest) => node.groups.settle(request, ...rest), true)).results;
       } catch (error) {
         if (this.#stopping.signal.aborted || !(error instanceof WeirError && error.isTemporary)) throw error;
         this.#options.warn(`cannot settle, trying again: ${error.message}`);

@@ -1,0 +1,34 @@
+// The JSON of typed payloads. It keeps all digits of an integer, which Node.js 20 has no way to ask of `JSON`.
+
+import { randomUUID } from "node:crypto";
+import { types } from "node:util";
+
+/** Begins a text that stands for a large integer while `JSON` handles it. */
+const MARK = randomUUID();
+const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, "g");
+const TEXT_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+
+/** An integer beyond 2^53 becomes a `bigint`. */
+export function parse(json: string): unknown {
+  if (!/\d{16}/.test(json)) return JSON.parse(json);
+  const isLarge = (token: string) => /^-?[1-9]\d*$/.test(token) && !Number.isSafeInteger(Number(token));
+  const marked = json.replace(TEXT_OR_NUMBER, (token) => (isLarge(token) ? `"${MARK}${token}"` : token));
+  return JSON.parse(marked, (_, value) => (typeof value === "string" && value.startsWith(MARK) ? BigInt(value.slice(MARK.length)) : value));
+}
+
+export function stringify(data: unknown): string {
+  return JSON.stringify(data, portable).replace(MARKED, "$1");
+}
+
+/** As the other libraries write it, with no fraction for a whole second. */
+export function dateText(date: Date): string {
+  return date.toISOString().replace(".000Z", "Z");
+}
+
+function portable(this: Record<string, unknown>, name: string, value: unknown): unknown {
+  // JSON can escape half an emoji, but other languages can't read it.
+  if ([name, value].some((it) => typeof it === "string" && /\p{Surrogate}/u.test(it))) throw new TypeError("it has half a character");
+  const original = this[name];
+  if (types.isDate(original)) return dateText(original);
+  return typeof value === "bigint" ? `${MARK}${value}` : value;
+}

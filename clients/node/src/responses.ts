@@ -1,0 +1,107 @@
+// The responses of a streaming call, from whichever node serves.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import type { ClientReadableStream } from "@grpc/grpc-js";
+import { TIMER_MS_MAX } from "./alarm";
+import { Failure } from "./errors";
+import type { Node } from "./node";
+import { type Nodes, pauseMs } from "./nodes";
+
+export interface Read<T> {
+  /** A follower may idle for ever once its call has begun. */
+  kind: "range" | "follower";
+  /** After a failure, it must go on behind the last response. */
+  start(node: Node): ClientReadableStream<T>;
+  isDone(): boolean;
+  /** Ends the responses. */
+  signal?: AbortSignal;
+}
+
+interface Begun<T> {
+  node: Node;
+  first: IteratorResult<T>;
+  rest: AsyncGenerator<T>;
+}
+
+export async function* responses<T>(nodes: Nodes, read: Read<T>): AsyncGenerator<T> {
+  for (;;) {
+    const begun = await nodes.gates[read.kind].inTurn((deadline) => begin(nodes, read, deadline));
+    if (!begun || begun.first.done) return;
+    try {
+      yield begun.first.value;
+      return yield* begun.rest;
+    } catch (failure) {
+      await pauseAfter(nodes, read, begun.node, failure, Infinity, 0);
+    } finally {
+      await begun.rest.return(undefined);
+    }
+  }
+}
+
+/** Finds a node that sends a first response. */
+async function begin<T>(nodes: Nodes, read: Read<T>, deadline: number): Promise<Begun<T> | undefined> {
+  for (let failures = 0; !read.isDone() && !read.signal?.aborted; failures++) {
+    const node = nodes.current;
+    const rest = responsesAt(nodes, node, read, deadline);
+    try {
+      return { node, first: await rest.next(), rest };
+    } catch (failure) {
+      await pauseAfter(nodes, read, node, failure, deadline, failures);
+    }
+  }
+}
+
+async function pauseAfter<T>(nodes: Nodes, read: Read<T>, node: Node, failure: unknown, deadline: number, failures: number): Promise<void> {
+  if (read.signal?.aborted) return;
+  const error = nodes.noteFailure(node, failure);
+  const pause = pauseMs(failures);
+  if (!error.isTemporary || performance.now() + pause >= deadline) throw nodes.lastError(new Failure(error, false));
+  await sleep(pause);
+}
+
+async function* responsesAt<T>(nodes: Nodes, node: Node, read: Read<T>, deadline: number): AsyncGenerator<T> {
+  const connection = await nodes.reserve(node, deadline - performance.now());
+  let timer: NodeJS.Timeout | undefined;
+  try {
+    if (read.signal?.aborted) return;
+    const call = nodes.watch(read.start(connection.stubs));
+    const cancelAfter = (ms: number) => setTimeout(() => call.cancel(), Math.min(Math.max(Math.ceil(ms), 1), TIMER_MS_MAX));
+    timer = cancelAfter(deadline - performance.now());
+    if (read.kind === "follower") call.once("metadata", () => clearTimeout(timer));
+    for await (const response of cancelledAtEnd(call, read.signal)) {
+      clearTimeout(timer);
+      yield response;
+      if (read.kind === "range") timer = cancelAfter(nodes.timeoutMs);
+    }
+  } finally {
+    clearTimeout(timer);
+    connection.openCallsCount--;
+  }
+}
+
+/** Leaving a loop over a call would leave the call open at its node. */
+export async function* cancelledAtEnd<T>(call: ClientReadableStream<T>, signal?: AbortSignal): AsyncGenerator<T> {
+  // Cancelling emits an error when the loop no longer listens.
+  call.on("error", () => {});
+  const calls = signal && callsOf(signal).add(call);
+  try {
+    yield* call;
+  } finally {
+    calls?.delete(call);
+    call.cancel();
+  }
+}
+
+const callsBySignal = new WeakMap<AbortSignal, Set<{ cancel(): void }>>();
+
+/** The calls of a signal share one listener, since Node.js warns of more than ten. */
+function callsOf(signal: AbortSignal): Set<{ cancel(): void }> {
+  const calls = callsBySignal.get(signal) ?? new Set();
+  if (!callsBySignal.has(signal)) {
+    callsBySignal.set(signal, calls);
+    signal.addEventListener("abort", () => {
+      for (const call of calls) call.cancel();
+    });
+  }
+  return calls;
+}
