@@ -1,13 +1,23 @@
 """Client and worker for Weir. `weir.v1` has the generated messages and stubs of the whole gRPC API."""
 
+from . import aio
 from ._async_client import AsyncClient
 from ._client import Client
-from ._entry import Entry
-from ._errors import Conflict, Error, Trimmed, Unavailable, UnknownOutcome
-from ._group import Depth, Group, Redriven
-from ._job import Job, Reject, Retry, Snooze
-from ._nodes import Tls
+from ._entry import Entry, TypedEntry
+from ._errors import (
+    Conflict,
+    Error,
+    InvalidPayload,
+    Trimmed,
+    Unavailable,
+    UnknownOutcome,
+)
+from ._group import Group
+from ._group_calls import Depth, Redriven
+from ._job import Job, Reject, Retry, Snooze, TypedJob
 from ._reading import Entries
+from ._settings import Tls
+from ._stream import Stream
 from ._worker import Worker, run, run_async, running
 
 __all__ = [
@@ -19,16 +29,21 @@ __all__ = [
     "Entry",
     "Error",
     "Group",
+    "InvalidPayload",
     "Job",
     "Redriven",
     "Reject",
     "Retry",
     "Snooze",
+    "Stream",
     "Tls",
     "Trimmed",
+    "TypedEntry",
+    "TypedJob",
     "Unavailable",
     "UnknownOutcome",
     "Worker",
+    "aio",
     "run",
     "run_async",
     "running",

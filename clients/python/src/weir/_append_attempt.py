@@ -11,7 +11,8 @@ import grpc
 from ._append_queue import Batch, Outcome
 from ._entry import id_of
 from ._errors import Error, Failure
-from ._nodes import Node, Nodes
+from ._node import Node
+from ._nodes import Nodes, Steps
 from .v1.streams_pb2 import (
     AppendAllRequest,
     AppendManyRequest,
@@ -23,16 +24,16 @@ from .v1.streams_pb2 import (
 _CODES = {code.value[0]: code for code in grpc.StatusCode}
 
 
-def attempt(nodes: Nodes, batch: Batch) -> list[Outcome]:
+def attempt(nodes: Nodes, batch: Batch) -> Steps[list[Outcome]]:
     """Returns one outcome for each append."""
     requests = [append.request for append in batch.appends]
     if batch.is_stale:
         return [Failure(Error("this process was frozen"), may_have_happened=False)] * len(requests)
     node = nodes.current
     if isinstance(requests[0], AppendAllRequest):
-        response = nodes.once(lambda node: node.streams.AppendAll, requests[0], batch.limit)
+        response = yield from nodes.once(lambda node: node.streams.AppendAll, requests[0], batch.limit)
         return [response if isinstance(response, Failure) else [id_of(it) for it in response.ids]]
-    response = nodes.once(_append_many, AppendManyRequest(appends=cast("list[AppendRequest]", requests)), batch.limit)
+    response = yield from nodes.once(_append_many, AppendManyRequest(appends=cast("list[AppendRequest]", requests)), batch.limit)
     if isinstance(response, Failure):
         # A node that stops may send results before its refusal, which says nothing about them.
         may_hide_results = response.error.reason == "STOPPING"

@@ -24,6 +24,9 @@ _ATTEMPT_MIN = 1.0
 # Half of the seconds for which a stream remembers numbered ids. With a longer timeout, ids are ordinary ones.
 _NUMBERED_TIMEOUT_MAX = 300
 
+# From this format on, a stream finds the request id of a single entry whichever method has stored it.
+_FORMAT_OF_SHARED_IDS = 16
+
 Request = AppendRequest | AppendAllRequest
 """Without a producer and a request id, it gets a number when it is first sent."""
 Outcome = list[str] | Failure
@@ -89,9 +92,9 @@ class AppendQueue:
         else:
             self._ready.append(self._by_stream.setdefault(append.stream, deque([append])))
 
-    def next_batch(self) -> Batch:
+    def next_batch(self, cluster_format: int) -> Batch:
         """Takes appends of the ready streams, and numbers them."""
-        appends, size = self._take_ready()
+        appends, size = self._take_ready(cluster_format)
         deadline = time.monotonic() + self._timeout
         answered = self._last_number
         for append in appends:
@@ -107,7 +110,7 @@ class AppendQueue:
         attempt_time = max(_ATTEMPT_MIN, 3 * self._usual_time) + size / 1e6
         return Batch(appends, min(attempt_time, self._timeout / 2), time.time() + max(self._timeout, _NUMBERED_TIMEOUT_MAX))
 
-    def _take_ready(self) -> tuple[list[Append], int]:
+    def _take_ready(self, cluster_format: int) -> tuple[list[Append], int]:
         """A large append is alone, since a node refuses a message that is too large as a whole. So is one of `append_all`."""
         taken: list[Append] = []
         size = 0
@@ -115,12 +118,17 @@ class AppendQueue:
             waiting = self._ready[0]
             count_before = len(taken)
             while waiting and len(taken) < _BATCH_APPENDS:
+                if cluster_format >= _FORMAT_OF_SHARED_IDS:
+                    waiting[0].request = _as_single(waiting[0].request)
                 request = waiting[0].request
                 own_size = request.ByteSize() + (_BATCH_BYTES if isinstance(request, AppendAllRequest) else 0)
                 if taken and size + own_size > _BATCH_BYTES:
                     break
                 size += own_size
                 taken.append(waiting.popleft())
+                # If its condition failed and the answer was lost, its repeat must not meet a later append.
+                if request.HasField("last_id"):
+                    break
             if len(taken) == count_before:
                 break
             self._ready.popleft()
@@ -170,3 +178,16 @@ class AppendQueue:
             self._ready.append(waiting)
         else:
             del self._by_stream[stream]
+
+
+def _as_single(request: Request) -> Request:
+    """A request of one entry, in the form that can share a batch."""
+    if isinstance(request, AppendRequest) or len(request.entries) > 1:
+        return request
+    return AppendRequest(
+        stream=request.stream.encode(),
+        fields=request.entries[0].fields,
+        last_id=request.last_id if request.HasField("last_id") else None,
+        producer=request.producer,
+        request_id=request.request_id,
+    )

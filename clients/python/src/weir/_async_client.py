@@ -1,13 +1,16 @@
-"""`AsyncClient`: the writes of a `Client`, for asyncio."""
+"""`AsyncClient`: the writes of a `Client`, for asyncio. `weir.aio` awaits all calls, and needs no threads."""
 
 import asyncio
+import contextvars
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar, Unpack
 from weakref import WeakKeyDictionary
 
-from ._client import ANY_ID, Client, append_all_request, append_request
+from ._append_queue import Request
+from ._client import Client
 from ._entry import Entry, Fields
+from ._requests import ANY_ID, append_all_request, append_request
 from ._schedule import When
 
 _T = TypeVar("_T")
@@ -34,13 +37,17 @@ class AsyncClient:
         self, stream: str, fields: Fields, *, request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID
     ) -> str:
         request = append_request(stream, fields, request_id, producer, last_id)
-        return (await self._client._appender.append_async(stream, request))[0]
+        return (await self._append(stream, request))[0]
 
     async def append_all(
         self, stream: str, entries: Iterable[Fields], *, request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID
     ) -> list[str]:
         request = append_all_request(stream, entries, request_id, producer, last_id)
-        return await self._client._appender.append_async(stream, request) if request.entries else []
+        return await self._append(stream, request) if request.entries else []
+
+    async def _append(self, stream: str, request: Request) -> list[str]:
+        with self._client._tracing.sending(stream, request):
+            return await self._client._appender.append_async(stream, request)
 
     async def schedule(self, stream: str, fields: Fields, **when: Unpack[When]) -> str:
         return await _on_thread(lambda: self._client.schedule(stream, fields, **when))
@@ -53,4 +60,4 @@ def _on_thread(call: Callable[[], _T]) -> asyncio.Future[_T]:
     loop = asyncio.get_running_loop()
     if loop not in _executors:
         _executors[loop] = ThreadPoolExecutor(_THREADS_MAX, "weir-call")
-    return loop.run_in_executor(_executors[loop], call)
+    return loop.run_in_executor(_executors[loop], contextvars.copy_context().run, call)

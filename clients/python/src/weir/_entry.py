@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from enum import Enum
-from typing import Any
+from typing import Any, Generic, TypeVar
 
 from .v1 import types_pb2
 
@@ -17,6 +17,8 @@ Since = datetime | timedelta
 """A time with its zone, or an age."""
 
 _SEQUENCE_MAX = 2**64 - 1
+
+_T_co = TypeVar("_T_co", covariant=True)
 
 
 @dataclass(frozen=True)
@@ -59,6 +61,13 @@ class Entry:
 
     def __contains__(self, name: str) -> bool:
         return any(own == name.encode() for own, _ in self.fields)
+
+
+@dataclass(frozen=True, kw_only=True)
+class TypedEntry(Entry, Generic[_T_co]):
+    """An entry of a typed stream."""
+
+    data: _T_co
 
 
 def entry_of(message: types_pb2.Entry) -> Entry:
@@ -106,10 +115,10 @@ def start_of(after: str | None, since: Since | None) -> types_pb2.EntryId | None
 def field_messages(fields: Fields) -> list[types_pb2.Field]:
     if not hasattr(fields, "items"):
         raise TypeError(f"the fields of an entry must be a dict, not a {type(fields).__name__}; `append_all` takes a list of dicts")
-    return [types_pb2.Field(name=name.encode(), value=_bytes_of(name, value)) for name, value in fields.items()]
+    return [types_pb2.Field(name=name.encode(), value=bytes_of(name, value)) for name, value in fields.items()]
 
 
-def _bytes_of(name: str, value: object) -> bytes:
+def bytes_of(name: str, value: object) -> bytes:
     if isinstance(value, Enum):
         value = value.value
     if isinstance(value, str):

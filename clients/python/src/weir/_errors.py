@@ -66,6 +66,15 @@ class Trimmed(Error):
         return self.metadata["trimmed_id"]
 
 
+class InvalidPayload(ValueError):
+    """Data for a typed stream would not read back equal, or an entry doesn't fit the type."""
+
+    def __init__(self, message: str, entry_id: str | None = None) -> None:
+        super().__init__(message)
+        self.entry_id = entry_id
+        """A read can go on after this id."""
+
+
 @dataclass(frozen=True)
 class Failure:
     """The error of an attempt, and whether its write may have taken effect."""
@@ -81,7 +90,7 @@ class Failure:
 
 def error_of(failure: grpc.RpcError) -> Error:
     info = error_details_pb2.ErrorInfo()
-    trailers: dict[str, bytes] = dict(failure.trailing_metadata() or ())  # type: ignore[arg-type]
+    trailers: dict[str, bytes] = dict(iter(failure.trailing_metadata() or ()))  # type: ignore[arg-type]
     for detail in status_pb2.Status.FromString(trailers.get("grpc-status-details-bin", b"")).details:
         detail.Unpack(info)
     return Error(failure.details() or failure.code().name, failure.code(), info.reason, info.metadata)

@@ -14,7 +14,7 @@ from contextlib import suppress
 
 import grpc
 
-from ._process import handles_forks, uses_gevent
+from ._process import handles_forks, pauses_own_threads, uses_gevent
 
 # The longest wait for a polling thread, in seconds. Parking needs no answer from a node.
 _PARK_TIMEOUT = 5
@@ -33,7 +33,7 @@ class _Pollers:
 
     def note_worker(self) -> None:
         """A worker always has a call open. Under gevent, waiting for a callback would run other code in the middle of the fork."""
-        self.parks_at_fork = handles_forks() and not uses_gevent()
+        self.parks_at_fork = handles_forks() and not pauses_own_threads() and not uses_gevent()
 
     def add(self, channel: grpc.Channel) -> None:
         with self._forking:

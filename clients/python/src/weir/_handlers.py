@@ -1,53 +1,52 @@
-"""The two ways to call a handler: on threads, or as tasks of an event loop."""
+"""The two ways to call a handler: on threads, or as tasks of an event loop. One call has the runs of a job or a batch."""
 
 import asyncio
-import inspect
 import threading
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from queue import SimpleQueue
-from typing import Any, TypeVar
+from typing import Any, Protocol
 
-from ._consumer import Consumer, Handlers
-from ._job import Job, Retry, is_failure
+from ._job import Retry, is_failure
 from ._nodes import log
-from ._runs import Run
+from ._runs import Interrupted, Run
+from ._worker_plan import WorkerPlan
 
-Handler = Callable[[Job], Any]
-_Work = TypeVar("_Work")
-
-
-def is_async(handler: Callable[..., Any]) -> bool:
-    return any(map(inspect.iscoroutinefunction, (handler, type(handler).__call__)))
+Finish = Callable[[list[Run], BaseException | None], bool]
+"""Takes the outcome of a handler. Returns False if that was given up before."""
 
 
-def call_plain(handler: Callable[[_Work], Any], work: _Work) -> None:
-    result = handler(work)
-    # Its work is not done, so the entry must not be acknowledged.
-    if result is not None and (inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result)):
-        raise TypeError("the handler has returned a coroutine or a generator; declare it with `async def`")
+class Handlers(Protocol):
+    """No method may block."""
+
+    def begin(self, calls: list[list[Run]]) -> None: ...
+
+    def replace(self, count: int) -> None:
+        """Makes up for handlers that were given up, and may never return."""
+
+    def able_to_run(self, runs: Iterable[Run]) -> Iterable[Run]:
+        """The runs that no other handler has blocked since the last call."""
+
+    def close(self) -> None: ...
 
 
-def _finish(consumer: Consumer, run: Run, error: BaseException | None) -> bool:
+def _log_failure(runs: list[Run], error: BaseException | None) -> None:
     if is_failure(error):
-        log.warning("the handler has failed at entry %s", run.job.id, exc_info=error)
-    return consumer.finish(run, error)
-
-
-def for_single_jobs(consumer: Consumer, handler: Handler, loop: asyncio.AbstractEventLoop | None) -> Handlers:
-    return Tasks(consumer, handler, loop) if loop and is_async(handler) else Threads(consumer, handler)
+        place = f"entry {runs[0].job.id}" if len(runs) == 1 else f"a batch of {len(runs)} from entry {runs[0].job.id} on"
+        log.warning("the handler has failed at %s", place, exc_info=error)
 
 
 class Threads:
-    def __init__(self, consumer: Consumer, handler: Handler) -> None:
-        self._consumer = consumer
-        self._handler = handler
-        self._waiting: SimpleQueue[Run | None] = SimpleQueue()
-        self.replace(consumer.concurrency)
+    def __init__(self, plan: WorkerPlan, finish: Finish) -> None:
+        self._plan = plan
+        self._finish = finish
+        self._count = plan.concurrency if plan.max_wait is None else 1
+        self._waiting: SimpleQueue[list[Run]] = SimpleQueue()
+        self.replace(self._count)
 
-    def begin(self, runs: list[Run]) -> None:
-        for run in runs:
-            self._waiting.put(run)
+    def begin(self, calls: list[list[Run]]) -> None:
+        for runs in calls:
+            self._waiting.put(runs)
 
     def replace(self, count: int) -> None:
         # Unlike an executor's threads, these let the process end while a handler hangs.
@@ -58,34 +57,38 @@ class Threads:
         return runs
 
     def close(self) -> None:
-        for _ in range(self._consumer.concurrency):
-            self._waiting.put(None)
+        for _ in range(self._count):
+            self._waiting.put([])
 
     def _handle_all(self) -> None:
         """Ends after a handler that was given up, since another thread has taken its place."""
-        while (run := self._waiting.get()) and _finish(self._consumer, run, self._outcome_of(run.job)):
+        while (runs := self._waiting.get()) and self._finish(runs, self._outcome_of(runs)):
             pass
 
-    def _outcome_of(self, job: Job) -> BaseException | None:
+    def _outcome_of(self, runs: list[Run]) -> BaseException | None:
         try:
-            call_plain(self._handler, job)
+            self._plan.handle(runs)
         except BaseException as error:  # noqa: BLE001 - It is the reason for the retry.
+            _log_failure(runs, error)
             return error
         return None
 
 
 class Tasks:
-    def __init__(self, consumer: Consumer, handler: Handler, loop: asyncio.AbstractEventLoop) -> None:
-        self._consumer = consumer
-        self._handler = handler
-        self._loop = loop
-        # The loop keeps only weak references to its tasks.
-        self._runs: dict[asyncio.Task[None], Run] = {}
-        self._loop_has_turned = threading.Event()
-        loop.call_soon_threadsafe(self._loop_has_turned.set)
+    """`owner` is the task that runs the worker."""
 
-    def begin(self, runs: list[Run]) -> None:
-        self._loop.call_soon_threadsafe(self._create_tasks, runs)
+    def __init__(self, plan: WorkerPlan, finish: Finish, owner: asyncio.Task[Any]) -> None:
+        self._plan = plan
+        self._finish = finish
+        self._owner = owner
+        self._loop = owner.get_loop()
+        # The loop keeps only weak references to its tasks.
+        self._calls: dict[asyncio.Task[None], list[Run]] = {}
+        self._loop_has_turned = threading.Event()
+        self._call_soon(self._loop_has_turned.set)
+
+    def begin(self, calls: list[list[Run]]) -> None:
+        self._loop.call_soon_threadsafe(self._create_tasks, calls)
 
     def replace(self, count: int) -> None:
         """A task takes no thread."""
@@ -95,9 +98,8 @@ class Tasks:
             self._loop_has_turned.clear()
             self._call_soon(self._loop_has_turned.set)
             return runs
-        task = asyncio.current_task(self._loop)
-        blocking = self._runs.get(task) if task else None
-        return [blocking] if blocking else []
+        blocking = asyncio.current_task(self._loop)
+        return self._calls.get(blocking, []) if blocking else []
 
     def close(self) -> None:
         """The loop belongs to the caller."""
@@ -107,21 +109,33 @@ class Tasks:
         with suppress(RuntimeError):
             self._loop.call_soon_threadsafe(call)
 
-    def _create_tasks(self, runs: list[Run]) -> None:
-        for run in runs:
-            self._create_task(run)
+    def _create_tasks(self, calls: list[list[Run]]) -> None:
+        for runs in calls:
+            self._create_task(runs)
 
-    def _create_task(self, run: Run) -> None:
-        task = self._loop.create_task(self._handle(run.job))
-        self._runs[task] = run
+    def _create_task(self, runs: list[Run]) -> None:
+        def cancel_if_lost() -> None:
+            if all(run.is_lost for run in runs):
+                self._call_soon(task.cancel)
+
+        task = self._loop.create_task(self._plan.handle_async(runs))
+        self._calls[task] = runs
         task.add_done_callback(self._end)
-        run.cancel = lambda: self._call_soon(task.cancel)
-        if run.is_lost:
+        for run in runs:
+            run.cancel = cancel_if_lost
+        if all(run.is_lost for run in runs):
             task.cancel()
 
-    async def _handle(self, job: Job) -> None:
-        await self._handler(job)
-
     def _end(self, task: asyncio.Task[None]) -> None:
+        runs = self._calls.pop(task)
         error = Retry("the handler was cancelled") if task.cancelled() else task.exception()
-        _finish(self._consumer, self._runs.pop(task), error)
+        # A loop that ends cancels all its tasks at once.
+        if error is not None and task.cancelling() and self._owner.cancelling():
+            error = Interrupted()
+        elif task.cancelled() and not runs[0].is_lost:
+            log.warning("the handler of entry %s was cancelled, but not by its worker", runs[0].job.id)
+        for run in runs:
+            # The reference would keep the job in memory until the next garbage collection.
+            run.cancel = None
+        _log_failure(runs, error)
+        self._finish(runs, error)

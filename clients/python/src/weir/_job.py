@@ -3,9 +3,9 @@
 import random
 import threading
 from dataclasses import dataclass, field
-from typing import cast
+from typing import TypeVar, cast
 
-from ._entry import Entry, Seconds, fields_of, id_of, ms
+from ._entry import Entry, Seconds, TypedEntry, fields_of, id_of, ms
 from .v1 import groups_pb2
 
 # The limits of a node, which would refuse a whole batch of settlements for one above them.
@@ -15,6 +15,8 @@ _REASON_MAX = 1024
 # In a group without a backoff, the delay after the first failure doubles with each further one.
 _RETRY_MS_FIRST = 1000
 _RETRY_MS_MAX = 300_000
+
+_T_co = TypeVar("_T_co", covariant=True)
 
 
 class _LazyEvent:
@@ -40,6 +42,11 @@ class Job(Entry):
         # Without a value of its own, the attribute is read through the class, and so through `_LazyEvent`.
         if self.lost is _LAZY:
             del vars(self)["lost"]
+
+
+@dataclass(frozen=True)
+class TypedJob(Job, TypedEntry[_T_co]):
+    """A job of a typed stream. Its payload is `data`."""
 
 
 class Retry(Exception):

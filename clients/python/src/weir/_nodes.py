@@ -1,29 +1,23 @@
-"""The connections to the nodes, and the attempts of a call at one after the other."""
+"""The choice of a node, and the attempts of a call at one node after the other. A transport performs their steps."""
 
-import base64
 import logging
-import os
 import random
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field
-from typing import Any
+from types import ModuleType
+from typing import Any, NamedTuple, TypeVar
 
 import grpc
 from google.protobuf.message import Message
 
 from ._errors import Error, Failure, Unavailable, UnknownOutcome, error_of
-from ._forks import pollers
-from ._process import prepare_for_grpc
-from ._proxy import may_use_proxy, proxy_hint
-from .v1 import cluster_pb2_grpc, groups_pb2_grpc, streams_pb2_grpc
+from ._node import Node
+from ._proxy import proxy_hint
+from ._settings import Settings
 
 log = logging.getLogger("weir")
-
-# Above the largest entry that a node can be configured for.
-MESSAGE_BYTES_MAX = 72 << 20
 
 # In seconds. The time doubles after each attempt that has used it up, for a slow line or a busy cluster.
 FIRST_ATTEMPT = 2.0
@@ -33,133 +27,107 @@ _RECONNECT_AFTER = 1.0
 
 _NEVER_REACHED = "no node has answered; check TLS, and that these are gRPC ports (6381, not 6379)"
 
-_CHANNEL_OPTIONS = [
-    ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
-    # Only a ping shows that the node of a call without a deadline is frozen.
-    ("grpc.keepalive_time_ms", 2000),
-    ("grpc.keepalive_timeout_ms", 5000),
-    ("grpc.http2.ping_timeout_ms", 5000),
-    ("grpc.http2.max_pings_without_data", 0),
-    # grpcio takes this for the timeout of connecting.
-    ("grpc.min_reconnect_backoff_ms", 5000),
-    ("grpc.max_reconnect_backoff_ms", 1000),
-    # Otherwise a new channel would share the connection of an old one.
-    ("grpc.use_local_subchannel_pool", 1),
-]
-
-
-@dataclass(frozen=True)
-class Tls:
-    """Certificates in PEM. Without `ca`, the usual public authorities are trusted."""
-
-    ca: bytes | None = None
-    cert: bytes | None = None
-    key: bytes | None = field(default=None, repr=False)
-
-
-class Node:
-    """The generated stubs for one node."""
-
-    def __init__(self, address: str, tls: Tls | None, proxy: bool = True) -> None:
-        self.address = address
-        self.may_use_proxy = proxy and may_use_proxy(address)
-        self._tls = tls
-        self.connect()
-
-    def connect(self) -> None:
-        """Makes a new channel. Calls that are under way keep the old one, which closes after the last of them."""
-        options = [*_CHANNEL_OPTIONS, ("grpc.enable_http_proxy", int(self.may_use_proxy))]
-        if self._tls:
-            credentials = grpc.ssl_channel_credentials(self._tls.ca, self._tls.key, self._tls.cert)
-            self.channel = grpc.secure_channel(self.address, credentials, options)
-        else:
-            self.channel = grpc.insecure_channel(self.address, options)
-        pollers.add(self.channel)
-        self.connected_at = time.monotonic()
-        self.streams = streams_pb2_grpc.StreamsStub(self.channel)
-        self.groups = groups_pb2_grpc.GroupsStub(self.channel)
-        self.cluster = cluster_pb2_grpc.ClusterStub(self.channel)
-
-
+_T = TypeVar("_T")
 Method = Callable[[Node], Any]
-Metadata = tuple[tuple[str, str], ...]
+
+
+class Call(NamedTuple):
+    """A unary call. Only a `repeatable` one is sent again after an attempt that may have taken effect."""
+
+    method: Method
+    request: Message
+    repeatable: bool
+
+
+class Send(NamedTuple):
+    """One request to one node."""
+
+    stub: Any
+    request: Message | bytes
+    timeout: float
+
+
+Step = Send | float
+"""A number is a pause in seconds."""
+Steps = Generator[Step, Any, _T]
+Calls = Generator[Call, Any, _T]
 
 
 class Nodes:
     """All calls go to one node, until it fails."""
 
-    def __init__(
-        self,
-        addresses: Sequence[str],
-        user: str | None,
-        password: str | None,
-        tls: Tls | None,
-        timeout: float,
-        proxy: bool,
-    ) -> None:
-        if not addresses or any("://" in address or ":" not in address for address in addresses):
-            raise ValueError("name the gRPC ports of the nodes, such as '127.0.0.1:6381,127.0.0.1:6391'")
-        prepare_for_grpc()
-        self._connect: Callable[[], list[Node]] = lambda: [Node(address, tls, proxy) for address in addresses]
-        self._all = self._connect()
-        self._current = self._all[0]
-        self._process = os.getpid()
-        self._of_parents: list[Node] = []
-        self.timeout = timeout
+    def __init__(self, settings: Settings, api: ModuleType) -> None:
+        self._settings = settings
+        self._api = api
+        self._all: list[Node] = []
+        self._index = 0
+        self.timeout = settings.timeout
         self._has_answer = False
         self._is_closed = False
-        login = base64.b64encode(f"{user or 'default'}:{password or ''}".encode()).decode()
-        self._login: Metadata = (("authorization", f"Basic {login}"),) if user or password else ()
-        self.metadata: Metadata = self._login
+        self.metadata = settings.login
         self._cluster: str | None = None
+        self.format = 0
+        """That of the cluster; 0 until a node has named it."""
+
+    def connect(self) -> list[Node]:
+        """Makes new connections, and returns the earlier ones."""
+        earlier = self._all
+        self._all = [Node(address, self._settings, self._api) for address in self._settings.addresses]
+        return earlier
 
     @property
     def current(self) -> Node:
-        prepare_for_grpc()
-        if self._process != os.getpid():
-            # The locks of inherited channels may be held by threads that a child lacks, so it must not even free them.
-            self._of_parents += self._all
-            self._all = self._connect()
-            self._current = self._all[0]
-            self._process = os.getpid()
-        return self._current
+        if self._is_closed:
+            raise ValueError("the client is closed")
+        return self._all[self._index]
 
-    def note_cluster(self, response_metadata: Metadata | None) -> None:
+    def note_cluster(self, response_metadata: Iterable[tuple[str, str]] | None) -> None:
         """Learns which cluster has answered. The clusters that it has fenced will refuse this client's calls."""
-        said = dict(response_metadata or ())
+        said = dict(iter(response_metadata or ()))
+        if said:
+            self.format = int(said.get("weir-format", 0))
         if fences := said.get("weir-fences"):
-            self.metadata = (*self._login, ("weir-fences", fences))
+            self.metadata = (*self._settings.login, ("weir-fences", fences))
         cluster = said.get("weir-cluster", self._cluster)
         if self._cluster not in (None, cluster):
             log.warning("the client now talks to cluster %s, and no longer to %s", cluster, self._cluster)
         self._cluster = cluster
 
-    def close(self) -> None:
+    def close(self) -> list[Any]:
+        """Returns the channels, for the caller to close."""
         self._is_closed = True
-        for node in self._all:
-            node.channel.close()
+        return [channel for node in self._all for channel in node.channels]
 
     def note_failure(self, node: Node, failure: grpc.RpcError | Error) -> Error:
         """Leaves a node that doesn't serve. Calls that fail there together move on by one node only."""
         error = failure if isinstance(failure, Error) else error_of(failure)
         if error.is_temporary and not error.reason and node.may_use_proxy:
             error = Error(f"{error}{proxy_hint()}", error.code)
-        if error.is_temporary and error.reason != "OVERLOADED" and node is self.current:
+        index = self._index
+        if error.is_temporary and error.reason != "OVERLOADED" and node is self._all[index] and not self._is_closed:
             _log_beside(f"leaving the node {node.address}: {error}")
-            self._current = self._all[(self._all.index(node) + 1) % len(self._all)]
-            # The only address may be that of a load balancer, which gives a new connection to another node.
-            if node is self.current and not self._is_closed and time.monotonic() - node.connected_at >= _RECONNECT_AFTER:
-                node.connect()
+            self._index = (index + 1) % len(self._all)
+            # The only address may be that of a load balancer, which gives a new connection to another node. Open calls go on.
+            if len(self._all) == 1 and time.monotonic() - node.connected_at >= _RECONNECT_AFTER:
+                self.connect()
         return error
 
-    def call(self, method: Method, request: Message, *, repeatable: bool) -> Any:  # noqa: ANN401
+    def check_retry_of_read(self, node: Node, failure: grpc.RpcError | Error, deadline: float) -> None:
+        """Raises the error of a read, unless it may go on at another node."""
+        error = self.note_failure(node, failure)
+        if not error.is_temporary:
+            raise error from None
+        if time.monotonic() >= deadline:
+            raise Unavailable.after(error, "no node has served the read in time") from None
+
+    def attempts(self, call: Call, deadline: float) -> Steps[Any]:
         """Sends a request until a node answers it, or it must not be sent again."""
-        deadline = time.monotonic() + self.timeout
+        method, request, repeatable = call
         limit = FIRST_ATTEMPT
         may_have_happened = False
         for pause in pauses():
             began = time.monotonic()
-            response = self.once(method, request, min(limit, deadline - began), None if repeatable else deadline)
+            response = yield from self.once(method, request, min(limit, deadline - began), None if repeatable else deadline)
             if not isinstance(response, Failure):
                 return response
             may_have_happened |= response.may_have_happened
@@ -168,10 +136,10 @@ class Nodes:
                 break
             if time.monotonic() - began > limit / 2:
                 limit *= 2
-            time.sleep(pause)
+            yield pause
         raise self.last_error(Failure(response.error, may_have_happened))
 
-    def once(self, method: Method, request: Message, limit: float, deadline: float | None = None) -> Any:  # noqa: ANN401
+    def once(self, method: Method, request: Message, limit: float, deadline: float | None = None) -> Steps[Any]:
         """One attempt, which returns the response or a `Failure`.
 
         A request that can't be repeated has a `deadline`, and the limit is then for reaching the node.
@@ -180,10 +148,10 @@ class Nodes:
         is_sent = False
         try:
             if deadline or not self._has_answer:
-                self._probe(node, limit)
+                yield from self._probe(node, limit)
             is_sent = True
-            return self._send(method(node), request, deadline - time.monotonic() if deadline else limit)
-        except grpc.RpcError as failure:
+            return (yield Send(method(node), request, deadline - time.monotonic() if deadline else limit))
+        except (grpc.RpcError, Error) as failure:
             error = self.note_failure(node, failure)
         return Failure.of(error) if is_sent else Failure(error, may_have_happened=False)
 
@@ -195,24 +163,11 @@ class Nodes:
         summary = "no node has served the call in time" if self._has_answer else _NEVER_REACHED
         return Unavailable.after(error, summary) if error.is_temporary else error
 
-    def _probe(self, node: Node, timeout: float) -> None:
+    def _probe(self, node: Node, timeout: float) -> Steps[None]:
         """grpcio doesn't say whether a failed call was sent, so a node must first show that it is there."""
         check = node.channel.unary_unary("/grpc.health.v1.Health/Check", bytes, bytes)
-        self._send(check, b"", timeout)
+        yield Send(check, b"", timeout)
         self._has_answer = True
-
-    def _send(self, stub: Any, request: Message | bytes, timeout: float) -> Any:  # noqa: ANN401
-        # A method with a stream of responses returns its call at once.
-        if not hasattr(stub, "with_call"):
-            return stub(request, timeout=timeout, metadata=self.metadata)
-        if pollers.parks_at_fork:
-            # A blocking call would poll on this thread, which a fork cannot park.
-            call = stub.future(request, timeout=timeout, metadata=self.metadata)
-            response = call.result()
-        else:
-            response, call = stub.with_call(request, timeout=timeout, metadata=self.metadata)
-        self.note_cluster(call.initial_metadata())
-        return response
 
 
 def _log_beside(message: str) -> None:

@@ -24,6 +24,11 @@ def handles_forks() -> bool:
     return os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "").lower() not in ("0", "false")
 
 
+def pauses_own_threads() -> bool:
+    """Whether grpcio waits for its threads before a fork. It does so only on request, and would wait in vain for a parked one."""
+    return os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "").lower() in ("1", "true", "yes")
+
+
 @functools.cache
 def _pid_of_first_call() -> int:
     return os.getpid()

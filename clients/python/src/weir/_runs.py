@@ -26,6 +26,13 @@ _NEWER_DELIVERY_WITHIN = 0.25
 _KEEPS_KEY_FOR = 60
 
 
+class Interrupted(Retry):
+    """The outcome of a handler whose worker has ended. The delivery counts only if the job must not run twice."""
+
+    def __init__(self) -> None:
+        super().__init__("the worker has stopped before its handler ended")
+
+
 @dataclass(slots=True)
 class Delivery:
     token: str
@@ -41,7 +48,7 @@ class Delivery:
 
 @dataclass(slots=True, eq=False)
 class Run:
-    """One call of the handler."""
+    """The handling of one job."""
 
     job: Job
     delivery: Delivery
@@ -50,13 +57,15 @@ class Run:
     used_time: float = 0
     """The seconds that count towards its timeout."""
     is_lost: bool = False
+    invalid: Exception | None = None
+    """Why its entry doesn't fit the stream's type."""
     cancel: Callable[[], object] | None = None
 
     def lose(self) -> None:
         self.is_lost = True
         self.job.lost.set()
-        if self.cancel:
-            self.cancel()
+        if cancel := self.cancel:
+            cancel()
 
 
 Batch = list[tuple[Run, groups_pb2.Settlement]]
@@ -98,10 +107,6 @@ class Runs:
             return None
         return next((it for it in self.running if it.job.id == run.job.id and run.delivery.repeats(it.delivery.count)), None)
 
-    def release(self, run: Run) -> None:
-        """For a delivery that no handler has begun."""
-        self._settle(run, Snooze(0))
-
     def end(self, run: Run, error: BaseException | None) -> bool:
         """Takes the outcome of a handler. Returns False if that was given up before."""
         if run not in self.running:
@@ -110,37 +115,36 @@ class Runs:
         if overdue := self._overdue.pop(run, None):
             self._settle(run, overdue[0])
             return False
+        rules = run.delivery.rules
+        may_run_again = isinstance(error, Interrupted) and rules is not None and rules.deliveries_max != 1
         # A handler that was told to stop may have returned early.
-        self._settle(run, Snooze(0) if run.is_lost else error)
+        self._settle(run, Snooze(0) if run.is_lost or may_run_again else error)
         return True
 
     def charge(self, runs: Iterable[Run], seconds: float, now: float) -> None:
         for run in runs:
             run.used_time += min(seconds, now - run.began_at)
 
-    def give_up_longer_than(self, limit: float, now: float) -> int:
-        """Returns how many handlers it has given up."""
+    def give_up_longer_than(self, limit: float, now: float) -> list[Run]:
+        """Returns the runs that it has given up."""
         for run, (outcome, until) in list(self._overdue.items()):
             if until <= now:
                 self.end(run, outcome)
         late = [run for run in self.running if run.used_time > limit and run not in self._overdue]
         for run in late:
-            log.warning("the handler of entry %s has taken longer than %g s", run.job.id, limit)
             outcome = Retry(f"the handler has taken longer than {limit:g} s")
             if run.delivery.rules and run.delivery.rules.is_ordered and not run.is_lost:
                 self._overdue[run] = (outcome, now + max(limit, _KEEPS_KEY_FOR))
             else:
                 self.end(run, outcome)
             run.lose()
-        return len(late)
+        return late
 
     def give_up_all(self) -> None:
         """For a worker that ends."""
         for run in list(self.running):
-            rules = run.delivery.rules
-            may_run_again = rules is not None and rules.deliveries_max != 1
             log.warning("the worker stops before the handler of entry %s has ended", run.job.id)
-            self.end(run, Snooze(0) if may_run_again else Retry("the worker has stopped before its handler ended"))
+            self.end(run, Interrupted())
             run.lose()
 
     def _settle(self, run: Run, error: BaseException | None) -> None:

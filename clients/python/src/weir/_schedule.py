@@ -1,10 +1,13 @@
-"""The request for a scheduled entry."""
+"""The calls for scheduled entries."""
 
 import secrets
 from datetime import datetime
 from typing import TypedDict
 
 from ._entry import Fields, Seconds, field_messages, ms
+from ._errors import UnknownOutcome
+from ._nodes import Call, Calls
+from ._tracing import Tracing
 from .v1 import streams_pb2
 
 # How many seconds after the client's timeout an attempt may still take effect.
@@ -22,7 +25,23 @@ class When(TypedDict, total=False):
     replace: bool
 
 
-def schedule_request(stream: str, fields: Fields, when: When) -> streams_pb2.ScheduleRequest:
+def schedule(stream: str, fields: Fields, when: When, timeout: float, tracing: Tracing) -> Calls[str]:
+    request = _request(stream, fields, when)
+    try:
+        with tracing.sending(stream, request):
+            yield Call(lambda node: node.streams.Schedule, request, _is_repeatable(request, timeout))
+    except UnknownOutcome as error:
+        error.metadata["name"] = request.name
+        raise
+    return request.name
+
+
+def unschedule(stream: str, name: str) -> Calls[bool]:
+    request = streams_pb2.UnscheduleRequest(stream=stream, name=name)
+    return bool((yield Call(lambda node: node.streams.Unschedule, request, repeatable=False)).existed)
+
+
+def _request(stream: str, fields: Fields, when: When) -> streams_pb2.ScheduleRequest:
     if unknown := when.keys() - When.__optional_keys__:
         raise TypeError(f"unknown options: {', '.join(sorted(unknown))}")
     if len(when.keys() & {"delay", "at", "every", "cron"}) != 1 or ("zone" in when and "cron" not in when):
@@ -49,6 +68,6 @@ def schedule_request(stream: str, fields: Fields, when: When) -> streams_pb2.Sch
     return request
 
 
-def is_repeatable(request: streams_pb2.ScheduleRequest, timeout: float) -> bool:
+def _is_repeatable(request: streams_pb2.ScheduleRequest, timeout: float) -> bool:
     """A name is free again once its entry is due, and a late replacement would undo a newer one."""
     return not request.replace and (request.HasField("repeat") or request.delay_ms >= (timeout + _LATE_WRITE) * 1000)

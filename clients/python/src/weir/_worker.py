@@ -2,15 +2,25 @@
 
 import asyncio
 import threading
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from concurrent.futures import Future
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager
+from typing import Any, Protocol
 
-from ._consumer import SIGNAL_CHECK_EVERY, Consumer, Handlers
+from ._consumer import Consumer, Stops
 from ._nodes import log
 from ._signals import pass_on_signal, stopping_at_end
+from ._transport import Transport
+from ._worker_plan import WorkerPlan
+from ._worker_state import SIGNAL_CHECK_EVERY
 
-StartHandlers = Callable[[asyncio.AbstractEventLoop | None], Handlers]
+
+class AnyWorker(Protocol):
+    """A worker of the blocking client or of `weir.aio`."""
+
+    def stop(self) -> None: ...
+
+    async def run_async(self) -> None: ...
 
 
 class Worker:
@@ -20,23 +30,20 @@ class Worker:
     a retry. The worker waits out any outage of the cluster.
     """
 
-    def __init__(
-        self, consumer: Consumer, start_handlers: StartHandlers, needs_loop: bool, timeout: float | None, drain_timeout: float
-    ) -> None:
-        self._consumer = consumer
-        self._start_handlers = start_handlers
-        self._needs_loop = needs_loop
-        self._timeout = timeout
-        self._drain_timeout = drain_timeout
+    def __init__(self, transport: Transport, plan: WorkerPlan) -> None:
+        self._transport = transport
+        self._plan = plan
+        self._stops = Stops()
+        self._has_run = False
 
     def stop(self) -> None:
         """Takes no more entries, gives back those that no handler has begun, and lets the others finish."""
-        self._consumer.stop()
+        self._stops.put(None)
 
     def run(self) -> None:
         """Works until `stop`. On the main thread also until SIGTERM or Ctrl-C, and on a daemon thread until the exit."""
         with stopping_at_end(self.stop):
-            if self._needs_loop:
+            if self._plan.is_async:
                 asyncio.run(self.run_async())
             else:
                 self._consume(None)
@@ -44,37 +51,48 @@ class Worker:
     async def run_async(self) -> None:
         """Works until `stop`, or until it is cancelled, which stops it in the same way. It leaves signals alone."""
         ended: Future[None] = Future()
-        threading.Thread(target=self._run_beside, args=[asyncio.get_running_loop(), ended], name="weir-worker", daemon=True).start()
-        running = asyncio.wrap_future(ended)
-        try:
-            # A cancellation of `wait` leaves `running` alone.
-            while not running.done():
-                await asyncio.wait([running], timeout=SIGNAL_CHECK_EVERY)
-        finally:
-            self.stop()
-            await running
+        threading.Thread(target=self._run_beside, args=[asyncio.current_task(), ended], name="weir-worker", daemon=True).start()
+        await wait_until_drained(self, asyncio.wrap_future(ended))
 
-    def _run_beside(self, loop: asyncio.AbstractEventLoop, ended: Future[None]) -> None:
+    def _run_beside(self, owner: asyncio.Task[Any], ended: Future[None]) -> None:
         ended.set_running_or_notify_cancel()
         try:
-            self._consume(loop)
+            self._consume(owner)
         except Exception as error:  # noqa: BLE001 - `run_async` raises it.
             ended.set_exception(error)
         else:
             ended.set_result(None)
 
-    def _consume(self, loop: asyncio.AbstractEventLoop | None) -> None:
-        with closing(self._start_handlers(loop)) as handlers:
-            self._consumer.run(handlers, self._timeout, self._drain_timeout)
+    def _consume(self, owner: asyncio.Task[Any] | None) -> None:
+        if self._has_run:
+            raise RuntimeError("a worker runs only once")
+        self._has_run = True
+        with self._transport.serving_worker(self.stop):
+            Consumer(self._transport, self._plan, self._stops, owner).run()
 
 
-def run(*workers: Worker) -> None:
+async def wait_until_drained(worker: AnyWorker, running: asyncio.Future[None]) -> None:
+    """A cancellation stops the worker, and is raised once that has settled its jobs."""
+    cancellation = None
+    while not running.done():
+        try:
+            # A cancellation of `wait` leaves `running` alone.
+            await asyncio.wait([running], timeout=SIGNAL_CHECK_EVERY)
+        except asyncio.CancelledError as error:
+            cancellation = error
+            worker.stop()
+    running.result()
+    if cancellation:
+        raise cancellation
+
+
+def run(*workers: AnyWorker) -> None:
     """`Worker.run` for several workers. A signal, or the error of one, drains them all."""
     with stopping_at_end(lambda: _stop_all(workers)):
         asyncio.run(_run_all(workers))
 
 
-async def run_async(*workers: Worker) -> None:
+async def run_async(*workers: AnyWorker) -> None:
     """As `run`, on your own event loop. Unlike `Worker.run_async`, it handles SIGTERM and Ctrl-C.
 
     If the program had a handler for the signal, as a server has, that is called once the workers have drained.
@@ -87,7 +105,7 @@ async def run_async(*workers: Worker) -> None:
 
 
 @asynccontextmanager
-async def running(*workers: Worker) -> AsyncIterator[None]:
+async def running(*workers: AnyWorker) -> AsyncIterator[None]:
     """Runs workers beside a block, such as FastAPI's lifespan, and drains them at its end. It leaves signals alone.
 
     An error that ends the workers is logged at once, and raised at the end of the block.
@@ -108,13 +126,13 @@ async def running(*workers: Worker) -> AsyncIterator[None]:
         await task
 
 
-def _stop_all(workers: tuple[Worker, ...]) -> None:
+def _stop_all(workers: tuple[AnyWorker, ...]) -> None:
     for worker in workers:
         worker.stop()
 
 
-async def _run_all(workers: tuple[Worker, ...]) -> None:
-    async def run_one(worker: Worker) -> None:
+async def _run_all(workers: tuple[AnyWorker, ...]) -> None:
+    async def run_one(worker: AnyWorker) -> None:
         try:
             await worker.run_async()
         except Exception:

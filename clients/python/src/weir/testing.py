@@ -4,14 +4,25 @@ import asyncio
 import json
 import os
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Coroutine, Generator, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from typing import Any, TypeVar, overload
 
+from . import aio
+from ._entry import bytes_of
 from ._group import Group
-from ._handlers import Handler, call_plain, is_async
-from ._job import Reject, Retry, Snooze, job_of, retry_rules_of, settlement_of
+from ._job import Job, Reject, Retry, Snooze, TypedJob, settlement_of
+from ._nodes import Call
+from ._payload import codec_of
+from ._runs import Run
+from ._steps import drive, drive_async
+from ._worker_plan import WorkerPlan
 from .v1 import groups_pb2
+
+_T = TypeVar("_T")
+_Job = TypeVar("_Job", bound=Job)
 
 
 @dataclass(frozen=True)
@@ -43,26 +54,74 @@ def temporary_server() -> Iterator[Server]:
             process.terminate()
 
 
-def work_until_empty(group: Group, handler: Handler) -> int:
+def make_job(data: _T, *, id: str = "1-0", deliveries: int = 1) -> TypedJob[_T]:
+    """A job for a handler, without a server. `data` is that of a typed stream, or a dict of fields."""
+    model: type = type(data)
+    fields = data if isinstance(data, Mapping) else codec_of(model).encode(data)
+    return TypedJob(id, tuple((name.encode(), bytes_of(name, value)) for name, value in fields.items()), deliveries, data=data)
+
+
+@overload
+def work_until_empty(group: Group[_Job], handler: Callable[[_Job], Any]) -> int: ...
+@overload
+def work_until_empty(group: aio.Group[_Job], handler: Callable[[_Job], Any]) -> Coroutine[Any, Any, int]: ...
+def work_until_empty(group: Group[_Job] | aio.Group[_Job], handler: Callable[[_Job], Any]) -> int | Coroutine[Any, Any, int]:
     """Handles one entry after the other until none is due, and returns their number.
 
-    It raises the handler's exception, unless that is a `Retry`, `Reject` or `Snooze`. A coroutine runs on a new event loop.
+    It raises the handler's exception, unless that is a `Retry`, `Reject` or `Snooze`. With a group of `weir.aio`, await it.
+    Otherwise a coroutine runs on a new event loop.
     """
-    fetch = groups_pb2.FetchRequest(stream=group.stream, group=group.name)
-    count = 0
+    plan = group._plan(handler, concurrency=1, max_wait=None, name="", timeout=0, drain_timeout=0)
+    if isinstance(group, aio.Group):
+        return _work_on_loop(group, plan)
+    if plan.is_async and asyncio._get_running_loop():
+        # A thread can run only one loop at a time.
+        with ThreadPoolExecutor(1) as thread:
+            return thread.submit(_work_blocking, group, plan).result()
+    return _work_blocking(group, plan)
+
+
+def _work_blocking(group: Group[Any], plan: WorkerPlan) -> int:
+    def perform(step: Call | Run) -> object:
+        if isinstance(step, Call):
+            return group._transport.call(step)
+        if plan.is_async:
+            runner.run(plan.handle_async([step]))
+        else:
+            plan.handle([step])
+        return None
+
     with closing(asyncio.Runner()) as runner:
-        while (fetched := group._nodes.call(lambda node: node.groups.Fetch, fetch, repeatable=True)).deliveries:
-            [delivery] = fetched.deliveries
-            outcome = None
-            try:
-                if is_async(handler):
-                    runner.run(handler(job_of(delivery)))
-                else:
-                    call_plain(handler, job_of(delivery))
-            except (Retry, Reject, Snooze) as request:
-                outcome = request
-            settlement = settlement_of(delivery.token, outcome, delivery.deliveries, retry_rules_of(fetched))
-            settle = groups_pb2.SettleRequest(stream=group.stream, group=group.name, settlements=[settlement])
-            group._nodes.call(lambda node: node.groups.Settle, settle, repeatable=True)
-            count += 1
+        return drive(_steps_until_empty(plan), perform)
+
+
+async def _work_on_loop(group: aio.Group[Any], plan: WorkerPlan) -> int:
+    async def perform(step: Call | Run) -> object:
+        if isinstance(step, Call):
+            return await group._transport.call(step)
+        if plan.is_async:
+            await plan.handle_async([step])
+        else:
+            plan.handle([step])
+        return None
+
+    return await drive_async(_steps_until_empty(plan), perform)
+
+
+def _steps_until_empty(plan: WorkerPlan) -> Generator[Call | Run, Any, int]:
+    fetch = Call(lambda node: node.groups.Fetch, groups_pb2.FetchRequest(stream=plan.stream, group=plan.group), repeatable=True)
+    count = 0
+    while runs := plan.runs_of((yield fetch)):
+        [run] = runs
+        if run.invalid:
+            raise run.invalid
+        outcome = None
+        try:
+            yield run
+        except (Retry, Reject, Snooze) as request:
+            outcome = request
+        settlement = settlement_of(run.delivery.token, outcome, run.delivery.count, run.delivery.rules)
+        settle = groups_pb2.SettleRequest(stream=plan.stream, group=plan.group, settlements=[settlement])
+        yield Call(lambda node: node.groups.Settle, settle, repeatable=True)
+        count += 1
     return count

@@ -1,0 +1,142 @@
+"""What the groups of the blocking client and of `weir.aio` share: their calls, and the options of their workers."""
+
+import socket
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from typing import Any, Generic, NamedTuple
+
+from typing_extensions import TypeVar
+
+from ._entry import Seconds, ms
+from ._errors import Error
+from ._job import Job
+from ._nodes import Call, Calls, log
+from ._policy import Options, patch_of, policy_of
+from ._tracing import Tracing
+from ._worker_plan import WorkerPlan
+from .v1 import groups_pb2
+
+_Transport = TypeVar("_Transport")
+_Worker = TypeVar("_Worker")
+JobType = TypeVar("JobType", bound=Job, default=Job)
+
+
+class Depth(NamedTuple):
+    """The numbers of a group's entries that are not finished."""
+
+    waiting: int
+    """Not delivered yet."""
+    pending: int
+    """With a worker, or waiting for a retry."""
+    dead: int
+    """The length of the dead-letter stream, which other groups may share."""
+
+
+class Redriven(NamedTuple):
+    redriven: int
+    kept: int
+    """Dead letters that stay, because their entries no longer exist."""
+
+
+class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
+    def __init__(self, transport: _Transport, stream: str, name: str, convert: Callable[[Job], JobType], tracing: Tracing) -> None:
+        self._transport = transport
+        self.stream = stream
+        self.name = name
+        self._convert = convert
+        self._tracing = tracing
+
+    def worker(
+        self, handler: Callable[[JobType], Any], *, concurrency: int = 1, name: str = "", timeout: Seconds = 0, drain_timeout: Seconds = 25
+    ) -> _Worker:
+        """A worker that runs `handler` for up to `concurrency` entries at a time.
+
+        `name` is that of its consumer, by default the host's. A handler that takes longer than `timeout` has failed; 0 is no
+        limit. A stopping worker gives its handlers `drain_timeout`.
+        """
+        if concurrency < 1:
+            raise ValueError("concurrency must be at least 1")
+        return self._worker_for(self._plan(handler, concurrency, None, name, timeout, drain_timeout))
+
+    def batch_worker(
+        self,
+        handler: Callable[[list[JobType]], Any],
+        *,
+        size: int = 100,
+        max_wait: Seconds = 1,
+        name: str = "",
+        timeout: Seconds = 0,
+        drain_timeout: Seconds = 25,
+    ) -> _Worker:
+        """A worker that calls `handler` with a list of jobs, once it has `size` of them or the first has waited `max_wait`.
+
+        The handler's outcome counts for all of them. After a failure each comes again alone, so a bad one fails only itself.
+        While the handler keeps failing, it gets single jobs, with pauses of up to 5 s.
+        """
+        if size < 1:
+            raise ValueError("size must be at least 1")
+        return self._worker_for(self._plan(handler, size, ms(max_wait) / 1000, name, timeout, drain_timeout))
+
+    @abstractmethod
+    def _worker_for(self, plan: WorkerPlan) -> _Worker: ...
+
+    def _plan(
+        self, handler: Callable[[Any], Any], concurrency: int, max_wait: float | None, name: str, timeout: Seconds, drain_timeout: Seconds
+    ) -> WorkerPlan:
+        return WorkerPlan(
+            stream=self.stream,
+            group=self.name,
+            name=name or socket.gethostname(),
+            handler=handler,
+            convert=self._convert,
+            tracing=self._tracing,
+            concurrency=concurrency,
+            max_wait=max_wait,
+            timeout=ms(timeout) / 1000 or None,
+            drain_timeout=ms(drain_timeout) / 1000,
+        )
+
+    def _declare(self, keep_finished: Seconds | None, from_end: bool, options: Options) -> Calls[None]:
+        request = groups_pb2.DeclareGroupRequest(
+            stream=self.stream,
+            group=self.name,
+            patch=patch_of(options),
+            position=groups_pb2.Position(end=True) if from_end else None,
+            keep_finished_ms=None if keep_finished is None else ms(keep_finished),
+        )
+        try:
+            warnings = (yield Call(lambda node: node.groups.DeclareGroup, request, repeatable=True)).warnings
+        except Error as error:
+            if error.reason != "NO_SUCH_METHOD":
+                raise
+            yield from self._create(from_end, exist_ok=True, options=options)
+            warnings = ["the node is too old for `declare`, which only creates a missing group"]
+        for warning in warnings:
+            log.warning("group %s of %s: %s", self.name, self.stream, warning)
+
+    def _create(self, from_end: bool, exist_ok: bool, options: Options) -> Calls[None]:
+        policy = policy_of(options)
+        if policy.deliveries_max and not policy.dead_letter_stream:
+            policy.dead_letter_stream = f"{self.stream}:dead" if "}" in self.stream else f"{{{self.stream}}}:dead"
+        position = groups_pb2.Position(end=True) if from_end else None
+        request = groups_pb2.CreateGroupRequest(stream=self.stream, group=self.name, policy=policy, position=position)
+        try:
+            yield Call(lambda node: node.groups.CreateGroup, request, repeatable=True)
+        except Error as error:
+            if not (exist_ok and error.reason == "GROUP_EXISTS"):
+                raise
+
+    def _depth(self) -> Calls[Depth]:
+        request = groups_pb2.GetGroupRequest(stream=self.stream, group=self.name)
+        group = yield Call(lambda node: node.groups.GetGroup, request, repeatable=True)
+        return Depth(group.lag, group.pending_count, group.dead_letters_count)
+
+    def _redrive(self, add_missing: bool) -> Calls[Redriven]:
+        request = groups_pb2.RedriveRequest(stream=self.stream, group=self.name, all=True, add_missing=add_missing)
+        total = Redriven(0, 0)
+        while True:
+            step = yield Call(lambda node: node.groups.Redrive, request, repeatable=False)
+            total = Redriven(total.redriven + step.redriven, total.kept + step.kept)
+            if not step.next_page_token:
+                return total
+            request.page_token = step.next_page_token

@@ -1,0 +1,41 @@
+"""The requests of appends."""
+
+from collections.abc import Iterable
+from typing import Any, TypedDict
+
+from ._append_queue import Request
+from ._entry import Fields, field_messages, id_message
+from .v1 import streams_pb2
+
+# The `last_id` of an append without a condition. None is refused, since a caller may mean a new stream by it.
+ANY_ID = "*"
+
+
+class AppendOptions(TypedDict, total=False):
+    request_id: str | None
+    producer: str
+    last_id: str
+
+
+def append_request(stream: str, fields: Fields, request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID) -> Request:
+    # The oldest servers ignore the condition of an `AppendRequest`, but refuse `AppendAll`.
+    if last_id != ANY_ID:
+        return append_all_request(stream, [fields], request_id, producer, last_id)
+    return streams_pb2.AppendRequest(stream=stream.encode(), fields=field_messages(fields), **_own_id(request_id, producer))
+
+
+def append_all_request(
+    stream: str, entries: Iterable[Fields], request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID
+) -> streams_pb2.AppendAllRequest:
+    messages = [streams_pb2.NewEntry(fields=field_messages(fields)) for fields in entries]
+    condition = None if last_id == ANY_ID else id_message(last_id)
+    return streams_pb2.AppendAllRequest(stream=stream, entries=messages, last_id=condition, **_own_id(request_id, producer))
+
+
+def _own_id(request_id: str | None, producer: str) -> dict[str, Any]:
+    """The producer and the request id by which a node knows a repeated append, if the caller has chosen them."""
+    if request_id is None:
+        return {}
+    if not isinstance(request_id, str | bytes):
+        raise TypeError(f"request_id must be text, not {type(request_id).__name__}: write str({request_id!r})")
+    return {"producer": producer, "request_id": request_id}

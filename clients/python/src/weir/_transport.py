@@ -1,0 +1,83 @@
+"""Performs the steps of calls by blocking."""
+
+import os
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any, TypeVar
+
+import grpc
+
+from ._forks import pollers
+from ._node import Node
+from ._nodes import Call, Calls, Nodes, Send, Step
+from ._process import prepare_for_grpc
+from ._settings import Settings
+from ._steps import drive
+
+_T = TypeVar("_T")
+
+
+class Transport:
+    def __init__(self, settings: Settings) -> None:
+        prepare_for_grpc()
+        self._nodes = Nodes(settings, grpc)
+        self._nodes.connect()
+        self.timeout = settings.timeout
+        self._process = os.getpid()
+        self._of_parents: list[Node] = []
+        self._worker_stops: list[Callable[[], None]] = []
+        self._is_closing = False
+
+    @property
+    def nodes(self) -> Nodes:
+        prepare_for_grpc()
+        if self._process != os.getpid():
+            # The locks of inherited channels may be held by threads that a child lacks, so it must not even free them.
+            self._of_parents += self._nodes.connect()
+            self._worker_stops = []
+            self._process = os.getpid()
+        return self._nodes
+
+    def run(self, calls: Calls[_T]) -> _T:
+        return drive(calls, self.call)
+
+    def call(self, call: Call) -> Any:  # noqa: ANN401
+        return drive(self.nodes.attempts(call, time.monotonic() + self.timeout), self.perform)
+
+    def perform(self, step: Step) -> object:
+        if not isinstance(step, Send):
+            time.sleep(step)
+            return None
+        options = {"timeout": step.timeout, "metadata": self._nodes.metadata}
+        # A method with a stream of responses returns its call at once.
+        if not hasattr(step.stub, "with_call"):
+            return step.stub(step.request, **options)
+        if pollers.parks_at_fork:
+            # A blocking call would poll on this thread, which a fork cannot park.
+            call = step.stub.future(step.request, **options)
+            response = call.result()
+        else:
+            response, call = step.stub.with_call(step.request, **options)
+        self._nodes.note_cluster(call.initial_metadata())
+        return response
+
+    @contextmanager
+    def serving_worker(self, stop: Callable[[], None]) -> Iterator[None]:
+        """Keeps the connections open, so that the worker can settle its jobs after `close`."""
+        stops = self._worker_stops
+        stops.append(stop)
+        try:
+            yield
+        finally:
+            stops.remove(stop)
+            if self._is_closing:
+                self.close()
+
+    def close(self) -> None:
+        self._is_closing = True
+        for stop in list(self._worker_stops):
+            stop()
+        if not self._worker_stops:
+            for channel in self._nodes.close():
+                channel.close()

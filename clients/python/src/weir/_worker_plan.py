@@ -1,0 +1,65 @@
+"""`WorkerPlan`: the options of a worker, and how it calls its handler."""
+
+import inspect
+import math
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from ._job import Job, job_of, retry_rules_of
+from ._nodes import log
+from ._runs import Delivery, Run
+from ._tracing import Tracing
+from .v1 import groups_pb2
+
+
+@dataclass(frozen=True, kw_only=True)
+class WorkerPlan:
+    stream: str
+    group: str
+    name: str
+    handler: Callable[[Any], Any]
+    convert: Callable[[Job], Job]
+    tracing: Tracing
+    concurrency: int
+    """The most jobs at a time, which is also the size of a batch."""
+    max_wait: float | None
+    """None unless the handler takes batches."""
+    timeout: float | None
+    drain_timeout: float
+
+    @property
+    def is_async(self) -> bool:
+        return any(map(inspect.iscoroutinefunction, (self.handler, type(self.handler).__call__)))
+
+    def runs_of(self, response: groups_pb2.ConsumeResponse | groups_pb2.FetchResponse) -> list[Run]:
+        """It runs the validators of a typed stream, so the caller must hold no lock."""
+        now = time.monotonic()
+        rules = retry_rules_of(response)
+        # A third of the time leaves two thirds for a failover.
+        every = response.ack_wait_ms / 3000 or math.inf
+        runs = [Run(job_of(it), Delivery(it.token, it.deliveries, rules, every, now + every), now) for it in response.deliveries]
+        for run in runs:
+            try:
+                run.job = self.convert(run.job)
+            except Exception as error:  # noqa: BLE001 - It is the reason for the retry.
+                log.warning("entry %s does not fit the stream's type: %s", run.job.id, error)
+                run.invalid = error
+        return runs
+
+    def handle(self, runs: list[Run]) -> None:
+        work = self._work_of(runs)
+        with self.tracing.processing(self.stream, self.group, work):
+            result = self.handler(work)
+        # Its work is not done, so the entry must not be acknowledged.
+        if result is not None and (inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result)):
+            raise TypeError("the handler has returned a coroutine or a generator; declare it with `async def`")
+
+    async def handle_async(self, runs: list[Run]) -> None:
+        work = self._work_of(runs)
+        with self.tracing.processing(self.stream, self.group, work):
+            await self.handler(work)
+
+    def _work_of(self, runs: list[Run]) -> Job | list[Job]:
+        return runs[0].job if self.max_wait is None else [run.job for run in runs]

@@ -1,0 +1,88 @@
+"""Performs the steps of calls on an event loop."""
+
+import asyncio
+import time
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+import grpc
+
+from .._append_queue import Batch
+from .._appender import Appender
+from .._nodes import Call, Calls, Nodes, Send, Step
+from .._settings import Settings
+from .._steps import drive_async
+from ._gate import Gate
+from ._tasks import finish_in_background, result_of
+
+_T = TypeVar("_T")
+
+
+class Transport:
+    """Connects at the first call on each event loop, so a client can be made before its loop runs."""
+
+    def __init__(self, settings: Settings) -> None:
+        self.timeout = settings.timeout
+        self._nodes = Nodes(settings, grpc.aio)
+        self._session: Session | None = None
+
+    @property
+    def session(self) -> "Session":
+        loop = asyncio.get_running_loop()
+        if not self._session or self._session.loop is not loop:
+            if self._session and self._session.loop.is_running():
+                raise RuntimeError("another event loop is using this client; make one for each loop")
+            self._session = Session(self._nodes, loop)
+        return self._session
+
+    async def run(self, calls: Calls[_T]) -> _T:
+        return await drive_async(calls, self.call)
+
+    async def call(self, call: Call) -> Any:  # noqa: ANN401
+        session = self.session
+        async with session.unary_calls.turn() as deadline:
+            return await session.call(call, deadline)
+
+
+class Session:
+    """All that belongs to one event loop."""
+
+    def __init__(self, nodes: Nodes, loop: asyncio.AbstractEventLoop) -> None:
+        nodes.connect()
+        self.nodes = nodes
+        self.loop = loop
+        self.unary_calls = Gate(nodes.timeout)
+        self.reads = Gate(nodes.timeout)
+        self.followers = Gate(nodes.timeout)
+        self.appender = Appender(nodes, self._start)
+        self.worker_stops: dict[asyncio.Task[None], Callable[[], None]] = {}
+        self._sending: set[asyncio.Task[None]] = set()
+
+    async def call(self, call: Call, deadline: float | None = None) -> Any:  # noqa: ANN401
+        return await drive_async(self.nodes.attempts(call, deadline or time.monotonic() + self.nodes.timeout), self._perform)
+
+    async def _perform(self, step: Step) -> object:
+        if not isinstance(step, Send):
+            await asyncio.sleep(step)
+            return None
+        call = step.stub(step.request, timeout=step.timeout, metadata=self.nodes.metadata)
+        response = await result_of(call)
+        self.nodes.note_cluster(await call.initial_metadata())
+        return response
+
+    def _start(self, batch: Batch) -> None:
+        task = finish_in_background(drive_async(self.appender.attempts(batch), self._perform))
+        self._sending.add(task)
+        task.add_done_callback(self._sending.discard)
+
+    async def close(self) -> None:
+        for stop in self.worker_stops.values():
+            stop()
+        if self.worker_stops:
+            await asyncio.wait(self.worker_stops)
+        self.appender.is_closed = True
+        self.appender.send_ready()
+        while self._sending:
+            await asyncio.wait(self._sending)
+        for channel in self.nodes.close():
+            await channel.close()
