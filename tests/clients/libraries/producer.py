@@ -8,7 +8,8 @@ import weir
 
 
 async def main(name: str, plan: str) -> None:
-    client = weir.AsyncClient(weir.Client(timeout=120))
+    client = weir.aio.Client(timeout=120) if name == "aio" else weir.AsyncClient(weir.Client(timeout=120))
+    chain = f"{name}:chain"
 
     async def append(n: int, stream: str, size: int) -> None:
         print(n, await client.append(f"{name}:{stream}", {"n": n, "padding": "x" * size}), flush=True)
@@ -19,9 +20,13 @@ async def main(name: str, plan: str) -> None:
             task = tasks.create_task(append(n, stream, int(size)))
             if then == "wait":
                 await task
+                last = await client.last(chain)
+                await client.append(chain, {"n": n}, last_id=last.id if last else "0")
             elif then == "cancel":
                 asyncio.get_running_loop().call_soon(task.cancel)
-    client.close()
+    print("chain", *[it["n"] async for it in client.read(chain)])
+    if closing := client.close():
+        await closing
 
 
 asyncio.run(main(sys.argv[1], Path(sys.argv[2]).read_text()))

@@ -1,4 +1,4 @@
-"""The worker of the scenarios: see README.md. In the group `asyncio` it is written with coroutines."""
+"""The worker of the scenarios: see README.md. In the group `asyncio` it is written with coroutines, and in `aio` with `weir.aio`."""
 
 import asyncio
 import os
@@ -10,6 +10,7 @@ import weir
 
 group, gate = sys.argv[1:]
 client = weir.Client()
+async_client = weir.aio.Client() if group == "aio" else weir.AsyncClient(client)
 
 
 def say(word: str, entry: weir.Entry) -> None:
@@ -37,7 +38,7 @@ async def handle_async(job: weir.Job) -> None:
     begin(job)
     while not os.path.exists(gate):
         await asyncio.sleep(0.02)
-    await weir.AsyncClient(client).append(f"done:{group}", result(job))
+    await async_client.append(f"done:{group}", result(job))
 
 
 def follow() -> None:
@@ -45,12 +46,27 @@ def follow() -> None:
         say("saw", entry)
 
 
-threading.Thread(target=follow, daemon=True).start()
+async def follow_async() -> None:
+    async for entry in async_client.follow("jobs", after="0"):
+        say("saw", entry)
+
+
+async def follow_and_work() -> None:
+    following = asyncio.create_task(follow_async())
+    await weir.aio.run(*workers)
+    following.cancel()
+
+
 if "MAX_DELIVER" in os.environ:
     keep_finished = int(os.environ["KEEP_FINISHED_MS"]) / 1000
     client.group("jobs", group).declare(max_deliver=int(os.environ["MAX_DELIVER"]), keep_finished=keep_finished)
     os.write(1, b"declared\n")
-handler = handle_async if group == "asyncio" else handle
+handler = handle if group == "threads" else handle_async
 drain_timeout = int(os.environ.get("DRAIN_TIMEOUT_MS", "25000")) / 1000
-groups = [client.group(stream, group) for stream in os.environ.get("STREAMS", "jobs").split()]
-weir.run(*(it.worker(handler, concurrency=3, drain_timeout=drain_timeout) for it in groups))
+groups = [async_client.group(stream, group) for stream in os.environ.get("STREAMS", "jobs").split()]
+workers = [it.worker(handler, concurrency=3, drain_timeout=drain_timeout) for it in groups]
+if group == "aio":
+    asyncio.run(follow_and_work())
+else:
+    threading.Thread(target=follow, daemon=True).start()
+    weir.run(*workers)

@@ -24,7 +24,7 @@ use crate::{Printed, top, value};
 const CONCURRENCY: usize = 3;
 
 /// One for each way to write a worker.
-const GROUPS: [&str; 4] = ["threads", "asyncio", "node", "rust"];
+const GROUPS: [&str; 5] = ["threads", "asyncio", "aio", "node", "rust"];
 
 fn source(name: &str) -> PathBuf {
     top().join("tests/clients/libraries").join(name)
@@ -252,22 +252,32 @@ fn at_sigterm_a_worker_finishes_what_it_has_begun_and_strands_nothing() {
     }
 }
 
-/// Runs a library's tests outside the checkout: those in `file`, and the last program of its README.
-fn run_tests(mut command: Command, library: &str, language: &str, file: &str) {
+/// Runs a library's tests outside the checkout: those of its folder `tests`, and the last program of its README.
+fn run_tests(mut command: Command, library: &str, language: &str, readme_test: &str) {
     if !has_libraries() {
         return;
     }
     let printed = Printed::unchanged(&format!("clients/{library}/README.md"));
     let temporary = tempfile::tempdir().unwrap();
     installed::link_modules(printed.dir.path());
-    fs::copy(source(file), printed.dir.path().join(file)).unwrap();
-    command.arg(file);
-    let readme_test = format!("readme_{}", file.replace(".cjs", ".mjs"));
+    let folder = format!("{library}/tests");
+    let copy = |file: &str| {
+        fs::copy(top().join("clients").join(file), printed.dir.path().join(file)).unwrap()
+    };
+    fs::create_dir_all(printed.dir.path().join(&folder)).unwrap();
+    copy("payloads.json");
+    for file in fs::read_dir(top().join("clients").join(&folder)).unwrap() {
+        let file = format!("{folder}/{}", file.unwrap().file_name().display());
+        if file.ends_with(".py") || file.ends_with(".cjs") {
+            copy(&file);
+            command.arg(file);
+        }
+    }
     command.current_dir(&printed.dir).env("TMPDIR", temporary.path());
     command.env("WEIR_PROGRAM", tests::cluster::weir().unwrap());
     assert_success(&mut printed.start(
         command,
-        &readme_test,
+        readme_test,
         printed.blocks(language).pop().unwrap(),
     ));
     assert_eq!(fs::read_dir(&temporary).unwrap().count(), 0, "a throwaway Weir has left files");
@@ -277,8 +287,8 @@ fn run_tests(mut command: Command, library: &str, language: &str, file: &str) {
 #[ignore = "needs client libraries"]
 fn the_python_library_passes_its_tests() {
     let mut pytest = installed::python();
-    pytest.args(["-m", "pytest", "-v"]);
-    run_tests(pytest, "python", "python", "test_python.py");
+    pytest.args(["-m", "pytest", "-v", "--basetemp=temporary"]);
+    run_tests(pytest, "python", "python", "test_readme.py");
 }
 
 #[test]
@@ -286,5 +296,25 @@ fn the_python_library_passes_its_tests() {
 fn the_node_library_passes_its_tests() {
     let mut node = installed::node();
     node.arg("--test");
-    run_tests(node, "node", "js", "node.test.cjs");
+    run_tests(node, "node", "js", "readme.test.mjs");
+}
+
+#[test]
+#[ignore = "needs client libraries"]
+fn the_first_program_of_the_readme_runs_twice_as_it_is_printed() {
+    let Some(scene) = Scene::empty(&Options::one_node()) else { return };
+    let printed = Printed::unchanged("README.md");
+    for run in 1..=2 {
+        let mut python = installed::python();
+        python.env("WEIR_NODE", scene.cluster.nodes[0].grpc());
+        let mut program =
+            printed.start(python, &format!("run-{run}.py"), printed.blocks("python")[0]);
+        wait::until("the mail", HANG_LIMIT, || {
+            program.output().contains("ada").then_some(()).context(program.output())
+        })
+        .unwrap();
+        kill_process(Pid::from_child(&program.child), Signal::INT).unwrap();
+        assert_success(&mut program);
+        assert_eq!(program.output(), "tea\n".repeat(run) + "sending to ada\n");
+    }
 }

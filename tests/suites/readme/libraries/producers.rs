@@ -19,7 +19,7 @@ use super::{assert_success, source};
 use crate::installed::{self, has_libraries};
 use crate::value;
 
-const LIBRARIES: [&str; 3] = ["python", "node", "rust"];
+const LIBRARIES: [&str; 4] = ["python", "aio", "node", "rust"];
 const STREAMS_COUNT: u64 = 4;
 
 /// One append of the plan that all producers follow.
@@ -146,6 +146,8 @@ fn appends_are_stored_once_and_in_order_through_broken_connections_and_killed_no
             (0..STREAMS_COUNT).flat_map(|it| stored(&cluster, &format!("{name}:{it}"))).collect();
         let output = program.output();
         let told: BTreeMap<_, _> = output.lines().filter_map(|line| line.split_once(' ')).collect();
+        let waits = (0..plan.len()).filter(|n| plan[*n].then == "wait").map(|n| n.to_string());
+        assert_eq!(told["chain"], Vec::from_iter(waits).join(" "), "{name}");
         for n in (0..plan.len()).filter(|n| plan[*n].then != "cancel") {
             assert_eq!(
                 ids.get(&n).map(String::as_str),

@@ -2,7 +2,9 @@
 
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
+const { rmSync, writeFileSync } = require("node:fs");
 const { createServer } = require("node:net");
+const { tmpdir } = require("node:os");
 const { test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
 const grpc = require("@grpc/grpc-js");
@@ -341,4 +343,62 @@ test("a bad job of a batch is its only dead letter, and an incomplete batch runs
   await group.workInBatches(store, { size: 3, maxWaitMs: 50, signal: stop.signal });
   assert.deepEqual(batches.slice(5), [[6]]);
   assert.deepEqual(await group.depth(), { waiting: 0, pending: 0, dead: 1 });
+});
+
+test("thousands of followers starve no other call", async (t) => {
+  const client = new Client({ nodes: (await temporaryServer(t)).grpc, timeoutMs: 120_000 });
+  // A node takes 2,000 followers on one connection.
+  const streams = Array.from({ length: process.env.WEIR_TEST_LONG ? 10_000 : 2200 }, (_, n) => `s${n}`);
+  const stop = new AbortController();
+  const followers = streams.map((it) => client.follow(it, { after: "0", signal: stop.signal }));
+  let ids = streams.map(() => "0");
+  for (let n = 0; n < 2; n++) {
+    const followed = Promise.all(followers.map(async (it) => (await it.next()).value.id));
+    ids = await Promise.all(streams.map((it, at) => client.append(it, { n }, { lastId: ids[at] })));
+    assert.deepEqual(await followed, ids);
+  }
+  assert.deepEqual(await Promise.all(streams.map(async (it) => (await client.last(it)).id)), ids);
+  stop.abort();
+  await client.close();
+});
+
+test("all calls end if a node never answers", async (t) => {
+  const silent = createServer((socket) => t.after(() => socket.destroy())).listen(0, "127.0.0.1").unref();
+  await once(silent, "listening");
+  const client = new Client({ nodes: `127.0.0.1:${silent.address().port}`, timeoutMs: 300 });
+  const calls = Array.from({ length: 300 }, () => [client.last("s"), client.follow("s").next(), client.unschedule("s", "n")]);
+  assert.deepEqual(new Set((await Promise.allSettled(calls.flat())).map((it) => it.reason.name)), new Set(["Unavailable"]));
+  await client.close();
+});
+
+test("an outage is probed with single new jobs, and then batches are large again", async (t) => {
+  const { client } = await temporaryServer(t);
+  await client.appendAll("jobs", Array(23).fill({ n: 1 }));
+  const stop = new AbortController();
+  const sizes = [];
+  const store = async (jobs) => {
+    sizes.push(jobs.length);
+    // It ends by the timeout.
+    if (sizes.length === 1) return await once(jobs[0].signal, "abort");
+    if (sizes.length < 4) throw new Error("the database is away");
+    if (sizes.length === 5) stop.abort();
+  };
+  const group = await client.group("jobs", "g").declare({ backoffMs: [3_600_000] });
+  await group.workInBatches(store, { size: 10, maxWaitMs: 3_600_000, timeoutMs: 100, signal: stop.signal, warn() {} });
+  assert.deepEqual(sizes, [10, 1, 1, 1, 10]);
+});
+
+test("a password file is read as people save it", async (t) => {
+  const { client, grpc: address } = await temporaryServer(t);
+  await client.call((node, ...rest) => node.cluster.setUser({ name: "ann", rules: ["on", ">#sécret", "~*", "+xadd"] }, ...rest));
+  const variables = { WEIR_NODE: address, WEIR_USER: "ann", WEIR_PASSWORD_FILE: `${tmpdir()}/weir-password-${process.pid}` };
+  Object.assign(process.env, variables);
+  t.after(() => {
+    rmSync(variables.WEIR_PASSWORD_FILE);
+    for (const name of Object.keys(variables)) delete process.env[name];
+  });
+  for (const encoding of ["utf8", "utf16le"]) {
+    writeFileSync(variables.WEIR_PASSWORD_FILE, "\ufeff# Ann's\r\n\r\n#sécret\r\nolder", encoding);
+    assert(await new Client().append("s", { n: 1 }));
+  }
 });

@@ -3,6 +3,7 @@
 import asyncio
 import enum
 import multiprocessing
+import os
 import signal
 import socket
 import subprocess
@@ -11,9 +12,11 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import grpc
 import pytest
+
 import weir
 from weir.testing import work_until_empty
 from weir.v1 import cluster_pb2, groups_pb2, streams_pb2
@@ -465,3 +468,55 @@ def test_a_bad_job_of_a_batch_is_its_only_dead_letter_and_an_incomplete_batch_ru
     worker = group.batch_worker(store, size=3, max_wait=0.05)
     worker.run()
     assert (batches[5:], group.depth()) == ([[6]], (0, 0, 1))
+
+
+def test_an_outage_is_probed_with_single_new_jobs_and_then_batches_are_large_again(weir_client: weir.Client) -> None:
+    def store(jobs: list[weir.Job]) -> None:
+        sizes.append(len(jobs))
+        if len(sizes) == 1:
+            # It ends by the timeout.
+            jobs[0].lost.wait()
+        elif len(sizes) < 4:
+            raise ConnectionError
+        elif len(sizes) == 5:
+            worker.stop()
+
+    sizes = []
+    weir_client.append_all("jobs", [{"n": n} for n in range(23)])
+    worker = weir_client.group("jobs", "g").declare(backoff=[3600]).batch_worker(store, size=10, max_wait=3600, timeout=1)
+    worker.run()
+    assert sizes == [10, 1, 1, 1, 10]
+
+
+def test_a_request_id_is_the_same_with_and_without_a_condition(weir_client: weir.Client) -> None:
+    first = weir_client.append("s", {"n": 1}, request_id="7", last_id="0")
+    assert weir_client.append("s", {"n": 1}, request_id="7") == weir_client.append("s", {"n": 1}, request_id="7", last_id="0") == first
+
+
+def test_a_handler_can_fork_while_grpcio_pauses_its_own_threads(weir_client: weir.Client, weir_server: weir.testing.Server) -> None:
+    program = f"""
+import os, weir
+client = weir.Client({weir_server.grpc!r})
+def handle(job):
+    if not (child := os.fork()):
+        client.append("children", dict(n=1))
+        os._exit(0)
+    os.waitpid(child, 0)
+    worker.stop()
+worker = client.group("jobs", "g").declare().worker(handle)
+worker.run()
+"""
+    weir_client.append("jobs", {"n": 1})
+    subprocess.check_call([sys.executable, "-c", program], env={**os.environ, "GRPC_ENABLE_FORK_SUPPORT": "1"})
+    assert weir_client.last("children")
+
+
+def test_a_password_file_is_read_as_people_save_it(
+    weir_client: weir.Client, weir_server: weir.testing.Server, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    weir_client.call(lambda node: node.cluster.SetUser, cluster_pb2.SetUserRequest(name="ann", rules=["on", ">#sécret", "~*", "+xadd"]))
+    for name, value in {"NODE": weir_server.grpc, "USER": "ann", "PASSWORD_FILE": tmp_path / "password"}.items():
+        monkeypatch.setenv(f"WEIR_{name}", str(value))
+    for encoding in ["utf-8", "utf-8-sig", "utf-16"]:
+        (tmp_path / "password").write_bytes("# Ann's\r\n\r\n#sécret\r\nolder".encode(encoding))
+        assert weir.Client().append("s", {"n": 1})

@@ -1,0 +1,64 @@
+// Typed streams.
+
+const assert = require("node:assert/strict");
+const { readFileSync } = require("node:fs");
+const { test } = require("node:test");
+const { makeJob, temporaryServer } = require("weir-client/testing");
+const { z } = require("zod");
+
+const Line = z.object({ text: z.string(), big: z.bigint(), at: z.date().nullable() });
+const members = { text: z.string(), count: z.int(), big: z.bigint(), ratio: z.number(), paid: z.boolean(), at: z.date() };
+const Order = z.strictObject({ ...members, blob: z.instanceof(Uint8Array), lines: z.array(Line) }).partial();
+
+/** @type {(name: string, value: any) => unknown} */
+function typed(name, value) {
+  if (value === null) return name === "at" ? null : undefined;
+  return { big: () => BigInt(value), at: () => new Date(value), blob: () => Buffer.from(value) }[name]?.() ?? value;
+}
+
+test("payloads are those of the other libraries", async (t) => {
+  const { client } = await temporaryServer(t);
+  const orders = client.stream("orders", Order);
+  const vectors = JSON.parse(readFileSync(`${__dirname}/../../payloads.json`, "utf8").replace(/"big": (\d+)/g, '"big": "$1"'));
+  for (const vector of vectors) {
+    const fields = Object.fromEntries(Object.entries(vector.fields).map(([name, value]) => [name, Buffer.from(value)]));
+    const entryId = await client.append("orders", fields);
+    if (vector.invalid) {
+      await assert.rejects(orders.last(), { name: "InvalidPayload", message: new RegExp(vector.invalid), entryId });
+      continue;
+    }
+    const data = JSON.parse(JSON.stringify(vector.data), typed);
+    assert.deepEqual((await orders.last()).data, data);
+    if (vector.only_read) continue;
+    await orders.append(data);
+    for (const entry of [await orders.last(), makeJob(data)]) assert.deepEqual(Object.fromEntries(entry.fields.map((it) => [it.name, it.value])), fields);
+  }
+});
+
+test("data is refused unless it reads back equal", async (t) => {
+  const { client } = await temporaryServer(t);
+  const streamOf = (member) => client.stream("s", z.object({ member }));
+  const refused = [
+    [z.string(), "\ud83d"],
+    [z.array(z.string()), ["\ud83d"]],
+    [z.number().or(z.string()), "7"],
+    [z.any(), new Map([[1, 2]])],
+    [z.string().nullish(), null],
+    [z.int(), "7"],
+  ];
+  for (const [schema, member] of refused) await assert.rejects(streamOf(schema).append({ member }), { name: "InvalidPayload" });
+  await streamOf(z.string().nullable()).append({ member: null });
+  assert.deepEqual((await streamOf(z.string().nullable()).last()).data, { member: null });
+  await client.append("s", { member: 2n ** 53n + 1n });
+  await assert.rejects(streamOf(z.number()).last(), /member/);
+});
+
+test("an entry of another type fails alone, with its reason", async (t) => {
+  const { client } = await temporaryServer(t);
+  await client.appendAll("orders", [{ text: 7 }, { count: "seven" }, { count: 7 }]);
+  const group = await client.stream("orders", Order).group("g").declare({ maxDeliver: 1 });
+  const stop = new AbortController();
+  await group.workInBatches((jobs) => stop.abort(jobs.map((it) => it.data)), { size: 2, maxWaitMs: 3_600_000, signal: stop.signal, warn() {} });
+  assert.deepEqual(stop.signal.reason, [{ text: "7" }, { count: 7 }]);
+  for await (const letter of client.follow("{orders}:dead", { after: "0" })) return assert.match(letter.get("weir-reason"), /count: .*expected number/);
+});
