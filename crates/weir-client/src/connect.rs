@@ -46,7 +46,7 @@ pub struct Builder {
     user: Option<String>,
     tls: Option<tls::Settings>,
     timeout: Option<Duration>,
-    pub(crate) tracing: Tracing,
+    tracing: Tracing,
 }
 
 pub(crate) struct Inner {
@@ -129,6 +129,16 @@ impl Builder {
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
+        self
+    }
+
+    /// Lets entries carry OpenTelemetry's current context from their append to their handler in a
+    /// [`Worker`](crate::Worker). The spans go to the global tracer provider. [`Client::append_many`] leaves its
+    /// entries as they are.
+    #[cfg(feature = "opentelemetry")]
+    #[must_use]
+    pub fn tracing(mut self) -> Self {
+        self.tracing.is_on = true;
         self
     }
 

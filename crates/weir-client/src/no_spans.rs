@@ -1,7 +1,7 @@
 //! Takes the place of `spans.rs` without the feature `opentelemetry`.
 
 use crate::entry::Fields;
-use crate::{ConsumerGroup, Entry, Error, Verdict};
+use crate::{Entry, Error, Verdict};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Tracing;
@@ -17,13 +17,14 @@ impl Tracing {
         Span
     }
 
-    pub(crate) fn processing(self, _: &ConsumerGroup, _: &Entry, _: u64) -> Span {
+    pub(crate) fn processing(self, _: &[u8], _: &[u8], _: &Entry, _: u64) -> Span {
         Span
     }
 
     pub(crate) fn processing_batch<'a>(
         self,
-        _: &ConsumerGroup,
+        _: &[u8],
+        _: &[u8],
         _: impl ExactSizeIterator<Item = &'a Entry>,
     ) -> Span {
         Span

@@ -7,29 +7,18 @@ use opentelemetry::trace::{
 use opentelemetry::{Context, KeyValue, global};
 
 use crate::entry::Fields;
-use crate::{Builder, ConsumerGroup, Entry, Error, Verdict};
+use crate::{Entry, Error, Verdict};
 
 /// The member of `tracestate` that marks the entries of a recurring schedule. Their trace would never end.
 const LINK_ONLY: (&str, &str) = ("weir", "link");
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Tracing {
-    is_on: bool,
+    pub(crate) is_on: bool,
 }
 
 /// Holds the context with the span, if tracing is on.
 pub(crate) struct Span(Option<Context>);
-
-impl Builder {
-    /// Lets entries carry OpenTelemetry's current context from their append to their handler in a
-    /// [`Worker`](crate::Worker). The spans go to the global tracer provider. [`Client::append_many`](crate::Client::append_many)
-    /// leaves its entries as they are.
-    #[must_use]
-    pub fn tracing(mut self) -> Self {
-        self.tracing.is_on = true;
-        self
-    }
-}
 
 impl Tracing {
     /// Begins the span of a write, and adds its context to the entries.
@@ -53,7 +42,13 @@ impl Tracing {
         )
     }
 
-    pub(crate) fn processing(self, group: &ConsumerGroup, entry: &Entry, deliveries: u64) -> Span {
+    pub(crate) fn processing(
+        self,
+        stream: &[u8],
+        group: &[u8],
+        entry: &Entry,
+        deliveries: u64,
+    ) -> Span {
         Span(self.is_on.then(|| {
             let (key, value) = LINK_ONLY;
             let parent = sender_of(entry).filter(|it| it.trace_state().get(key) != Some(value));
@@ -61,17 +56,18 @@ impl Tracing {
                 KeyValue::new("messaging.message.id", entry.id.to_string()),
                 KeyValue::new("messaging.weir.delivery_count", deliveries.cast_signed()),
             ];
-            begin_process(group, [entry].into_iter(), parent, attributes)
+            begin_process(stream, group, [entry].into_iter(), parent, attributes)
         }))
     }
 
     pub(crate) fn processing_batch<'a>(
         self,
-        group: &ConsumerGroup,
+        stream: &[u8],
+        group: &[u8],
         entries: impl ExactSizeIterator<Item = &'a Entry>,
     ) -> Span {
         let count = KeyValue::new("messaging.batch.message_count", entries.len() as i64);
-        Span(self.is_on.then(|| begin_process(group, entries, None, vec![count])))
+        Span(self.is_on.then(|| begin_process(stream, group, entries, None, vec![count])))
     }
 }
 
@@ -100,21 +96,20 @@ fn begin_send(stream: &[u8]) -> Context {
 }
 
 fn begin_process<'a>(
-    group: &ConsumerGroup,
+    stream: &[u8],
+    group: &[u8],
     entries: impl Iterator<Item = &'a Entry>,
     parent: Option<SpanContext>,
     mut attributes: Vec<KeyValue>,
 ) -> Context {
     attributes.push(KeyValue::new(
         "messaging.consumer.group.name",
-        String::from_utf8_lossy(&group.name).into_owned(),
+        String::from_utf8_lossy(group).into_owned(),
     ));
     let links = entries.filter_map(sender_of).map(Link::with_context).collect();
     let parent = parent.map(|it| Context::new().with_remote_span_context(it)).unwrap_or_default();
     begin(
-        described("process", &group.stream, attributes)
-            .with_kind(SpanKind::Consumer)
-            .with_links(links),
+        described("process", stream, attributes).with_kind(SpanKind::Consumer).with_links(links),
         &parent,
     )
 }

@@ -96,7 +96,12 @@ impl<J> Worker<J> {
         let group = self.group.clone();
         let entry_of = self.conversion.entry_of;
         let traced = |job, deliveries| {
-            let span = group.client.0.tracing.processing(&group, entry_of(&job), deliveries);
+            let span = group.client.0.tracing.processing(
+                &group.stream,
+                &group.name,
+                entry_of(&job),
+                deliveries,
+            );
             span.around(handler(job, deliveries))
         };
         self.consume(traced, shutdown).await

@@ -103,7 +103,7 @@ fn a_shard_without_a_leader_leaves_nodes_in_service_and_a_lost_majority_does_not
 
 #[test]
 #[ignore = "needs root"]
-fn memory_follows_the_limit_of_a_container_unless_it_is_set() {
+fn memory_follows_the_limit_of_a_container_unless_it_is_set_and_fits() {
     let may_mount = std::process::Command::new("unshare").args(["--mount", "true"]).output();
     if !may_mount.is_ok_and(|it| it.status.success()) {
         return skip("a container's memory limit: mount namespaces need root");
@@ -116,7 +116,11 @@ fn memory_follows_the_limit_of_a_container_unless_it_is_set() {
         let wrapper = ["unshare", "--mount", "sh", "-c", script].map(str::to_owned).into();
         Ok(Environment { wrapper, ..Environment::default() })
     };
-    for (lines, mib) in [("", 512), ("[limits]\nmemory = \"700MiB\"\n", 700)] {
+    for (lines, mib) in [
+        ("", 512),
+        ("[limits]\nmemory = \"400MiB\"\n", 400),
+        ("[limits]\nmemory = \"1GiB\"\n", 512),
+    ] {
         let mut cluster = Cluster::prepare_with(&Options::one_node().with(lines), limited).unwrap();
         cluster.start_all().unwrap();
         cluster.wait_ready(HANG_LIMIT).unwrap();

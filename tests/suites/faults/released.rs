@@ -18,7 +18,7 @@ const STORED_PORT: u16 = 26_000;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Release {
     commit: &'static str,
-    /// The Unix time an hour after its stored cluster was written.
+    /// A Unix time at most an hour after its stored cluster was written.
     stored_at_seconds: i64,
 }
 
@@ -34,8 +34,8 @@ pub(crate) const FOURTH: Release = Release { commit: "0277910", stored_at_second
 pub(crate) const FIFTH: Release = Release { commit: "89930e3", stored_at_seconds: 1_798_720_600 };
 /// Format 14.
 pub(crate) const SIXTH: Release = Release { commit: "3a98da2", stored_at_seconds: 1_798_792_000 };
-/// Format 15.
-pub(crate) const SEVENTH: Release = Release { commit: "e4b3211", stored_at_seconds: 1_798_897_900 };
+/// Format 15. Its time is right after the last write, since numbered request ids expire after ten minutes.
+pub(crate) const SEVENTH: Release = Release { commit: "e4b3211", stored_at_seconds: 1_798_894_300 };
 
 impl Release {
     /// The program, which `scripts/test --all` builds into the directory `WEIR_TEST_RELEASED`.

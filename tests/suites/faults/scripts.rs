@@ -138,9 +138,9 @@ fn a_script_publishes_only_to_the_channels_of_its_user() {
     admin.ask("ACL SETUSER u clearselectors +publish &other");
     assert_eq!(user.text("EXEC"), format!("*2[{DENIED}, :0]"));
 
-    // A variable may name either command, so the user needs both.
+    // A computed name is checked when it is called.
     const COMPUTED: &str = "return redis.pcall(ARGV[1], ARGV[2], 'text')";
-    let refusal = eval(&mut user, COMPUTED, "0 publish other").to_string();
+    let refusal = eval(&mut user, COMPUTED, "0 spublish other").to_string();
     assert!(refusal.contains("the 'spublish' command"), "{refusal}");
     admin.ask("ACL SETUSER u +spublish");
     assert_eq!(eval(&mut user, COMPUTED, "0 publish other").to_string(), ":0");

@@ -131,8 +131,9 @@ fn routes(
         .add_service(health);
     let router = routes
         .into_axum_router()
-        .layer(from_fn(waiting::admit))
+        // The innermost layer, because it may replace the body that the others hold on to.
         .layer(from_fn_with_state(memory_limits, memory::count))
+        .layer(from_fn(waiting::admit))
         .layer(from_fn_with_state(Arc::clone(&options.access), auth::admit))
         .layer(from_fn_with_state(options.node.clone(), fences::admit))
         .layer(from_fn_with_state(options.entry_bytes_max, tonic_errors::translate))

@@ -75,7 +75,11 @@ impl<J> Worker<J> {
         let group = self.group.clone();
         let entry_of = self.conversion.entry_of;
         let mut traced = |jobs: Vec<J>| {
-            let span = group.client.0.tracing.processing_batch(&group, jobs.iter().map(entry_of));
+            let span = group.client.0.tracing.processing_batch(
+                &group.stream,
+                &group.name,
+                jobs.iter().map(entry_of),
+            );
             span.around(within(timeout, handler(jobs)))
         };
         let handle_all = async {

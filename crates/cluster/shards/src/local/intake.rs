@@ -109,20 +109,32 @@ impl Intake {
         mut command: Command,
         turn: Turn,
     ) -> Pending {
-        let bytes = self.bound_reply(shard, &mut command);
-        let room = ReplyRoom::new(&self.memory, ReplyKind::Whole);
-        if room.exceeds_budget(bytes) && command.has_indivisible_reply() {
-            return Pending::ready(Ok(Reply::Refused(Refusal::ReadTooLarge)));
-        }
-        let (mut answer, pending) = ReplySender::new(room);
+        let (mut answer, pending) =
+            ReplySender::new(ReplyRoom::new(&self.memory, ReplyKind::Whole));
         let send_state = SendState::default();
         let pending = pending.withdrawable(send_state.clone());
-        if answer.room.admit(bytes) {
+        self.memory
+            .read_bytes_max()
+            .into_iter()
+            .for_each(|bytes_max| command.limit_delivery(bytes_max));
+        // Without an estimate nothing is reserved, and the gateway refuses the command while memory is overdrawn.
+        let estimator = self.groups.data(shard).filter(|_| !matches!(command, Command::Script(_)));
+        let must_wait = |group: &DataGroup| {
+            let bytes = group.replica.unless_busy(|data| self.bound_reply(data, &mut command));
+            !bytes.is_some_and(|it| !answer.room.exceeds_budget(it) && answer.room.admit(it))
+        };
+        let Some(group) = estimator.filter(must_wait) else {
             self.send(shard, Request::Write { command, answer, send_state, turn });
             return pending;
-        }
+        };
         let intake = self.clone();
-        shard_api::tasks::spawn(async move {
+        // On its own thread the replica is never busy.
+        group.thread.clone().spawn(async move {
+            let bytes = group.replica.with(|data| intake.bound_reply(data, &mut command));
+            drop(group);
+            if answer.room.exceeds_budget(bytes) && command.has_indivisible_reply() {
+                return answer.send(Ok(Reply::Refused(Refusal::ReadTooLarge)));
+            }
             let waited = timeout(intake.request_timeout / 2, answer.reserve(bytes)).await;
             let is_wanted = waited.is_ok() && !answer.is_closed();
             let request = Request::Write { command, answer, send_state, turn };
@@ -135,21 +147,12 @@ impl Intake {
         pending.deferred()
     }
 
-    /// Shortens a delivery to what this node can hold. Returns the expected size of the reply, or 0 if this node's
-    /// replica can't tell: the gateway then refuses the command while memory is overdrawn.
-    fn bound_reply(&self, shard: ShardId, command: &mut Command) -> usize {
-        if matches!(command, Command::Script(_)) {
-            return 0;
+    /// Shortens a claim to what this node can hold. Returns the expected size of the reply.
+    fn bound_reply(&self, data: &Data, command: &mut Command) -> usize {
+        if let Some(bytes_max) = self.memory.read_bytes_max() {
+            data.state().limit_claims(command, bytes_max);
         }
-        let bytes_max = self.memory.read_bytes_max();
-        bytes_max.into_iter().for_each(|bytes_max| command.limit_delivery(bytes_max));
-        let estimate = |data: &mut Data| {
-            bytes_max
-                .into_iter()
-                .for_each(|bytes_max| data.state().limit_claims(command, bytes_max));
-            data.state().expected_command_bytes(command) as usize
-        };
-        self.groups.data(shard).and_then(|group| group.replica.unless_busy(estimate)).unwrap_or(0)
+        data.state().expected_command_bytes(command) as usize
     }
 
     pub(crate) fn read(&self, shard: ShardId, query: Query, room: ReplyRoom) -> Pending {

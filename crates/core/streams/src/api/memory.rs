@@ -188,7 +188,7 @@ impl KeySizes {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemoryLevel {
     Ample,
-    /// The status shows a warning, but nothing is refused yet.
+    /// The status shows a warning. Only surplus request ids are refused, shortly before the next level.
     Low,
     /// The first threshold: new keys and groups are refused, and growth of the largest keys.
     Short,

@@ -14,7 +14,7 @@ use super::growth::{GROUP_BYTES, ITEM_BYTES, KEY_BYTES};
 use crate::api::command::Command;
 use crate::api::command::demands::{Demand, Member};
 use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX, READ_ENTRIES_MAX, REQUEST_ID_BYTES};
-use crate::api::memory::MemoryLevel::{self, Full, HalfReserve, Low, Overdrawn, Short};
+use crate::api::memory::MemoryLevel::{self, Full, HalfReserve, Overdrawn, Short};
 use crate::api::memory::{MemoryKind, NodeMemory};
 use crate::api::restriction::{Intake, Restriction};
 use crate::api::rules::Behaviour;
@@ -34,6 +34,12 @@ const PENDING_PER_CONSUMER: usize = 8;
 /// A read with ORDERBY blocks only entries whose keys are taken. The estimate is that it blocks one entry
 /// for this number of entries that it scans.
 const SCANS_PER_BLOCKED: u64 = 32;
+
+/// Surplus request ids stop growing this share of the limit before other growth does.
+const IDS_MARGIN_PERCENT: u64 = 5;
+
+/// While pending entries take this share of the limit, new request ids may be those of the workers that drain them.
+const DRAINING_PERCENT: u64 = 10;
 
 /// The memory of the voter that has the least room.
 #[derive(Clone, Copy, Debug)]
@@ -194,10 +200,14 @@ impl<'a> Judge<'a> {
     /// Whether the surplus request ids of a stream must stop growing. They stop before anything else is refused,
     /// so that one fast producer doesn't take the room of all other clients.
     fn has_too_many_ids(&self, key: &[u8]) -> bool {
-        !self.is_below(Low)
+        let memory = &self.headroom.memory;
+        let percent_bytes = memory.limit_bytes / 100;
+        memory.room_below(Short) <= self.bytes + IDS_MARGIN_PERCENT * percent_bytes
             && self.state.rules.has(Behaviour::IdRestrictions)
             && self.state.loaded(key).is_some_and(|it| it.idempotence.has_surplus())
-            && self.headroom.memory.main_kind == MemoryKind::RequestIds
+            && memory.main_kind == MemoryKind::RequestIds
+            && (self.state.footprint()[MemoryKind::Pending] as u64)
+                < DRAINING_PERCENT * percent_bytes
     }
 
     fn data(&mut self, key: &Bytes, bytes: u64, ceiling: Option<MemoryLevel>) {

@@ -232,11 +232,15 @@ fn surplus_request_ids_stop_growing_before_anything_else_is_refused() {
     }
     let new_id = "xadd s idmp p new * f v";
     let refused = Reply::Refused(Refusal::TooManyIds(NodeId(2)));
-    assert_eq!(run(&mut shard, Low, new_id), refused);
-    let low = headroom(&shard, Low);
-    assert_eq!(propose(&mut shard, low, &calling(["xadd t * f v", new_id])), refused);
+    let mut nearly_short = headroom(&shard, Low);
+    nearly_short.memory.held_bytes = LIMIT_BYTES / 100 * 76;
+    assert_eq!(propose(&mut shard, nearly_short, &command(new_id)), refused);
+    assert_eq!(propose(&mut shard, nearly_short, &calling(["xadd t * f v", new_id])), refused);
     for line in ["xadd s idmp p 0 * f v", "xadd s * f v", "xadd other idmp p new * f v"] {
-        assert!(matches!(run(&mut shard, Low, line), Reply::Added(_)), "{line}");
+        assert!(
+            matches!(propose(&mut shard, nearly_short, &command(line)), Reply::Added(_)),
+            "{line}"
+        );
     }
-    assert!(matches!(run(&mut shard, MemoryLevel::Ample, new_id), Reply::Added(_)));
+    assert!(matches!(run(&mut shard, Low, new_id), Reply::Added(_)));
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use shard_api::Shards;
 use tokio::time::Instant;
 
 use crate::client::{TIMEOUT, request};
@@ -179,6 +180,13 @@ fn is_busy(reply: &str) -> bool {
     reply.starts_with("-BUSY memory for replies is exhausted")
 }
 
+/// Waits as a read of real shards does. Clients that read nothing for a second are closed then, which frees memory.
+async fn wait_for_memory(server: &TestServer) {
+    let memory = server.shards.client_memory();
+    let waiting = tokio::time::timeout(Duration::from_secs(5), memory.reserve(memory.bytes_max()));
+    waiting.await.expect("memory for replies is still exhausted");
+}
+
 /// The limit for one client is not enough: many clients that read nothing could together take all
 /// memory.
 #[tokio::test(start_paused = true)]
@@ -200,12 +208,8 @@ async fn clients_that_read_nothing_leave_a_part_of_the_memory_unread_together() 
     // Small replies and writes still work.
     assert_eq!(client.call("XLEN s").await, ":100");
     assert!(!client.call("XADD s * f v").await.starts_with('-'));
-    // Clients that read nothing for a second are closed, which frees the memory.
-    let began = Instant::now();
-    while is_busy(&client.call(LARGE_READ).await) {
-        assert!(began.elapsed() < Duration::from_secs(5), "memory for replies is still exhausted");
-        tokio::time::sleep(Duration::from_millis(250)).await;
-    }
+    wait_for_memory(&server).await;
+    assert!(!is_busy(&client.call(LARGE_READ).await));
     assert!(server.handle.stats().clients <= deaf.len(), "no client was closed");
 }
 
@@ -285,11 +289,8 @@ async fn answers_that_wait_for_their_turn_count_with_what_lies_unread() {
         assert!(began.elapsed() < Duration::from_secs(5), "no read is refused");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    // The client is closed, which frees the memory.
-    while is_busy(&client.call(LARGE_READ).await) {
-        assert!(began.elapsed() < Duration::from_secs(10), "memory for replies is still exhausted");
-        tokio::time::sleep(Duration::from_millis(250)).await;
-    }
+    wait_for_memory(&server).await;
+    assert!(!is_busy(&client.call(LARGE_READ).await));
 }
 
 /// Otherwise all large replies of a pipeline would be in memory at once.

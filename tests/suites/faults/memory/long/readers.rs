@@ -42,15 +42,6 @@ enum Read {
 }
 
 const READS: [Read; 17] = [
-    Read::Resp("XRANGE s - +"),
-    Read::Resp("XREAD BLOCK 0 STREAMS s 0"),
-    Read::Resp("XINFO STREAM s FULL COUNT 1000\r\nXINFO STREAM s FULL COUNT 5"),
-    Read::Resp("XREADGROUP GROUP OWN c NOACK STREAMS s >"),
-    Read::Resp("XREADGROUP GROUP held c STREAMS s 0"),
-    Read::Resp("XAUTOCLAIM s held c 0 0 COUNT 1000"),
-    Read::Resp("MULTI\r\nXREVRANGE s + - COUNT 5\r\nHGETALL hash\r\nEXEC"),
-    Read::Resp("EVAL return(redis.call('HGETALL',KEYS[1])) 1 hash"),
-    Read::Resp("HGETALL hash\r\nGET string"),
     Read::Http { request: "GET /v1/streams/s/entries?after=0&limit=1000", body: "" },
     Read::Http { request: "GET /v1/streams/s/events?after=0", body: "" },
     Read::Http { request: "GET /export?key=s", body: "" },
@@ -62,6 +53,15 @@ const READS: [Read; 17] = [
     Read::Tail,
     Read::Fetch,
     Read::Consume,
+    Read::Resp("MULTI\r\nXREVRANGE s + - COUNT 5\r\nHGETALL hash\r\nEXEC"),
+    Read::Resp("EVAL \"return redis.call('HGETALL', KEYS[1])\" 1 hash"),
+    Read::Resp("HGETALL hash\r\nGET string"),
+    Read::Resp("XRANGE s - +"),
+    Read::Resp("XREAD BLOCK 0 STREAMS s 0"),
+    Read::Resp("XINFO STREAM s FULL COUNT 1000\r\nXINFO STREAM s FULL COUNT 5"),
+    Read::Resp("XREADGROUP GROUP OWN c NOACK STREAMS s >"),
+    Read::Resp("XREADGROUP GROUP held c STREAMS s 0"),
+    Read::Resp("XAUTOCLAIM s held c 0 0 COUNT 1000"),
 ];
 
 impl Read {

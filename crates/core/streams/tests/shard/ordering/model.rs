@@ -326,7 +326,8 @@ impl Model {
     }
 
     pub(super) fn seek(&mut self, position: u64) {
-        if self.per_key.is_some() && position > self.position {
+        let skips_blocked = self.per_key.is_some() || self.rules.has(Behaviour::SeekSkipsBlocked);
+        if skips_blocked && position > self.position {
             self.blocked.clear();
         }
         self.position = position;
