@@ -243,6 +243,20 @@ began.wait()
     assert group.depth() == (0, 0, 0)
 
 
+def test_a_handler_can_append_while_its_client_closes(weir_client: weir.Client, weir_server: weir.testing.Server) -> None:
+    closing = weir.Client(weir_server.grpc)
+
+    def handle(_: weir.Job) -> None:
+        closing.close()
+        closing.append("results", {"n": 1})
+
+    weir_client.append("jobs", {"n": 1})
+    closing.group("jobs", "g").declare().worker(handle).run()
+    assert len(list(weir_client.read("results"))) == 1
+    with pytest.raises(ValueError, match="closed"):
+        closing.append("results", {"n": 2})
+
+
 def test_loopback_bypasses_a_proxy_and_an_error_names_it(weir_server: weir.testing.Server, monkeypatch: pytest.MonkeyPatch) -> None:
     with socket.socket() as refusing:
         refusing.bind(("127.0.0.1", 0))

@@ -54,8 +54,7 @@ class BlockingAppender(Appender):
                 self._changed.wait_for(lambda: self._queue.is_empty)
 
     def _push(self, append: Append) -> None:
-        # A forked child connects anew here.
-        self._nodes = self._transport.nodes
+        self._transport.reconnect_if_forked()
         super()._push(append)
 
     def _start_thread(self, batch: Batch) -> None:

@@ -54,9 +54,8 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Appends that were called before are still sent. Its workers stop."""
-        self._appender.close()
-        self._transport.close()
+        """Appends that were called before are still sent. Its workers stop, and their handlers can append until then."""
+        self._transport.close(self._appender.close)
 
     def append(
         self, stream: str, fields: Fields, *, request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID

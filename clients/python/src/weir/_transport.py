@@ -27,17 +27,20 @@ class Transport:
         self._process = os.getpid()
         self._of_parents: list[Node] = []
         self._worker_stops: list[Callable[[], None]] = []
-        self._is_closing = False
+        self._before_closing: Callable[[], None] | None = None
 
     @property
     def nodes(self) -> Nodes:
+        self.reconnect_if_forked()
+        return self._nodes
+
+    def reconnect_if_forked(self) -> None:
         prepare_for_grpc()
         if self._process != os.getpid():
             # The locks of inherited channels may be held by threads that a child lacks, so it must not even free them.
             self._of_parents += self._nodes.connect()
             self._worker_stops = []
             self._process = os.getpid()
-        return self._nodes
 
     def run(self, calls: Calls[_T]) -> _T:
         return drive(calls, self.call)
@@ -71,13 +74,15 @@ class Transport:
             yield
         finally:
             stops.remove(stop)
-            if self._is_closing:
-                self.close()
+            if self._before_closing:
+                self.close(self._before_closing)
 
-    def close(self) -> None:
-        self._is_closing = True
+    def close(self, before_closing: Callable[[], None]) -> None:
+        """Stops the workers. Once the last has ended, calls `before_closing` and closes the connections."""
+        self._before_closing = before_closing
         for stop in list(self._worker_stops):
             stop()
         if not self._worker_stops:
+            before_closing()
             for channel in self._nodes.close():
                 channel.close()
