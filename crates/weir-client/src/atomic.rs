@@ -48,7 +48,7 @@ impl Client {
         conditions: Conditions,
     ) -> Result<Vec<EntryId>, Error> {
         self.require_format(FORMAT_QUEUES).await?;
-        let span = self.0.tracing.sending(&append.stream, &mut append.entries);
+        let span = self.tracing().sending(&append.stream, &mut append.entries);
         let entry = |fields| v1::NewEntry { fields: field_messages(fields), ..Default::default() };
         let message = v1::AppendAllRequest {
             stream_bytes: append.stream,

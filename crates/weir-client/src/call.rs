@@ -27,7 +27,7 @@ impl Client {
     ///
     /// [`Error::Unknown`]: the entry may have been appended. After any other error it was not.
     pub async fn append(&self, mut append: Append) -> Result<EntryId, Error> {
-        let span = self.0.tracing.sending(&append.stream, [&mut append.fields]);
+        let span = self.tracing().sending(&append.stream, [&mut append.fields]);
         let message = weir_proto::v1::AppendRequest::from(append);
         let response = self.unary(Effect::Write, message, method!(streams, append));
         Ok(span.end(response.await)?.id.unwrap_or_default().into())

@@ -68,7 +68,7 @@ impl Client {
         conditions: Conditions,
     ) -> Result<EntryId, Error> {
         self.require_format(FORMAT_CONDITIONS).await?;
-        let span = self.0.tracing.sending(&append.stream, [&mut append.fields]);
+        let span = self.tracing().sending(&append.stream, [&mut append.fields]);
         let message =
             v1::AppendRequest { last_id: conditions.last_id.map(Into::into), ..append.into() };
         let response = match conditions.into_request()? {

@@ -57,7 +57,6 @@ pub(crate) struct Inner {
     /// The newest format that the cluster has reported. It is never lowered.
     pub(crate) format: AtomicU32,
     pub(crate) gates: Gates,
-    pub(crate) tracing: Tracing,
     builder: Builder,
     /// Runs the connections.
     runtime: Handle,
@@ -179,7 +178,6 @@ impl Builder {
             timeout,
             format: AtomicU32::new(0),
             gates: Gates::default(),
-            tracing: self.tracing,
             builder: self,
             runtime: Handle::current(),
         })))
@@ -351,7 +349,11 @@ impl Client {
         }
     }
 
-    /// The same arguments were valid when the client was built.
+    pub(crate) fn tracing(&self) -> Tracing {
+        self.0.builder.tracing
+    }
+
+    /// The node at `address`, with a new connection. `None` only for an address that [`Builder::build`] refuses.
     fn connect_again(&self, address: &str) -> Option<Node> {
         let _runtime = self.0.runtime.enter();
         let turn = limits::turn(self.0.timeout, self.0.builder.addresses.len());

@@ -41,7 +41,7 @@ impl Client {
         self.require_format(FORMAT_CONDITIONS).await?;
         let (sender, appends) = mpsc::unbounded_channel();
         tokio::spawn(run(self.clone(), appends));
-        Ok(Producer { appends: sender, tracing: self.0.tracing })
+        Ok(Producer { appends: sender, tracing: self.tracing() })
     }
 }
 

@@ -152,9 +152,9 @@ impl Client {
     /// it is due, a call with that name adds no second one.
     pub async fn schedule(&self, mut schedule: Schedule) -> Result<Bytes, Error> {
         let span = match schedule.timing {
-            Timing::Once(_) => self.0.tracing.sending(&schedule.stream, [&mut schedule.fields]),
+            Timing::Once(_) => self.tracing().sending(&schedule.stream, [&mut schedule.fields]),
             Timing::Repeating(_) => {
-                self.0.tracing.sending_repeatedly(&schedule.stream, &mut schedule.fields)
+                self.tracing().sending_repeatedly(&schedule.stream, &mut schedule.fields)
             }
         };
         span.end(self.send_schedule(schedule).await)

@@ -96,7 +96,7 @@ impl<J> Worker<J> {
         let group = self.group.clone();
         let entry_of = self.conversion.entry_of;
         let traced = |job, deliveries| {
-            let span = group.client.0.tracing.processing(
+            let span = group.client.tracing().processing(
                 &group.stream,
                 &group.name,
                 entry_of(&job),

@@ -75,7 +75,7 @@ impl<J> Worker<J> {
         let group = self.group.clone();
         let entry_of = self.conversion.entry_of;
         let mut traced = |jobs: Vec<J>| {
-            let span = group.client.0.tracing.processing_batch(
+            let span = group.client.tracing().processing_batch(
                 &group.stream,
                 &group.name,
                 jobs.iter().map(entry_of),

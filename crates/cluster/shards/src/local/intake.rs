@@ -113,17 +113,14 @@ impl Intake {
             ReplySender::new(ReplyRoom::new(&self.memory, ReplyKind::Whole));
         let send_state = SendState::default();
         let pending = pending.withdrawable(send_state.clone());
-        self.memory
-            .read_bytes_max()
-            .into_iter()
-            .for_each(|bytes_max| command.limit_delivery(bytes_max));
+        if let Some(bytes_max) = self.memory.read_bytes_max() {
+            command.limit_delivery(bytes_max);
+        }
         // Without an estimate nothing is reserved, and the gateway refuses the command while memory is overdrawn.
         let estimator = self.groups.data(shard).filter(|_| !matches!(command, Command::Script(_)));
-        let must_wait = |group: &DataGroup| {
-            let bytes = group.replica.unless_busy(|data| self.bound_reply(data, &mut command));
-            !bytes.is_some_and(|it| !answer.room.exceeds_budget(it) && answer.room.admit(it))
-        };
-        let Some(group) = estimator.filter(must_wait) else {
+        let unreserved =
+            estimator.filter(|group| !self.try_reserve(group, &mut command, &answer.room));
+        let Some(group) = unreserved else {
             self.send(shard, Request::Write { command, answer, send_state, turn });
             return pending;
         };
@@ -145,6 +142,12 @@ impl Intake {
             }
         });
         pending.deferred()
+    }
+
+    /// Reserves the memory for a command's reply, unless that means waiting for the replica or for memory.
+    fn try_reserve(&self, group: &DataGroup, command: &mut Command, room: &ReplyRoom) -> bool {
+        let bytes = group.replica.unless_busy(|data| self.bound_reply(data, command));
+        bytes.is_some_and(|it| !room.exceeds_budget(it) && room.admit(it))
     }
 
     /// Shortens a claim to what this node can hold. Returns the expected size of the reply.
