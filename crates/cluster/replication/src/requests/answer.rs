@@ -12,6 +12,7 @@ use replica::fetch::{Fetcher, Unanswered};
 use replica::machine::Broken;
 use replica::machine::data::Data;
 use shard_api::ReplyRoom;
+use shard_api::client_memory::SMALL_BYTES;
 use streams::command::Stamp;
 use streams::error::Refusal;
 use streams::query::Query;
@@ -26,7 +27,7 @@ const TURN_BYTES: usize = 256 << 10;
 
 /// Once the replies to one request take this many bytes, its further queries stay unanswered, and
 /// the gateway sends them again.
-const ANSWER_BYTES: usize = 4 << 20;
+pub(crate) const ANSWER_BYTES: usize = 4 << 20;
 
 /// The approximate limit for one reply. A larger one doesn't fit through the link between two
 /// nodes, and would break the connection every time.
@@ -131,8 +132,16 @@ impl<'a> Answerer<'a> {
         Ok(Replied::default().add(reply, room))
     }
 
-    /// Answers the first queries, up to [`ANSWER_BYTES`] of replies, and yields to other tasks in
-    /// between. A cold query (one that needs data from the store) gets `None`. So do the later queries
+    /// Names the size of a large reply instead of building it. The gateway sends such a query again, in its turn.
+    fn postpone_if_large(self, query: &Query, room: &ReplyRoom) -> Option<Reply<Entry>> {
+        let bytes = self.group.replica.with(|data| expected_bytes(data, query, room));
+        (bytes > SMALL_BYTES as u64).then_some(Reply::Refused(Refusal::ReplyNeedsMemory(bytes)))
+    }
+
+    /// Answers the first queries, and yields to other tasks in between. After [`ANSWER_BYTES`] of replies, it
+    /// answers only small queries, up to as many bytes again.
+    ///
+    /// A cold query (one that needs data from the store) gets `None`. So do the later queries
     /// of its caller: they must not see an earlier state than the cold query will.
     pub(crate) async fn some_cached(
         self,
@@ -144,14 +153,21 @@ impl<'a> Answerer<'a> {
         let mut replied = Replied::default();
         let mut cold_callers = BTreeSet::new();
         for ((query, room), caller) in queries.iter().zip(rooms).zip(callers) {
-            let reply =
-                if cold_callers.contains(caller) { None } else { self.build_cached(query, room)? };
+            let reply = if cold_callers.contains(caller) {
+                None
+            } else if replied.is_full()
+                && let Some(refusal) = self.postpone_if_large(query, room)
+            {
+                Some(refusal)
+            } else {
+                self.build_cached(query, room)?
+            };
             if reply.is_none() {
                 cold_callers.insert(*caller);
             }
             replies.push(reply.map(|reply| replied.add(reply, room)));
             replied.yield_if_due().await;
-            if replied.is_full() {
+            if replied.bytes >= 2 * ANSWER_BYTES {
                 break;
             }
         }
@@ -245,7 +261,11 @@ impl<'a> Answerer<'a> {
 
 /// Reserves the memory that the reply to a query is expected to take. Returns the refusal if there is none.
 fn reserve(data: &Data, query: &Query, room: &ReplyRoom) -> Option<Reply<Entry>> {
-    refusal_for_memory(room, data.state().expected_query_bytes(query, room.read_bytes_max()))
+    refusal_for_memory(room, expected_bytes(data, query, room))
+}
+
+fn expected_bytes(data: &Data, query: &Query, room: &ReplyRoom) -> u64 {
+    data.state().expected_query_bytes(query, room.read_bytes_max())
 }
 
 fn refusal_for_memory(room: &ReplyRoom, bytes: u64) -> Option<Reply<Entry>> {

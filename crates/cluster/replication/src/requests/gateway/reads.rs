@@ -5,7 +5,7 @@
 //! repeated ones, or its queries would have to wait for them.
 //!
 //! Reads that wait for this node's store or for memory leave their call, and hold back only the later reads of
-//! their own caller.
+//! their own caller. So do large reads beyond what the leader answers at once: a small read never waits for all of them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -24,6 +24,7 @@ use super::handle::Request;
 use super::own_replica::{Answered, ReadCall};
 use super::{CallResult, Gateway, GatewaySetup, own_replica};
 use crate::limits::MESSAGE_BYTES;
+use crate::requests::answer::ANSWER_BYTES;
 use crate::requests::queued::{Caller, Follower, Queries, ReadOutcome, RequestError};
 use crate::requests::shard::Shard;
 
@@ -32,6 +33,9 @@ const QUERIES_MAX: usize = 1024;
 
 /// The memory that the replies to one call share while plenty is free. A larger reply costs a second call.
 const SPARE_BYTES: usize = 2 << 20;
+
+/// A call takes large reads until their replies have this size, so that the leader also gets to the small ones.
+const LARGE_REPLIES_BYTES: usize = ANSWER_BYTES / 2;
 
 pub(super) struct PendingRead {
     pub(super) query: Query,
@@ -176,10 +180,17 @@ impl ReadQueue {
     fn begin_call(&mut self) -> Option<Vec<Query>> {
         self.waiting.retain(PendingRead::is_open);
         let mut bytes = 0;
+        let mut reply_bytes = 0;
+        let mut postponed = Vec::new();
+        let mut postponed_callers = BTreeSet::new();
         while bytes < MESSAGE_BYTES
             && self.sent.len() < QUERIES_MAX
             && let Some(read) = self.waiting.pop_front()
         {
+            if postponed_callers.contains(&read.caller) {
+                postponed.push(read);
+                continue;
+            }
             if let Some(held_back) = self.held_back.get_mut(&read.caller) {
                 read.room().release();
                 held_back.push(read);
@@ -190,9 +201,17 @@ impl ReadQueue {
                 self.short_of_memory.push(read);
                 continue;
             }
+            let reserved_bytes = read.room().reserved_bytes();
+            if reserved_bytes > 0 && reply_bytes >= LARGE_REPLIES_BYTES {
+                postponed_callers.insert(read.caller);
+                postponed.push(read);
+                continue;
+            }
+            reply_bytes += reserved_bytes;
             bytes += read.query.approximate_bytes();
             self.sent.push(read);
         }
+        self.put_back(postponed);
         self.call += 1;
         (!self.sent.is_empty()).then(|| self.sent.iter().map(|one| one.query.clone()).collect())
     }
@@ -290,5 +309,44 @@ impl Gateway {
             }
         }
         self.reads.send_again();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use shard_api::{ClientMemory, ReplyKind};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_small_read_passes_the_large_reads_of_other_callers_only() {
+        let memory = ClientMemory::new(1 << 30);
+        let replaying = Caller::current();
+        let other = tokio::spawn(async { Caller::current() }).await.unwrap();
+        let length = |key: &'static str| Query::Length { key: key.into() };
+        let mut queue = ReadQueue::default();
+        let reads = [
+            ("large", replaying, ANSWER_BYTES),
+            ("large, too", replaying, 1 << 20),
+            ("small behind them", replaying, 0),
+            ("small", other, 0),
+        ];
+        let deadline = Instant::now();
+        let _clients = reads.map(|(key, caller, bytes)| {
+            let (sender, client) = ReplySender::new(ReplyRoom::new(&memory, ReplyKind::Whole));
+            assert!(sender.room.admit(bytes));
+            let waiter = Some(sender);
+            queue.waiting.push_back(PendingRead {
+                query: length(key),
+                caller,
+                waiter,
+                deadline,
+                missing_bytes: None,
+            });
+            client
+        });
+        assert_eq!(queue.begin_call().unwrap(), ["large", "small"].map(length));
+        queue.sent.clear();
+        assert_eq!(queue.begin_call().unwrap(), ["large, too", "small behind them"].map(length));
     }
 }
