@@ -28,7 +28,7 @@ use super::stored::Stored;
 const NOW: Stamp = Stamp { now_ms: 1000 };
 const FULL: Reply<Entry> = Reply::Refused(Refusal::Collection(CollectionRefusal::Full));
 
-fn on(key: &'static str, change: Change) -> Command {
+pub(crate) fn on(key: &'static str, change: Change) -> Command {
     Command::Collection { key: key.into(), change }
 }
 
@@ -36,25 +36,25 @@ fn read(key: &'static str, of_type: CollectionType, reading: Reading) -> Query {
     Query::Collection { key: key.into(), of_type, reading }
 }
 
-fn name(number: u64) -> Bytes {
+pub(crate) fn name(number: u64) -> Bytes {
     format!("{number:06}").into()
 }
 
-fn set_field(field: u64, value_bytes: usize) -> Change {
+pub(crate) fn set_field(field: u64, value_bytes: usize) -> Change {
     let fields = vec![(name(field), vec![b'v'; value_bytes].into())];
     Change::SetFields { fields, mode: FieldMode::Counted }
 }
 
-fn set_scores(members: impl Iterator<Item = (u64, u64)>) -> Change {
+pub(crate) fn set_scores(members: impl Iterator<Item = (u64, u64)>) -> Change {
     let members = members.map(|(member, it)| (name(member), score(it as f64))).collect();
     Change::SetScores { members, condition: ScoreCondition::ALWAYS, counts_changed: false }
 }
 
-fn push(end: End, items: impl Iterator<Item = Bytes>) -> Change {
+pub(crate) fn push(end: End, items: impl Iterator<Item = Bytes>) -> Change {
     Change::List(ListChange::Push { end, items: items.collect(), creates_list: true })
 }
 
-fn move_item(source: &'static str, target: &'static str) -> Command {
+pub(crate) fn move_item(source: &'static str, target: &'static str) -> Command {
     let source = source.into();
     let target = target.into();
     Command::MoveItem(MoveItem {

@@ -2,6 +2,8 @@
 //! test applies random commands to groups under each of them, and compares a digest of all replies, events,
 //! hashes and stored bytes with a recorded one.
 
+mod keys;
+
 use base::{Entropy, SeededEntropy};
 use streams::Rules;
 use streams::clock::Outage;

@@ -3,7 +3,7 @@
 //!
 //! `WEIR_TEST_SEED=n` runs sequence n alone.
 
-mod requests;
+pub(crate) mod requests;
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ use requests::{Encoded, Request, Requests};
 
 const NOW: Stamp = Stamp { now_ms: 1 };
 
-const TINY: Budgets = Budgets {
+pub(crate) const TINY: Budgets = Budgets {
     read_bytes: 3000,
     read_entries: 20,
     transaction_reply_bytes: 3000,

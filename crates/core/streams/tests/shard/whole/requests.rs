@@ -33,7 +33,7 @@ const PROGRAM: &str = "local replies = {}
     return replies";
 
 /// The words of a call are the kind of a step and its encoding.
-pub(super) struct Encoded;
+pub(crate) struct Encoded;
 
 impl Dialect for Encoded {
     fn parse(&self, words: &[Bytes], _: &Script, _: Stamp) -> Call {
@@ -49,7 +49,7 @@ impl Dialect for Encoded {
     }
 
     fn value_of(&self, reply: &Reply<Entry>) -> Value {
-        Value::Bulk(format!("{reply:?}").into())
+        Value::Bulk(reply.encode())
     }
 }
 
@@ -107,29 +107,35 @@ impl Requests {
         if self.random.below(4) > 0 {
             return self.step().inspect(|step| all.push(step.clone()));
         }
-        let mut keys = vec![Bytes::from(DEAD_LETTERS)];
-        let mut args = Vec::new();
-        for _ in 0..=self.random.below(6) {
-            let step = self.step()?;
-            keys.extend(step.keys().into_iter().cloned());
-            args.extend(match &step {
-                Step::Query(query) => ["query".into(), query.encode()],
-                Step::Command(command) => ["command".into(), command.encode()],
-            });
-            all.push(step);
-        }
-        Some(Step::Command(Command::Script(Script {
-            program: ::script::compile(PROGRAM.as_bytes()).unwrap().encode(),
-            keys,
-            args,
-            effect: Effect::Grows,
-            entry_bytes_max: u64::MAX,
-            edition: Edition::Second,
-            scope: KeyScope::Declared,
-            grants: None,
-            channels: None,
-        })))
+        let steps: Vec<_> =
+            (0..=self.random.below(6)).map(|_| self.step()).collect::<Option<_>>()?;
+        all.extend_from_slice(&steps);
+        Some(Step::Command(script_of(&steps)))
     }
+}
+
+/// A script that calls these steps in the dialect [`Encoded`].
+pub(crate) fn script_of(steps: &[Step]) -> Command {
+    let mut keys = vec![Bytes::from(DEAD_LETTERS)];
+    let mut args = Vec::new();
+    for step in steps {
+        keys.extend(step.keys().into_iter().cloned());
+        args.extend(match step {
+            Step::Query(query) => ["query".into(), query.encode()],
+            Step::Command(command) => ["command".into(), command.encode()],
+        });
+    }
+    Command::Script(Script {
+        program: ::script::compile(PROGRAM.as_bytes()).unwrap().encode(),
+        keys,
+        args,
+        effect: Effect::Grows,
+        entry_bytes_max: u64::MAX,
+        edition: Edition::Second,
+        scope: KeyScope::Declared,
+        grants: None,
+        channels: None,
+    })
 }
 
 impl Iterator for Requests {
