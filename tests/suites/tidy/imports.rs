@@ -64,7 +64,7 @@ const ORDERS: &[(&str, &[&str])] = &[
     ("server", &["failure", "former", "logging", "ports", "watchdog", "node", "pages"]),
     (
         "streams",
-        &["api", "encoding", "data", "shard", "checkpoint", "commands", "queries", "machine"],
+        &["api", "encoding", "data", "shard", "shard/checkpoint", "commands", "queries", "machine"],
     ),
 ];
 

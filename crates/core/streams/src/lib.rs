@@ -21,13 +21,12 @@
 //! | `encoding` | the bytes of commands, queries, replies and batches |
 //! | `data` | one key: a stream's blocks, groups and producers' ids; a string; a collection |
 //! | `shard` | the state of one shard: its streams by key, its slots, and the sessions of gateways |
-//! | `checkpoint` | saving and loading that state, evicting streams, folding indexes, and the hash |
+//! | `shard/checkpoint` | saving and loading that state, evicting streams, folding indexes, and the hash |
 //! | `commands` | what each command does |
 //! | `queries` | how each query is answered |
 //! | `machine` | the entry points: `apply`, `answer`, `resolve`, exactly-once admission, transactions, scripts |
 
 mod api;
-mod checkpoint;
 mod commands;
 mod data;
 mod encoding;
@@ -49,14 +48,6 @@ pub use api::{
     limits, list, long_range, lost, memory, policy, query, quotas, reply, restore, restriction,
     schedule, scripting, split, string,
 };
-pub use checkpoint::contents::{Contents, GroupContents, MissingEntries};
-pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
-pub use checkpoint::fold::PageCheck;
-pub use checkpoint::increment::{IncrementExporter, StoredParts};
-pub use checkpoint::load::Loader;
-pub use checkpoint::outline::{Outline, ValueOutline};
-pub use checkpoint::salvage::Salvage;
-pub use checkpoint::write::{CheckpointParts, Released};
 pub use commands::story::ReadStory;
 pub use data::blocks::block::{Block, Blocks, NoBlocks};
 pub use data::blocks::index_page::IndexPage;
@@ -69,13 +60,22 @@ pub use data::part_key::{
 pub use data::steps::of as steps_of;
 pub use encoding::batch::{Batch, CommandRun};
 pub use machine::admission::{Headroom, Verdict};
+pub use machine::apply::Applied;
 pub use machine::blocked_reads::{Deliverable, Undelivered};
 pub use machine::command_reads::{CommandOutlook, Unapplied};
 pub use machine::defaults::DefaultsDue;
 pub use machine::fetch_forecast::{FetchForecast, Need, Stretch};
 pub use machine::promotion::{PromotedSlots, Standing};
-pub use machine::step::Applied;
 pub use machine::upkeep::{PartlySearched, UpkeepPosition};
+pub use shard::checkpoint::contents::{Contents, GroupContents, MissingEntries};
+pub use shard::checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
+pub use shard::checkpoint::fold::PageCheck;
+pub use shard::checkpoint::increment::{IncrementExporter, StoredParts};
+pub use shard::checkpoint::load::Loader;
+pub use shard::checkpoint::outline::{Outline, ValueOutline};
+pub use shard::checkpoint::salvage::Salvage;
+pub use shard::checkpoint::write::{CheckpointParts, Released};
+pub use shard::counters::Counters;
 pub use shard::dirty::Dirty;
 pub use shard::early_drops::EarlyDrop;
 pub use shard::scan_index::SCAN_POSITION_BITS;

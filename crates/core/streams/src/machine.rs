@@ -2,7 +2,7 @@
 
 mod add_each;
 pub(crate) mod admission;
-mod apply;
+pub(crate) mod apply;
 pub(crate) mod blocked_reads;
 mod call_steps;
 pub(crate) mod command_reads;
@@ -22,7 +22,7 @@ mod resolve;
 mod scheduled;
 mod scripting;
 mod split;
-pub(crate) mod step;
+mod step;
 mod step_sizes;
 mod transaction;
 pub(crate) mod upkeep;

@@ -17,7 +17,7 @@
 //! Numbers are little-endian. A text is its length as u32 and its bytes, a list its count as u32
 //! and its items. The checksum leaves earlier checksums out. Parts are those of a checkpoint, each
 //! with a version of its own: `streams/src/data/part_key.rs` lists them, and
-//! `streams/src/checkpoint/values.rs` describes them.
+//! `streams/src/shard/checkpoint/values.rs` describes them.
 
 mod read;
 mod record;

@@ -256,8 +256,9 @@ impl FakeShards {
             Request::Write(command) => {
                 check_encoding(command);
                 let dialect = &dialect::RedisDialect;
-                let mut applied =
-                    changed.apply_with(Some(dialect), &NoBlocks, stamp, command).expect("no fault");
+                let mut applied = changed
+                    .apply_with(Some(dialect), None, &NoBlocks, stamp, command)
+                    .expect("no fault");
                 self.bus.deliver_events(&applied.events);
                 for message in changed.take_messages(&mut applied.reply).unwrap_or_default() {
                     self.bus.publish(&message.into());

@@ -335,11 +335,13 @@ impl Data {
             }
             let reply = match self.state.admit(&run.origin, sequence, run.lowest_unanswered) {
                 Admit::Apply => {
-                    let reply = self.apply_new(run, sequence, stamp, command, events)?;
-                    let command_bytes = self.state.take_cost_bytes();
-                    cost_bytes += command_bytes;
-                    budget.charge(&run.origin, command_bytes + self.state.take_work_bytes());
-                    reply
+                    let applied = self.apply_new(run, sequence, stamp, command)?;
+                    cost_bytes += applied.cost_bytes;
+                    budget.charge(&run.origin, applied.cost_bytes + applied.work_bytes);
+                    if let Some(events) = events {
+                        events.extend(applied.events);
+                    }
+                    applied.reply
                 }
                 // No caller waits for the reply any more. A seat asks for its reply in this way.
                 Admit::Duplicate(_)
@@ -370,23 +372,19 @@ impl Data {
         sequence: u64,
         stamp: Stamp,
         command: &Command,
-        events: &mut Option<Vec<Event>>,
-    ) -> Result<Reply<EntryRef>, Broken> {
+    ) -> Result<Applied, Broken> {
         let Self { state, blocks, dialect, .. } = self;
         let mut applied = if run.splits < state.splits() {
-            Applied { reply: Reply::Refused(Refusal::ShardSplit), events: Vec::new() }
+            state.refuse_outdated()
         } else {
-            state.restrict_next(run.restriction_of(sequence).cloned());
-            blocks.open(|blocks| state.apply_with(*dialect, blocks, stamp, command))?
+            let restriction = run.restriction_of(sequence).cloned();
+            blocks.open(|blocks| state.apply_with(*dialect, restriction, blocks, stamp, command))?
         };
         self.collect_messages(&run.origin, &mut applied.reply);
         self.state.keep(&run.origin, sequence, &applied.reply);
         let has_expired = |event: &&Event| matches!(event, Event::Expired { .. });
         self.expired += applied.events.iter().filter(has_expired).count() as u64;
-        if let Some(events) = events {
-            events.extend(applied.events);
-        }
-        Ok(applied.reply)
+        Ok(applied)
     }
 
     fn collect_messages(&mut self, origin: &Origin, reply: &mut Reply<EntryRef>) {
@@ -397,7 +395,7 @@ impl Data {
     }
 
     fn warn_of_expired_scheduled(&self, count_before: u64) {
-        let expired = self.state.expired_scheduled();
+        let expired = &self.state.counters().expired_scheduled;
         if expired.count > count_before {
             tracing::warn!(
                 shard = %self.blocks.source.shard,
@@ -469,7 +467,7 @@ impl Machine for Data {
         self.state.adopt_rules(batch.rules);
         batch.outage.into_iter().for_each(|outage| self.state.note_outage(outage));
         let next_due_ms = self.state.scheduled_next_ms();
-        let expired_before = self.state.expired_scheduled().count;
+        let expired_before = self.state.counters().expired_scheduled.count;
         let mut outcomes = Outcomes::default();
         let wants_events = self.wanting_events().next().is_some();
         let mut events = wants_events.then(Vec::new);

@@ -132,6 +132,9 @@ pub enum Behaviour {
     SeekSkipsBlocked,
     /// XADD and an XADDALL of one entry find each other's request ids.
     SharedSingleIds,
+    /// The grace period after an outage aborts no transaction that watches the stream. Under earlier rules, that
+    /// depends on the next command.
+    OutageKeepsWatches,
 }
 
 impl Behaviour {
@@ -183,7 +186,8 @@ impl Behaviour {
             | Self::IdRestrictions
             | Self::SparseAckedTrims
             | Self::SeekSkipsBlocked
-            | Self::SharedSingleIds => Rules::V16,
+            | Self::SharedSingleIds
+            | Self::OutageKeepsWatches => Rules::V16,
         }
     }
 }

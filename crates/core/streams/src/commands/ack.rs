@@ -12,7 +12,7 @@ use super::context::{ApplyContext, Outcome};
 impl ApplyContext<'_> {
     pub(super) fn ack(&mut self, key: &Bytes, name: &Bytes, ids: &[EntryId]) -> Outcome {
         let rules = self.state.rules;
-        let stream = self.state.stream_mut(key);
+        let stream = self.state.stream_mut(key)?;
         let Some(group) = stream.and_then(|stream| stream.group_mut(name)) else {
             return Ok(Reply::Count(0));
         };
@@ -25,7 +25,7 @@ impl ApplyContext<'_> {
         if frees_call || acked > 0 && group.waits_for_pending() {
             self.wake_readers(key, name);
         }
-        self.state.dirty.bytes += dirty::SETTLED_ENTRY_BYTES * acked;
+        self.state.note_dirty_bytes(dirty::SETTLED_ENTRY_BYTES * acked);
         self.count(key, name, Activity::of_acknowledgements(acked));
         Ok(Reply::Count(acked as u64))
     }

@@ -1,12 +1,12 @@
 //! XADD. It chooses the id from the shard clock and the stream's last id.
 
-use base::EntryId;
-
-use crate::api::command::{Add, AddId};
+use crate::api::command::{Add, AddId, Producer};
 use crate::api::error::Refusal;
 use crate::api::event::Event;
+use crate::api::id::StreamNumber;
 use crate::api::reply::Reply;
 use crate::shard::dirty;
+use base::EntryId;
 
 use super::add_all::other_form;
 use super::context::{ApplyContext, Outcome};
@@ -28,16 +28,20 @@ impl ApplyContext<'_> {
 
     /// The last id of the stream under `key`; 0-0 for a missing stream.
     pub(super) fn last_id(&self, key: &[u8]) -> EntryId {
-        self.state.stream(key).map_or(EntryId::MIN, |stream| stream.last_id)
+        self.state.find_stream(key).map_or(EntryId::MIN, |stream| stream.meta.last_id)
     }
 
     /// The id of the entry that this XADD's producer has already added under the same IDMP id, if any.
     pub(super) fn added_before(&mut self, add: &Add) -> Option<EntryId> {
-        let number = self.state.stream_mut(&add.key)?.number;
-        let producer = add.producer.as_ref()?;
-        let other = other_form(producer, self.state.rules);
-        self.state.change_ids(number, |ids| {
-            ids.find_duplicate(producer).or_else(|| ids.find_duplicate(&other?))
+        let number = self.state.find_stream_mut(&add.key)?.number;
+        self.find_duplicate(number, add.producer.as_ref()?)
+    }
+
+    fn find_duplicate(&mut self, stream: StreamNumber, producer: &Producer) -> Option<EntryId> {
+        let rules = self.state.rules;
+        self.state.change_ids(stream, |ids| {
+            ids.find_duplicate(producer)
+                .or_else(|| ids.find_duplicate(&other_form(producer, rules)?))
         })
     }
 
@@ -45,10 +49,10 @@ impl ApplyContext<'_> {
         let settings = self.state.settings;
         let rules = self.state.rules;
         // Looks for a stub only after a miss, so that a stream in memory costs one lookup.
-        let mut number = self.state.names.get(&add.key).copied();
+        let mut number = self.state.loaded_number(&add.key);
         if number.is_none() {
             self.state.load_key(self.blocks, &add.key)?;
-            number = self.state.names.get(&add.key).copied();
+            number = self.state.loaded_number(&add.key);
         }
         let trim = add.trim.map(|trim| (self.in_effect(&add.key, &trim), self.trimming(&add.key)));
         if let Some((trim, _)) = &trim
@@ -63,19 +67,17 @@ impl ApplyContext<'_> {
             None => {
                 // Checked here, so that a refusal doesn't create the key.
                 next_id(EntryId::MIN, self.now_ms, add.id)?;
-                self.state.add_stream(&add.key).number
+                self.state.add_stream(&add.key)
             }
         };
-        if add.producer.is_some()
-            && let Some(id) = self.added_before(add)
-        {
+        if let Some(id) = add.producer.as_ref().and_then(|it| self.find_duplicate(number, it)) {
             return Ok(Reply::Added(id));
         }
-        let stream = self.state.numbered_mut(number).expect("the stream was found or added");
+        let stream = self.state.numbered_mut(number).ok_or(Refusal::WrongType)?;
         if add.producer.as_ref().is_some_and(|it| stream.idempotence.is_overtaken(it)) {
             return Err(Refusal::Overtaken.into());
         }
-        let id = next_id(stream.last_id, self.now_ms, add.id)?;
+        let id = next_id(stream.meta.last_id, self.now_ms, add.id)?;
         let sealed = stream.append(id, &add.fields, &settings, rules);
         let trimmed = match trim.filter(|(trim, _)| !stream.postpones(trim, rules)) {
             Some((trim, trimming)) => stream.trim(self.blocks, &trim, trimming)?,
@@ -83,17 +85,17 @@ impl ApplyContext<'_> {
         };
         if let Some(producer) = &add.producer {
             self.state.change_ids(number, |ids| ids.remember(producer, id));
-            self.state.dirty.bytes +=
-                dirty::PRODUCER_ID_BYTES + producer.name.len() + producer.id.len();
+            self.state.note_dirty_bytes(
+                dirty::PRODUCER_ID_BYTES + producer.name.len() + producer.id.len(),
+            );
         }
         self.events.push(Event::Added { key: add.key.clone(), id });
         if trimmed > 0 {
             self.note_trimmed(&add.key, trimmed);
         }
-        let estimate = &mut self.state.dirty;
-        estimate.bytes += dirty::ADDED_ENTRY_BYTES + add.fields.encoded_bytes();
+        self.state.note_dirty_bytes(dirty::ADDED_ENTRY_BYTES + add.fields.encoded_bytes());
         if sealed {
-            estimate.parts += dirty::SEALED_BLOCK_PARTS;
+            self.state.note_dirty_parts(dirty::SEALED_BLOCK_PARTS);
         }
         Ok(Reply::Added(id))
     }

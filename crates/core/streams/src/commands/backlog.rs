@@ -37,7 +37,7 @@ impl State {
                 |group| acknowledged.get(&(&stream.key, group)).map_or(0, |ids| ids.len() as u64);
             if let Some((group, _)) =
                 stream.full_groups().find(|(group, excess)| *excess >= freed(group))
-                && !stream.is_expired(now_ms)
+                && self.at(now_ms).has(&stream.key)
                 && !self.is_repeated(stream, append, now_ms)
             {
                 return Err(Refusal::BacklogFull { key: stream.key.clone(), group: group.clone() });

@@ -37,7 +37,7 @@ impl ApplyContext<'_> {
         let taken = self.with_group(&claim.key, &claim.group, &claim.consumer, |claimer| {
             claimer.claim(claim, budget)
         })?;
-        let Some(stream) = self.state.stream(&claim.key) else { return Ok(Reply::Nil) };
+        let Some(stream) = self.state.stream(&claim.key)? else { return Ok(Reply::Nil) };
         if claim.just_id {
             return Ok(Reply::Ids(taken));
         }
@@ -47,7 +47,7 @@ impl ApplyContext<'_> {
     /// Refuses a claim that would exceed the read budget. The reply has no cursor, so a partial result would
     /// look complete.
     fn check_claim(&self, claim: &Claim) -> Result<(), Stop> {
-        let Some(stream) = self.state.stream(&claim.key) else { return Ok(()) };
+        let Some(stream) = self.state.stream(&claim.key)? else { return Ok(()) };
         let Some(group) = stream.groups.get(&claim.group) else { return Ok(()) };
         let mut budget = BlockBudget::of_bytes(self.state.budgets.read_bytes);
         let mut named = BTreeSet::new();
@@ -59,7 +59,7 @@ impl ApplyContext<'_> {
                 }
                 // Only the block can tell whether the entry still exists.
                 Some(_) => stream.locate(self.blocks, *id)?.is_some_and(|span| {
-                    !span.is_edge(*id) && (span.deletions.is_some() || stream.rewound)
+                    !span.is_edge(*id) && (span.deletions.is_some() || stream.meta.rewound)
                 }),
             };
             if is_read && !admits_named(stream, self.blocks, *id, &mut named, &mut budget)? {
@@ -74,7 +74,7 @@ impl ApplyContext<'_> {
             claimer.auto_claim(claim)
         })?;
         self.give_up(&claim.key, &claim.group, &found.exhausted)?;
-        let Some(stream) = self.state.stream(&claim.key) else { return Ok(Reply::Nil) };
+        let Some(stream) = self.state.stream(&claim.key)? else { return Ok(Reply::Nil) };
         let claimed = if claim.just_id {
             Claimed::Ids(found.claimed)
         } else {
@@ -94,11 +94,11 @@ impl ApplyContext<'_> {
     ) -> Result<T, Stop> {
         let now_ms = self.now_ms;
         let rules = self.state.rules;
-        let stream = self.state.stream_mut(key).ok_or_else(|| Refusal::no_group(key, name))?;
+        let stream = self.state.find_stream_mut(key).ok_or_else(|| Refusal::no_group(key, name))?;
         let mut group = stream.take_group(name).ok_or_else(|| Refusal::no_group(key, name))?;
         let (consumer, created) = group.consumer_or_new(who, now_ms);
         group.see(consumer, now_ms);
-        let position = group.last_id;
+        let position = group.meta.last_id;
         let mut claimer = Claimer {
             stream,
             group: &mut group,
@@ -113,7 +113,7 @@ impl ApplyContext<'_> {
         let Claimer { touched, redelivered, .. } = claimer;
         // The claim may have dropped an entry that is gone, or have moved the group.
         let is_awaited = group.waits_for_pending();
-        let has_moved = group.last_id != position;
+        let has_moved = group.meta.last_id != position;
 
         stream.put_group(name, group);
         if has_moved {
@@ -123,10 +123,10 @@ impl ApplyContext<'_> {
             self.wake_readers(key, name);
         }
         self.count(key, name, Activity::of_deliveries(redelivered, redelivered));
-        self.state.dirty.bytes += dirty::RECORD_BYTES + dirty::PENDING_ENTRY_BYTES * touched;
-        self.state.handled_items += touched as u64;
+        self.state.note_dirty_bytes(dirty::RECORD_BYTES + dirty::PENDING_ENTRY_BYTES * touched);
+        self.state.running.handled_items += touched as u64;
         if created {
-            self.state.dirty.bytes += who.len();
+            self.state.note_dirty_bytes(who.len());
             let key = key.clone();
             let group = name.clone();
             self.events.push(Event::ConsumerCreated { key, group });
@@ -163,7 +163,7 @@ struct Found {
 
 impl Claimer<'_> {
     fn claim(&mut self, claim: &Claim, mut budget: BlockBudget) -> Result<Vec<EntryId>, Fault> {
-        if let Some(last_id) = claim.last_id.filter(|id| *id > self.group.last_id) {
+        if let Some(last_id) = claim.last_id.filter(|id| *id > self.group.meta.last_id) {
             self.group.move_to(last_id);
         }
         let now = self.now_ms;

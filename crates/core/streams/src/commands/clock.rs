@@ -30,10 +30,10 @@ impl ApplyContext<'_> {
         state.clock = self.stamp;
         // The last id of a stream no longer tells when it was last used.
         state.defaults = Arc::new(state.defaults.restarted_at(self.stamp.now_ms));
-        state.agenda = None;
+        state.end_defaults_search();
         // Their times are spread over their stored pieces, and their clients can start again.
         state.discard_restoring(|_| true);
-        state.dirty.parts += 1;
+        state.note_dirty_parts(1);
         Ok(Reply::Count(ahead_ms))
     }
 
@@ -56,7 +56,7 @@ impl ApplyContext<'_> {
             work += STREAM_WORK + clamped_count;
         }
         self.state.lowering = Some(lowering);
-        self.state.dirty.parts += 1;
+        self.state.note_dirty_parts(1);
         Ok(Reply::Count(lowering.unclamped.is_some().into()))
     }
 
@@ -65,7 +65,7 @@ impl ApplyContext<'_> {
     fn clamp_stream(&mut self, number: StreamNumber, times_max: usize) -> Result<usize, Fault> {
         let Some(key) = self.state.listed_as(number).map(|it| it.to_key()) else { return Ok(0) };
         self.state.load_key(self.blocks, &key)?;
-        let Some(stream) = self.state.streams.get_mut(&number) else { return Ok(0) };
+        let Some(stream) = self.state.for_local_change(&key) else { return Ok(0) };
         stream.forget_sightings_after(self.now_ms);
         let clamp = Clamp::after_lowering(self.now_ms);
         let times: Vec<_> = stream.times_ahead(clamp).take(times_max).collect();
@@ -75,8 +75,8 @@ impl ApplyContext<'_> {
             let timer_before = stream.idempotence.timer();
             times.iter().for_each(|time| stream.clamp(time, clamp));
             let timer = stream.idempotence.timer();
-            self.state.id_timers.replace(number, timer_before, timer);
-            self.state.dirty.bytes += times.len() * dirty::RECORD_BYTES;
+            self.state.indexes.id_timers.replace(number, timer_before, timer);
+            self.state.note_dirty_bytes(times.len() * dirty::RECORD_BYTES);
         }
         Ok(times.len())
     }

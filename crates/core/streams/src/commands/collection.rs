@@ -14,8 +14,8 @@ use crate::api::error::{Refusal, Stop};
 use crate::api::event::Event;
 use crate::api::limits::{ELEMENT_BYTES_MAX, NAME_BYTES_MAX};
 use crate::api::reply::{EntryRef, Reply};
+use crate::data::values::charges::Charges;
 use crate::data::values::collection::{Collection, Content, size};
-use crate::data::values::key_value::Charges;
 use crate::data::values::listing::{listing, one};
 use crate::data::values::string::integer;
 
@@ -99,7 +99,7 @@ impl ApplyContext<'_> {
         let set = view.collection(source, of_type)?.unwrap_or(&empty);
         view.collection(target, of_type)?;
         // The copies of one transaction or script share a limit, as with COPY.
-        if self.state.copied_bytes >= self.state.budgets.copy_bytes {
+        if self.state.running.copied_bytes >= self.state.budgets.copy_bytes {
             return Err(Refusal::TooBigToCopy.into());
         }
         let mut puts = Puts::default();
@@ -111,9 +111,9 @@ impl ApplyContext<'_> {
             return self.delete_keys(std::slice::from_ref(target)).map(|_| Reply::Count(0));
         }
         self.check_puts(target, &empty, &puts)?;
-        self.state.drop_stream(target);
+        self.state.drop_key(target);
         self.put_elements(target, of_type, puts);
-        self.state.copied_bytes += self.charges_of(target).total() as u64;
+        self.state.running.copied_bytes += self.charges_of(target).total() as u64;
         self.events
             .push(Event::Collection { key: target.clone(), event: CollectionEvent::RangeStored });
         Ok(Reply::Count(stored_count))
@@ -142,7 +142,7 @@ impl ApplyContext<'_> {
             collection.put(name, &contents[name]);
         });
         let sizes = contents.iter().map(|(name, content)| content.bytes_with(name));
-        self.state.dirty.bytes += sizes.sum::<usize>();
+        self.state.note_dirty_bytes(sizes.sum::<usize>());
     }
 }
 

@@ -34,24 +34,26 @@ impl ApplyContext<'_> {
         if activity == Activity::default() {
             return;
         }
-        let State { names, streams, .. } = &mut *self.state;
-        let stream = names.get(key).and_then(|number| streams.get_mut(number));
+        let stream = self.state.for_local_change(key);
         if let Some(group) = stream.and_then(|stream| stream.groups.get_mut(group)) {
             group.activity += activity;
         }
-        self.state.activity += activity;
+        self.state.count(|it| it.activity += activity);
     }
 
     /// Notes that a trim or retention has removed entries from a stream.
     pub(super) fn note_trimmed(&mut self, key: &Bytes, count: u64) {
         self.events.push(Event::Trimmed { key: key.clone() });
-        self.state.handled_items += count;
+        self.state.running.handled_items += count;
     }
 
     /// Whether removals from a stream are counted. A stream without upkeep has no group with a
     /// policy or with blocked entries, so its trims need not look at its groups.
     pub(super) fn losses(&self, key: &[u8]) -> Losses {
-        let has_upkeep = self.state.names.get(key).is_some_and(|it| self.state.upkeep.contains(it));
+        let has_upkeep = self
+            .state
+            .loaded_number(key)
+            .is_some_and(|it| self.state.loaded_with_upkeep().contains(&it));
         if has_upkeep { Losses::under(self.state.rules) } else { Losses::Ignored }
     }
 }

@@ -13,12 +13,12 @@ impl ApplyContext<'_> {
     pub(super) fn pause(&mut self, key: &Bytes, name: &Bytes, pause: Pause) -> Outcome {
         let now_ms = self.now_ms;
         let group = self.group_of_key(key, name)?;
-        let had_pause = group.paused_until_ms.is_some();
+        let had_pause = group.meta.paused_until_ms.is_some();
         group.set_pause(pause, now_ms);
         if had_pause && pause == Pause::None {
             self.state.touch_resumed(key);
         }
-        self.state.dirty.bytes += dirty::RECORD_BYTES;
+        self.state.note_dirty_bytes(dirty::RECORD_BYTES);
         self.state.update_upkeep(key);
         self.events.push(Event::PolicySet { key: key.clone(), group: name.clone() });
         Ok(Reply::Ok)

@@ -11,8 +11,9 @@ use crate::api::policy::Retention;
 use crate::api::reply::Reply;
 use crate::api::rules::Rules;
 use crate::data::blocks::block::Blocks;
-use crate::data::blocks::residents::Residents;
-use crate::data::stream::{Body, Changed, Stream, Unsaved};
+use crate::data::key::{Key, KeyValue};
+use crate::data::stream::Stream;
+use crate::data::tracked::TrackedNumber;
 
 use super::context::{ApplyContext, Outcome};
 
@@ -24,34 +25,42 @@ const BLOCKED_BYTES: u64 = 70;
 
 impl ApplyContext<'_> {
     pub(super) fn copy(&mut self, key: &Bytes, to: &Bytes, replace: bool) -> Outcome {
-        let Some(stream) = self.state.stream(key) else { return Ok(Reply::Count(0)) };
-        if !replace && self.state.stream(to).is_some() {
+        let Some(source) = self.state.key(key) else { return Ok(Reply::Count(0)) };
+        if !replace && self.state.key(to).is_some() {
             return Ok(Reply::Count(0));
         }
-        self.check_replacing(stream, to)?;
-        self.check_room(stream.charges_as(to, self.state.rules), self.charges_of(to))?;
-        let copied = self.state.copied_bytes;
+        self.check_replacing(source, to)?;
+        self.check_room(source.charges_as(to, self.state.rules), self.charges_of(to))?;
+        let copied = self.state.running.copied_bytes;
         let bytes_max = self.state.budgets.copy_bytes;
         // The blocks alone limit the first stream; a second one must fit with everything it
         // contains.
         let fits = |bytes: &u64| copied == 0 || copied + bytes <= bytes_max;
-        let blocks_bytes = Some(stream.blocks_bytes()).filter(|bytes| *bytes <= bytes_max);
+        let blocks_bytes = Some(source.stream().map_or(0, Stream::blocks_bytes))
+            .filter(|bytes| *bytes <= bytes_max);
         let bytes =
-            blocks_bytes.map(|bytes| bytes + other_bytes(stream, self.state.rules)).filter(fits);
+            blocks_bytes.map(|bytes| bytes + other_bytes(source, self.state.rules)).filter(fits);
         let Some(bytes) = bytes else { return Err(Refusal::TooBigToCopy.into()) };
-        let copy = stream.copy(self.blocks)?;
-        self.state.drop_stream(to);
-        self.state.put_stream(to, copy);
-        self.state.copied_bytes += bytes;
-        self.state.dirty.bytes += usize::try_from(bytes).unwrap_or(usize::MAX);
+        let value = match source.value() {
+            KeyValue::Stream(stream) => KeyValue::Stream(stream.copy(self.blocks)?.into()),
+            other => other.clone().into_unsaved(),
+        };
+        let expires_ms = source.expires_ms.get();
+        self.state.drop_key(to);
+        let mut copy = Key::new(self.state.take_number(), to, value);
+        copy.expires_ms.set(expires_ms);
+        self.state.add_key(copy);
+        self.state.running.copied_bytes += bytes;
+        self.state.note_dirty_bytes(usize::try_from(bytes).unwrap_or(usize::MAX));
         self.events.push(Event::Copied { key: to.clone() });
         Ok(Reply::Count(1))
     }
 }
 
-/// The approximate size of everything in a stream except its blocks.
-fn other_bytes(stream: &Stream, rules: Rules) -> u64 {
-    let mut bytes = stream.idempotence.bytes() + stream.charges(rules).total() as u64;
+/// The approximate size of everything in a key except its blocks.
+fn other_bytes(key: &Key, rules: Rules) -> u64 {
+    let Some(stream) = key.stream() else { return key.charges(rules).total() as u64 };
+    let mut bytes = stream.idempotence.bytes();
     for (name, group) in stream.groups.iter() {
         let names: usize = group.consumers.iter().map(|(_, consumer)| consumer.name.len()).sum();
         let count = 1 + group.pending.len() + group.consumers.len();
@@ -62,32 +71,34 @@ fn other_bytes(stream: &Stream, rules: Rules) -> u64 {
     bytes
 }
 
+impl KeyValue {
+    /// Lets the next checkpoint write the whole value, except for sealed blocks and their index.
+    pub(super) fn into_unsaved(mut self) -> Self {
+        match &mut self {
+            Self::Stream(stream) => stream.mark_unsaved(),
+            Self::String(_) => {}
+            Self::Collection(collection) => collection.mark_unsaved(),
+        }
+        self
+    }
+}
+
 impl Stream {
-    /// A copy of the stream that no checkpoint contains yet.
+    /// A copy of the stream with all its blocks in memory.
     fn copy(&self, blocks: &dyn Blocks) -> Result<Self, Fault> {
-        let Some(body) = &self.body else { return Ok(self.clone().unsaved()) };
         // Not a clone of the whole: no limit counts the timetable, which may be huge.
-        let body = Body {
+        let mut copy = Self {
+            meta: self.meta.clone(),
             index: self.loose_index(blocks)?,
-            resident: Residents::default(),
             counted: self.counted.clone(),
             tail: self.tail.clone(),
             groups: self.groups.clone(),
             idempotence: self.idempotence.clone(),
-            timetable: None,
-            unsaved: Unsaved::default(),
             bounds: self.bounds.clone(),
             group_index: self.group_index.clone(),
-            ..**body
+            ..Self::default()
         };
-        let kept = Self {
-            key: self.key.clone(),
-            value: self.value.clone(),
-            body: Some(body.into()),
-            changed: Changed::default(),
-            ..*self
-        };
-        let mut copy = kept.unsaved();
+        copy.mark_unsaved();
         copy.remove_policies_and_retention();
         for entry in Vec::from_iter(copy.index.loose_entries()) {
             let number = entry.meta.number;
@@ -98,32 +109,15 @@ impl Stream {
         Ok(copy)
     }
 
-    /// Marks the whole stream as not yet saved, so that the next checkpoint writes it. The caller must
-    /// do that for the sealed blocks and their index.
-    pub(super) fn unsaved(mut self) -> Self {
-        if let Some(body) = &mut self.body {
-            body.mark_unsaved();
-        }
-        if let Some(collection) = self.collection_mut() {
-            collection.mark_unsaved();
-        }
-
-        let changed = Changed { meta: true, tail: true, expiry: true, ..Changed::default() };
-        Self { watched: None, changed, ..self }
-    }
-
     pub(super) fn remove_policies_and_retention(&mut self) {
-        let Some(body) = &mut self.body else { return };
-        body.retention = Retention::default();
+        self.meta.change().retention = Retention::default();
         for name in Vec::from_iter(self.groups.keys().cloned()) {
             let Some(group) = self.group_mut(&name) else { continue };
             group.set_policy(None);
-            group.last_dead_letter = None;
+            group.meta.change().last_dead_letter = None;
         }
     }
-}
 
-impl Body {
     fn mark_unsaved(&mut self) {
         for group in self.groups.values_mut() {
             group.pending = group.pending.copy();
@@ -138,12 +132,15 @@ impl Body {
             if let Some(reasons) = &mut group.reasons {
                 reasons.texts = reasons.texts.copy();
             }
-            group.changed = true;
+            group.meta.mark_changed();
             group.listed = true;
             group.stored = false;
         }
-        self.idempotence.mark_unsaved();
-        self.unsaved =
-            Unsaved { groups: self.groups.keys().cloned().collect(), ..Unsaved::default() };
+        self.idempotence.change().mark_unsaved();
+        self.tail.mark_changed();
+        self.has_stored_tail = false;
+        // The stream is new here, whenever its entries were appended.
+        self.touched_ms = TrackedNumber::default();
+        self.unsaved.groups = self.groups.keys().cloned().collect();
     }
 }

@@ -72,7 +72,7 @@ impl ApplyContext<'_> {
         let mut moved = 0;
         let mut may_deliver_more = false;
         for entry in given_up {
-            let Some(stream) = self.state.stream(key) else { break };
+            let Some(stream) = self.state.find_stream(key) else { break };
             let Some(group) = stream.groups.get(name) else { break };
             let Some(pending) = group.pending.get(&entry.id) else { continue };
             let Some(dead) = group.dead_letter_key() else { break };
@@ -103,11 +103,10 @@ impl ApplyContext<'_> {
                 Err(Stop::Refused(_)) => break,
                 Err(Stop::Fault(fault)) => return Err(fault),
             };
-            let stream = self.state.stream_mut(key);
+            let stream = self.state.find_stream_mut(key);
             if let Some(group) = stream.and_then(|stream| stream.group_mut(name)) {
                 if letter.is_some() {
-                    group.last_dead_letter = letter;
-                    group.changed = true;
+                    group.meta.change().last_dead_letter = letter;
                 }
                 group.note_time_out(entry.id);
                 moved += usize::from(group.drop_pending(entry.id));

@@ -29,9 +29,9 @@ impl ApplyContext<'_> {
         let state = &mut *self.state;
         if defaults.revision > state.defaults.revision {
             state.defaults = Arc::new(state.defaults.followed_by(defaults, self.now_ms));
-            state.agenda = None;
-            state.dirty.bytes += dirty::RECORD_BYTES + defaults.bytes();
-            state.dirty.parts += 1;
+            state.end_defaults_search();
+            state.note_dirty_bytes(dirty::RECORD_BYTES + defaults.bytes());
+            state.note_dirty_parts(1);
         }
         Ok(Reply::Ok)
     }
@@ -39,13 +39,13 @@ impl ApplyContext<'_> {
     /// Deletes a stream if it is still idle. The stream may have changed since the leader proposed the
     /// deletion.
     pub(super) fn delete_idle(&mut self, key: &Bytes) -> Outcome {
-        let Some(stream) = self.state.stream(key) else { return Ok(Reply::Count(0)) };
+        let Some(stream) = self.state.stream(key)? else { return Ok(Reply::Count(0)) };
         let idle_ms = self.state.idle_from_ms(self.blocks, stream.number, self.now_ms)?;
         if idle_ms.is_none_or(|idle_ms| idle_ms > self.now_ms) {
             return Ok(Reply::Count(0));
         }
-        self.state.drop_stream(key);
-        self.state.idle_deleted_count += 1;
+        self.state.drop_key(key);
+        self.state.count(|it| it.idle_deleted_count += 1);
         self.events.push(Event::Expired { key: key.clone() });
         Ok(Reply::Count(1))
     }
@@ -62,11 +62,6 @@ impl State {
         !self.defaults.by_prefix.is_empty()
     }
 
-    /// The streams that were deleted for IDLE-MS since the state was loaded.
-    pub fn idle_deleted_count(&self) -> u64 {
-        self.idle_deleted_count
-    }
-
     /// Restarts the idle time of the streams whose last id or key a command has changed.
     pub(crate) fn touch_changed(&mut self, events: &[Event]) {
         if !self.has_defaults() {
@@ -75,18 +70,16 @@ impl State {
         for event in events {
             if let Event::Added { key, .. } | Event::IdSet { key } | Event::RenamedTo { key } =
                 event
-                && let Some(stream) = self.names.get(key).and_then(|it| self.streams.get_mut(it))
             {
-                self.defaults.touch(stream, self.clock.now_ms);
+                self.touch(key);
             }
         }
     }
 
     /// Restarts the idle time of a stream at the end of a pause, so that workers get its entries.
     pub(super) fn touch_resumed(&mut self, key: &[u8]) {
-        let stream = self.names.get(key).and_then(|number| self.streams.get_mut(number));
-        if let Some(stream) = stream.filter(|_| self.rules.has(Behaviour::PauseDelaysIdleness)) {
-            self.defaults.touch(stream, self.clock.now_ms);
+        if self.rules.has(Behaviour::PauseDelaysIdleness) {
+            self.touch(key);
         }
     }
 
@@ -98,10 +91,9 @@ impl State {
         number: StreamNumber,
         now_ms: u64,
     ) -> Result<Option<u64>, Fault> {
-        let Some(stream) = self.streams.get(&number) else { return Ok(None) };
-        let limit = self.defaults.idle_limit(&stream.key).filter(|_| stream.value.is_none());
-        let Some(limit) = limit else { return Ok(None) };
-        let due_ms = limit.due_ms(stream.touched_ms, stream.last_id, now_ms);
+        let Some(stream) = self.loaded_as(number) else { return Ok(None) };
+        let Some(limit) = self.defaults.idle_limit(&stream.key) else { return Ok(None) };
+        let due_ms = limit.due_ms(stream.touched_ms.get(), stream.meta.last_id, now_ms);
         if due_ms > now_ms {
             return Ok(Some(due_ms));
         }
@@ -109,10 +101,11 @@ impl State {
             return Ok(None);
         }
         // A redrive needs the stream and its group.
-        let last_letters = stream.groups.values().filter_map(|it| it.last_dead_letter.as_deref());
+        let last_letters =
+            stream.groups.values().filter_map(|it| it.meta.last_dead_letter.as_deref());
         for (key, id) in Vec::from_iter(last_letters.cloned()) {
             self.load_key(blocks, &key)?;
-            let head = self.at(now_ms).stream(&key).and_then(Stream::head);
+            let head = self.at(now_ms).find_stream(&key).and_then(Stream::head);
             if head.is_some_and(|head| head.first() <= id) {
                 return Ok(Some(now_ms.saturating_add(limit.ms.clamp(1, DEAD_LETTERS_CHECK_MS))));
             }
@@ -127,16 +120,17 @@ impl Stream {
         if self.has_work() {
             return Ok(true);
         }
-        if self.length == 0 {
+        if self.meta.length == 0 {
             return Ok(false);
         }
         let newest = self.last_live_id();
         // A pause whose time is over counts until the upkeep removes it, and restarts the idle time.
-        let waits = |group: &Group| group.paused_until_ms.is_some() && group.last_id < newest;
+        let waits =
+            |group: &Group| group.meta.paused_until_ms.is_some() && group.meta.last_id < newest;
         if rules.has(Behaviour::PauseDelaysIdleness) && self.groups.values().any(waits) {
             return Ok(true);
         }
-        let holds_back = |group: &Group| group.has_bounds() && group.last_id < newest;
+        let holds_back = |group: &Group| group.has_bounds() && group.meta.last_id < newest;
         if rules.has(Behaviour::BoundsDelayIdleness) && self.groups.values().any(holds_back) {
             return Ok(true);
         }

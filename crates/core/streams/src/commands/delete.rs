@@ -16,14 +16,14 @@ use super::context::{ApplyContext, Outcome};
 impl ApplyContext<'_> {
     pub(super) fn delete_entries(&mut self, key: &Bytes, ids: &[EntryId]) -> Outcome {
         let losses = self.losses(key);
-        let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
+        let Some(stream) = self.state.stream_mut(key)? else { return Ok(Reply::Count(0)) };
         let mut deleted = 0;
         for id in ids {
             deleted += u64::from(stream.delete_id(self.blocks, *id, losses)?);
         }
         if deleted > 0 {
             self.events.push(Event::Deleted { key: key.clone() });
-            self.state.dirty.bytes += dirty::DELETED_ENTRY_BYTES * ids.len();
+            self.state.note_dirty_bytes(dirty::DELETED_ENTRY_BYTES * ids.len());
         }
         Ok(Reply::Count(deleted))
     }
@@ -52,7 +52,7 @@ impl Stream {
         if span.live == 1 {
             // The id is the only live one, so the block is removed with it.
             self.drop_span(blocks, &span)?;
-            self.max_deleted_id = self.max_deleted_id.max(id);
+            self.note_deleted(id);
             return Ok(true);
         }
         let mut position = None;
@@ -69,7 +69,7 @@ impl Stream {
         })?;
         let Some(position) = position else { return Ok(false) };
         self.delete_positions(blocks, &span, 1 << position, first.zip(last))?;
-        self.max_deleted_id = self.max_deleted_id.max(id);
+        self.note_deleted(id);
         Ok(true)
     }
 }

@@ -25,13 +25,13 @@ use super::read_group::Portion;
 impl ApplyContext<'_> {
     pub(super) fn fetch(&mut self, fetch: &Fetch) -> Outcome {
         let Fetch { key, group: name, .. } = fetch;
-        let stream = self.state.stream(key).ok_or(Refusal::GroupNeedsKey)?.number;
+        let stream = self.state.stream(key)?.ok_or(Refusal::GroupNeedsKey)?.number;
         let read = fetch.as_read();
         let Portion { entries: delivered, is_last } =
             self.read_one(&read, key, ReadFrom::New, &mut ReadBudget::new(read.limits))?;
         let first_number = self.state.stream_next;
         self.state.stream_next += delivered.len() as u64;
-        self.state.dirty.bytes += dirty::PENDING_ENTRY_BYTES * delivered.len();
+        self.state.note_dirty_bytes(dirty::PENDING_ENTRY_BYTES * delivered.len());
         let rules = self.state.rules;
         let group = self.group_of_key(key, name)?;
         let call = match fetch.receiver {
@@ -106,7 +106,7 @@ impl ApplyContext<'_> {
             self.wake_readers(key, name);
         }
         self.count(key, name, Activity::of_acknowledgements(acked));
-        self.state.dirty.bytes += dirty::SETTLED_ENTRY_BYTES * settlements.len() + reasons_bytes;
+        self.state.note_dirty_bytes(dirty::SETTLED_ENTRY_BYTES * settlements.len() + reasons_bytes);
         Ok(Reply::Settled(results))
     }
 
@@ -147,7 +147,7 @@ impl Group {
             }
             Action::DeadLetter { .. } => (DELIVERIES_MAX, Some(0)),
         };
-        let Some(policy) = &self.policy else {
+        let Some(policy) = &self.meta.policy else {
             self.release(id, deliveries);
             return Settled::Parked;
         };

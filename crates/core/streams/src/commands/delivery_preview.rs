@@ -18,11 +18,11 @@ use crate::shard::view::View;
 
 impl<'a> View<'a> {
     pub(crate) fn group(self, key: &[u8], name: &[u8]) -> Option<&'a Group> {
-        self.stream(key)?.groups.get(name)
+        self.find_stream(key)?.groups.get(name)
     }
 
     pub(crate) fn prospect(self, key: &[u8], name: &[u8]) -> Option<Prospect<'a>> {
-        let stream = self.stream(key)?;
+        let stream = self.find_stream(key)?;
         Some(Prospect::new(stream, stream.groups.get(name)?, self.rules(), self.now_ms()))
     }
 }
@@ -36,7 +36,8 @@ pub(crate) fn scans_max(entries_max: u64) -> usize {
 /// Whether a pending entry must not be retried because the group's position was moved back before it. The group
 /// will read it again as a new entry.
 pub(super) fn is_ahead(group: &Group, rules: Rules, id: EntryId) -> bool {
-    id > group.last_id && (group.strict_deadlines(rules).is_some() || group.waits_for_pending())
+    id > group.meta.last_id
+        && (group.strict_deadlines(rules).is_some() || group.waits_for_pending())
 }
 
 /// A consumer's pending entries after an id.

@@ -8,7 +8,6 @@ use crate::api::command::{Command, ExpireCondition, ExpireTime};
 use crate::api::error::Refusal;
 use crate::api::event::Event;
 use crate::api::reply::Reply;
-use crate::api::schedule::ExpiredScheduled;
 use crate::shard::state::State;
 
 use super::context::{ApplyContext, Outcome};
@@ -20,9 +19,9 @@ impl ApplyContext<'_> {
         time: ExpireTime,
         condition: ExpireCondition,
     ) -> Outcome {
-        let Some(stream) = self.state.stream(key) else { return Ok(Reply::Count(0)) };
+        let Some(found) = self.state.key(key) else { return Ok(Reply::Count(0)) };
         let at_ms = self.at_ms(time)?;
-        if !is_met(condition, stream.expires_ms, at_ms) {
+        if !is_met(condition, found.expires_ms.get(), at_ms) {
             return Ok(Reply::Count(0));
         }
         if at_ms <= self.now_ms {
@@ -45,7 +44,7 @@ impl ApplyContext<'_> {
     }
 
     pub(super) fn persist(&mut self, key: &Bytes) -> Outcome {
-        let has_expiry = self.state.stream(key).is_some_and(|stream| stream.expires_ms.is_some());
+        let has_expiry = self.state.key(key).is_some_and(|it| it.expires_ms.get().is_some());
         if has_expiry {
             self.state.set_expiry(key, None);
             self.events.push(Event::Persisted { key: key.clone() });
@@ -86,18 +85,15 @@ impl ApplyContext<'_> {
 }
 
 impl State {
-    /// The scheduled entries that the expiry of their keys has dropped since the state was loaded.
-    pub fn expired_scheduled(&self) -> &ExpiredScheduled {
-        &self.expired_scheduled
-    }
-
     fn drop_expired(&mut self, key: &[u8]) {
-        let scheduled_before = self.timers.count();
-        self.drop_stream(key);
-        let dropped = scheduled_before - self.timers.count();
+        let scheduled_before = self.indexes.timers.count();
+        self.drop_key(key);
+        let dropped = scheduled_before - self.indexes.timers.count();
         if dropped > 0 {
-            self.expired_scheduled.count += dropped;
-            self.expired_scheduled.last_key = Bytes::copy_from_slice(key);
+            self.count(|it| {
+                it.expired_scheduled.count += dropped;
+                it.expired_scheduled.last_key = Bytes::copy_from_slice(key);
+            });
         }
     }
 }

@@ -35,7 +35,7 @@ impl ApplyContext<'_> {
                 extended.push(*id);
             }
         }
-        self.state.dirty.bytes += dirty::SETTLED_ENTRY_BYTES * extended.len();
+        self.state.note_dirty_bytes(dirty::SETTLED_ENTRY_BYTES * extended.len());
         Ok(Reply::Ids(extended))
     }
 }

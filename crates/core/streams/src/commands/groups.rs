@@ -24,7 +24,7 @@ impl ApplyContext<'_> {
         make_stream: bool,
         entries_read: Option<u64>,
     ) -> Outcome {
-        match self.state.stream(key) {
+        match self.state.stream(key)? {
             None if !make_stream => return Err(Refusal::GroupNeedsKey.into()),
             Some(stream) if stream.groups.contains_key(name) => {
                 return Err(Refusal::GroupExists.into());
@@ -32,12 +32,12 @@ impl ApplyContext<'_> {
             None => drop(self.state.add_stream(key)),
             Some(_) => {}
         }
-        let stream = self.state.stream_mut(key).ok_or(Refusal::GroupNeedsKey)?;
+        let stream = self.state.stream_mut(key)?.ok_or(Refusal::GroupNeedsKey)?;
         let last_id = start_id(stream, start);
-        let entries_read = entries_read.map(|read| read.min(stream.entries_added));
+        let entries_read = entries_read.map(|read| read.min(stream.meta.entries_added));
         stream.add_group(name, last_id, entries_read);
-        self.state.dirty.bytes += dirty::RECORD_BYTES + name.len();
-        self.state.dirty.parts += 1;
+        self.state.note_dirty_bytes(dirty::RECORD_BYTES + name.len());
+        self.state.note_dirty_parts(1);
         self.events.push(Event::GroupCreated { key: key.clone(), group: name.clone() });
         Ok(Reply::Ok)
     }
@@ -50,25 +50,25 @@ impl ApplyContext<'_> {
         entries_read: Option<u64>,
     ) -> Outcome {
         let rules = self.state.rules;
-        let stream = self.state.stream_mut(key).ok_or(Refusal::GroupNeedsKey)?;
+        let stream = self.state.stream_mut(key)?.ok_or(Refusal::GroupNeedsKey)?;
         let last_id = start_id(stream, start);
-        let added = stream.entries_added;
+        let added = stream.meta.entries_added;
         let group = stream.group_mut(name).ok_or_else(|| Refusal::no_group_for_key(key, name))?;
         // All waiting entries may be blocked, so the seek might otherwise skip none.
         let skips_blocked =
             group.is_fair() || group.is_ordered() && rules.has(Behaviour::SeekSkipsBlocked);
-        if skips_blocked && (start == GroupStart::Last || last_id > group.last_id) {
+        if skips_blocked && (start == GroupStart::Last || last_id > group.meta.last_id) {
             group.skip_blocked();
         }
         group.move_to(last_id);
-        group.entries_read = entries_read.map(|read| read.min(added));
+        group.meta.change().entries_read = entries_read.map(|read| read.min(added));
         stream.recount_ahead(self.blocks, name)?;
         self.events.push(Event::GroupMoved { key: key.clone(), group: name.clone() });
         Ok(Reply::Ok)
     }
 
     pub(super) fn group_destroy(&mut self, key: &Bytes, name: &Bytes) -> Outcome {
-        let stream = self.state.stream_mut(key).ok_or(Refusal::GroupNeedsKey)?;
+        let stream = self.state.stream_mut(key)?.ok_or(Refusal::GroupNeedsKey)?;
         let existed = stream.drop_group(name);
         if existed {
             self.events.push(Event::GroupDestroyed { key: key.clone(), group: name.clone() });
@@ -81,7 +81,7 @@ impl ApplyContext<'_> {
         let group = self.group_of_key(key, name)?;
         let (_, created) = group.consumer_or_new(who, now_ms);
         if created {
-            self.state.dirty.bytes += dirty::RECORD_BYTES + who.len();
+            self.state.note_dirty_bytes(dirty::RECORD_BYTES + who.len());
             self.events.push(Event::ConsumerCreated { key: key.clone(), group: name.clone() });
         }
         Ok(Reply::Count(u64::from(created)))
@@ -91,13 +91,15 @@ impl ApplyContext<'_> {
         let now_ms = self.now_ms;
         let rules = self.state.rules;
         let group = self.group_of_key(key, name)?;
-        let gives_back = group.policy.is_some();
+        let gives_back = group.meta.policy.is_some();
         let dropped =
             if gives_back { group.dismiss_consumer(who) } else { group.drop_consumer(who) };
         let given_back = group.give_back(rules, now_ms, UPKEEP_ENTRIES_MAX);
         if let Some(pending) = dropped {
-            self.state.dirty.bytes += dirty::RECORD_BYTES
-                + dirty::SETTLED_ENTRY_BYTES * usize::try_from(pending).unwrap_or(usize::MAX);
+            self.state.note_dirty_bytes(
+                dirty::RECORD_BYTES
+                    + dirty::SETTLED_ENTRY_BYTES * usize::try_from(pending).unwrap_or(usize::MAX),
+            );
             self.events.push(Event::ConsumerDeleted { key: key.clone(), group: name.clone() });
         }
         if given_back > 0 {
@@ -108,14 +110,14 @@ impl ApplyContext<'_> {
     }
 
     pub(super) fn group_of_key(&mut self, key: &Bytes, name: &Bytes) -> Result<&mut Group, Stop> {
-        let stream = self.state.stream_mut(key).ok_or(Refusal::GroupNeedsKey)?;
+        let stream = self.state.stream_mut(key)?.ok_or(Refusal::GroupNeedsKey)?;
         stream.group_mut(name).ok_or_else(|| Refusal::no_group_for_key(key, name).into())
     }
 }
 
 fn start_id(stream: &Stream, start: GroupStart) -> EntryId {
     match start {
-        GroupStart::Last => stream.last_id,
+        GroupStart::Last => stream.meta.last_id,
         GroupStart::After(id) => id,
     }
 }

@@ -6,7 +6,7 @@ use crate::api::error::Refusal;
 use crate::api::event::Event;
 use crate::api::reply::Reply;
 use crate::data::groups::group::Group;
-use crate::data::stream::Stream;
+use crate::data::key::Key;
 
 use super::context::{ApplyContext, Outcome};
 
@@ -14,7 +14,7 @@ impl ApplyContext<'_> {
     pub(super) fn delete_keys(&mut self, keys: &[Bytes]) -> Outcome {
         let mut removed = 0;
         for key in keys {
-            if self.state.drop_stream(key) {
+            if self.state.drop_key(key) {
                 removed += 1;
                 self.events.push(Event::Removed { key: key.clone() });
             }
@@ -23,30 +23,30 @@ impl ApplyContext<'_> {
     }
 
     pub(super) fn rename(&mut self, key: &Bytes, to: &Bytes, only_new: bool) -> Outcome {
-        if self.state.stream(key).is_none() {
+        if self.state.key(key).is_none() {
             return Err(Refusal::NoKey.into());
         }
         let reply = |renamed| if only_new { Reply::Count(u64::from(renamed)) } else { Reply::Ok };
-        if key == to || (only_new && self.state.stream(to).is_some()) {
+        if key == to || (only_new && self.state.key(to).is_some()) {
             return Ok(reply(false));
         }
         if self.state.slots.departs(key) != self.state.slots.departs(to) {
             return Err(Refusal::Misplaced.into());
         }
         let names_dead_letter = |group: &Group| group.dead_letter_key().is_some();
-        let groups = || self.state.stream(key).into_iter().flat_map(|it| it.groups.values());
+        let groups = || self.state.find_stream(key).into_iter().flat_map(|it| it.groups.values());
         if base::slot_of(key) != base::slot_of(to) && groups().any(names_dead_letter) {
             return Err(Refusal::DeadLetterElsewhere.into());
         }
-        if let Some(source) = self.state.stream(key) {
+        if let Some(source) = self.state.key(key) {
             self.check_replacing(source, to)?;
             self.check_room(
                 source.charges_as(to, self.state.rules),
                 source.charges(self.state.rules) + self.charges_of(to),
             )?;
         }
-        self.state.drop_stream(to);
-        self.state.rename_stream(key, to);
+        self.state.drop_key(to);
+        self.state.rename_key(key, to);
         self.events.push(Event::RenamedFrom { key: key.clone() });
         self.events.push(Event::RenamedTo { key: to.clone() });
         Ok(reply(true))
@@ -54,8 +54,8 @@ impl ApplyContext<'_> {
 
     /// Refuses to replace a stream under the key `to` with a collection, so that a mistyped key can't
     /// delete a queue.
-    pub(super) fn check_replacing(&self, source: &Stream, to: &[u8]) -> Result<(), Refusal> {
-        let replaces_stream = self.state.stream(to).is_some_and(|it| it.value.is_none());
+    pub(super) fn check_replacing(&self, source: &Key, to: &[u8]) -> Result<(), Refusal> {
+        let replaces_stream = self.state.find_stream(to).is_some();
         if replaces_stream && source.collection().is_some() {
             return Err(Refusal::WrongType);
         }

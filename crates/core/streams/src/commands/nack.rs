@@ -19,9 +19,9 @@ impl ApplyContext<'_> {
         let now_ms = self.now_ms;
         let rules = self.state.rules;
         let refusal = || Refusal::no_group(&nack.key, &nack.group);
-        let stream = self.state.stream_mut(&nack.key).ok_or_else(refusal)?;
+        let stream = self.state.stream_mut(&nack.key)?.ok_or_else(refusal)?;
         let group = stream.groups.get(&nack.group).ok_or_else(refusal)?;
-        let policy = group.policy.clone();
+        let policy = group.meta.policy.clone();
         if policy.is_none() && delay_ms.is_some() {
             return Err(Refusal::NoPolicy.into());
         }
@@ -74,7 +74,8 @@ impl ApplyContext<'_> {
         self.give_up(&nack.key, &nack.group, &given_up)?;
         if released > 0 {
             self.wake_readers(&nack.key, &nack.group);
-            self.state.dirty.bytes += (dirty::PENDING_ENTRY_BYTES + reason.len()) * nack.ids.len();
+            self.state
+                .note_dirty_bytes((dirty::PENDING_ENTRY_BYTES + reason.len()) * nack.ids.len());
         }
         Ok(Reply::Count(released))
     }

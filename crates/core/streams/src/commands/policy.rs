@@ -27,7 +27,7 @@ impl ApplyContext<'_> {
         policy: Option<&Policy>,
     ) -> Outcome {
         let rules = self.state.rules;
-        let stream = self.state.stream_mut(key).ok_or(Refusal::GroupNeedsKey)?;
+        let stream = self.state.stream_mut(key)?.ok_or(Refusal::GroupNeedsKey)?;
         let group = stream.group_mut(name).ok_or_else(|| Refusal::no_group_for_key(key, name))?;
         if let Some(policy) = policy {
             policy.check(key)?;
@@ -45,9 +45,11 @@ impl ApplyContext<'_> {
         if !had_bound {
             stream.recount_ahead(self.blocks, name)?;
         }
-        self.state.dirty.bytes += dirty::RECORD_BYTES
-            + dirty::ORDERED_ENTRY_BYTES * reordered
-            + dirty::PENDING_ENTRY_BYTES * promised;
+        self.state.note_dirty_bytes(
+            dirty::RECORD_BYTES
+                + dirty::ORDERED_ENTRY_BYTES * reordered
+                + dirty::PENDING_ENTRY_BYTES * promised,
+        );
         self.state.update_upkeep(key);
         self.events.push(Event::PolicySet { key: key.clone(), group: name.clone() });
         Ok(Reply::Ok)
@@ -59,7 +61,7 @@ impl ApplyContext<'_> {
         name: &Bytes,
         patch: &PolicyPatch,
     ) -> Outcome {
-        let present = self.group_of_key(key, name)?.policy.clone().unwrap_or_default();
+        let present = self.group_of_key(key, name)?.meta.policy.clone().unwrap_or_default();
         let policy = patch.applied_to(&present);
         let removes =
             patch.as_released() == Some(ReleasedPatch::Basic) && policy == Policy::default();
@@ -74,8 +76,8 @@ impl ApplyContext<'_> {
         policy: &Policy,
     ) -> Outcome {
         policy.check(key)?;
-        let group = self.state.stream(key).and_then(|stream| stream.groups.get(name));
-        if group.and_then(|group| group.policy.as_ref()).is_some_and(|own| own.meets(policy)) {
+        let group = self.state.stream(key)?.and_then(|stream| stream.groups.get(name));
+        if group.and_then(|group| group.meta.policy.as_ref()).is_some_and(|own| own.meets(policy)) {
             return Ok(Reply::Count(0));
         }
         self.group_create(key, name, start, true, None)?;
@@ -90,7 +92,7 @@ impl ApplyContext<'_> {
     pub(super) fn group_due(&mut self, key: &Bytes, name: &Bytes, ids: &[EntryId]) -> Outcome {
         let Self { now_ms, blocks, .. } = *self;
         let rules = self.state.rules;
-        let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
+        let Some(stream) = self.state.stream_mut(key)? else { return Ok(Reply::Count(0)) };
         let Some(mut group) = stream.take_group(name) else { return Ok(Reply::Count(0)) };
         let mut done = group.give_back(rules, now_ms, UPKEEP_ENTRIES_MAX);
         let mut budget = BlockBudget::default();
@@ -124,7 +126,7 @@ impl ApplyContext<'_> {
             self.state.touch_resumed(key);
         }
         done += self.give_up(key, name, &given_up)?;
-        self.state.dirty.bytes += dirty::PENDING_ENTRY_BYTES * done;
+        self.state.note_dirty_bytes(dirty::PENDING_ENTRY_BYTES * done);
         self.state.update_upkeep(key);
         if may_deliver_more && done > 0 {
             self.wake_readers(key, name);

@@ -65,8 +65,8 @@ impl ApplyContext<'_> {
                 portion = self.read_one(read, key, *from, &mut budget)?;
                 has_last = portion.is_last;
             }
-            self.state.dirty.bytes += dirty::PENDING_ENTRY_BYTES * portion.entries.len();
-            if let Some(stream) = self.state.stream(key)
+            self.state.note_dirty_bytes(dirty::PENDING_ENTRY_BYTES * portion.entries.len());
+            if let Some(stream) = self.state.stream(key)?
                 && (*from != ReadFrom::New || !portion.entries.is_empty())
             {
                 found.push((at, stream.key.clone(), deliveries(stream, portion.entries)));
@@ -94,9 +94,13 @@ impl ApplyContext<'_> {
     ) -> Result<Portion, Stop> {
         let Self { blocks, now_ms, .. } = *self;
         let rules = self.state.rules;
-        let intake =
-            self.state.restriction.as_ref().map_or(Intake::UNLIMITED, |it| it.intake_of(key));
-        let Some(stream) = self.state.stream_mut(key) else { return Ok(Portion::default()) };
+        let intake = self
+            .state
+            .running
+            .restriction
+            .as_ref()
+            .map_or(Intake::UNLIMITED, |it| it.intake_of(key));
+        let Some(stream) = self.state.stream_mut(key)? else { return Ok(Portion::default()) };
         let Some(mut group) = stream.take_group(&read.group) else { return Ok(Portion::default()) };
         let (consumer, created) = group.consumer_or_new(&read.consumer, now_ms);
         group.see(consumer, now_ms);
@@ -129,17 +133,19 @@ impl ApplyContext<'_> {
         // The read may have dropped a pending entry, which frees its key and its room.
         let may_deliver_more = group.waits_for_pending();
         stream.put_group(&read.group, group);
-        if let Some(left) = self.state.restriction.as_mut().and_then(|it| it.intakes.get_mut(key)) {
+        if let Some(left) =
+            self.state.running.restriction.as_mut().and_then(|it| it.intakes.get_mut(key))
+        {
             *left = intake;
         }
         if may_deliver_more {
             self.wake_readers(key, &read.group);
         }
-        self.state.dirty.bytes += dirty::ORDERED_ENTRY_BYTES * keys_read;
-        self.state.handled_items += (entries.len() + keys_read) as u64;
+        self.state.note_dirty_bytes(dirty::ORDERED_ENTRY_BYTES * keys_read);
+        self.state.running.handled_items += (entries.len() + keys_read) as u64;
         self.count(key, &read.group, Activity::of_deliveries(entries.len(), redelivered));
         if created {
-            self.state.dirty.bytes += dirty::RECORD_BYTES + read.consumer.len();
+            self.state.note_dirty_bytes(dirty::RECORD_BYTES + read.consumer.len());
             let key = key.clone();
             let group = read.group.clone();
             self.events.push(Event::ConsumerCreated { key, group });
@@ -206,15 +212,14 @@ impl ReadingConsumer<'_> {
     /// a round after each such delivery.
     fn deliver_new(&mut self, read: &ReadGroup) -> Result<Vec<Delivered>, Fault> {
         let mut delivered = Vec::new();
-        if self.group.owes_round && self.prospect().has_new() {
+        if self.group.meta.owes_round && self.prospect().has_new() {
             delivered = self.deliver_offered(read, true)?;
         }
         if delivered.is_empty() {
             delivered = self.deliver_offered(read, false)?;
         }
         if !delivered.is_empty() && self.rules.has(Behaviour::RoundBetweenIsolated) {
-            self.group.changed |= self.group.owes_round != self.has_last;
-            self.group.owes_round = self.has_last;
+            self.group.meta.change().owes_round = self.has_last;
         }
         Ok(delivered)
     }
@@ -249,7 +254,8 @@ impl ReadingConsumer<'_> {
 
     /// Delivers the entries that follow the group's position.
     fn deliver_next(&mut self, read: &ReadGroup, entries_max: u64) -> Result<Vec<EntryId>, Fault> {
-        let Some(range) = RangeRead::after(self.group.last_id, read.count, self.streams) else {
+        let Some(range) = RangeRead::after(self.group.meta.last_id, read.count, self.streams)
+        else {
             return Ok(Vec::new());
         };
         let entries_max = entries_max.min(self.new_entries_max(read));
@@ -287,10 +293,9 @@ impl ReadingConsumer<'_> {
     /// Moves the group past the entries that follow its position.
     fn move_past(&mut self, ids: &[EntryId]) {
         let Some(last) = ids.last() else { return };
-        self.group.entries_read = entries_read_after(self.stream, self.group, ids);
+        self.group.meta.change().entries_read = entries_read_after(self.stream, self.group, ids);
         self.group.lower_ahead_count(ids.len() as u64);
-        self.group.last_id = *last;
-        self.group.changed = true;
+        self.group.meta.change().last_id = *last;
     }
 
     /// Whether the reply has room for this entry plus `more_bytes`. If so, charges both to the read's budget.
@@ -307,8 +312,8 @@ impl ReadingConsumer<'_> {
 /// How many entries the group has read after these are delivered, if that is known.
 fn entries_read_after(stream: &Stream, group: &Group, ids: &[EntryId]) -> Option<u64> {
     let first = stream.first_id();
-    let mut read = group.entries_read;
-    let mut last = group.last_id;
+    let mut read = group.meta.entries_read;
+    let mut last = group.meta.last_id;
     for id in ids {
         read = match read {
             Some(count) if last >= first && !stream.has_tombstone_from(last) => {

@@ -68,7 +68,7 @@ impl ApplyContext<'_> {
 
     pub(super) fn redrive_range(&mut self, range: &RedriveRange) -> Outcome {
         let mut redriven = Redriven::default();
-        let Some(dead) = self.state.stream(&range.key) else {
+        let Some(dead) = self.state.stream(&range.key)? else {
             return Ok(Reply::Redriven(redriven));
         };
         let end = range.end.min(dead.last_live_id());
@@ -98,7 +98,7 @@ impl ApplyContext<'_> {
             let Found::DeadLetter(origin) = self.find_dead_letter(key, *id, only)? else {
                 continue;
             };
-            if self.group_of(&origin).is_some_and(|group| group.policy.is_none()) {
+            if self.group_of(&origin).is_some_and(|group| group.meta.policy.is_none()) {
                 let ReadStory { stream: key, group, .. } = origin;
                 return Err(Refusal::RedriveNeedsPolicy { key, group }.into());
             }
@@ -113,7 +113,7 @@ impl ApplyContext<'_> {
         id: EntryId,
         only: Only<'_>,
     ) -> Result<Found, Fault> {
-        let Some(dead) = self.state.stream(key) else { return Ok(Found::Nothing) };
+        let Some(dead) = self.state.find_stream(key) else { return Ok(Found::Nothing) };
         let Some(fields) = dead.fields(self.blocks, id)? else { return Ok(Found::Nothing) };
         let Some(origin) = ReadStory::read(&fields, self.state.rules) else {
             return Ok(Found::Other);
@@ -127,7 +127,7 @@ impl ApplyContext<'_> {
     }
 
     fn group_of(&self, origin: &ReadStory) -> Option<&Group> {
-        self.state.stream(&origin.stream)?.groups.get(&origin.group)
+        self.state.find_stream(&origin.stream)?.groups.get(&origin.group)
     }
 
     fn redrive_one(
@@ -145,7 +145,7 @@ impl ApplyContext<'_> {
         let Some(group) = self.group_of(&origin).filter(|group| group.may_block()) else {
             return Ok(Deleted::Kept);
         };
-        let last_delivered = group.last_id;
+        let last_delivered = group.meta.last_id;
         let queue = queue_of(&origin, group)
             .filter(|_| self.state.rules.has(Behaviour::RedriveKeepsKeyOrder));
         // A key's entries are delivered by id, so in its old place this one would overtake.
@@ -175,7 +175,7 @@ impl ApplyContext<'_> {
 
     /// Whether the entry that became the dead letter `id` of `key` is still in its stream.
     fn has_entry(&self, origin: &ReadStory, key: &Bytes, id: EntryId) -> Result<bool, Fault> {
-        let Some(stream) = self.state.stream(&origin.stream) else { return Ok(false) };
+        let Some(stream) = self.state.find_stream(&origin.stream) else { return Ok(false) };
         if !self.state.rules.has(Behaviour::SafeRedrives) {
             return stream.contains(self.blocks, origin.id);
         }
@@ -188,23 +188,23 @@ impl ApplyContext<'_> {
     }
 
     fn make_due(&mut self, origin: &ReadStory, id: EntryId) {
-        let stream = self.state.stream_mut(&origin.stream);
+        let stream = self.state.find_stream_mut(&origin.stream);
         if let Some(group) = stream.and_then(|stream| stream.group_mut(&origin.group)) {
-            let is_passed = id <= group.last_id;
+            let is_passed = id <= group.meta.last_id;
             if group.order_field().is_none() || !is_passed || group.pending.get(&id).is_some() {
                 group.release_until(self.now_ms, id, 0);
             } else if !group.is_unfinished(id) {
                 group.order_mut().insert(id, Key::Unknown, Stage::Blocked);
             }
         }
-        self.state.dirty.bytes += dirty::PENDING_ENTRY_BYTES;
+        self.state.note_dirty_bytes(dirty::PENDING_ENTRY_BYTES);
         self.wake_readers(&origin.stream, &origin.group);
     }
 }
 
 /// The source stream, the group and the hash of the ORDERBY key of a dead letter; `None` if it has no such key.
 fn queue_of(origin: &ReadStory, group: &Group) -> Option<(Bytes, Bytes, u64)> {
-    let field = group.policy.as_ref().filter(|policy| policy.keeps_order())?.key_field()?;
+    let field = group.meta.policy.as_ref().filter(|policy| policy.keeps_order())?.key_field()?;
     let Key::Hash(hash) = group.key_for(origin.fields.value(field)) else { return None };
     Some((origin.stream.clone(), origin.group.clone(), hash))
 }

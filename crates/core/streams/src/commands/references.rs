@@ -29,7 +29,7 @@ impl ApplyContext<'_> {
     ) -> Outcome {
         let blocks = self.blocks;
         let losses = self.losses(key);
-        let Some(stream) = self.state.stream_mut(key) else {
+        let Some(stream) = self.state.stream_mut(key)? else {
             return Ok(Reply::Deleted(vec![Deleted::Missing; ids.len()]));
         };
         let mut done = Vec::with_capacity(ids.len());
@@ -53,7 +53,7 @@ impl ApplyContext<'_> {
         let losses = self.losses(key);
         let rules = self.state.rules;
         let missing = || Ok(Reply::Deleted(vec![Deleted::Missing; ids.len()]));
-        let Some(stream) = self.state.stream_mut(key) else { return missing() };
+        let Some(stream) = self.state.stream_mut(key)? else { return missing() };
         let Some(mut waits) = stream.groups.get(group).map(Group::waits_for_pending) else {
             return missing();
         };
@@ -88,7 +88,7 @@ impl ApplyContext<'_> {
     }
 
     fn note_deleted(&mut self, key: &Bytes, named: usize, any: bool) {
-        self.state.dirty.bytes += dirty::DELETED_ENTRY_BYTES * named;
+        self.state.note_dirty_bytes(dirty::DELETED_ENTRY_BYTES * named);
         if any {
             self.events.push(Event::Deleted { key: key.clone() });
         }

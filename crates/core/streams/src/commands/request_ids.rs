@@ -19,20 +19,20 @@ impl ApplyContext<'_> {
         duration_ms: Option<u64>,
         ids_max: Option<u64>,
     ) -> Outcome {
-        let number = self.state.stream(key).ok_or(Refusal::NoKey)?.number;
+        let number = self.state.stream(key)?.ok_or(Refusal::NoKey)?.number;
         self.state.change_ids(number, |change| {
             change.ids.duration_ms = duration_ms.or(change.ids.duration_ms);
             change.ids.ids_max = ids_max.or(change.ids.ids_max);
             change.expire(EXPIRED_IDS_MAX);
             change.fit();
         });
-        self.state.dirty.bytes += dirty::RECORD_BYTES;
+        self.state.note_dirty_bytes(dirty::RECORD_BYTES);
         Ok(Reply::Ok)
     }
 
     /// Replies with the number of ids that were forgotten, or replaced by their fingerprints.
     pub(super) fn expire_ids(&mut self, key: &Bytes) -> Outcome {
-        let Some(stream) = self.state.stream(key) else { return Ok(Reply::Count(0)) };
+        let Some(stream) = self.state.stream(key)? else { return Ok(Reply::Count(0)) };
         let count_before = stream.idempotence.len();
         let had_texts = stream.idempotence.texts().is_some();
         let count_after = self.state.change_ids(stream.number, |change| {
@@ -42,7 +42,7 @@ impl ApplyContext<'_> {
         // No client can see the change, so it must not abort a transaction.
         self.state.keep_watched();
         let changed_count = if had_texts { count_before } else { count_before - count_after };
-        self.state.dirty.bytes += changed_count * dirty::PRODUCER_ID_BYTES;
+        self.state.note_dirty_bytes(changed_count * dirty::PRODUCER_ID_BYTES);
         Ok(Reply::Count(changed_count as u64))
     }
 }

@@ -24,7 +24,7 @@ impl State {
     /// not judge. From the first level of memory shortage on, at which new groups are refused, such a key is
     /// treated as one of the largest.
     pub(crate) fn restrict_undeclared(&mut self, key: &Bytes) {
-        let Some(mut restriction) = self.restriction.take_if(|it| !it.admits_groups) else {
+        let Some(mut restriction) = self.running.restriction.take_if(|it| !it.admits_groups) else {
             return;
         };
         let groups =
@@ -33,7 +33,7 @@ impl State {
         let room = WINDOW_ENTRIES.saturating_sub(unfinished.unwrap_or(0));
         restriction.closed_keys.insert(key.clone());
         restriction.intakes.entry(key.clone()).or_insert(Intake { pending: room, blocked: room });
-        self.restriction = Some(restriction);
+        self.running.restriction = Some(restriction);
     }
 
     /// Returns a refusal if the leader's memory restriction forbids the command, or any step of a transaction.
@@ -43,10 +43,10 @@ impl State {
         stamp: Stamp,
         command: &Command,
     ) -> Result<Option<Refusal>, Fault> {
-        if self.restriction.is_some() {
+        if self.running.restriction.is_some() {
             command.keys().try_for_each(|key| self.load_key(blocks, key))?;
         }
-        let Some(restriction) = &self.restriction else { return Ok(None) };
+        let Some(restriction) = &self.running.restriction else { return Ok(None) };
         let view = self.as_of(stamp);
         let mut demands = Vec::new();
         for step in command.with_steps() {
@@ -83,7 +83,7 @@ impl State {
     /// The refusal of a group read that would deliver nothing only because of the restriction. An empty
     /// reply would hide that, and a blocked reader would be woken again at once.
     pub(crate) fn check_intake(&self, stamp: Stamp, command: &Command) -> Option<Refusal> {
-        let restriction = self.restriction.as_ref()?;
+        let restriction = self.running.restriction.as_ref()?;
         let is_starved = match command {
             Command::ReadGroup(read) => is_starved(self.as_of(stamp), read, restriction),
             Command::Fetch(fetch) => is_starved(self.as_of(stamp), &fetch.as_read(), restriction),
@@ -94,7 +94,7 @@ impl State {
 
     /// Whether a command adds a request id to a stream that already remembers more than it guarantees.
     fn adds_surplus_id(&self, view: View<'_>, command: &Command, key: &[u8]) -> bool {
-        let stream = view.stream(key).filter(|it| it.idempotence.has_surplus());
+        let stream = view.find_stream(key).filter(|it| it.idempotence.has_surplus());
         command.has_lasting_id()
             && stream.is_some_and(|it| !self.is_repeated(it, command, view.now_ms()))
     }
@@ -107,7 +107,7 @@ impl State {
         command: &Command,
         key: &Bytes,
     ) -> Result<bool, Fault> {
-        let Some(stream) = view.stream(key) else { return Ok(false) };
+        let Some(stream) = view.find_stream(key) else { return Ok(false) };
         if let Command::Schedule(schedule) = command
             && let Some((timetable, name)) = stream.timetable.as_ref().zip(schedule.naming.name())
             && timetable.has_given_name(blocks, name)?

@@ -27,15 +27,15 @@ impl ApplyContext<'_> {
         ids_max: Option<u64>,
     ) -> Outcome {
         let now_ms = self.now_ms;
-        let stream = self.state.stream_mut(key).ok_or(Refusal::NoKey)?;
+        let stream = self.state.stream_mut(key)?.ok_or(Refusal::NoKey)?;
         let times = times_around(now_ms);
-        let has_times = stream.last_id == EntryId::MIN || times.contains(&stream.last_id.ms);
+        let has_times =
+            stream.meta.last_id == EntryId::MIN || times.contains(&stream.meta.last_id.ms);
         if changes.age_ms.is_some_and(|age_ms| age_ms > 0) && !has_times {
             return Err(Refusal::IdsAreNoTimes.into());
         }
-        stream.retention = stream.retention.changed_by(changes);
-        stream.changed.meta = true;
-        self.state.dirty.bytes += dirty::RECORD_BYTES;
+        stream.meta.change().retention = stream.meta.retention.changed_by(changes);
+        self.state.note_dirty_bytes(dirty::RECORD_BYTES);
         self.state.update_upkeep(key);
         match duration_ms.or(ids_max) {
             Some(_) => self.configure_producers(key, duration_ms, ids_max),
@@ -50,11 +50,11 @@ impl ApplyContext<'_> {
         let rules = self.state.rules;
         let trimming = self.trimming(key);
         let in_effect = self.state.listed(key).map(|it| self.state.at(now_ms).retention(it));
-        let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
+        let Some(stream) = self.state.stream_mut(key)? else { return Ok(Reply::Count(0)) };
         if in_effect != Some(retention) {
             return Ok(Reply::Count(0));
         }
-        let before = stream.length;
+        let before = stream.meta.length;
         if rules.has(Behaviour::AgeOfSingleEntries) {
             // The key may have another stream by now, so the leader's choice is only a bound.
             let cut = stream.retention_cut(blocks, retention, rules, now_ms)?;
@@ -67,9 +67,9 @@ impl ApplyContext<'_> {
         } else {
             stream.remove_blocks_below(blocks, from.min(stream.protected_from()), trimming)?;
         }
-        let removed = before - stream.length;
+        let removed = before - stream.meta.length;
         if removed > 0 {
-            self.state.dirty.bytes += dirty::RECORD_BYTES;
+            self.state.note_dirty_bytes(dirty::RECORD_BYTES);
             self.note_trimmed(key, removed);
         }
         Ok(Reply::Count(removed))
@@ -111,7 +111,7 @@ impl Stream {
             let last_removed = self.remove_from_section(blocks, &section, &ids, trimming)?;
             // As after XDEL: the lag of groups can no longer be told from the counters.
             if let Some(last_removed) = last_removed.filter(|_| leaves_gap) {
-                self.max_deleted_id = self.max_deleted_id.max(last_removed);
+                self.note_deleted(last_removed);
             }
         }
         Ok(())

@@ -3,8 +3,8 @@
 use crate::api::collection::CollectionRefusal;
 use crate::api::error::{Refusal, Stop, StringRefusal};
 use crate::api::settings::ValueLimits;
+use crate::data::values::charges::Charges;
 use crate::data::values::collection::size;
-use crate::data::values::key_value::Charges;
 use crate::shard::state::State;
 
 use super::context::ApplyContext;
@@ -59,12 +59,12 @@ impl ApplyContext<'_> {
     /// replaces.
     pub(super) fn check_room(&self, added: Charges, freed: Charges) -> Result<(), Stop> {
         let state = &*self.state;
-        let most = state.charges_max().max(state.charges).max(state.charges_granted);
+        let most = state.charges_max().max(state.charges).max(state.running.charges_granted);
         Ok(state.check_charges(state.charges + added - freed, most)?)
     }
 
     /// The bytes that a key now counts against the memory limits for strings and collections.
     pub(super) fn charges_of(&self, key: &[u8]) -> Charges {
-        self.state.stream(key).map(|it| it.charges(self.state.rules)).unwrap_or_default()
+        self.state.key(key).map(|it| it.charges(self.state.rules)).unwrap_or_default()
     }
 }

@@ -110,7 +110,7 @@ impl ApplyContext<'_> {
     /// Loads the evicted streams that a command names. Skips XADD, which loads its stream itself, and DEL,
     /// which needs no loaded stream.
     fn load_named(&mut self, command: &Command) -> Result<(), Fault> {
-        if self.state.evicted.len() == 0
+        if self.state.evicted_count() == 0
             || matches!(command, Command::Add(_) | Command::DeleteKeys { .. })
         {
             return Ok(());

@@ -91,8 +91,8 @@ impl ApplyContext<'_> {
                 due_ms = present.position.ms;
             }
         }
-        match self.state.stream(key) {
-            Some(stream) if stream.last_id == EntryId::MAX => {
+        match self.state.stream(key)? {
+            Some(stream) if stream.meta.last_id == EntryId::MAX => {
                 return Err(Refusal::IdsExhausted.into());
             }
             Some(_) => {}
@@ -137,7 +137,7 @@ impl ApplyContext<'_> {
             } else if self.skip_overlap(key, &mut record)? {
                 handled += 1;
             } else if self.append_scheduled(key, &mut record)? {
-                self.state.repeated_count += u64::from(record.repeat.is_some());
+                self.state.count(|it| it.repeated_count += u64::from(record.repeat.is_some()));
                 handled += 1;
             } else {
                 break;
@@ -219,7 +219,7 @@ impl ApplyContext<'_> {
         let Guard::NoOverlap { last_id: Some(last_id), skipped_count } = &mut record.guard else {
             return Ok(false);
         };
-        let Some(stream) = self.state.stream(key) else { return Ok(false) };
+        let Some(stream) = self.state.find_stream(key) else { return Ok(false) };
         let overlaps =
             stream.is_referenced(*last_id) && stream.still_contains(self.blocks, *last_id)?;
         *skipped_count += u64::from(overlaps);
@@ -242,7 +242,7 @@ impl ApplyContext<'_> {
                 .map(request),
         };
         // Bounds the bytes that the steps of many streams append in one log entry.
-        self.state.copied_bytes += record.fields_bytes() as u64;
+        self.state.running.copied_bytes += record.fields_bytes() as u64;
         match self.add(&add) {
             Ok(reply) => {
                 if let (Guard::NoOverlap { last_id, .. }, Reply::Added(id)) =
@@ -293,7 +293,7 @@ impl ApplyContext<'_> {
     }
 
     fn timetable(&self, key: &[u8]) -> Option<&Timetable> {
-        self.state.stream(key)?.timetable.as_deref()
+        self.state.find_stream(key)?.timetable.as_deref()
     }
 
     fn find_scheduled(&self, key: &[u8], name: &[u8]) -> Result<Option<Record>, Fault> {
@@ -307,15 +307,14 @@ impl ApplyContext<'_> {
         key: &[u8],
         change: impl FnOnce(&mut Timetable, &dyn Blocks) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
-        let Some(stream) = self.state.stream_mut(key) else { return Ok(()) };
+        let Some(stream) = self.state.find_stream_mut(key) else { return Ok(()) };
         let timetable = stream.timetable_mut();
         let before = charge_of(timetable);
         change(timetable, self.blocks)?;
         let after = charge_of(timetable);
-        let estimate = &mut self.state.dirty;
-        estimate.bytes += dirty::KEY_BYTES + after.bytes.saturating_sub(before.bytes);
-        estimate.parts += after.parts.saturating_sub(before.parts);
-        estimate.freed_bytes += after.freed_bytes - before.freed_bytes;
+        self.state.note_dirty_bytes(dirty::KEY_BYTES + after.bytes.saturating_sub(before.bytes));
+        self.state.note_dirty_parts(after.parts.saturating_sub(before.parts));
+        self.state.note_freed_bytes(after.freed_bytes - before.freed_bytes);
         self.state.update_timer(key);
         Ok(())
     }

@@ -11,8 +11,8 @@ impl ApplyContext<'_> {
     pub(super) fn set_settings(&mut self, settings: ShardSettings) -> Outcome {
         if settings.revision > self.state.settings.revision {
             self.state.settings = settings;
-            self.state.dirty.bytes += dirty::RECORD_BYTES;
-            self.state.dirty.parts += 1;
+            self.state.note_dirty_bytes(dirty::RECORD_BYTES);
+            self.state.note_dirty_parts(1);
         }
         Ok(Reply::Ok)
     }

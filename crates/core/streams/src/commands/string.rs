@@ -11,7 +11,7 @@ use crate::api::key::{ExpireCondition, ExpireTime};
 use crate::api::limits::{NAME_BYTES_MAX, STRING_BYTES_MAX};
 use crate::api::reply::Reply;
 use crate::api::string::{Condition, Expiry, Extension, SetReply, StringCommand};
-use crate::data::values::key_value::Charges;
+use crate::data::values::charges::Charges;
 use crate::data::values::string::integer;
 
 use super::context::{ApplyContext, Outcome};
@@ -68,7 +68,7 @@ impl ApplyContext<'_> {
         for (key, _) in pairs {
             is_met &= match condition {
                 // NX replaces nothing, so a key of another type counts as any existing one.
-                Condition::Missing => self.state.stream(key).is_none(),
+                Condition::Missing => self.state.key(key).is_none(),
                 _ => condition.is_met_by(self.string(key)?),
             };
         }
@@ -200,7 +200,7 @@ impl ApplyContext<'_> {
 
     /// The time until a key expires; `None` if it never does.
     fn lifetime_ms(&self, key: &[u8]) -> Option<i64> {
-        let left_ms = self.state.stream(key)?.expires_ms?.saturating_sub(self.now_ms);
+        let left_ms = self.state.key(key)?.expires_ms.get()?.saturating_sub(self.now_ms);
         Some(i64::try_from(left_ms).unwrap_or(i64::MAX))
     }
 }

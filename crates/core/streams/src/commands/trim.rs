@@ -36,11 +36,11 @@ impl ApplyContext<'_> {
         let trim = self.in_effect(key, trim);
         self.check_trim(key, &trim, 0)?;
         let trimming = self.trimming(key);
-        let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
+        let Some(stream) = self.state.stream_mut(key)? else { return Ok(Reply::Count(0)) };
         let trimmed = stream.trim(self.blocks, &trim, trimming)?;
         if trimmed > 0 {
             self.note_trimmed(key, trimmed);
-            self.state.dirty.bytes += dirty::RECORD_BYTES;
+            self.state.note_dirty_bytes(dirty::RECORD_BYTES);
         }
         Ok(Reply::Count(trimmed))
     }
@@ -114,7 +114,7 @@ impl Stream {
         let Keep::From(from) = keep else { return keep };
         let Some(last_removed) = from.previous() else { return keep };
         let blocking = self.groups_up_to(Criterion::Blocking, last_removed).map(|(_, group)| group);
-        let has_passed = blocking.filter(|group| group.last_id >= last_removed);
+        let has_passed = blocking.filter(|group| group.meta.last_id >= last_removed);
         let blocked = has_passed.filter_map(|group| group.first_blocked_below(from));
         Keep::From(blocked.min().unwrap_or(from))
     }
@@ -123,7 +123,8 @@ impl Stream {
     /// because only whole blocks are removed.
     pub(crate) fn is_untouched_after_append(&self, trim: &Trim) -> bool {
         let Some(head @ Section::Block(_)) = self.head() else { return false };
-        trim.references == References::Keep && trim.decide(&head, self.length + 1, 0) == Head::Keep
+        trim.references == References::Keep
+            && trim.decide(&head, self.meta.length + 1, 0) == Head::Keep
     }
 
     /// Trims the stream. Returns the number of entries removed.
@@ -136,15 +137,17 @@ impl Stream {
         if trim.references != References::Keep {
             return self.trim_by_entry(blocks, trim, trimming);
         }
-        let before = self.length;
-        while let Some(head) = self.head().filter(|head| !trim.keeps(head.first(), self.length)) {
-            let removed = before - self.length;
-            let is_whole = trim.decide(&head, self.length, removed) == Head::Remove;
+        let before = self.meta.length;
+        while let Some(head) =
+            self.head().filter(|head| !trim.keeps(head.first(), self.meta.length))
+        {
+            let removed = before - self.meta.length;
+            let is_whole = trim.decide(&head, self.meta.length, removed) == Head::Remove;
             if is_whole && self.remove_page(&head, trimming) {
                 continue;
             }
             let span = self.first_span(blocks, &head)?;
-            match trim.decide(&Section::Block(span), self.length, removed) {
+            match trim.decide(&Section::Block(span), self.meta.length, removed) {
                 Head::Keep => break,
                 Head::Remove => self.remove_block(blocks, &span, trimming)?,
                 Head::RemovePart => {
@@ -153,7 +156,7 @@ impl Stream {
                 }
             }
         }
-        Ok(before - self.length)
+        Ok(before - self.meta.length)
     }
 
     /// Removes a section without reading it, if it is a folded index page whose summary suffices to
@@ -181,7 +184,7 @@ impl Stream {
 
     pub(super) fn record_trimmed(&mut self, id: EntryId, trimming: Trimming) {
         if trimming.rules.has(Behaviour::RecordedTrims) {
-            self.max_trimmed_id = self.max_trimmed_id.max(Some(id));
+            self.meta.change().max_trimmed_id = self.meta.max_trimmed_id.max(Some(id));
         }
     }
 
@@ -194,7 +197,7 @@ impl Stream {
     ) -> Result<(), Fault> {
         let first = head.first();
         let last = head.last();
-        let mut length = self.length;
+        let mut length = self.meta.length;
         let mut cut = 0u128;
         let mut first_left = None;
         let mut last_removed = None;

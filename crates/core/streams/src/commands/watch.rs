@@ -20,16 +20,11 @@ impl ApplyContext<'_> {
 impl State {
     /// The WATCH number of a key. Assigns a new number if the key has none. `None` if the key doesn't exist.
     fn watch(&mut self, key: &Bytes) -> Option<u64> {
-        let stream = self.stream(key)?;
-        if stream.watched.is_some() {
-            return stream.watched;
-        }
-        let number = self.stream_next;
-        self.stream_next += 1;
-        let stream = self.stream_mut(key)?;
-        stream.watched = Some(number);
-        stream.changed.watch = true;
-        self.dirty.bytes += dirty::KEY_BYTES;
-        Some(number)
+        self.key(key)?.watched.get().or_else(|| {
+            let number = Some(self.take_number().0);
+            self.key_mut(key)?.watched.set(number);
+            self.note_dirty_bytes(dirty::KEY_BYTES);
+            number
+        })
     }
 }

@@ -28,7 +28,7 @@ impl ApplyContext<'_> {
             let Some(stream) = self.state.numbered_mut(lost.stream) else { continue };
             stream.write_off(self.blocks, lost, &entries, losses)?;
             count += entries.count;
-            self.state.dirty.bytes += dirty::RECORD_BYTES;
+            self.state.note_dirty_bytes(dirty::RECORD_BYTES);
             self.events.push(Event::Deleted { key: entries.key });
         }
         Ok(Reply::Count(count))
@@ -45,7 +45,7 @@ impl State {
     ) -> Result<Option<LostEntries>, Fault> {
         let Some(key) = self.listed_as(lost.stream).map(Listed::to_key) else { return Ok(None) };
         self.load_key(blocks, &key)?;
-        let Some(stream) = self.stream(&key) else { return Ok(None) };
+        let Some(stream) = self.find_stream(&key) else { return Ok(None) };
         let sections = stream.sections_of(blocks, lost)?;
         let count = sections.iter().map(Section::live).sum();
         let ends = sections.first().zip(sections.last());
@@ -86,7 +86,7 @@ impl Stream {
     ) -> Result<(), Fault> {
         // As after XDEL: the lag of groups can no longer be told from the counters.
         if self.first_id() < entries.first {
-            self.max_deleted_id = self.max_deleted_id.max(entries.last);
+            self.note_deleted(entries.last);
         }
         self.lose_unreadable(entries, losses);
         for section in self.sections_of(blocks, lost)? {

@@ -87,7 +87,8 @@ impl Stream {
     /// The stream's stored times that lie beyond the limits of `clamp`. Pending entries are searched
     /// from the latest end of the claim order, so the cost grows with those that are found.
     pub(crate) fn times_ahead(&self, clamp: Clamp) -> impl Iterator<Item = StoredTime> {
-        let touched = self.touched_ms.filter(|ms| *ms > clamp.past_ms).map(|_| StoredTime::Touched);
+        let touched =
+            self.touched_ms.get().filter(|ms| *ms > clamp.past_ms).map(|_| StoredTime::Touched);
         let additions = self.idempotence.times();
         let additions = additions.filter(move |(_, added_ms)| *added_ms > clamp.past_ms);
         let additions = additions.map(|(number, _)| StoredTime::Addition(number));
@@ -98,11 +99,10 @@ impl Stream {
     pub(crate) fn clamp(&mut self, time: &StoredTime, Clamp { now_ms, .. }: Clamp) {
         match time {
             StoredTime::Touched => {
-                self.touched_ms = Some(now_ms);
-                self.changed.touched = true;
+                self.touched_ms.set(Some(now_ms));
             }
             StoredTime::Addition(number) => {
-                self.idempotence.set_added_ms(*number, now_ms);
+                self.idempotence.change().set_added_ms(*number, now_ms);
             }
             StoredTime::Consumer { group, number } => {
                 if let Some(group) = self.group_mut(group) {
@@ -120,9 +120,13 @@ impl Stream {
             }
             StoredTime::Group { group } => {
                 if let Some(group) = self.group_mut(group) {
-                    group.grace = None;
-                    group.calls.iter_mut().for_each(|it| it.worked_ms = it.worked_ms.min(now_ms));
-                    group.changed = true;
+                    group.meta.change().grace = None;
+                    group
+                        .meta
+                        .change()
+                        .calls
+                        .iter_mut()
+                        .for_each(|it| it.worked_ms = it.worked_ms.min(now_ms));
                 }
             }
             StoredTime::Pending { group, id } => {
@@ -136,7 +140,7 @@ impl Stream {
     /// Clears each consumer's `seen_by_leader_ms`, which only the leader knows, if it lies after
     /// `now_ms`.
     pub(crate) fn forget_sightings_after(&mut self, now_ms: u64) {
-        for group in self.body.iter_mut().flat_map(|body| body.groups.values_mut()) {
+        for group in self.groups.values_mut() {
             let ahead = group.consumers.iter().filter(|(_, it)| it.seen_by_leader_ms > now_ms);
             for number in Vec::from_iter(ahead.map(|(number, _)| *number)) {
                 if let Some(consumer) = group.consumers.get_unstored_mut(&number) {
@@ -158,8 +162,9 @@ impl Group {
         let deliveries = deliveries
             .filter(move |(_, ms)| **ms > clamp.past_ms)
             .map(|(place, _)| StoredTime::Delivery { group: name.clone(), place: *place });
-        let is_ahead = self.grace.as_ref().is_some_and(|grace| grace.until_ms > clamp.retry_ms)
-            || self.calls.as_ref().is_some_and(|calls| calls.worked_ms > clamp.past_ms);
+        let is_ahead =
+            self.meta.grace.as_ref().is_some_and(|grace| grace.until_ms > clamp.retry_ms)
+                || self.meta.calls.as_ref().is_some_and(|calls| calls.worked_ms > clamp.past_ms);
         consumers
             .chain(is_ahead.then(|| StoredTime::Group { group: name.clone() }))
             .chain(deliveries)

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use super::blocks::index_entry::BlockMeta;
 use super::groups::group::{Group, GroupBytes};
 use super::heap::{HeapBytes, SHARING_BYTES, forest_bytes, free_if_empty};
-use super::stream::{Body, Counted, Stream};
-use super::values::key_value::KeyValue;
+use super::stream::{Counted, Stream};
 use crate::api::limits::PAGE_BLOCKS;
 use crate::api::memory::{Footprint, MemoryKind};
 use crate::api::request_size::policy_bytes;
+use crate::data::key::{Key, KeyValue};
 
 /// The memory of a full page of the index.
 const PAGE_BYTES: usize = PAGE_BLOCKS as usize * size_of::<(EntryId, BlockMeta)>();
@@ -19,46 +19,46 @@ const PAGE_BYTES: usize = PAGE_BLOCKS as usize * size_of::<(EntryId, BlockMeta)>
 /// The size of the key of a checkpoint's part.
 const PART_KEY_BYTES: usize = 32;
 
-impl Stream {
+impl Key {
     /// The key's memory usage when it was last measured.
     pub(crate) fn footprint(&self) -> Footprint {
-        let kind = match self.value {
-            None => MemoryKind::Keys,
-            Some(KeyValue::String(_)) => MemoryKind::Strings,
-            Some(KeyValue::Collection(_)) => MemoryKind::Collections,
+        let (of_stream, kind) = match self.value() {
+            KeyValue::Stream(stream) => (stream.counted.whole, MemoryKind::Keys),
+            KeyValue::String(_) => (Footprint::default(), MemoryKind::Strings),
+            KeyValue::Collection(_) => (Footprint::default(), MemoryKind::Collections),
         };
-        self.counted.whole.with(kind, self.counted_bytes)
+        of_stream.with(kind, self.counted_bytes)
     }
 
     /// Measures from scratch the memory usage of a key that was loaded, copied or restored, including all its
     /// groups.
     pub(crate) fn count_anew(&mut self) {
-        if let Some(body) = &mut self.body {
-            body.groups.values_mut().for_each(|group| group.counted = None);
-            let changed_groups = body.groups.keys().cloned().collect();
-            body.counted = Counted { changed_groups, ..Counted::default() };
+        if let Some(stream) = self.stream_mut() {
+            stream.groups.values_mut().for_each(|group| group.counted = None);
+            let changed_groups = stream.groups.keys().cloned().collect();
+            stream.counted = Counted { changed_groups, ..Counted::default() };
         }
         self.recount();
     }
 
-    /// Brings [`Stream::footprint`] up to date.
+    /// Brings [`Key::footprint`] up to date.
     pub(crate) fn recount(&mut self) {
-        let value_bytes = match &self.value {
-            None => 0,
-            Some(KeyValue::String(value)) => SHARING_BYTES + value.len(),
-            Some(KeyValue::Collection(it)) => size_of_val(&**it) + it.heap_bytes(),
+        let value_bytes = match self.value() {
+            KeyValue::Stream(_) => 0,
+            KeyValue::String(value) => SHARING_BYTES + value.len(),
+            KeyValue::Collection(it) => size_of_val(&**it) + it.heap_bytes(),
         };
-        self.counted_bytes = size_of::<Self>() + SHARING_BYTES + self.key.len() + value_bytes;
-        self.changed.uncounted = false;
-        self.index_groups();
-        if let Some(body) = &mut self.body {
-            body.recount();
+        self.counted_bytes = size_of::<Self>() + SHARING_BYTES + self.name().len() + value_bytes;
+        self.is_uncounted = false;
+        if let Some(stream) = self.stream_mut() {
+            stream.recount();
         }
     }
 }
 
-impl Body {
+impl Stream {
     fn recount(&mut self) {
+        self.index_groups();
         for name in std::mem::take(&mut self.counted.changed_groups) {
             if let Some(group) = self.groups.get_mut(&name).filter(|it| it.counted.is_none()) {
                 self.counted.groups = self.counted.groups + group.count(&name).into();
@@ -104,7 +104,7 @@ impl Group {
     fn count(&mut self, name: &[u8]) -> GroupBytes {
         free_if_empty(&mut self.owners);
         self.order.iter_mut().for_each(|order| order.free_empty_trees());
-        let policy = self.policy.as_deref().map_or(0, |it| size_of_val(it) + policy_bytes(it));
+        let policy = self.meta.policy.as_deref().map_or(0, |it| size_of_val(it) + policy_bytes(it));
         let own = SHARING_BYTES + name.len() + policy + self.delivery_times.heap_bytes();
         let consumers = self.consumers.heap_bytes()
             + self.names.heap_bytes()
@@ -115,7 +115,7 @@ impl Group {
             + self.removed_order.heap_bytes()
             + self.owners.heap_bytes()
             + forest_bytes::<EntryId>(self.owners.len(), self.counts.owned as usize)
-            + self.calls.heap_bytes()
+            + self.meta.calls.heap_bytes()
             + self.reasons.heap_bytes();
         *self.counted.insert(GroupBytes {
             own,

@@ -100,7 +100,7 @@ impl Stream {
         let age_ms = limits.age_ms.filter(|_| !rules.has(Behaviour::AgeOfSingleEntries));
         let protected = self.protected_from();
         let allows = |length, bytes| limits.allows_leaving(length, bytes);
-        let mut length = self.length;
+        let mut length = self.meta.length;
         let mut bytes = self.blocks_bytes();
         let mut cut = None;
         let mut step = StepLimit::under(rules);
@@ -113,7 +113,7 @@ impl Stream {
             let may_go = (is_old || allows(length_behind, bytes_behind)) && last_ever < protected;
             // After XSETID, the greatest id of a page need not be that of its last block.
             if let Section::Page(page) = section
-                && (!may_go || self.rewound)
+                && (!may_go || self.meta.rewound)
             {
                 if section.first() >= protected || !allows(length - 1, bytes.saturating_sub(1)) {
                     break;
@@ -154,6 +154,6 @@ impl Stream {
 
     /// Whether the leader has to look after the stream as time passes.
     pub(crate) fn needs_upkeep(&self) -> bool {
-        self.retention.is_set() || self.least(Criterion::Upkeep).is_some()
+        self.meta.retention.is_set() || self.least(Criterion::Upkeep).is_some()
     }
 }

@@ -11,8 +11,7 @@
 //! trimming. When all entries of the open block are deleted, the block before it stays sealed here,
 //! however small it is; and a block that an exact MINID empties is removed at once.
 
-use std::ops::{Deref, DerefMut};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use base::EntryId;
 use bytes::Bytes;
@@ -25,6 +24,8 @@ use crate::api::reply::EntryRef;
 use crate::api::rules::{Behaviour, Rules};
 use crate::api::settings::ShardSettings;
 use crate::api::texts::Texts;
+use crate::data::groups::group::GroupMeta;
+use crate::data::tracked::{Tracked, TrackedNumber};
 
 use super::blocks::block::{Block, Blocks, RawEntry};
 use super::blocks::deletions::Deletions;
@@ -40,33 +41,6 @@ use super::idempotence::Idempotence;
 use super::part_key;
 use super::steps::CountedMap;
 use super::timetable::Timetable;
-use super::values::key_value::KeyValue;
-
-/// What changed in a stream since the last checkpoint. Each `ChunkMap` tracks its own changes.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Changed {
-    /// Whether this stream is already in the state's list of changed streams.
-    pub(crate) listed: bool,
-    /// Whether the stream has changed since its memory usage was last measured.
-    pub(crate) uncounted: bool,
-    pub(crate) meta: bool,
-    pub(crate) tail: bool,
-    /// Whether a checkpoint contains the stream. `tail_stored` says whether one contains its open block.
-    pub(crate) stored: bool,
-    pub(crate) tail_stored: bool,
-    /// Whether the expiry time changed. `expiry_stored` says whether a checkpoint contains an expiry
-    /// time.
-    pub(crate) expiry: bool,
-    pub(crate) expiry_stored: bool,
-    /// Whether `Stream::watched` changed. `watch_stored` says whether a checkpoint contains a value of
-    /// it.
-    pub(crate) watch: bool,
-    pub(crate) watch_stored: bool,
-    /// Whether [`Stream::touched_ms`] changed. `touched_stored` says whether a checkpoint contains a
-    /// value of it.
-    pub(crate) touched: bool,
-    pub(crate) touched_stored: bool,
-}
 
 /// The changes of a stream's blocks and groups that the next checkpoint has to save.
 #[derive(Clone, Debug, Default)]
@@ -87,7 +61,7 @@ pub(crate) struct Unsaved {
     pub(crate) dropped_prefixes: Vec<Bytes>,
 }
 
-/// The memory of a stream's body, when it was last counted: see [`super::footprint`].
+/// The memory of a stream, when it was last counted: see [`super::footprint`].
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counted {
     pub(crate) whole: Footprint,
@@ -108,28 +82,9 @@ impl Counted {
     }
 }
 
-/// The record of a key: a stream, or the holder of a string or a collection. It dereferences to its
-/// [`Body`], which is allocated at its first change, so strings and collections don't pay for one.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Stream {
-    pub(crate) number: StreamNumber,
-    pub(crate) key: Bytes,
-    /// The last millisecond at which the stream exists.
-    pub(crate) expires_ms: Option<u64>,
-    /// The number that WATCH returned for the stream, if the stream hasn't changed since.
-    pub(crate) watched: Option<u64>,
-    /// The string or collection that the key holds; `None` if the key is a stream. See
-    /// [`super::values::key_value`].
-    pub(crate) value: Option<KeyValue>,
-    pub(crate) changed: Changed,
-    /// The memory of the record and its value, when it was last counted.
-    pub(crate) counted_bytes: usize,
-    pub(crate) body: Option<Box<Body>>,
-}
-
-/// What only streams have.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Body {
+/// What a checkpoint saves of a stream in the first part of its key.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct StreamMeta {
     pub(crate) length: u64,
     pub(crate) last_id: EntryId,
     pub(crate) max_deleted_id: EntryId,
@@ -139,41 +94,36 @@ pub(crate) struct Body {
     /// Whether XSETID ever moved `last_id` back, or under rules V13 `max_deleted_id`. If it didn't,
     /// an id that was ever in the stream and lies in a block without deletions still exists.
     pub(crate) rewound: bool,
+    pub(crate) block_next: u64,
+    pub(crate) group_next: u64,
+    pub(crate) retention: Retention,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Stream {
+    /// The number and the name of the stream's [`Key`](super::key::Key), which sets them.
+    pub(crate) number: StreamNumber,
+    pub(crate) key: Bytes,
+    pub(crate) meta: Tracked<StreamMeta>,
     pub(crate) index: Index,
     pub(crate) resident: Residents,
-    pub(crate) tail: Option<Tail>,
-    pub(crate) block_next: u64,
+    pub(crate) tail: Tracked<Option<Tail>>,
+    /// Whether a checkpoint contains an open block.
+    pub(crate) has_stored_tail: bool,
     pub(crate) groups: CountedMap<Bytes, Group>,
-    pub(crate) group_next: u64,
     /// `None` while the stream has few groups.
     pub(crate) group_index: Option<Box<GroupIndex>>,
     /// Tracks the groups that have MAXBACKLOG. `None` only if no group has it.
     pub(crate) bounds: Option<Box<Bounds>>,
-    pub(crate) idempotence: Idempotence,
-    pub(crate) retention: Retention,
+    pub(crate) idempotence: Tracked<Idempotence>,
     /// For a stream under a key prefix with IDLE-MS: the shard clock when the stream last got an entry,
     /// a new last id or its key. `None` if the time in `last_id` already gives that time, as it mostly
     /// does.
-    pub(crate) touched_ms: Option<u64>,
+    pub(crate) touched_ms: TrackedNumber,
     /// The scheduled entries; `None` until the first is scheduled.
     pub(crate) timetable: Option<Box<Timetable>>,
     pub(crate) unsaved: Unsaved,
     pub(crate) counted: Counted,
-}
-
-impl Deref for Stream {
-    type Target = Body;
-
-    fn deref(&self) -> &Body {
-        static EMPTY: LazyLock<Body> = LazyLock::new(Body::default);
-        self.body.as_deref().unwrap_or_else(|| &EMPTY)
-    }
-}
-
-impl DerefMut for Stream {
-    fn deref_mut(&mut self) -> &mut Body {
-        self.body.get_or_insert_default()
-    }
 }
 
 impl Unsaved {
@@ -187,18 +137,6 @@ impl Unsaved {
 }
 
 impl Stream {
-    pub(crate) fn is_expired(&self, now_ms: u64) -> bool {
-        self.expires_ms.is_some_and(|last_ms| now_ms > last_ms)
-    }
-
-    /// Gives a stream the index of its sealed blocks.
-    pub(crate) fn with_index(mut self, index: Index) -> Self {
-        if index.totals().blocks > 0 {
-            self.index = index;
-        }
-        self
-    }
-
     pub(crate) fn has_scheduled(&self) -> bool {
         self.timetable.as_ref().is_some_and(|timetable| timetable.entries.len() > 0)
     }
@@ -272,7 +210,7 @@ impl Stream {
         mut visit: impl FnMut(&RawEntry<'_>) -> bool,
     ) -> Result<(), Fault> {
         let sealed;
-        let entries = match (span.sealed, &self.tail) {
+        let entries = match (span.sealed, &*self.tail) {
             (Some(number), _) => {
                 sealed = self.block(blocks, number)?;
                 sealed.entries()
@@ -333,7 +271,9 @@ impl Stream {
     pub(crate) fn still_contains(&self, blocks: &dyn Blocks, id: EntryId) -> Result<bool, Fault> {
         match self.locate(blocks, id)? {
             None => Ok(false),
-            Some(span) if span.is_edge(id) || span.deletions.is_none() && !self.rewound => Ok(true),
+            Some(span) if span.is_edge(id) || span.deletions.is_none() && !self.meta.rewound => {
+                Ok(true)
+            }
             Some(span) => Ok(self.find_in(blocks, &span, id, |_| ())?.is_some()),
         }
     }
@@ -348,23 +288,22 @@ impl Stream {
     ) -> bool {
         self.raise_ahead_counts(id);
         let last_bytes = self.tail.as_ref().map_or(0, |tail| tail.open.bytes_count());
-        let sealed = match &self.tail {
+        let sealed = match &*self.tail {
             Some(tail) if tail.is_full_for(id, fields, settings) => self.seal(),
             _ => false,
         };
-        match &mut self.tail {
+        match self.tail.change() {
             Some(tail) => tail.push(id, fields),
             None => {
-                let number = BlockNumber(self.block_next);
-                self.block_next += 1;
-                self.tail = Some(Tail::with_first(number, id, fields, last_bytes));
+                let number = BlockNumber(self.meta.block_next);
+                self.meta.change().block_next += 1;
+                *self.tail.change() = Some(Tail::with_first(number, id, fields, last_bytes));
             }
         }
-        self.length += 1;
-        self.entries_added = self.entries_added.saturating_add(1);
-        self.last_id = id;
-        self.changed.tail = true;
-        self.changed.meta = true;
+        let meta = self.meta.change();
+        meta.length += 1;
+        meta.entries_added = meta.entries_added.saturating_add(1);
+        meta.last_id = id;
         if rules.has(Behaviour::LargeEntriesSeal) && Tail::is_filled_by(fields, settings) {
             return self.seal();
         }
@@ -373,7 +312,7 @@ impl Stream {
 
     /// Seals the open block. Returns whether there was one.
     pub(crate) fn seal(&mut self) -> bool {
-        let Some(tail) = self.tail.take() else { return false };
+        let Some(tail) = self.tail.change().take() else { return false };
         let block = Arc::new(tail.open.seal());
         let mut entry = IndexEntry::of_block(tail.number, &block);
         entry.meta.live = tail.live;
@@ -381,17 +320,14 @@ impl Stream {
         self.index.insert(entry);
         self.resident.insert(tail.number, block);
         self.unsaved.sealed.push(tail.number);
-        self.changed.tail = true;
         true
     }
 
     /// Removes a block with all its entries.
     pub(crate) fn drop_span(&mut self, blocks: &dyn Blocks, span: &Span) -> Result<(), Fault> {
-        self.changed.meta = true;
-        self.length -= u64::from(span.live);
+        self.meta.change().length -= u64::from(span.live);
         let Some(number) = span.sealed else {
-            self.tail = None;
-            self.changed.tail = true;
+            *self.tail.change() = None;
             return Ok(());
         };
         self.unfold_block(blocks, span.base)?;
@@ -423,25 +359,23 @@ impl Stream {
         let count = u16::try_from(positions.count_ones()).expect("a bitmap has 128 bits");
         let bits = positions | span.deletions.map_or(0, |deletions| deletions.bits);
         let deletions = Some(Deletions { bits, first, last });
-        self.length -= u64::from(count);
-        self.changed.meta = true;
+        self.meta.change().length -= u64::from(count);
         if span.sealed.is_some() {
             self.unfold_block(blocks, span.base)?;
             let mut entry = self.index.get(span.base).expect("the block's entry is loose");
             entry.meta.live -= count;
             entry.deletions = deletions;
             self.index.insert(entry);
-        } else if let Some(tail) = &mut self.tail {
+        } else if let Some(tail) = self.tail.change() {
             tail.live -= count;
             tail.deletions = deletions;
-            self.changed.tail = true;
         }
         Ok(())
     }
 
     /// The group with this name, for changing it. The group is added to the list of changed groups.
     pub(crate) fn group_mut(&mut self, name: &[u8]) -> Option<&mut Group> {
-        let Body { groups, unsaved, counted, bounds, group_index, .. } = &mut **self;
+        let Self { groups, unsaved, counted, bounds, group_index, .. } = self;
         let (name, group) = groups.range_mut::<[u8], _>((bound(name), bound(name))).next()?;
         unsaved.list_group(name, group);
         counted.note_change(name, group);
@@ -468,11 +402,11 @@ impl Stream {
 
     pub(crate) fn add_group(&mut self, name: &[u8], last_id: EntryId, entries_read: Option<u64>) {
         let name = Bytes::copy_from_slice(name);
-        let number = GroupNumber(self.group_next);
-        self.group_next += 1;
-        let group = Group { number, last_id, entries_read, changed: true, ..Group::default() };
+        let number = GroupNumber(self.meta.group_next);
+        self.meta.change().group_next += 1;
+        let meta = Tracked::unsaved(GroupMeta { last_id, entries_read, ..GroupMeta::default() });
+        let group = Group { number, meta, ..Group::default() };
         self.counted.changed_groups.push(name.clone());
-        self.changed.meta = true;
         self.groups.insert(name.clone(), group);
         self.group_mut(&name);
     }
@@ -486,14 +420,13 @@ impl Stream {
             let prefix = part_key::group_prefix(self.number, group.number);
             self.unsaved.dropped_prefixes.push(prefix);
         }
-        self.changed.meta = true;
         true
     }
 
     /// Records that XSETID moved `last_id` or `max_deleted_id` back, so that deleted ids may be used
     /// again or be unknown. Pending entries that were marked as deleted return to the claim order.
     pub(crate) fn rewind(&mut self) {
-        self.rewound = true;
+        self.meta.change().rewound = true;
         // The index relies on ids below the first entry never being used again.
         self.drop_group_index();
         let marked = self.groups.iter().filter(|(_, group)| group.has_marked_deleted());
@@ -505,28 +438,35 @@ impl Stream {
         }
     }
 
+    /// Records that entries up to this id were deleted from the middle of the stream.
+    pub(crate) fn note_deleted(&mut self, id: EntryId) {
+        self.meta.change().max_deleted_id = self.meta.max_deleted_id.max(id);
+    }
+
     /// Whether an entry was deleted by id at or after `from`.
     pub(crate) fn has_tombstone_from(&self, from: EntryId) -> bool {
-        self.length > 0 && self.max_deleted_id != EntryId::MIN && from <= self.max_deleted_id
+        self.meta.length > 0
+            && self.meta.max_deleted_id != EntryId::MIN
+            && from <= self.meta.max_deleted_id
     }
 
     /// How many entries were ever added up to this id, if that is known.
     pub(crate) fn added_up_to(&self, id: EntryId) -> Option<u64> {
-        if self.entries_added == 0 {
+        if self.meta.entries_added == 0 {
             return Some(0);
         }
-        if self.length == 0 && id <= self.last_id {
-            return Some(self.entries_added);
+        if self.meta.length == 0 && id <= self.meta.last_id {
+            return Some(self.meta.entries_added);
         }
-        if id != EntryId::MIN && id < self.max_deleted_id || id > self.last_id {
+        if id != EntryId::MIN && id < self.meta.max_deleted_id || id > self.meta.last_id {
             return None;
         }
-        if id == self.last_id {
-            return Some(self.entries_added);
+        if id == self.meta.last_id {
+            return Some(self.meta.entries_added);
         }
         let first = self.first_id();
-        let whole = self.max_deleted_id == EntryId::MIN || self.max_deleted_id < first;
-        let before_first = self.entries_added.saturating_sub(self.length);
+        let whole = self.meta.max_deleted_id == EntryId::MIN || self.meta.max_deleted_id < first;
+        let before_first = self.meta.entries_added.saturating_sub(self.meta.length);
         match id.cmp(&first) {
             std::cmp::Ordering::Less if whole => Some(before_first),
             std::cmp::Ordering::Equal if whole => Some(before_first.saturating_add(1)),
@@ -536,18 +476,18 @@ impl Stream {
 
     /// How many entries a group has yet to read, if that is known.
     pub(crate) fn lag(&self, group: &Group) -> Option<u64> {
-        if self.entries_added == 0 || self.length == 0 {
+        if self.meta.entries_added == 0 || self.meta.length == 0 {
             return Some(0);
         }
         let first = self.first_id();
-        if group.last_id < first && self.max_deleted_id < first {
-            return Some(self.length);
+        if group.meta.last_id < first && self.meta.max_deleted_id < first {
+            return Some(self.meta.length);
         }
-        let read = match group.entries_read {
-            Some(read) if !self.has_tombstone_from(group.last_id) => read,
-            _ => self.added_up_to(group.last_id)?,
+        let read = match group.meta.entries_read {
+            Some(read) if !self.has_tombstone_from(group.meta.last_id) => read,
+            _ => self.added_up_to(group.meta.last_id)?,
         };
-        Some(self.entries_added.saturating_sub(read))
+        Some(self.meta.entries_added.saturating_sub(read))
     }
 }
 

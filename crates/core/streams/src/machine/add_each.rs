@@ -17,7 +17,7 @@ use crate::data::blocks::block::Blocks;
 use crate::shard::dirty;
 use crate::shard::state::State;
 
-use super::step::Applied;
+use super::step::Done;
 
 impl State {
     pub(super) fn add_each(
@@ -25,7 +25,7 @@ impl State {
         blocks: &dyn Blocks,
         stamp: Stamp,
         appends: &Appends,
-    ) -> Result<Applied, Fault> {
+    ) -> Result<Done, Fault> {
         self.clock = self.clock.max(stamp);
         let mut ready: PerKey<_> =
             appends.keys().iter().map(|key| self.ready_stream(key)).collect();
@@ -57,22 +57,22 @@ impl State {
         }
         self.touch_changed(&events);
         if refusals.is_empty() {
-            return Ok(Applied { reply: Reply::Ids(ids), events });
+            return Ok(Done { reply: Reply::Ids(ids), events });
         }
         let mut replies = Vec::from_iter(ids.into_iter().map(Reply::Added));
         refusals.into_iter().for_each(|(turn, refusal)| replies.insert(turn, refusal));
-        Ok(Applied { reply: Reply::Transaction(replies), events })
+        Ok(Done { reply: Reply::Transaction(replies), events })
     }
 
     /// The number of a key's stream, if an append to it needs no further check. The stream must be in memory,
     /// not expired, not closed by the leader's restriction and not watched, and must have no `bounds`.
     fn ready_stream(&self, key: &Bytes) -> Option<StreamNumber> {
-        let stream = self.loaded(key)?;
-        let needs_check = stream.value.is_some()
-            || stream.is_expired(self.clock.now_ms)
+        let found = self.loaded_key(key)?;
+        let stream = found.stream()?;
+        let needs_check = found.is_expired(self.clock.now_ms)
             || stream.bounds.is_some()
-            || self.restriction.as_ref().is_some_and(|it| it.closed_keys.contains(key))
-            || stream.watched.is_some()
+            || self.running.restriction.as_ref().is_some_and(|it| it.closed_keys.contains(key))
+            || found.watched.get().is_some()
             || key.len() > NAME_BYTES_MAX;
         (!needs_check).then_some(stream.number)
     }
@@ -93,11 +93,11 @@ impl State {
         if trim.is_some_and(|trim| !stream.is_untouched_after_append(&trim)) {
             return None;
         }
-        let id = next_id(stream.last_id, now_ms, AddId::Auto).ok()?;
+        let id = next_id(stream.meta.last_id, now_ms, AddId::Auto).ok()?;
         if stream.append(id, fields, &settings, rules) {
-            self.dirty.parts += dirty::SEALED_BLOCK_PARTS;
+            self.note_dirty_parts(dirty::SEALED_BLOCK_PARTS);
         }
-        self.dirty.bytes += dirty::ADDED_ENTRY_BYTES + fields.encoded_bytes();
+        self.note_dirty_bytes(dirty::ADDED_ENTRY_BYTES + fields.encoded_bytes());
         Some(id)
     }
 }

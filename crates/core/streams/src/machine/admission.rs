@@ -21,7 +21,6 @@ use crate::api::rules::Behaviour;
 use crate::api::scripting::{Effect, Script};
 use crate::commands::restriction::{SCRIPT_GROUPS_MAX, WINDOW_ENTRIES};
 use crate::data::groups::group::Group;
-use crate::shard::listed::Listed;
 use crate::shard::state::State;
 
 /// A group may have this many pending entries at any memory level, so that no queue stands still.
@@ -73,11 +72,11 @@ impl State {
     /// The memory of the evicted streams that a command loads. This memory never causes a refusal, since a
     /// refused command loads the streams too.
     fn loaded_bytes(&self, command: &Command) -> u64 {
-        if self.evicted.len() == 0 || matches!(command, Command::DeleteKeys { .. }) {
+        if self.evicted_count() == 0 || matches!(command, Command::DeleteKeys { .. }) {
             return 0;
         }
-        let unloaded = command.keys().filter(|key| !self.names.contains_key(*key));
-        let stubs = unloaded.filter_map(|key| self.evicted.get(key));
+        let unloaded = command.keys().filter(|key| self.loaded_number(key).is_none());
+        let stubs = unloaded.filter_map(|key| self.stub(key));
         let distinct =
             BTreeMap::from_iter(stubs.map(|it| (it.number(), it.outline().memory_bytes as u64)));
         distinct.values().sum()
@@ -165,7 +164,7 @@ impl<'a> Judge<'a> {
 
     /// The main kind of a key's memory, if the key is among the largest.
     fn large_kind(&self, key: &[u8]) -> Option<MemoryKind> {
-        let footprint = self.state.loaded(key)?.footprint();
+        let footprint = self.state.loaded_key(key)?.footprint();
         self.headroom.memory.is_large(&footprint).then(|| footprint.main_kind())
     }
 
@@ -271,8 +270,8 @@ impl<'a> Judge<'a> {
     fn deliveries(&mut self, to: Member<'_>, count: u64) {
         let Some(listed) = self.state.listed(to.key) else { return };
         let group = self.group(to.key, to.group);
-        let unread = match (listed, group) {
-            (Listed::Loaded(stream), Some(group)) => stream.lag(group).unwrap_or(stream.length),
+        let unread = match (listed.loaded_stream(), group) {
+            (Some(stream), Some(group)) => stream.lag(group).unwrap_or(stream.meta.length),
             _ => listed.outline().length,
         };
         let count = if count == 0 { READ_ENTRIES_MAX } else { count };

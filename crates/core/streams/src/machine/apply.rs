@@ -3,20 +3,32 @@
 use crate::api::command::{Command, ReadGroup, Stamp};
 use crate::api::dialect::Dialect;
 use crate::api::error::{Fault, Refusal};
-use crate::api::limits::{HANDLED_ITEM_BYTES, SAVED_ITEM_BYTES};
+use crate::api::event::Event;
 use crate::api::query::Query;
 use crate::api::reply::{Entry, EntryRef, Reply};
 use crate::api::restriction::Restriction;
 use crate::api::rules::Behaviour;
 use crate::commands::delivery_preview;
 use crate::data::blocks::block::Blocks;
-use crate::data::values::key_value::Charges;
+use crate::shard::running::RunningCommand;
 use crate::shard::state::State;
 
 use super::compound::Compound;
 use super::resolve::resolve;
-use super::step::{Applied, answer};
+use super::step::{Done, answer};
 use super::work::base_items;
+
+/// The result of applying a command. All replicas get the same.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Applied {
+    pub reply: Reply<EntryRef>,
+    /// The changes, in order.
+    pub events: Vec<Event>,
+    /// The cost of the command's copies, scripts and savepoint.
+    pub cost_bytes: u64,
+    /// The command's other work, in the same unit.
+    pub work_bytes: u64,
+}
 
 impl State {
     /// Applies a command; the steps of a transaction one after the other.
@@ -34,22 +46,41 @@ impl State {
         stamp: Stamp,
         command: &Command,
     ) -> Result<Applied, Fault> {
-        self.apply_with(None, blocks, stamp, command)
+        self.apply_with(None, None, blocks, stamp, command)
     }
 
-    /// As [`State::apply`], with the dialect in which scripts call commands.
+    /// As [`State::apply`], with the dialect in which scripts call commands, and the leader's restriction.
     pub fn apply_with(
         &mut self,
         dialect: Option<&dyn Dialect>,
+        restriction: Option<Restriction>,
         blocks: &dyn Blocks,
         stamp: Stamp,
         command: &Command,
     ) -> Result<Applied, Fault> {
-        self.handled_items = base_items(command);
-        let applied = self.apply_uncounted(dialect, blocks, stamp, command);
-        self.restriction = None;
+        let unwatched = std::mem::take(&mut self.running.unwatched);
+        self.running = RunningCommand {
+            restriction,
+            handled_items: base_items(command),
+            unwatched,
+            ..RunningCommand::default()
+        };
+        let done = self.apply_uncounted(dialect, blocks, stamp, command)?;
         self.recount();
-        applied
+        Ok(self.finish(done))
+    }
+
+    /// The result for a command that was routed by a map from before the shard's last split.
+    pub fn refuse_outdated(&mut self) -> Applied {
+        self.finish(Done { reply: Reply::Refused(Refusal::ShardSplit), events: Vec::new() })
+    }
+
+    fn finish(&mut self, Done { reply, events }: Done) -> Applied {
+        let finished = std::mem::take(&mut self.running);
+        let cost_bytes = finished.cost_bytes();
+        let work_bytes = finished.work_bytes(self.rules);
+        self.running = finished.into_remains(self.rules);
+        Applied { reply, events, cost_bytes, work_bytes }
     }
 
     /// For tests: panics if the groups of a stream contradict themselves. Passes over a stream whose groups
@@ -61,11 +92,6 @@ impl State {
         }
     }
 
-    /// Restricts the next command that is applied.
-    pub fn restrict_next(&mut self, restriction: Option<Restriction>) {
-        self.restriction = restriction;
-    }
-
     /// Applies a command. The caller must update the shard's memory accounting afterwards.
     pub(super) fn apply_uncounted(
         &mut self,
@@ -73,18 +99,14 @@ impl State {
         blocks: &dyn Blocks,
         stamp: Stamp,
         command: &Command,
-    ) -> Result<Applied, Fault> {
-        self.copied_bytes = 0;
-        self.script_bytes = 0;
-        self.saved_items = 0;
-        self.charges_granted = Charges::default();
+    ) -> Result<Done, Fault> {
         if self.slots.owned.is_some() && !self.owns(command.keys()) {
-            return Ok(Applied { reply: Reply::Refused(Refusal::Misplaced), events: Vec::new() });
+            return Ok(Done { reply: Reply::Refused(Refusal::Misplaced), events: Vec::new() });
         }
         if let Command::AddEach(appends) = command {
             return self.add_each(blocks, stamp, appends);
         }
-        if self.evicted.has_resting() {
+        if self.has_resting() {
             // An evicted stream may have reached its MAXBACKLOG.
             let mut appended = command.with_steps().filter_map(Command::appends);
             appended.try_for_each(|(key, _)| self.load_key(blocks, key))?;
@@ -98,7 +120,7 @@ impl State {
             if self.rules.has(Behaviour::FullBacklogMovesClock) {
                 self.clock = self.clock.max(stamp);
             }
-            return Ok(Applied { reply: Reply::Refused(full), events: Vec::new() });
+            return Ok(Done { reply: Reply::Refused(full), events: Vec::new() });
         }
         let mut applied = self.apply_step(blocks, stamp, command)?;
         if let Command::Transaction(transaction) = command {
@@ -112,28 +134,6 @@ impl State {
         }
         self.check_loaded()?;
         Ok(applied)
-    }
-
-    /// Takes the cost in bytes of the last command's copies, scripts and savepoint; a transaction is
-    /// one command. Checkpoints don't save this number, so it must not count for a later command.
-    pub fn take_cost_bytes(&mut self) -> u64 {
-        let saved_bytes = std::mem::take(&mut self.saved_items) * SAVED_ITEM_BYTES;
-        let cost_bytes = self.copied_bytes + saved_bytes + std::mem::take(&mut self.script_bytes);
-        // Programs with rules V1 keep the cost of a copy, and all replicas must do the same.
-        if self.rules.has(Behaviour::CopyChargedOnce) {
-            self.copied_bytes = 0;
-        }
-        cost_bytes
-    }
-
-    /// Takes the other work of the last command, in the unit of [`State::take_cost_bytes`].
-    pub fn take_work_bytes(&mut self) -> u64 {
-        let items = std::mem::take(&mut self.handled_items);
-        if self.rules.has(Behaviour::AllCommandsCount) {
-            items.saturating_mul(HANDLED_ITEM_BYTES)
-        } else {
-            0
-        }
     }
 
     /// Answers a query, as of the greater of the shard clock and `stamp`. If streams may be
@@ -181,8 +181,7 @@ impl State {
     pub fn note_seen(&mut self, read: &ReadGroup, stamp: Stamp) {
         let now_ms = self.clock.max(stamp).now_ms;
         for (key, _) in &read.streams {
-            let Some(number) = self.names.get(key) else { continue };
-            let stream = self.streams.get_mut(number);
+            let stream = self.for_local_change(key);
             let Some(group) = stream.and_then(|s| s.groups.get_mut(&read.group)) else { continue };
             let Some(consumer) = group.consumer_number(&read.consumer) else { continue };
             if let Some(consumer) = group.consumers.get_unstored_mut(&consumer) {

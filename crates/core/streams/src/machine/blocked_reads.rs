@@ -74,7 +74,7 @@ impl State {
     }
 
     fn is_evicted(&self, key: &[u8]) -> bool {
-        !self.names.contains_key(key) && self.evicted.get(key).is_some()
+        self.loaded_number(key).is_none() && self.stub(key).is_some()
     }
 
     /// Whether a group has an entry at `now_ms` for a reader that takes any.
@@ -107,9 +107,9 @@ impl State {
     /// count as new, so that nothing has to be fetched.
     pub fn undelivered(&self, key: &[u8], group: &[u8], now_ms: u64, max: u64) -> Undelivered {
         let stream = match self.at(self.clock.now_ms).listed(key) {
-            Some(Listed::Loaded(stream)) => stream,
+            Some(Listed::Loaded(key)) if let Some(stream) = key.stream() => stream,
             Some(Listed::Evicted(_)) => return Undelivered::Unknown,
-            None => return Undelivered::Gone,
+            Some(Listed::Loaded(_)) | None => return Undelivered::Gone,
         };
         let Some(group) = stream.groups.get(group) else { return Undelivered::Gone };
         if group.is_paused(now_ms) {
@@ -125,15 +125,15 @@ impl State {
         let last = count_due(|fate, it| fate == Fate::DeliverLast && !it.is_suspect);
         let suspects = count_due(|fate, it| fate == Fate::DeliverLast && it.is_suspect);
         let mut entries = 0;
-        for section in stream.walk_from(group.last_id) {
+        for section in stream.walk_from(group.meta.last_id) {
             if entries >= max {
                 break;
             }
-            entries += match (section, &stream.tail) {
-                _ if section.first() > group.last_id => section.live(),
-                _ if section.last() <= group.last_id => 0,
+            entries += match (section, &*stream.tail) {
+                _ if section.first() > group.meta.last_id => section.live(),
+                _ if section.last() <= group.meta.last_id => 0,
                 (Section::Block(span), Some(tail)) if span.sealed.is_none() => {
-                    let new = tail.open.entries().filter(|entry| entry.id > group.last_id);
+                    let new = tail.open.entries().filter(|entry| entry.id > group.meta.last_id);
                     new.filter(|entry| !span.is_deleted(entry.position)).count() as u64
                 }
                 _ => section.live(),

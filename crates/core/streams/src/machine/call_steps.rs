@@ -55,7 +55,7 @@ impl State {
                 PUT_STEPS * self.stored_size(request).count
             }
             Step::Query(Query::CombinedSets { keys, .. }) => {
-                let sets = keys.iter().filter_map(|key| self.loaded(key)?.collection());
+                let sets = keys.iter().filter_map(|key| self.loaded_collection(key));
                 sets.map(|set| RETURN_STEPS * set.len()).sum()
             }
             Step::Command(Command::Schedule(_) | Command::Unschedule { .. }) => SCHEDULE_STEPS,
@@ -80,9 +80,9 @@ impl State {
                 steps_of_changes(nack.ids.len())
             }
             Step::Command(Command::String(StringCommand::Append { key, .. }))
-            | Step::Query(Query::String { key, .. }) => of_key(key, &|record| {
-                record.string().map_or(0, |it| it.len() / STRING_BYTES_PER_STEP)
-            }),
+            | Step::Query(Query::String { key, .. }) => {
+                self.string_bytes(key) as usize / STRING_BYTES_PER_STEP
+            }
             Step::Query(Query::Stream { key } | Query::StreamFull { key, .. }) => {
                 of_key(key, &|it| INDEX_STEPS * size(it.blocks_count()).min(NODES_BLOCKS_PAGED_MAX))
             }
@@ -92,7 +92,7 @@ impl State {
     }
 
     pub(super) fn steps_of_change(&self, key: &[u8], change: &Change) -> usize {
-        let collection = self.loaded(key).and_then(Stream::collection);
+        let collection = self.loaded_collection(key);
         let is_cached = collection.is_none_or(|it| it.len() <= CACHED_ELEMENTS_MAX);
         let find_steps = if is_cached { 0 } else { UNCACHED_STEPS };
         let put_steps = PUT_STEPS + find_steps;
@@ -186,7 +186,7 @@ fn steps_of_changes(count: usize) -> usize {
 fn steps_of_trim(stream: &Stream, trim: &Trim) -> usize {
     let first = stream.first_id();
     if trim.references != References::Acked
-        || trim.keeps(first, stream.length)
+        || trim.keeps(first, stream.meta.length)
         || stream.referenced_from().0 > first
     {
         return 0;
@@ -200,5 +200,5 @@ fn steps_of_looking_ahead(stream: &Stream, read: &ReadGroup) -> usize {
         return 0;
     };
     let scans_max = entries_max(read.count, 1).clamp(ORDER_SCAN_MAX, FAIR_SCAN_MAX);
-    BLOCK_STEPS * size(stream.lag(group).unwrap_or(stream.length).min(scans_max))
+    BLOCK_STEPS * size(stream.lag(group).unwrap_or(stream.meta.length).min(scans_max))
 }

@@ -119,7 +119,7 @@ impl State {
         blocks: &dyn Blocks,
         command: &Command,
     ) -> Result<(), Fault> {
-        if self.evicted.len() == 0 {
+        if self.evicted_count() == 0 {
             return Ok(());
         }
         command.keys().try_for_each(|key| self.load_key(blocks, key))
@@ -244,8 +244,8 @@ impl FetchForecast<'_> {
     /// group with a policy loses.
     fn add_counted(&mut self, stream: &Stream, end: EntryId) {
         let affected = stream.groups_up_to(Criterion::Affected, end.previous().unwrap_or(end));
-        for (_, group) in affected.filter(|(_, group)| group.policy.is_some()) {
-            let Some(next) = group.last_id.next().filter(|next| *next < end) else { continue };
+        for (_, group) in affected.filter(|(_, group)| group.meta.policy.is_some()) {
+            let Some(next) = group.meta.last_id.next().filter(|next| *next < end) else { continue };
             self.add_cut(stream, next);
             // After a seek back or FORCE, only the blocks tell unread entries from pending ones.
             if let Some((last_pending, _)) = group.pending.last().filter(|(id, _)| **id >= next) {
@@ -307,8 +307,8 @@ impl FetchForecast<'_> {
         newest: u64,
         added: u64,
     ) -> EntryId {
-        let removed_min = stream.length.saturating_sub(newest);
-        let removed_max = (stream.length + added).saturating_sub(newest).min(trim.limit());
+        let removed_min = stream.meta.length.saturating_sub(newest);
+        let removed_max = (stream.meta.length + added).saturating_sub(newest).min(trim.limit());
         let mut walk = stream.walk_from(EntryId::MIN);
         let mut passed = 0;
         let mut end = EntryId::MIN;
@@ -358,7 +358,7 @@ impl FetchForecast<'_> {
                 );
                 scanned += if is_damaged || group.is_fair() { ORDER_SCAN_MAX } else { 0 };
             }
-            if let Some(range) = RangeRead::after(group.last_id, 0, read.streams.len())
+            if let Some(range) = RangeRead::after(group.meta.last_id, 0, read.streams.len())
                 && stream.stored_section(range.start).is_some()
             {
                 let entries_max = ahead.count_read(stream, group, scanned);
@@ -434,7 +434,7 @@ impl<'a> CommandOutlook<'a> {
 /// entries.
 fn recounted_after(stream: &Stream, command: &Command) -> Option<EntryId> {
     let bound_of = |name: &Bytes| stream.groups.get(name)?.backlog_max();
-    let position_of = |name: &Bytes| stream.groups.get(name).map(|group| group.last_id);
+    let position_of = |name: &Bytes| stream.groups.get(name).map(|group| group.meta.last_id);
     match command {
         Command::GroupSetId { group, start: GroupStart::After(id), .. } => {
             bound_of(group).and(Some(*id))

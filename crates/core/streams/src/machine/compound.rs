@@ -22,10 +22,10 @@ use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::Behaviour;
 use crate::commands::context::ApplyContext;
 use crate::data::blocks::block::Blocks;
-use crate::data::values::key_value::Charges;
+use crate::data::values::charges::Charges;
 use crate::shard::state::State;
 
-use super::step::Applied;
+use super::step::Done;
 
 /// A transaction or a script that is being applied.
 pub(super) struct Compound<'a> {
@@ -153,7 +153,8 @@ impl<'a> Compound<'a> {
     /// Copying many pending entries for each job would slow down the workers that drain them. A script that
     /// has worked on a group with many pending entries therefore can't be undone, and is not halted.
     pub(super) fn check_restriction(&mut self, call: &Step) -> Result<(), Halt> {
-        let (Step::Command(command), Some(restriction)) = (call, &self.state.restriction) else {
+        let (Step::Command(command), Some(restriction)) = (call, &self.state.running.restriction)
+        else {
             return Ok(());
         };
         if self.is_worker && self.has_lasting_change() {
@@ -206,14 +207,14 @@ impl<'a> Compound<'a> {
     fn command(&mut self, command: &Command) -> Result<Reply<EntryRef>, Fault> {
         let may_overshoot =
             self.state.rules.has(Behaviour::WholeCompounds) && self.has_lasting_change();
-        self.state.charges_granted =
+        self.state.running.charges_granted =
             if may_overshoot { self.state.charges_with_overshoot() } else { self.charges_before };
         let applied = self.state.apply_step(self.blocks, self.stamp, command)?;
         let has_done_nothing = matches!(applied.reply, Reply::Refused(_) | Reply::Count(0));
         // Only commands on streams can change something without an event.
         if !applied.events.is_empty() || command.needs_streams() && !has_done_nothing {
             self.has_changed = true;
-            if self.state.savepoint.is_none() {
+            if self.state.running.savepoint.is_none() {
                 self.handled_bytes = 0;
             }
         }
@@ -242,7 +243,7 @@ impl<'a> Compound<'a> {
     /// Sets a savepoint, so that the following changes can be undone if that copies at most `items_max`
     /// items. If a savepoint exists, only raises its limit.
     pub(super) fn save(&mut self, items_max: u64) {
-        if let Some(savepoint) = &mut self.state.savepoint {
+        if let Some(savepoint) = &mut self.state.running.savepoint {
             savepoint.items_max = savepoint.items_max.max(items_max);
             self.mark.iter_mut().for_each(|mark| mark.is_precaution = false);
         } else if self.mark.is_none_or(|mark| mark.is_precaution)
@@ -269,7 +270,7 @@ impl<'a> Compound<'a> {
 
     /// The mark to which the command can roll back; `None` if there is no savepoint or it was given up.
     fn valid_mark(&self) -> Option<Mark> {
-        self.mark.filter(|_| self.state.savepoint.is_some())
+        self.mark.filter(|_| self.state.running.savepoint.is_some())
     }
 
     fn has_lasting_change(&self) -> bool {
@@ -293,12 +294,11 @@ impl<'a> Compound<'a> {
         if !self.has_changed {
             return Ok(limit);
         }
-        self.state.interrupted_count += 1;
+        self.state.count(|it| it.interrupted_count += 1);
         Ok(Refusal::Interrupted(Box::new(limit)))
     }
 
-    pub(super) fn finish(self, reply: Reply<EntryRef>) -> Applied {
-        self.state.savepoint = None;
-        Applied { reply, events: self.events }
+    pub(super) fn finish(self, reply: Reply<EntryRef>) -> Done {
+        Done { reply, events: self.events }
     }
 }

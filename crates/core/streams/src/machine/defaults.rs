@@ -49,7 +49,7 @@ impl State {
         let ignores_age = self.clock_ahead_ms(stamp).is_some();
         // A shard clock that is ahead stands still, so no stream would be examined again by it.
         let now_ms = if ignores_age { stamp } else { self.clock.max(stamp) }.now_ms;
-        let agenda = self.agenda.take().filter(|agenda| agenda.ignores_age == ignores_age);
+        let agenda = self.replace_agenda(None).filter(|agenda| agenda.ignores_age == ignores_age);
         let mut agenda = agenda.unwrap_or_else(|| Box::new(Agenda::new(ignores_age)));
         if agenda.turn.is_empty() {
             let unvisited = self.take_unvisited(&mut agenda);
@@ -67,14 +67,8 @@ impl State {
             }
         }
         search.due.has_more = agenda.has_work(now_ms);
-        self.agenda = Some(agenda);
+        self.replace_agenda(Some(agenda));
         search.due
-    }
-
-    /// Frees the index of [`State::search_defaults`]. A replica that doesn't search must not keep it:
-    /// it would note changes for ever.
-    pub fn end_defaults_search(&mut self) {
-        self.agenda = None;
     }
 
     /// The next streams that the agenda has never examined.
@@ -121,12 +115,12 @@ impl Search<'_> {
             Some(_) => state.idle_from_ms(self.blocks, number, self.now_ms)?,
             None => None,
         };
-        let Some(stream) = state.streams.get(&number) else { return Ok(None) };
+        let Some(stream) = state.loaded_as(number) else { return Ok(None) };
         if idle_ms.is_some_and(|idle_ms| idle_ms <= self.now_ms) {
             return Ok(Some(self.propose(Command::DeleteIdle { key: stream.key.clone() }, 1)));
         }
         // The search for upkeep serves a stream with a retention of its own.
-        let retained_ms = if stream.retention.is_set() {
+        let retained_ms = if stream.meta.retention.is_set() {
             None
         } else {
             self.examine_retention(state, stream, covering.retention, limits.retention)?

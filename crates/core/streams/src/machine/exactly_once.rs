@@ -76,7 +76,7 @@ impl State {
             session.last_applied = sequence;
             session.push(reply.clone());
         }
-        self.dirty.bytes += dirty::KEPT_REPLY_BYTES;
+        self.note_dirty_bytes(dirty::KEPT_REPLY_BYTES);
     }
 
     /// The last sequence number applied for an incarnation of a gateway; `None` if the incarnation

@@ -10,7 +10,6 @@ use crate::api::limits::READ_BYTES_MAX;
 use crate::api::query::{After, Query};
 use crate::api::read::ReadLimits;
 use crate::api::schedule::TimetableKey;
-use crate::checkpoint::write::Released;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::Section;
 use crate::data::groups::group::Group;
@@ -19,6 +18,7 @@ use crate::data::reading::walk::Walk;
 use crate::data::stream::Stream;
 use crate::queries::holds;
 use crate::queries::info::NODES_BLOCKS_PAGED_MAX;
+use crate::shard::checkpoint::write::Released;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
 
@@ -84,7 +84,7 @@ impl<'a> FetchForecast<'a> {
         if state.answers_from_stubs(query) {
             return;
         }
-        for stub in query.keys().filter_map(|key| state.evicted.get(key)) {
+        for stub in query.keys().filter_map(|key| state.stub(key)) {
             self.add(Need::Stream(stub.number()), STREAM_BYTES);
         }
         if let Query::Read { count, limits, streams } = query {
@@ -136,7 +136,7 @@ impl<'a> FetchForecast<'a> {
         from: EntryId,
         bytes: u64,
     ) -> Option<Stretch> {
-        let stream = state.streams.get(&stream)?;
+        let stream = state.loaded_as(stream)?;
         let mut walk = stream.walk_from(from);
         let mut stretch = Stretch { middle: EntryId::MAX, last: from, is_short: true };
         let mut passed = 0;
@@ -160,7 +160,7 @@ impl<'a> FetchForecast<'a> {
         stream: StreamNumber,
         blocks_count: usize,
     ) -> Option<Stretch> {
-        Some(self.add_first_pages(state.streams.get(&stream)?, blocks_count))
+        Some(self.add_first_pages(state.loaded_as(stream)?, blocks_count))
     }
 
     fn add_first_pages(&mut self, stream: &Stream, blocks_count: usize) -> Stretch {
@@ -211,7 +211,10 @@ impl<'a> FetchForecast<'a> {
             if self.bytes >= READ_BYTES_MAX {
                 break;
             }
-            self.add_range(stream, RangeRead::range(group.last_id, group.last_id, false, 1));
+            self.add_range(
+                stream,
+                RangeRead::range(group.meta.last_id, group.meta.last_id, false, 1),
+            );
         }
     }
 
@@ -323,7 +326,7 @@ impl Stream {
     /// The section with the first entry at or after `from`, if reading that section may need a fetch from the
     /// store.
     pub(super) fn stored_section(&self, from: EntryId) -> Option<Section> {
-        if from > self.last_id {
+        if from > self.meta.last_id {
             return None;
         }
         let section = self.walk_from(from).find(|section| section.last() >= from);
@@ -332,46 +335,42 @@ impl Stream {
 
     /// The section that a group reads next, if that may need the store.
     fn stored_section_of(&self, group: &Group) -> Option<Section> {
-        self.stored_section(group.last_id.next()?)
+        self.stored_section(group.meta.last_id.next()?)
     }
 }
 
 impl State {
-    /// The number of a key's stream, if it is in memory.
-    pub fn loaded_number(&self, key: &[u8]) -> Option<StreamNumber> {
-        self.names.get(key).copied()
-    }
-
     /// Whether reading the stream's first entry at or after `from` may need a fetch from the store.
     pub fn is_stored_from(&self, stream: StreamNumber, from: EntryId) -> bool {
-        self.streams.get(&stream).is_some_and(|stream| stream.stored_section(from).is_some())
+        self.loaded_as(stream).is_some_and(|stream| stream.stored_section(from).is_some())
     }
 
     /// The lowest id that a group has yet to read, if reading it may need the store.
     pub fn stored_position(&self, stream: StreamNumber, group: &[u8]) -> Option<EntryId> {
-        let stream = self.streams.get(&stream)?;
+        let stream = self.loaded_as(stream)?;
         let group = stream.groups.get(group)?;
-        stream.stored_section_of(group).and(group.last_id.next())
+        stream.stored_section_of(group).and(group.meta.last_id.next())
     }
 
     /// The first id of a stream, if reading it may need the store.
     pub fn stored_head(&self, stream: StreamNumber) -> Option<EntryId> {
-        Some(self.streams.get(&stream)?.stored_section(EntryId::MIN)?.first())
+        Some(self.loaded_as(stream)?.stored_section(EntryId::MIN)?.first())
     }
 
     /// Whether the index of a stream has folded pages.
     pub fn has_folded_pages(&self, stream: StreamNumber) -> bool {
-        self.streams.get(&stream).is_some_and(|stream| stream.index.folded.len() > 0)
+        self.loaded_as(stream).is_some_and(|stream| stream.index.folded.len() > 0)
     }
 
     /// The groups of the streams in memory whose next read may need the store.
     pub fn lagging_groups(&self) -> impl Iterator<Item = (StreamNumber, &Bytes)> {
-        self.streams.keys().flat_map(|it| self.lagging_groups_of(*it).map(|name| (*it, name)))
+        self.loaded_streams()
+            .flat_map(|it| self.lagging_groups_of(it.number).map(|name| (it.number, name)))
     }
 
     /// The groups of one stream in memory whose next read may need the store.
     pub fn lagging_groups_of(&self, stream: StreamNumber) -> impl Iterator<Item = &Bytes> {
-        self.streams.get(&stream).into_iter().flat_map(|stream| {
+        self.loaded_as(stream).into_iter().flat_map(|stream| {
             let groups = stream.groups.iter();
             groups.filter_map(|(name, group)| stream.stored_section_of(group).and(Some(name)))
         })
@@ -392,7 +391,7 @@ impl State {
         let mut found = Vec::new();
         for blocks in released.blocks.chunk_by(|(one, _), (next, _)| one.stream == next.stream) {
             let (key, block) = &blocks[0];
-            let Some(stream) = self.streams.get(&key.stream) else { continue };
+            let Some(stream) = self.loaded_as(key.stream) else { continue };
             let (base, _) = block.ids();
             for (name, group) in stream.groups.iter() {
                 if stream.stored_section_of(group).is_some_and(|section| section.last() >= base) {

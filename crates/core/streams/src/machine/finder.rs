@@ -63,7 +63,7 @@ impl<'a> Finder<'a> {
     ) -> Result<Option<CurrentBlock<'a>>, Fault> {
         let Some(stream) = self.state.numbered(number) else { return Ok(None) };
         let Some(span) = stream.locate(self.blocks, id)? else { return Ok(None) };
-        let source = match (span.sealed, &stream.tail) {
+        let source = match (span.sealed, &*stream.tail) {
             (Some(sealed), _) => Source::Sealed(stream.block(self.blocks, sealed)?),
             (None, Some(tail)) => Source::Open(&tail.open),
             (None, None) => return Ok(None),

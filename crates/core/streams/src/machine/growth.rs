@@ -8,8 +8,8 @@ use crate::api::limits::{ELEMENT_OVERHEAD_BYTES, REQUEST_ID_BYTES};
 use crate::api::number::read_number;
 use crate::api::restore::Piece;
 use crate::api::string::StringCommand;
-use crate::checkpoint::export::part_named;
 use crate::data::part_key::PartKey;
+use crate::shard::checkpoint::export::part_named;
 use crate::shard::evictable::is_evictable;
 use crate::shard::state::State;
 
@@ -41,7 +41,7 @@ impl State {
             | Command::UpdatePolicy { key, .. }
             | Command::Pause { key, .. }
             | Command::SetRetention { key, .. } => {
-                if self.loaded(key).is_some_and(|it| !is_evictable(it, self.rules)) {
+                if self.loaded_key(key).is_some_and(|it| !is_evictable(it, self.rules)) {
                     0
                 } else {
                     GROUP_BYTES
@@ -54,7 +54,7 @@ impl State {
 
     fn added_to_strings(&self, command: &StringCommand) -> u64 {
         let written: usize = command.values().into_iter().map(Bytes::len).sum();
-        let present = command.keys().into_iter().filter_map(|key| self.loaded(key)?.string());
+        let present = command.keys().into_iter().filter_map(|key| self.loaded_key(key)?.string());
         let is_append = matches!(command, StringCommand::Append { .. });
         let replaced = if is_append { 0 } else { present.map(Bytes::len).sum() };
         written.saturating_sub(replaced) as u64

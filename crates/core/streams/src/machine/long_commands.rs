@@ -127,13 +127,13 @@ impl State {
     }
 
     fn items_of(&self, key: &[u8]) -> u64 {
-        self.loaded(key).map_or(0, |stream| items_in(stream.footprint()))
+        self.loaded(key).map_or(0, |stream| items_in(stream.counted.whole))
     }
 
     fn trimmed_items(&self, key: &[u8], trim: &Trim) -> u64 {
         let Some(stream) = self.loaded(key) else { return 0 };
         let removed = match trim.keep {
-            Keep::Newest(newest) => stream.length.saturating_sub(newest),
+            Keep::Newest(newest) => stream.meta.length.saturating_sub(newest),
             Keep::From(from) => stream
                 .walk_from(EntryId::MIN)
                 .take_while(|it| it.first() < from)
@@ -143,7 +143,7 @@ impl State {
         removed
             .min(trim.with_limit(&self.settings).limit())
             .saturating_mul(stream.groups.len() as u64)
-            .min(items_in(stream.footprint()))
+            .min(items_in(stream.counted.whole))
     }
 }
 

@@ -10,7 +10,6 @@ use crate::data::groups::group::Group;
 use crate::data::groups::group_index::Criterion;
 use crate::data::retention::times_around;
 use crate::data::stream::Stream;
-use crate::shard::listed::Listed;
 use crate::shard::state::State;
 use crate::shard::view::View;
 
@@ -23,7 +22,8 @@ impl State {
     pub fn obstacles(&self, stamp: Stamp) -> Vec<Obstacle> {
         let view = self.as_of(stamp);
         let mut all = Vec::new();
-        for stream in self.upkeep.iter().filter_map(|number| self.streams.get(number)) {
+        for stream in self.loaded_with_upkeep().iter().filter_map(|number| self.loaded_as(*number))
+        {
             let mut add = |group: &Bytes, kind, id: Option<EntryId>| {
                 all.extend(id.map(|id| Obstacle {
                     key: stream.key.clone(),
@@ -47,7 +47,7 @@ impl State {
 
 fn holding_retention(view: View<'_>, stream: &Stream, group: &Group) -> Option<EntryId> {
     let (id, pending) = group.pending.first().filter(|_| group.protects())?;
-    let period_ms = view.retention(Listed::Loaded(stream)).age_ms?;
+    let period_ms = view.retention(view.listed(&stream.key)?).age_ms?;
     let now_ms = view.now_ms();
     let is_overdue =
         times_around(now_ms).contains(&id.ms) && now_ms.saturating_sub(id.ms) / 2 > period_ms;
@@ -55,11 +55,12 @@ fn holding_retention(view: View<'_>, stream: &Stream, group: &Group) -> Option<E
     let has_just_begun = pending.deliveries() == 1
         && pending.history.uncounted_deliveries == 0
         && !pending.is_idle_for(period_ms, now_ms);
-    (is_overdue && !has_just_begun && stream.length > 0).then_some(*id)
+    (is_overdue && !has_just_begun && stream.meta.length > 0).then_some(*id)
 }
 
 fn filling_group(stream: &Stream, group: &Group) -> Option<EntryId> {
-    let is_full = group.blocked_count() >= NEARLY_FULL && stream.last_live_id() > group.last_id;
+    let is_full =
+        group.blocked_count() >= NEARLY_FULL && stream.last_live_id() > group.meta.last_id;
     let order = group.order.as_ref().filter(|_| is_full)?;
     let of_tenant = order.largest().map(|key| key.first_blocked);
     of_tenant.chain(order.blocking().map(|key| key.first_blocked)).next()
@@ -71,7 +72,7 @@ fn lacking_field(stream: &Stream, group: &Group) -> Option<EntryId> {
     if group.has_unknown_keys() || group.order.as_ref().is_some_and(|order| order.has_seen_value) {
         return None;
     }
-    match &stream.tail {
+    match &*stream.tail {
         Some(tail) => {
             tail.open.entries().all(|it| it.value(field).is_none()).then(|| tail.open.last())
         }

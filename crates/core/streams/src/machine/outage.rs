@@ -26,20 +26,22 @@ impl State {
             return;
         };
         self.clock.now_ms = outage.until_ms;
-        for number in Vec::from_iter(self.upkeep.iter().copied()) {
+        for number in Vec::from_iter(self.loaded_with_upkeep().iter().copied()) {
             let groups = self
-                .streams
-                .get(&number)
+                .loaded_as(number)
                 .into_iter()
                 .flat_map(|stream| stream.busy_groups_behind(None));
             let needing = groups.filter(|(_, group)| group.needs_grace());
             let names: Vec<Bytes> = needing.map(|(name, _)| name.clone()).collect();
-            self.dirty.bytes += dirty::RECORD_BYTES * names.len();
+            self.note_dirty_bytes(dirty::RECORD_BYTES * names.len());
             for name in names {
                 if let Some(group) = self.numbered_mut(number).and_then(|it| it.group_mut(&name)) {
                     group.grant_grace(outage);
                 }
             }
+        }
+        if self.rules.has(Behaviour::OutageKeepsWatches) {
+            self.keep_watched();
         }
         self.recount();
     }

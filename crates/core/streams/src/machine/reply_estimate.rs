@@ -137,12 +137,16 @@ impl State {
             let (new, again) = match from {
                 ReadFrom::History(id) => (None, self.unfinished(key, &read.group, *id, count)),
                 ReadFrom::New => {
-                    let redelivers =
-                        read.claim_idle_ms.is_some() || group.is_some_and(|it| it.policy.is_some());
+                    let redelivers = read.claim_idle_ms.is_some()
+                        || group.is_some_and(|it| it.meta.policy.is_some());
                     let again =
                         redelivers.then(|| self.unfinished(key, &read.group, EntryId::MIN, count));
                     (
-                        RangeRead::after(group.map_or(EntryId::MIN, |it| it.last_id), count, 1),
+                        RangeRead::after(
+                            group.map_or(EntryId::MIN, |it| it.meta.last_id),
+                            count,
+                            1,
+                        ),
                         again.flatten(),
                     )
                 }
@@ -184,7 +188,8 @@ impl State {
                 };
                 sum.add(count, outline.bytes / outline.length.max(1));
             }
-            Some(Listed::Loaded(stream)) => {
+            Some(Listed::Loaded(key)) => {
+                let Some(stream) = key.stream() else { return 0 };
                 let mut walk = stream.walk_along(range.start, range.end, range.reverse);
                 while sum.has_room()
                     && let Some(section) = walk.next_within(range.start, range.end)

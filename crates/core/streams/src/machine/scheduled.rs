@@ -26,17 +26,17 @@ const COMMAND_WORK: usize = 10;
 impl State {
     /// The number of scheduled entries in all streams.
     pub fn scheduled_count(&self) -> u64 {
-        self.timers.count()
+        self.indexes.timers.count()
     }
 
     /// How long the most overdue scheduled entry has been due; 0 if none is.
     pub fn scheduled_overdue_ms(&self, now_ms: u64) -> u64 {
-        self.timers.earliest_ms().map_or(0, |due_ms| now_ms.saturating_sub(due_ms))
+        self.indexes.timers.earliest_ms().map_or(0, |due_ms| now_ms.saturating_sub(due_ms))
     }
 
     /// The due time of the earliest scheduled entry that can be appended.
     pub fn scheduled_next_ms(&self) -> Option<u64> {
-        self.timers.next_due_ms()
+        self.indexes.timers.next_due_ms()
     }
 
     /// Commands that append the scheduled entries which are due, for as many streams as one log entry
@@ -56,7 +56,7 @@ impl State {
         has_room: impl Fn(&Command) -> bool,
     ) -> Vec<Command> {
         let now_ms = reached_ms(stamp);
-        let mut due = self.timers.due(now_ms);
+        let mut due = self.indexes.timers.due(now_ms);
         let mut commands = self.serve(&mut due, now_ms, &has_room);
         commands.append(&mut self.serve(due.rev(), now_ms, &has_room));
         commands
@@ -88,9 +88,9 @@ impl State {
 
     /// An upper bound of the entries that one step appends to a stream.
     fn step_entries_max(&self, number: StreamNumber, now_ms: u64) -> usize {
-        let timetable = self.streams.get(&number).and_then(|stream| stream.timetable.as_deref());
+        let timetable = self.loaded_as(number).and_then(|stream| stream.timetable.as_deref());
         let Some(timetable) = timetable else {
-            let count = self.timers.get(number).map_or(0, |timer| timer.count);
+            let count = self.indexes.timers.get(number).map_or(0, |timer| timer.count);
             return count.min(SCHEDULED_STEP_ENTRIES_MAX as u64) as usize;
         };
         let mut count = 0;

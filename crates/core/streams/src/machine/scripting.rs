@@ -23,7 +23,7 @@ use crate::shard::state::State;
 
 use super::call_steps::UNDECLARED_KEY_STEPS;
 use super::compound::{Compound, Halt};
-use super::step::Applied;
+use super::step::Done;
 
 const OVER_BUDGET: Refusal = Refusal::Script(ScriptRefusal::OverBudget);
 const CONFINED: &str = "ERR a script can use only its KEYS while its shard has damaged entries";
@@ -50,7 +50,7 @@ impl State {
 
 impl Compound<'_> {
     /// Runs a script that is not in a transaction.
-    pub(super) fn run_alone(mut self, script: &Script) -> Result<Applied, Fault> {
+    pub(super) fn run_alone(mut self, script: &Script) -> Result<Done, Fault> {
         let reply = self.run_script(script).or_else(|halt| self.undo(halt).map(Reply::Refused))?;
         Ok(self.finish(reply))
     }
@@ -108,7 +108,7 @@ impl Compound<'_> {
     }
 
     fn are_scripts_over_budget(&self) -> bool {
-        self.state.script_bytes >= self.state.budgets.scripts_bytes
+        self.state.running.script_bytes >= self.state.budgets.scripts_bytes
     }
 
     /// The budget of the next script. The scripts of a transaction share the steps of a single script's
@@ -118,7 +118,8 @@ impl Compound<'_> {
             return SCRIPT_BUDGET_SMALL;
         }
         let full = self.state.budgets.script;
-        let left = full.steps.saturating_sub(size(self.state.script_bytes) / SCRIPT_STEP_BYTES);
+        let left =
+            full.steps.saturating_sub(size(self.state.running.script_bytes) / SCRIPT_STEP_BYTES);
         Cost { steps: left.max(SCRIPT_BUDGET_SMALL.steps).min(full.steps), ..full }
     }
 
@@ -156,7 +157,7 @@ impl Compound<'_> {
                 && !self.blocks_read.insert((stream, span.base));
             if is_again { span.bytes / BLOCK_AGAIN_PART } else { span.bytes }
         })?;
-        self.state.script_bytes += reply_bytes + self.state.discarded_bytes(step, &reply);
+        self.state.running.script_bytes += reply_bytes + self.state.discarded_bytes(step, &reply);
         Ok(self.state.resolve(self.blocks, reply)?)
     }
 }
@@ -184,7 +185,7 @@ impl RunningScript<'_, '_> {
             return Ok(self.dialect.value_of(&Reply::Refused(limit)));
         }
         let bytes = script.program.len() + cost.bytes + cost.steps * SCRIPT_STEP_BYTES;
-        self.compound.state.script_bytes += bytes as u64;
+        self.compound.state.running.script_bytes += bytes as u64;
         match ending {
             Ending::Returned(value) => Ok(value),
             Ending::OverLimit(error) => self.meet(error),
@@ -222,7 +223,7 @@ impl RunningScript<'_, '_> {
     fn matches_any(&mut self, patterns: &[Bytes], name: &[u8]) -> bool {
         patterns.iter().any(|pattern| {
             let (is_match, steps) = glob::matches_with_steps(pattern, name, Case::Sensitive);
-            self.compound.state.script_bytes += steps as u64;
+            self.compound.state.running.script_bytes += steps as u64;
             is_match || pattern == "*"
         })
     }
@@ -269,7 +270,7 @@ impl RunningScript<'_, '_> {
                 KeyScope::Slots | KeyScope::Shard if slots.contains(&slot_of(key)) => {}
                 // The shard may have been split since the script was sent.
                 KeyScope::Shard if self.compound.state.owns([key].into_iter()) => {
-                    self.compound.state.cross_slot_uses += 1
+                    self.compound.state.count(|it| it.cross_slot_uses += 1)
                 }
                 KeyScope::Confined => {
                     return Err(Halt::Limit(Refusal::Script(ScriptRefusal::OverLimit(

@@ -3,7 +3,7 @@
 use base::SlotId;
 
 use crate::api::error::{Fault, Refusal};
-use crate::api::limits::{SPLIT_END_KEYS_MAX, SPLIT_KEPT_BYTES_MAX};
+use crate::api::limits::SPLIT_KEPT_BYTES_MAX;
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::split::{SplitProgress, SplitStep};
 use crate::data::blocks::block::Blocks;
@@ -103,27 +103,5 @@ impl State {
             }
             reply => reply,
         })
-    }
-
-    fn drop_departed(&mut self) {
-        let Some(departed) = self.departed.as_mut().map(|it| &mut it.state) else { return };
-        let keys = departed.listed_by_number().take(SPLIT_END_KEYS_MAX).map(|it| it.to_key());
-        let keys: Vec<_> = keys.collect();
-        for key in &keys {
-            departed.drop_stream(key);
-        }
-        departed.discard_restoring(|_| true);
-        self.dropped_prefixes.append(&mut departed.dropped_prefixes);
-        self.dirty.parts += keys.len();
-        match departed.keys_count() {
-            0 => self.finish_split(),
-            _ => self.slots.progress = SplitProgress::Ending,
-        }
-    }
-
-    fn finish_split(&mut self) {
-        self.departed = None;
-        self.slots.departing = None;
-        self.slots.progress = SplitProgress::Over;
     }
 }

@@ -14,12 +14,10 @@ use crate::shard::dirty;
 use crate::shard::state::State;
 use crate::shard::view::View;
 
-/// The result of applying a command: its reply, and the events that describe its changes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Applied {
-    pub reply: Reply<EntryRef>,
-    /// The changes, in order.
-    pub events: Vec<Event>,
+/// The reply to a command or a step, and its changes in order.
+pub(super) struct Done {
+    pub(super) reply: Reply<EntryRef>,
+    pub(super) events: Vec<Event>,
 }
 
 impl State {
@@ -30,9 +28,9 @@ impl State {
         blocks: &dyn Blocks,
         stamp: Stamp,
         command: &Command,
-    ) -> Result<Applied, Fault> {
+    ) -> Result<Done, Fault> {
         self.clock = self.clock.max(stamp);
-        self.handled_items += self.items_before(command);
+        self.running.handled_items += self.items_before(command);
         let now_ms = self.clock.now_ms;
         let mut context = ApplyContext { state: self, blocks, now_ms, stamp, events: Vec::new() };
         context.expire_named(command);
@@ -41,8 +39,8 @@ impl State {
             Err(Stop::Refused(refusal)) => Reply::Refused(refusal),
             Err(Stop::Fault(fault)) => return Err(fault),
         };
-        let applied = Applied { reply, events: context.events };
-        self.handled_items += items_after(command, &applied);
+        let applied = Done { reply, events: context.events };
+        self.running.handled_items += items_after(command, &applied);
         self.touch_changed(&applied.events);
         self.restore_watched(&applied);
         self.count_freed(&applied.events);
@@ -70,26 +68,27 @@ impl State {
     fn count_freed(&mut self, events: &[Event]) {
         for event in events {
             if let Event::Trimmed { key } | Event::Deleted { key } = event
-                && let Some(stream) = self.names.get(key).and_then(|it| self.streams.get_mut(it))
+                && let Some(stream) = self.for_local_change(key)
             {
-                self.dirty.freed_bytes += stream.take_freed_bytes();
+                let freed_bytes = stream.take_freed_bytes();
                 let unfolded_blocks = std::mem::take(&mut stream.unsaved.unfolded_blocks);
-                self.dirty.bytes += unfolded_blocks * dirty::INDEX_ENTRY_BYTES;
+                self.note_freed_bytes(freed_bytes);
+                self.note_dirty_bytes(unfolded_blocks * dirty::INDEX_ENTRY_BYTES);
             }
         }
     }
 
     /// Restores the streams' WATCH numbers if the command has changed nothing. Mutable access to a stream
     /// clears its WATCH number in advance.
-    fn restore_watched(&mut self, applied: &Applied) {
+    fn restore_watched(&mut self, applied: &Done) {
         if applied.is_without_effect() {
             self.keep_watched();
         }
-        self.unwatched.clear();
+        self.running.unwatched.clear();
     }
 }
 
-impl Applied {
+impl Done {
     /// Whether the command certainly changed nothing.
     fn is_without_effect(&self) -> bool {
         let reply_allows_it = match &self.reply {

@@ -17,10 +17,11 @@ use crate::api::reply_size::ITEM_BYTES;
 use crate::api::scripting::Script;
 use crate::api::string::StringCommand;
 use crate::data::blocks::block::Blocks;
+use crate::data::key::Key;
 use crate::data::reading::range::{RangeRead, entries_max};
 use crate::data::stream::Stream;
+use crate::data::values::charges::Charges;
 use crate::data::values::collection::{Collection, Size};
-use crate::data::values::key_value::Charges;
 use crate::shard::state::State;
 
 const ITEM: u64 = ITEM_BYTES as u64;
@@ -84,9 +85,10 @@ impl State {
                 Charges::of_added(&request.target, Size::default(), self.rules)
             }
             Step::Command(Command::StoreRange(request)) => self.stored_charges(request),
-            Step::Command(Command::Copy { key, to, .. }) => {
-                self.loaded(key).map(|source| source.charges_as(to, self.rules)).unwrap_or_default()
-            }
+            Step::Command(Command::Copy { key, to, .. }) => self
+                .loaded_key(key)
+                .map(|source| source.charges_as(to, self.rules))
+                .unwrap_or_default(),
             Step::Command(_) | Step::Query(_) => Charges::default(),
         }
     }
@@ -123,7 +125,9 @@ impl State {
             }
             // A later step may read all of it under the new key.
             Command::Copy { key, .. } | Command::Rename { key, .. } => {
-                self.of_key(key, |it| it.blocks_bytes() + it.charges(self.rules).total() as u64)
+                self.loaded_key(key).map_or(0, |it| {
+                    it.stream().map_or(it.charges(self.rules).total() as u64, Stream::blocks_bytes)
+                })
             }
             // Its calls are unknown.
             Command::Script(script) => SCRIPT_BYTES + script.input_bytes(),
@@ -135,7 +139,7 @@ impl State {
     /// size.
     pub(super) fn stored_size(&self, request: &StoreRange) -> Size {
         let StoreRange { source, range, from, skipped, count, .. } = request;
-        let Some(set) = self.loaded(source).and_then(Stream::collection) else {
+        let Some(set) = self.loaded_collection(source) else {
             return Size::default();
         };
         let count = set.page_of(*from, range, *skipped, *count).len();
@@ -149,11 +153,11 @@ impl State {
     fn group_read_bytes(&self, read: &ReadGroup, key: &[u8], from: ReadFrom) -> u64 {
         self.of_key(key, |stream| {
             let Some(group) = stream.groups.get(&read.group) else { return 0 };
-            let new = stream.lag(group).unwrap_or(stream.length);
+            let new = stream.lag(group).unwrap_or(stream.meta.length);
             let unfinished = group.pending.len() as u64 + group.blocked_count();
             let available = match from {
                 ReadFrom::History(_) => unfinished,
-                ReadFrom::New if read.claim_idle_ms.is_none() && group.policy.is_none() => new,
+                ReadFrom::New if read.claim_idle_ms.is_none() && group.meta.policy.is_none() => new,
                 ReadFrom::New => new.saturating_add(unfinished),
             };
             entries_bytes(stream, available.min(entries_max(read.count, 1)))
@@ -241,20 +245,19 @@ impl State {
 
     /// The size of `count` elements in a reply, estimated from the collection's mean element size.
     fn elements_bytes(&self, key: &[u8], count: impl FnOnce(&Collection) -> u64) -> u64 {
-        let Some(collection) = self.loaded(key).and_then(Stream::collection) else { return 0 };
+        let Some(collection) = self.loaded_collection(key) else { return 0 };
         let all_bytes = collection.size().bytes + collection.len() * ITEM_BYTES;
         times_mean(count(collection), all_bytes as u64, collection.len() as u64)
     }
 
     /// The bytes that a search through all elements under `key` is charged as having read.
     pub(super) fn searched_bytes(&self, key: &[u8]) -> u64 {
-        let size =
-            self.loaded(key).and_then(Stream::collection).map(Collection::size).unwrap_or_default();
+        let size = self.loaded_collection(key).map(Collection::size).unwrap_or_default();
         (size.bytes + size.count * ELEMENT_OVERHEAD_BYTES) as u64
     }
 
-    fn string_bytes(&self, key: &[u8]) -> u64 {
-        self.of_key(key, |record| record.string().map_or(0, Bytes::len) as u64)
+    pub(super) fn string_bytes(&self, key: &[u8]) -> u64 {
+        self.loaded_key(key).and_then(Key::string).map_or(0, Bytes::len) as u64
     }
 
     fn of_key(&self, key: &[u8], bytes: impl FnOnce(&Stream) -> u64) -> u64 {
@@ -275,7 +278,7 @@ fn pending_count(stream: &Stream, group: &[u8]) -> u64 {
 
 /// The size of `count` entries in a reply, estimated from the stream's mean entry size.
 fn entries_bytes(stream: &Stream, count: u64) -> u64 {
-    times_mean(count, stream.blocks_bytes() + ITEM * stream.length, stream.length)
+    times_mean(count, stream.blocks_bytes() + ITEM * stream.meta.length, stream.meta.length)
 }
 
 fn times_mean(count: u64, all_bytes: u64, all_count: u64) -> u64 {

@@ -9,14 +9,14 @@ use crate::api::limits::SAVED_ITEMS_MAX;
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::Behaviour;
 use crate::data::steps;
-use crate::data::values::key_value::Charges;
+use crate::data::values::charges::Charges;
 use crate::shard::state::State;
 
 use super::compound::{Compound, Halt};
-use super::step::Applied;
+use super::step::Done;
 
 impl Compound<'_> {
-    pub(super) fn transact(mut self, transaction: &Transaction) -> Result<Applied, Fault> {
+    pub(super) fn transact(mut self, transaction: &Transaction) -> Result<Done, Fault> {
         if !self.state.is_unchanged(&transaction.watched) {
             return Ok(self.finish(Reply::Nil));
         }
@@ -87,7 +87,7 @@ impl State {
     /// Whether every watched stream still has the number that WATCH returned, and every watched key that was
     /// missing is still missing.
     fn is_unchanged(&self, watched: &[(Bytes, Option<u64>)]) -> bool {
-        let number = |key| self.stream(key).map(|stream| stream.watched);
+        let number = |key| self.key(key).map(|it| it.watched.get());
         watched.iter().all(|(key, expected)| number(key) == expected.map(Some))
     }
 }

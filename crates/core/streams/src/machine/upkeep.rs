@@ -27,9 +27,6 @@ use crate::shard::view::View;
 /// The most streams that one search examines.
 const STREAMS_MAX: usize = 1000;
 
-/// The most evicted streams that are loaded before one search, which takes some milliseconds.
-const WOKEN_MAX: usize = 100;
-
 /// The most entries that one command gives up: their blocks are read and their fields copied.
 const GIVEN_UP_MAX: usize = 100;
 
@@ -67,7 +64,7 @@ struct Round {
 
 impl Round {
     fn begin<'a>(&mut self, state: &'a State) -> impl Iterator<Item = &'a Stream> + use<'a> {
-        self.last_groups.retain(|number, _| state.upkeep.contains(number));
+        self.last_groups.retain(|number, _| state.loaded_with_upkeep().contains(number));
         self.groups_count = 0;
         state.upkeep_behind(self.last_stream)
     }
@@ -103,27 +100,13 @@ pub struct PartlySearched {
 impl State {
     /// Whether any stream has a retention or a group with a policy.
     pub fn has_upkeep(&self) -> bool {
-        !self.upkeep.is_empty() || self.evicted.has_resting()
-    }
-
-    /// Loads some of the evicted streams whose retention has become due, so that [`State::search_upkeep`] visits
-    /// them. They stay in memory until they have changed.
-    pub fn wake_due(&mut self, blocks: &dyn Blocks, stamp: Stamp) -> Result<(), Fault> {
-        if self.clock_ahead_ms(stamp).is_some() {
-            return Ok(());
-        }
-        let due = self.evicted.due(self.clock.max(stamp).now_ms).take(WOKEN_MAX);
-        for (number, key) in Vec::from_iter(due.map(|stub| (stub.number(), stub.key().to_vec()))) {
-            self.load_key(blocks, &key)?;
-            self.evictable.pin(number);
-        }
-        Ok(())
+        !self.loaded_with_upkeep().is_empty() || self.has_resting()
     }
 
     /// The number of searches needed to visit every stream with a retention or a policy once, if the
     /// searches find nothing.
     pub fn upkeep_searches(&self) -> usize {
-        self.upkeep.len().div_ceil(STREAMS_MAX)
+        self.loaded_with_upkeep().len().div_ceil(STREAMS_MAX)
     }
 
     /// Searches for what is due at the greater of the shard clock and `stamp`. Returns commands for
@@ -171,9 +154,9 @@ impl State {
 
     fn upkeep_behind(&self, last: Option<StreamNumber>) -> impl Iterator<Item = &Stream> {
         let behind = (last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        let before = last.into_iter().flat_map(|last| self.upkeep.range(..=last));
-        let numbers = self.upkeep.range(behind).chain(before).take(STREAMS_MAX);
-        numbers.filter_map(|number| self.streams.get(number).map(Box::as_ref))
+        let before = last.into_iter().flat_map(|last| self.loaded_with_upkeep().range(..=last));
+        let numbers = self.loaded_with_upkeep().range(behind).chain(before).take(STREAMS_MAX);
+        numbers.filter_map(|number| self.loaded_as(*number))
     }
 }
 
@@ -204,10 +187,10 @@ impl Search<'_> {
     }
 
     fn find_retained(&mut self, stream: &Stream) -> Result<(), Fault> {
-        if !stream.retention.is_set() {
+        if !stream.meta.retention.is_set() {
             return Ok(());
         }
-        let retention = stream.retention;
+        let retention = stream.meta.retention;
         let limits = if self.view.ahead_ms().is_some() { retention.ageless() } else { retention };
         let cut =
             stream.retention_cut(self.blocks, limits, self.view.rules(), self.view.now_ms())?;
@@ -240,7 +223,7 @@ impl Search<'_> {
         let ids = self.given_up_in(stream, group)?;
         if group.has_unknown_keys() {
             self.work += UPKEEP_ENTRIES_MAX;
-        } else if !group.leaving.is_empty() {
+        } else if !group.meta.leaving.is_empty() {
             self.work += GIVEN_UP_MAX;
         } else if ids.is_empty() && !group.is_pause_over(self.view.now_ms()) {
             return Ok(());

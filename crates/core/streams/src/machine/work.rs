@@ -3,7 +3,7 @@
 //! has evicted.
 
 use super::call_steps::CHANGE_STEPS;
-use super::step::Applied;
+use super::step::Done;
 use crate::api::command::Command;
 use crate::api::limits::EVICTED_ITEMS_MAX;
 use crate::api::reply::Reply;
@@ -55,7 +55,7 @@ impl State {
 
 /// The part of a command's work that only its result reveals, in items. Reads, claims and trims count their
 /// work while they run.
-pub(super) fn items_after(command: &Command, applied: &Applied) -> u64 {
+pub(super) fn items_after(command: &Command, applied: &Done) -> u64 {
     match (command, &applied.reply) {
         (
             Command::ConsumerDelete { .. } | Command::GroupDue { .. } | Command::ExpireIds { .. },

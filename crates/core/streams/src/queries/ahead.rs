@@ -49,7 +49,7 @@ fn has(view: View<'_>, listed: Listed<'_>, time: TimeAhead, wrong_ms: u64) -> bo
         TimeAhead::Pause => {
             let is_late = |group: &Group| matches!(group.pause(wrong_ms), Pause::ForMs(_));
             // A stream with a pause is never evicted.
-            matches!(listed, Listed::Loaded(stream) if stream.groups.values().any(is_late))
+            listed.loaded_stream().is_some_and(|it| it.groups.values().any(is_late))
         }
         TimeAhead::Schedule => view.has_scheduled(listed),
     }

@@ -29,7 +29,7 @@ pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Quer
 }
 
 fn trimmed_id(view: View<'_>, key: &[u8]) -> Option<EntryId> {
-    view.stream(key)?.max_trimmed_id
+    view.find_stream(key)?.meta.max_trimmed_id
 }
 
 #[expect(clippy::too_many_lines, reason = "a table with one arm for each query")]
@@ -43,7 +43,7 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
         }
         Query::Range { key, start, end, count, reverse }
         | Query::RangeUnlessTrimmed { key, start, end, count, reverse, .. } => {
-            match (view.stream(key), count) {
+            match (view.stream(key)?, count) {
                 (None, _) => Reply::Entries(Vec::new()),
                 (Some(_), Some(0)) => Reply::Nil,
                 (Some(stream), count) => {
@@ -119,7 +119,7 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
 }
 
 fn existing<'a>(view: View<'a>, key: &Bytes) -> Result<&'a Stream, Refusal> {
-    view.stream(key).ok_or(Refusal::NoKey)
+    view.stream(key)?.ok_or(Refusal::NoKey)
 }
 
 fn read<E: Found>(
@@ -132,7 +132,9 @@ fn read<E: Found>(
     let mut found = Vec::new();
     let mut budget = ReadBudget::new(limits).within(view.read_bytes_max());
     for (key, after) in streams {
-        let Some(stream) = view.stream(key).filter(|stream| stream.length > 0) else { continue };
+        let Some(stream) = view.find_stream(key).filter(|stream| stream.meta.length > 0) else {
+            continue;
+        };
         budget.start_stream(key);
         let entries = match range_after(stream, *after, count, streams.len()) {
             Some(range) => {

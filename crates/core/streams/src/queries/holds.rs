@@ -24,7 +24,7 @@ pub(super) fn of_group<E>(
     keys_max: u64,
     lists_largest: bool,
 ) -> Result<Reply<E>, Stop> {
-    let stream = view.stream(key).ok_or(Refusal::GroupNeedsKey)?;
+    let stream = view.stream(key)?.ok_or(Refusal::GroupNeedsKey)?;
     let group = stream.groups.get(name).ok_or_else(|| Refusal::no_group_for_key(key, name))?;
     let mut budget = BlockBudget::default();
     let mut value_of = |id| -> Result<Option<Bytes>, Fault> {

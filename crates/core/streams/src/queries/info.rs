@@ -33,7 +33,7 @@ pub(super) fn stream(
     stream: &Stream,
     blocks: &dyn Blocks,
 ) -> Result<Reply<EntryRef>, Fault> {
-    let edge = |id: EntryId| (stream.length > 0).then(|| stream.entry_ref(id));
+    let edge = |id: EntryId| (stream.meta.length > 0).then(|| stream.entry_ref(id));
     Ok(Reply::Stream(Box::new(StreamInfo {
         summary: summary(view, stream, blocks)?,
         groups_count: stream.groups.len() as u64,
@@ -81,12 +81,12 @@ fn summary(view: View<'_>, stream: &Stream, blocks: &dyn Blocks) -> Result<Strea
     let (seen, nodes) = count_nodes(bases.into_iter());
     let tree_nodes_count = if seen < blocks_count { nodes * blocks_count / seen } else { nodes };
     Ok(StreamSummary {
-        length: stream.length,
+        length: stream.meta.length,
         blocks_count,
         tree_nodes_count,
-        last_id: stream.last_id,
-        max_deleted_id: stream.max_deleted_id,
-        entries_added: stream.entries_added,
+        last_id: stream.meta.last_id,
+        max_deleted_id: stream.meta.max_deleted_id,
+        entries_added: stream.meta.entries_added,
         first_id: stream.first_id(),
         idempotence: Some(stream.idempotence.info(view.settings(), view.now_ms())),
     })
@@ -166,9 +166,9 @@ pub(super) fn policy(
     key: &Bytes,
     name: &Bytes,
 ) -> Result<Reply<EntryRef>, Refusal> {
-    let stream = view.stream(key).ok_or(Refusal::GroupNeedsKey)?;
+    let stream = view.stream(key)?.ok_or(Refusal::GroupNeedsKey)?;
     let group = stream.groups.get(name).ok_or_else(|| Refusal::no_group_for_key(key, name))?;
-    Ok(Reply::Policy(group.policy.as_deref().cloned().map(Box::new)))
+    Ok(Reply::Policy(group.meta.policy.as_deref().cloned().map(Box::new)))
 }
 
 fn by_name(group: &Group) -> impl Iterator<Item = &Consumer> {
@@ -187,8 +187,8 @@ pub(super) fn group_info(
         name: name.clone(),
         consumers_count: group.names.len() as u64,
         pending_count: group.pending.len() as u64,
-        last_delivered_id: group.last_id,
-        entries_read: group.entries_read,
+        last_delivered_id: group.meta.last_id,
+        entries_read: group.meta.entries_read,
         lag,
         unread: if lag.is_none() { unread.of(group).map(with_blocked) } else { None },
         nacked_count: Some(group.released_count()),

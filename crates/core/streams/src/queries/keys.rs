@@ -9,8 +9,8 @@ use crate::api::glob;
 use crate::api::key::KeyType;
 use crate::api::query::KeyAttribute;
 use crate::api::reply::{EntryRef, Reply};
+use crate::data::key::{Key, KeyValue};
 use crate::data::stream::Stream;
-use crate::data::values::key_value::KeyValue;
 use crate::data::values::string::integer;
 use crate::shard::listed::Listed;
 use crate::shard::scan_index::SCAN_POSITION_BITS;
@@ -87,31 +87,30 @@ pub(super) fn object(
     key: &Bytes,
     attribute: KeyAttribute,
 ) -> Result<Reply<EntryRef>, Refusal> {
-    let Some(stream) = view.stream(key) else { return Ok(Reply::NoKey) };
+    let Some(key) = view.key(key) else { return Ok(Reply::NoKey) };
     Ok(match attribute {
-        KeyAttribute::Encoding => Reply::Text(encoding(stream).into()),
+        KeyAttribute::Encoding => Reply::Text(encoding(key).into()),
         KeyAttribute::References => Reply::Count(1),
         // Accesses are not recorded.
         KeyAttribute::IdleTime => Reply::Count(0),
         KeyAttribute::Frequency => return Err(Refusal::NoFrequency),
-        KeyAttribute::Bytes if stream.value.is_some() => {
-            Reply::Count(stream.charges(view.rules()).total() as u64)
+        KeyAttribute::Bytes => {
+            Reply::Count(key.stream().map_or(key.charges(view.rules()).total() as u64, bytes_of))
         }
-        KeyAttribute::Bytes => Reply::Count(bytes_of(stream)),
     })
 }
 
 /// The encoding that Redis 7 typically has for such a value.
-fn encoding(record: &Stream) -> &'static str {
+fn encoding(key: &Key) -> &'static str {
     const EMBEDDED_BYTES_MAX: usize = 44;
     const LISTPACK_ELEMENTS_MAX: usize = 128;
-    match &record.value {
-        None => "stream",
-        Some(KeyValue::String(value)) if value.len() > EMBEDDED_BYTES_MAX => "raw",
-        Some(KeyValue::String(value)) if integer(value).is_some() => "int",
-        Some(KeyValue::String(_)) => "embstr",
-        Some(KeyValue::Collection(it)) if it.len() <= LISTPACK_ELEMENTS_MAX => "listpack",
-        Some(KeyValue::Collection(it)) => match it.of_type {
+    match key.value() {
+        KeyValue::Stream(_) => "stream",
+        KeyValue::String(value) if value.len() > EMBEDDED_BYTES_MAX => "raw",
+        KeyValue::String(value) if integer(value).is_some() => "int",
+        KeyValue::String(_) => "embstr",
+        KeyValue::Collection(it) if it.len() <= LISTPACK_ELEMENTS_MAX => "listpack",
+        KeyValue::Collection(it) => match it.of_type {
             CollectionType::Hash | CollectionType::Set => "hashtable",
             CollectionType::SortedSet => "skiplist",
             CollectionType::List => "quicklist",

@@ -22,7 +22,7 @@ struct GroupPositions {
 impl GroupPositions {
     fn of<'a>(stream: &Stream, groups: impl Iterator<Item = &'a Group>) -> Self {
         let unknown = groups.filter(|group| stream.lag(group).is_none());
-        let mut ascending: Vec<EntryId> = unknown.map(|group| group.last_id).collect();
+        let mut ascending: Vec<EntryId> = unknown.map(|group| group.meta.last_id).collect();
         ascending.sort_unstable();
         ascending.dedup();
         Self { ascending, budget: BlockBudget::default() }
@@ -89,6 +89,6 @@ impl UnreadCounts {
 
     /// The number of entries that a group has yet to read, if it was counted.
     pub(super) fn of(&self, group: &Group) -> Option<u64> {
-        self.0.get(&group.last_id).copied()
+        self.0.get(&group.meta.last_id).copied()
     }
 }

@@ -36,13 +36,13 @@ pub(super) fn groups(
     if view.listed(key).ok_or(Refusal::NoKey)?.outline().groups_count == 0 {
         return Ok(Reply::GroupPage(Page { items: Vec::new(), next: None }));
     }
-    let stream = view.stream(key).ok_or(Refusal::NoKey)?;
+    let stream = view.stream(key)?.ok_or(Refusal::NoKey)?;
     let unread = UnreadCounts::new(stream, stream.groups_from(from, count), blocks)?;
     let groups = stream.groups.range(from.clone()..).map(|(name, group)| {
         let dead_letters = group.dead_letter_key().and_then(|key| view.listed(key));
         let status = GroupStatus {
             info: group_info(stream, &unread, name, group),
-            policy: group.policy.as_deref().cloned(),
+            policy: group.meta.policy.as_deref().cloned(),
             dead_letters_count: dead_letters.map_or(0, |listed| listed.outline().length),
             is_dead_letter_blocked: view.is_dead_letter_blocked(group),
             lost_count: stream.lost_count(name, group, view.rules()),

@@ -42,8 +42,10 @@ pub(super) fn summary(
 ) -> Result<Reply<EntryRef>, Refusal> {
     let group = find(view, key, name)?;
     let range = group.pending.first().zip(group.pending.last());
-    let owners =
-        group.owners.difference(&group.leaving).filter_map(|number| group.consumers.get(number));
+    let owners = group
+        .owners
+        .difference(&group.meta.leaving)
+        .filter_map(|number| group.consumers.get(number));
     let mut consumers = Vec::from_iter(owners.map(|it| (it.name.clone(), it.pending.len() as u64)));
     consumers.sort_unstable();
     Ok(Reply::PendingSummary(PendingSummary {
@@ -114,7 +116,7 @@ pub(super) fn oldest(view: View<'_>, blocks: &dyn Blocks, key: &Bytes, name: &By
     let unfinished = group.first_unfinished();
     // A group that was moved back has undelivered entries before its pending ones.
     let end = unfinished.unwrap_or(EntryId::MAX);
-    let undelivered = match view.stream(key).zip(group.last_id.next()) {
+    let undelivered = match view.stream(key)?.zip(group.meta.last_id.next()) {
         Some((stream, start)) => RangeRead::range(start, end, false, 1)
             .ids(stream, blocks, &mut ReadBudget::unbounded())?
             .pop(),
@@ -184,6 +186,6 @@ fn after_pause(due: Due, pause: Pause) -> Option<Due> {
 }
 
 fn find<'a>(view: View<'a>, key: &Bytes, name: &Bytes) -> Result<&'a Group, Refusal> {
-    let stream = view.stream(key);
+    let stream = view.stream(key)?;
     stream.and_then(|stream| stream.groups.get(name)).ok_or_else(|| Refusal::no_group(key, name))
 }

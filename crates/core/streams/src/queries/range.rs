@@ -112,7 +112,7 @@ pub(super) fn more<E: Found>(
     blocks: &dyn Blocks,
     rest: &RangeRest,
 ) -> Result<Vec<E>, Fault> {
-    let stream = view.stream(&rest.key).filter(|stream| stream.number == rest.stream);
+    let stream = view.find_stream(&rest.key).filter(|stream| stream.number == rest.stream);
     let Some(stream) = stream else { return Ok(Vec::new()) };
     let budget = &mut ReadBudget::unbounded();
     Ok(RangeRead::of_rest(rest)

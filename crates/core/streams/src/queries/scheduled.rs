@@ -22,7 +22,7 @@ pub(super) fn page<E>(
     after: Option<EntryId>,
     count: u64,
 ) -> Result<Reply<E>, Stop> {
-    let Some(timetable) = view.stream(key).and_then(|stream| stream.timetable.as_deref()) else {
+    let Some(timetable) = view.stream(key)?.and_then(|stream| stream.timetable.as_deref()) else {
         return Ok(Reply::Scheduled(ScheduledPage::default()));
     };
     let Listing { records, has_more } = list(timetable, blocks, after, count)?;

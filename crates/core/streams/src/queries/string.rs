@@ -23,5 +23,5 @@ pub(super) fn one(
 
 /// Answers MGET. As in Redis, a key that is not a string counts as missing.
 pub(super) fn many(view: View<'_>, keys: &[Bytes]) -> Reply<EntryRef> {
-    Reply::Strings(keys.iter().map(|key| view.stream(key)?.string().cloned()).collect())
+    Reply::Strings(keys.iter().map(|key| view.key(key)?.string().cloned()).collect())
 }

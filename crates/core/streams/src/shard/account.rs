@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::api::id::StreamNumber;
 use crate::api::memory::{Footprint, KeySizes, LARGE_KEY_BYTES_MIN};
-use crate::data::stream::Stream;
+use crate::data::key::Key;
 
 /// Large keys are sorted by this many leading bits of their size. Most changes don't affect these bits.
 const RANK_BITS: u32 = 5;
@@ -22,25 +22,25 @@ pub(crate) struct Account {
 
 impl Account {
     /// Adds a key's last measured memory usage to the totals, without measuring it again.
-    pub(crate) fn add(&mut self, stream: &Stream) {
-        self.replace(stream.number, Footprint::default(), stream.footprint());
+    pub(crate) fn add(&mut self, key: &Key) {
+        self.replace(key.number, Footprint::default(), key.footprint());
     }
 
-    pub(crate) fn remove(&mut self, stream: &Stream) {
-        self.replace(stream.number, stream.footprint(), Footprint::default());
+    pub(crate) fn remove(&mut self, key: &Key) {
+        self.replace(key.number, key.footprint(), Footprint::default());
     }
 
     /// Notes that a key is about to change.
-    pub(crate) fn note_change(&mut self, stream: &mut Stream) {
-        if !std::mem::replace(&mut stream.changed.uncounted, true) {
-            self.uncounted.push(stream.number);
+    pub(crate) fn note_change(&mut self, key: &mut Key) {
+        if !std::mem::replace(&mut key.is_uncounted, true) {
+            self.uncounted.push(key.number);
         }
     }
 
-    pub(crate) fn recount(&mut self, stream: &mut Stream) {
-        let before = stream.footprint();
-        stream.recount();
-        self.replace(stream.number, before, stream.footprint());
+    pub(crate) fn recount(&mut self, key: &mut Key) {
+        let before = key.footprint();
+        key.recount();
+        self.replace(key.number, before, key.footprint());
     }
 
     fn replace(&mut self, number: StreamNumber, before: Footprint, after: Footprint) {

@@ -46,10 +46,10 @@ impl Aging {
             None => (0, 0),
         };
         Self {
-            first_ms: head.map_or(stream.last_id, |head| head.first()).ms,
-            rest_length: stream.length.saturating_sub(head_length),
+            first_ms: head.map_or(stream.meta.last_id, |head| head.first()).ms,
+            rest_length: stream.meta.length.saturating_sub(head_length),
             rest_bytes: stream.blocks_bytes().saturating_sub(head_bytes),
-            touched_ms: stream.touched_ms,
+            touched_ms: stream.touched_ms.get(),
             has_work: stream.has_work(),
         }
     }

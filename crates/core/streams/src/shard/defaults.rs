@@ -62,12 +62,9 @@ impl ShardDefaults {
 
     /// Restarts the idle time of a changed stream, if it has IDLE-MS.
     pub(crate) fn touch(&self, stream: &mut Stream, now_ms: u64) {
-        if stream.value.is_some() || self.idle_limit(&stream.key).is_none() {
-            return;
+        if self.idle_limit(&stream.key).is_some() {
+            stream.touched_ms.set((stream.meta.last_id.ms != now_ms).then_some(now_ms));
         }
-        let touched_ms = (stream.last_id.ms != now_ms).then_some(now_ms);
-        stream.changed.touched |= stream.touched_ms != touched_ms;
-        stream.touched_ms = touched_ms;
     }
 
     fn longest_prefix(&self, mut key: &[u8]) -> Option<(&Bytes, &Covering)> {

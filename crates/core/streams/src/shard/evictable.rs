@@ -9,7 +9,7 @@ use crate::api::id::StreamNumber;
 use crate::api::limits::{EVICTED_ITEMS_MAX, IDEMPOTENCE_IDS_MAX};
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::heap::HeapBytes;
-use crate::data::stream::Stream;
+use crate::data::key::Key;
 
 /// Under rules V11, this many loose entries or page summaries of an index count as one item toward
 /// `EVICTED_ITEMS_MAX`. They load fast, and the stub keeps nothing of them.
@@ -42,12 +42,12 @@ impl Evictable {
     }
 
     /// Adds a stream that the store has, unless it is of a kind that stays in memory.
-    pub(crate) fn add(&mut self, stream: &Stream, rules: Rules) {
-        self.remove(stream.number);
-        if is_evictable(stream, rules) {
-            let bytes = stream.footprint().lasting();
+    pub(crate) fn add(&mut self, key: &Key, rules: Rules) {
+        self.remove(key.number);
+        if is_evictable(key, rules) {
+            let bytes = key.footprint().lasting();
             self.bytes += bytes;
-            self.streams.insert(stream.number, Candidate { bytes, is_used: true });
+            self.streams.insert(key.number, Candidate { bytes, is_used: true });
         }
     }
 
@@ -105,12 +105,10 @@ impl Evictable {
 
 /// Whether a stream may leave memory once the store has it. Strings and
 /// collections stay because they have limits of their own.
-pub(crate) fn is_evictable(stream: &Stream, rules: Rules) -> bool {
+pub(crate) fn is_evictable(key: &Key, rules: Rules) -> bool {
+    let Some(stream) = key.stream() else { return false };
     let groups = stream.groups.len();
-    if groups > EVICTED_ITEMS_MAX
-        || stream.value.is_some()
-        || stream.needs_upkeep() && !stream.may_rest(rules)
-    {
+    if groups > EVICTED_ITEMS_MAX || stream.needs_upkeep() && !stream.may_rest(rules) {
         return false;
     }
     // A stub would have to keep the texts of these ids, for the state's hash.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::api::id::StreamNumber;
 use crate::api::rules::{Behaviour, Rules};
+use crate::data::key::Key;
 use crate::data::stream::Stream;
 
 /// The streams whose block indexes still have pages to fold.
@@ -20,10 +21,11 @@ pub(crate) struct Folding {
 
 impl Folding {
     /// Adds a stream to `streams` if its index has a page to fold. Returns whether it has such a page.
-    pub(crate) fn note(&mut self, stream: &Stream, rules: Rules) -> bool {
-        let is_due = rules.has(Behaviour::PagedIndex) && stream.has_page_to_fold();
+    pub(crate) fn note(&mut self, key: &Key, rules: Rules) -> bool {
+        let is_due =
+            rules.has(Behaviour::PagedIndex) && key.stream().is_some_and(Stream::has_page_to_fold);
         if is_due {
-            self.streams.insert(stream.number);
+            self.streams.insert(key.number);
         }
         is_due
     }

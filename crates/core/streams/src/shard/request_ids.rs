@@ -24,10 +24,10 @@ impl State {
     ) -> T {
         let Self { settings, rules, clock: Stamp { now_ms }, .. } = *self;
         let stream = self.numbered_mut(number).expect("the caller has found the stream");
-        stream.changed.meta = true;
+
         let timer_before = stream.idempotence.timer();
 
-        let mut changing = IdChange::begin(&mut stream.idempotence, &settings, rules, now_ms);
+        let mut changing = IdChange::begin(stream.idempotence.change(), &settings, rules, now_ms);
         let result = change(&mut changing);
         let dropped = changing.end();
         let timer = stream.idempotence.timer();
@@ -40,16 +40,16 @@ impl State {
                 is_expected: window.is_expired(Tier::Surplus, dropped.added_ms, now_ms),
                 at_ms: now_ms,
             };
-            self.early_drops.note(drop);
+            self.local.early_drops.note(drop);
         }
-        self.id_timers.replace(number, timer_before, timer);
+        self.indexes.id_timers.replace(number, timer_before, timer);
 
         result
     }
 
     /// Whether any stream has ids that upkeep will have to forget.
     pub fn has_expiring_ids(&self) -> bool {
-        self.rules.has(Behaviour::IdFingerprints) && !self.id_timers.is_empty()
+        self.rules.has(Behaviour::IdFingerprints) && !self.indexes.id_timers.is_empty()
     }
 
     /// The commands that forget the ids which have expired at the greater of the shard clock and `stamp`, as
@@ -59,7 +59,8 @@ impl State {
         if !self.has_expiring_ids() || self.clock_ahead_ms(stamp).is_some() {
             return commands;
         }
-        let due = self.id_timers.due(Window::of(&self.settings), self.clock.max(stamp).now_ms);
+        let due =
+            self.indexes.id_timers.due(Window::of(&self.settings), self.clock.max(stamp).now_ms);
         let mut bytes = 0;
         for stream in due.filter_map(|number| self.listed_as(number)) {
             commands.push(Command::ExpireIds { key: stream.to_key() });
@@ -73,7 +74,7 @@ impl State {
 
     /// The existing streams that have forgotten ids early in the last ten minutes, the worst first.
     pub fn early_drops(&self, stamp: Stamp) -> impl Iterator<Item = &EarlyDrop> {
-        let recent = self.early_drops.recent(self.clock.max(stamp).now_ms);
+        let recent = self.local.early_drops.recent(self.clock.max(stamp).now_ms);
         recent.filter(|drop| self.listed(&drop.key).is_some())
     }
 }

@@ -17,10 +17,14 @@ impl Stream {
     /// A stream with deadlines never rests. The log entry that reports an outage postpones all deadlines, and would
     /// have to load all such streams at once.
     pub(super) fn may_rest(&self, rules: Rules) -> bool {
-        let waits_for_rate =
-            |group: &Group| group.delivery_times_count() > 0 && group.last_id < self.last_live_id();
+        let waits_for_rate = |group: &Group| {
+            group.delivery_times_count() > 0 && group.meta.last_id < self.last_live_id()
+        };
         let is_retained = || {
-            matches!(self.retention_cut(&NoBlocks, self.retention.ageless(), rules, 0), Ok(None))
+            matches!(
+                self.retention_cut(&NoBlocks, self.meta.retention.ageless(), rules, 0),
+                Ok(None)
+            )
         };
         self.least(Criterion::Busy).is_none()
             && self.least(Criterion::Blocking).is_none()
@@ -34,7 +38,7 @@ impl Stream {
             let removable =
                 self.head().map(|head| head.first()).filter(|first| *first < self.protected_from());
             removable
-                .zip(self.retention.age_ms)
+                .zip(self.meta.retention.age_ms)
                 .map_or(NEVER_MS, |(first, age_ms)| first.ms.saturating_add(age_ms))
         })
     }

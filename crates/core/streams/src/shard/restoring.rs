@@ -17,6 +17,8 @@ pub(crate) struct Restoring {
     pub(crate) pieces: Vec<Bytes>,
     /// How many elements of `pieces` are in a checkpoint.
     pub(crate) stored: usize,
+    /// Whether a checkpoint contains anything of the restore.
+    pub(crate) is_stored: bool,
     /// A partial stream that has only its number and its sealed blocks, and also their index if
     /// `progress` is set. Blocks and pages leave memory as those of any stream do.
     pub(crate) blocks: Box<Stream>,
@@ -42,11 +44,6 @@ impl Restoring {
     /// The number of pieces that were added.
     pub(crate) fn pieces_count(&self) -> u64 {
         self.progress.as_ref().map_or(self.pieces.len() as u64, |progress| progress.pieces_count)
-    }
-
-    /// Whether a checkpoint contains anything of the restore.
-    pub(crate) fn is_stored(&self) -> bool {
-        self.blocks.changed.stored
     }
 
     pub(crate) fn is_abandoned(&self, now_ms: u64) -> bool {

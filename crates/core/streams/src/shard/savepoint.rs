@@ -7,7 +7,7 @@ use crate::api::activity::Activity;
 use crate::api::id::StreamNumber;
 use crate::api::limits::PAGE_BLOCKS;
 use crate::api::schedule::ExpiredScheduled;
-use crate::data::stream::Stream;
+use crate::data::key::Key;
 use crate::data::values::collection::Former;
 
 use super::dirty::Dirty;
@@ -27,15 +27,15 @@ const TIMES_PER_ITEM: u64 = 16;
 /// What is needed to return to an earlier state.
 #[derive(Clone, Debug)]
 pub(crate) struct Savepoint {
-    /// The original state of each stream that was changed or removed since the savepoint.
-    pub(super) streams: BTreeMap<StreamNumber, Box<Stream>>,
-    /// The former states of the changed elements of each collection in `streams`, oldest first. A collection is
+    /// The original state of each key that was changed or removed since the savepoint.
+    pub(super) keys: BTreeMap<StreamNumber, Box<Key>>,
+    /// The former states of the changed elements of each collection in `keys`, oldest first. A collection is
     /// not copied, because it may be large and changes in few ways. While the key exists, its record in
-    /// `streams` therefore omits the collection.
+    /// `keys` therefore has an empty collection.
     pub(super) elements: BTreeMap<StreamNumber, Vec<Former>>,
     /// The most items that the command may copy. The savepoint is given up rather than exceed it.
     pub(crate) items_max: u64,
-    /// Streams from this number on are new.
+    /// Keys from this number on are new.
     pub(super) stream_next: u64,
     pub(super) changed_count: usize,
     pub(super) dropped_count: usize,
@@ -46,27 +46,28 @@ pub(crate) struct Savepoint {
 
 impl Savepoint {
     pub(super) fn lacks(&self, number: StreamNumber) -> bool {
-        number.0 < self.stream_next && !self.streams.contains_key(&number)
+        number.0 < self.stream_next && !self.keys.contains_key(&number)
     }
 }
 
-impl Stream {
-    /// The approximate number of items that a savepoint copies when it clones this stream. It is the
+impl Key {
+    /// The approximate number of items that a savepoint copies when it clones this key. It is the
     /// same on all replicas, whatever they have folded or saved. The count ends once it is beyond `max`.
     pub(super) fn items_count(&self, max: u64) -> u64 {
-        let groups = self.groups.values().take((max / RECORD_ITEMS) as usize).map(|group| {
+        let Some(stream) = self.stream() else { return RECORD_ITEMS };
+        let groups = stream.groups.values().take((max / RECORD_ITEMS) as usize).map(|group| {
             RECORD_ITEMS
                 + group.blocked_count()
                 + group.reasons_count()
                 + group.delivery_times_count() / TIMES_PER_ITEM
                 + (group.pending.len() + group.consumers.len()) as u64
         });
-        let scheduled = self.timetable.as_ref().map_or(0, |timetable| timetable.entries.len());
+        let scheduled = stream.timetable.as_ref().map_or(0, |timetable| timetable.entries.len());
         RECORD_ITEMS
             + groups.sum::<u64>()
-            + self.idempotence.len() as u64
+            + stream.idempotence.len() as u64
             + scheduled / SCHEDULED_PER_ITEM
-            + self.blocks_count() / PAGE_BLOCKS
-            + self.tail_span().map_or(0, |tail| tail.bytes / BYTES_PER_ITEM)
+            + stream.blocks_count() / PAGE_BLOCKS
+            + stream.tail_span().map_or(0, |tail| tail.bytes / BYTES_PER_ITEM)
     }
 }

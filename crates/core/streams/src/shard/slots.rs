@@ -12,6 +12,7 @@ use super::evicted::Evicted;
 use super::scan_index::ScanIndex;
 use super::state::State;
 use crate::api::id::StreamNumber;
+use crate::api::limits::SPLIT_END_KEYS_MAX;
 use crate::api::split::SplitProgress;
 use crate::data::part_key::PartKey;
 
@@ -122,6 +123,28 @@ impl State {
         Some(Self { slots, ..state })
     }
 
+    pub(crate) fn drop_departed(&mut self) {
+        let Some(departed) = self.departed.as_mut().map(|it| &mut it.state) else { return };
+        let keys = departed.listed_by_number().take(SPLIT_END_KEYS_MAX).map(|it| it.to_key());
+        let keys: Vec<_> = keys.collect();
+        for key in &keys {
+            departed.drop_key(key);
+        }
+        departed.discard_restoring(|_| true);
+        self.local.dropped_prefixes.append(&mut departed.local.dropped_prefixes);
+        self.local.dirty.parts += keys.len();
+        match departed.keys_count() {
+            0 => self.finish_split(),
+            _ => self.slots.progress = SplitProgress::Ending,
+        }
+    }
+
+    pub(crate) fn finish_split(&mut self) {
+        self.departed = None;
+        self.slots.departing = None;
+        self.slots.progress = SplitProgress::Over;
+    }
+
     /// Moves the keys of the departing slots into a state of their own, with their changes since the
     /// last checkpoint. Takes time in proportion to the number of keys.
     pub(crate) fn take_departing(&mut self) -> Self {
@@ -130,32 +153,34 @@ impl State {
         let slots = self.slots.clone();
         let defaults = self.defaults.clone();
         let mut new = Self { clock, lowering, stream_next, settings, defaults, ..Self::default() };
-        new.names = self.names.extract_if(.., |key, _| slots.departs(key)).collect();
-        new.streams = self.streams.extract_if(.., |_, it| slots.departs(&it.key)).collect();
+        new.keys.names = self.keys.names.extract_if(.., |key, _| slots.departs(key)).collect();
+        new.keys.loaded =
+            self.keys.loaded.extract_if(.., |_, it| slots.departs(it.name())).collect();
         new.restoring = self.restoring.extract_if(.., |key, _| slots.departs(key)).collect();
-        (new.evicted, self.evicted) =
-            Evicted::partition(std::mem::take(&mut self.evicted), |key| slots.departs(key));
+        (new.keys.evicted, self.keys.evicted) =
+            Evicted::partition(std::mem::take(&mut self.keys.evicted), |key| slots.departs(key));
         let restored = new.restoring.values().map(|it| it.blocks.number);
         let mut numbers: Vec<_> =
             new.listed_by_number().map(|it| it.number()).chain(restored).collect();
         numbers.sort_unstable();
         let departs = |number: &StreamNumber| numbers.binary_search(number).is_ok();
-        (new.scan_index, self.scan_index) =
-            ScanIndex::partition(std::mem::take(&mut self.scan_index), departs);
-        new.evictable = self.evictable.take(departs);
-        new.folding = self.folding.take(departs);
-        for stream in new.streams.values() {
-            self.account.remove(stream);
-            new.account.add(stream);
+        (new.indexes.scan, self.indexes.scan) =
+            ScanIndex::partition(std::mem::take(&mut self.indexes.scan), departs);
+        new.keys.evictable = self.keys.evictable.take(departs);
+        new.keys.folding = self.keys.folding.take(departs);
+        for key in new.keys.loaded.values() {
+            self.keys.account.remove(key);
+            new.keys.account.add(key);
         }
-        new.id_timers = self.id_timers.take(departs);
-        new.timers = self.timers.take(departs);
-        new.expiring = self.expiring.extract_if(.., |(_, it)| departs(it)).collect();
-        new.upkeep = self.upkeep.extract_if(.., |it| departs(it)).collect();
-        new.changed = self.changed.extract_if(.., |it| departs(it)).collect();
-        new.frozen = self.frozen.extract_if(.., |it| departs(it)).collect();
-        new.awaiting_release =
-            self.awaiting_release.extract_if(.., |it| departs(&it.stream)).collect();
+        new.indexes.id_timers = self.indexes.id_timers.take(departs);
+        new.indexes.timers = self.indexes.timers.take(departs);
+        new.indexes.expiring =
+            self.indexes.expiring.extract_if(.., |(_, it)| departs(it)).collect();
+        new.keys.upkeep = self.keys.upkeep.extract_if(.., |it| departs(it)).collect();
+        new.local.changed = self.local.changed.extract_if(.., |it| departs(it)).collect();
+        new.local.frozen = self.local.frozen.extract_if(.., |it| departs(it)).collect();
+        new.local.awaiting_release =
+            self.local.awaiting_release.extract_if(.., |it| departs(&it.stream)).collect();
         // The new shard goes on by the rules that its keys had.
         new.set_rules(self.rules);
         self.charges = self.charges - new.charges;

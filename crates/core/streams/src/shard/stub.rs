@@ -21,6 +21,7 @@ use crate::api::rules::{Behaviour, Rules};
 use crate::data::groups::pending::ConsumerNumber;
 use crate::data::idempotence::IdTimer;
 use crate::data::idempotence::window::Tier;
+use crate::data::key::Key;
 use crate::data::stream::Stream;
 use crate::encoding::primitives::Put;
 
@@ -31,7 +32,7 @@ const SUMMED: u64 = 2;
 const RESTING: u64 = 4;
 
 /// What is known of a key whether its stream is in memory or not.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Outline {
     pub(crate) number: StreamNumber,
     pub(crate) length: u64,
@@ -47,17 +48,22 @@ pub(crate) struct Outline {
 }
 
 impl Outline {
-    pub(crate) fn of(stream: &Stream) -> Self {
+    pub(crate) fn of(key: &Key) -> Self {
+        let of_any_key = Self {
+            number: key.number,
+            expires_ms: key.expires_ms.get(),
+            memory_bytes: key.footprint().lasting(),
+            ..Self::default()
+        };
+        let Some(stream) = key.stream() else { return of_any_key };
         Self {
-            number: stream.number,
-            length: stream.length,
+            length: stream.meta.length,
             bytes: stream.blocks_bytes(),
-            last_id: stream.last_id,
+            last_id: stream.meta.last_id,
             last_live_id: stream.last_live_id(),
             groups_count: stream.groups.len() as u64,
-            expires_ms: stream.expires_ms,
             id_timer: stream.idempotence.timer(),
-            memory_bytes: stream.footprint().lasting(),
+            ..of_any_key
         }
     }
 }
@@ -116,7 +122,8 @@ pub(crate) struct Stub<'a>(pub(crate) &'a [u8]);
 impl<'a> Stub<'a> {
     /// Encodes the stub of a stream. `hash_input` is what the stream adds to the hash of the state
     /// under `rules`, after its number and key.
-    pub(crate) fn encode(stream: &Stream, rules: Rules, hash_input: &[u8]) -> Vec<u8> {
+    pub(crate) fn encode(key: &Key, rules: Rules, hash_input: &[u8]) -> Vec<u8> {
+        let stream = key.stream().expect("only streams are evicted");
         let mut to = Vec::with_capacity(stream.key.len() + hash_input.len() + 64);
         let Outline {
             number,
@@ -127,20 +134,20 @@ impl<'a> Stub<'a> {
             id_timer,
             memory_bytes,
             ..
-        } = Outline::of(stream);
+        } = Outline::of(key);
         to.put_number(number.0);
         to.put_bytes(&stream.key);
         [bytes, memory_bytes as u64, groups_count]
             .into_iter()
             .for_each(|number| to.put_number(number));
-        let expires = u64::from(stream.expires_ms.is_some()) * EXPIRES;
+        let expires = u64::from(key.expires_ms.get().is_some()) * EXPIRES;
         let wake_ms = stream.wake_ms();
         let resting = u64::from(wake_ms.is_some()) * RESTING;
         to.put_number(expires + resting + u64::from(rules.has(Behaviour::PagedIndex)) * SUMMED);
-        stream.expires_ms.into_iter().for_each(|expires_ms| to.put_number(expires_ms));
+        key.expires_ms.get().into_iter().for_each(|expires_ms| to.put_number(expires_ms));
         if let Some(wake_ms) = wake_ms {
             to.put_number(wake_ms);
-            put_retention(&mut to, stream.retention);
+            put_retention(&mut to, stream.meta.retention);
         }
         put_id_timer(&mut to, id_timer);
         // Mostly two zeros.

@@ -65,7 +65,7 @@ impl Timers {
             due_ms,
             count: timetable.entries.len(),
             bytes: timetable.parts.bytes,
-            is_stuck: stream.last_id == EntryId::MAX,
+            is_stuck: stream.meta.last_id == EntryId::MAX,
         };
         self.insert(stream.number, timer);
     }

@@ -11,6 +11,7 @@ use crate::api::policy::Retention;
 use crate::api::rules::{Behaviour, Rules};
 use crate::api::settings::ShardSettings;
 use crate::data::groups::group::{Consumer, Group};
+use crate::data::key::Key;
 use crate::data::stream::Stream;
 use crate::data::values::collection::Collection;
 
@@ -95,7 +96,7 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn has_scheduled(&self, listed: Listed<'_>) -> bool {
-        self.state.timers.get(listed.number()).is_some()
+        self.state.indexes.timers.get(listed.number()).is_some()
     }
 
     pub(crate) fn rules(&self) -> Rules {
@@ -119,14 +120,24 @@ impl<'a> View<'a> {
         self.state.listed(key).filter(|listed| !listed.is_expired(self.now_ms))
     }
 
-    /// The stream of a key, which must not be evicted.
-    pub(crate) fn stream(&self, key: &[u8]) -> Option<&'a Stream> {
-        self.state.stream(key).filter(|stream| !stream.is_expired(self.now_ms))
+    /// A key, which must not be evicted.
+    pub(crate) fn key(&self, key: &[u8]) -> Option<&'a Key> {
+        self.state.key(key).filter(|it| !it.is_expired(self.now_ms))
+    }
+
+    /// The stream of a key; `None` if the key doesn't exist. Fails if it has another type.
+    pub(crate) fn stream(&self, key: &[u8]) -> Result<Option<&'a Stream>, Refusal> {
+        self.key(key).map(|it| it.stream().ok_or(Refusal::WrongType)).transpose()
+    }
+
+    /// As [`View::stream`], but a key of another type counts as missing.
+    pub(crate) fn find_stream(&self, key: &[u8]) -> Option<&'a Stream> {
+        self.key(key)?.stream()
     }
 
     /// The value of a string; `None` if the key doesn't exist. Fails if it has another type.
     pub(crate) fn string(&self, key: &[u8]) -> Result<Option<&'a Bytes>, Refusal> {
-        self.stream(key).map(|record| record.string().ok_or(Refusal::WrongType)).transpose()
+        self.key(key).map(|record| record.string().ok_or(Refusal::WrongType)).transpose()
     }
 
     /// The collection under a key; `None` if the key doesn't exist. Fails if the key's type is not `of_type`.
@@ -135,7 +146,7 @@ impl<'a> View<'a> {
         key: &[u8],
         of_type: CollectionType,
     ) -> Result<Option<&'a Collection>, Refusal> {
-        let Some(record) = self.stream(key) else { return Ok(None) };
+        let Some(record) = self.key(key) else { return Ok(None) };
         let collection = record.collection().filter(|it| it.of_type == of_type);
         collection.map(Some).ok_or(Refusal::WrongType)
     }
@@ -146,8 +157,8 @@ impl<'a> View<'a> {
         self.state.charges.total() > 0
             && self
                 .state
-                .loaded(key)
-                .is_some_and(|it| it.value.is_some() && !it.is_expired(self.now_ms))
+                .loaded_key(key)
+                .is_some_and(|it| it.stream().is_none() && !it.is_expired(self.now_ms))
     }
 
     pub(crate) fn has(&self, key: &[u8]) -> bool {
@@ -176,7 +187,7 @@ impl<'a> View<'a> {
 
     /// The keys from a SCAN position on, with their positions.
     pub(crate) fn keys_from(self, position: u64) -> impl Iterator<Item = (u64, Listed<'a>)> {
-        let positions = self.state.scan_index.from(position);
+        let positions = self.state.indexes.scan.from(position);
         let all = positions.filter_map(|(at, number)| Some((at, self.state.listed_as(number)?)));
         all.filter(move |(_, listed)| !listed.is_expired(self.now_ms))
     }

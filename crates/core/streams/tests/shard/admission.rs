@@ -51,8 +51,8 @@ fn headroom(shard: &Stored, level: MemoryLevel) -> Headroom {
 /// Judges and applies a command, as a leader does.
 fn propose(shard: &mut Stored, headroom: Headroom, command: &Command) -> Reply<Entry> {
     let mut state = std::mem::take(&mut shard.state);
-    state.restrict_next(state.judge(command, &headroom).restriction);
-    let applied = state.apply_with(Some(&Lines), shard, NOW, command).unwrap();
+    let restriction = state.judge(command, &headroom).restriction;
+    let applied = state.apply_with(Some(&Lines), restriction, shard, NOW, command).unwrap();
     shard.state = state;
     shard.state.resolve(shard, applied.reply).unwrap()
 }

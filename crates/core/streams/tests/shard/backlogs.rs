@@ -257,7 +257,7 @@ impl Shard<'_> {
             is_damaged: &|_| false,
         };
         FetchForecast::new(self.blocks).add_command(&mut outlook, command);
-        state.apply_with(Some(&Lines), self.blocks, stamp, command).unwrap();
+        state.apply_with(Some(&Lines), None, self.blocks, stamp, command).unwrap();
         state.undelivered(b"s", b"g", stamp.now_ms, 100);
         state.has_entry_for(b"s", b"g", stamp.now_ms);
     }

@@ -264,7 +264,7 @@ pub(crate) fn split_off(old: &mut Stored) -> Stored {
     old.reload();
     let mut parts = old.parts.clone();
     parts.retain(|key, _| old.state.part_departs(key));
-    Stored { state: old.state.fork().unwrap(), parts }
+    Stored { state: old.state.fork().unwrap(), parts, cost_bytes: 0 }
 }
 
 #[test]

@@ -460,7 +460,7 @@ fn the_copies_of_a_transaction_count_together() {
     let refused = || Reply::Refused(Refusal::TooBigToCopy);
     let done = || Reply::Count(1);
     assert_eq!(reply, Reply::Transaction(vec![done(), done(), done(), refused(), refused()]));
-    assert!(shard.state.take_cost_bytes() > 60 << 20);
+    assert!(shard.cost_bytes > 60 << 20);
     assert_eq!(
         shard.apply(STAMP, &copy(b'f')),
         Reply::Count(1),
@@ -476,7 +476,7 @@ fn pending_entries_count_as_copied_bytes() {
     shard.apply(STAMP, &Command::Trim { key: key(), trim: trim(0, false) });
     let copy = Command::Copy { key: key(), to: Bytes::from_static(b"t"), replace: false };
     assert_eq!(shard.apply(STAMP, &copy), Reply::Count(1));
-    assert!(shard.state.take_cost_bytes() > 100_000);
+    assert!(shard.cost_bytes > 100_000);
 }
 
 /// An entry of a megabyte of empty fields takes thirty times as much memory in a reply.
@@ -780,7 +780,8 @@ fn a_command_can_read_every_block_it_needs() {
 fn a_transaction_describes_consumers_equally_on_every_replica() {
     let mut shard = shard(10);
     shard.apply(STAMP, &Command::ReadGroup(read_group(0, ReadFrom::New)));
-    let mut leader = Stored { state: shard.state.clone(), parts: shard.parts.clone() };
+    let mut leader =
+        Stored { state: shard.state.clone(), parts: shard.parts.clone(), cost_bytes: 0 };
     leader.state.note_seen(&read_group(0, ReadFrom::New), Stamp { now_ms: 500 });
     let steps = vec![
         Step::Query(Query::Consumers { key: key(), group: group() }),

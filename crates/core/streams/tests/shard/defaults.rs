@@ -249,12 +249,12 @@ fn both_sides_of_a_split_keep_the_defaults_and_the_idle_times() {
     let forked = old.state.fork().unwrap();
     old.reload();
     assert_eq!(old.state.fork().unwrap().hash(), forked.hash());
-    let new = Stored { state: forked, parts: old.parts.clone() };
+    let new = Stored { state: forked, parts: old.parts.clone(), cost_bytes: 0 };
     for (mut shard, due_ms) in [(new, 150), (old, 250)] {
         settle(&mut shard, at(due_ms - 1));
         assert_eq!(shard.state.keys_count(), 1);
         settle(&mut shard, at(due_ms));
-        assert_eq!((shard.state.keys_count(), shard.state.idle_deleted_count()), (0, 1));
+        assert_eq!((shard.state.keys_count(), shard.state.counters().idle_deleted_count), (0, 1));
     }
 }
 

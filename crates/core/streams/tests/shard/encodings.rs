@@ -209,7 +209,7 @@ fn golden_checkpoints_load_with_the_recorded_hash() {
 fn a_group_of_version_1_is_saved_in_version_2_when_it_changes() {
     let (header, parts, _) = golden_checkpoint("checkpoint_consumers_inside.txt");
     let state = State::load(&header, parts.clone()).unwrap();
-    let mut shard = Stored { state, parts: parts.into_iter().collect() };
+    let mut shard = Stored { state, parts: parts.into_iter().collect(), cost_bytes: 0 };
     let key = Bytes::from_static(b"orders");
     let group = Bytes::from_static(b"workers");
     let create = Command::ConsumerCreate { key, group, consumer: Bytes::from_static(b"new") };

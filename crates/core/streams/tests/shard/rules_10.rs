@@ -234,5 +234,8 @@ fn each_delivery_acknowledgement_and_dead_letter_is_counted_once() {
     }
     let counted =
         streams::Activity { deliveries: 3, redeliveries: 1, acknowledgements: 1, dead_letters: 1 };
-    assert_eq!((state.activity(), state.activity_of(b"s", b"g")), (counted, Some(counted)));
+    assert_eq!(
+        (state.counters().activity, state.activity_of(b"s", b"g")),
+        (counted, Some(counted))
+    );
 }

@@ -316,7 +316,7 @@ fn after_a_split_exactly_one_shard_appends_each_entry() {
         }
         let mut parts = old.parts.clone();
         parts.retain(|key, _| old.state.part_departs(key));
-        let mut new = Stored { state: old.state.fork().unwrap(), parts };
+        let mut new = Stored { state: old.state.fork().unwrap(), parts, cost_bytes: 0 };
         assert_eq!((drain(&mut old), drain(&mut new)), (70, 230));
         old.apply(END, &Command::Split { number: 1, step: SplitStep::End });
         old.evict();

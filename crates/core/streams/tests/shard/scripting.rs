@@ -57,7 +57,8 @@ pub(crate) fn script(text: &str) -> Script {
 
 fn run(shard: &mut Stored, script: Script) -> Applied {
     let mut state = std::mem::take(&mut shard.state);
-    let applied = state.apply_with(Some(&Lines), shard, NOW, &Command::Script(script)).unwrap();
+    let applied =
+        state.apply_with(Some(&Lines), None, shard, NOW, &Command::Script(script)).unwrap();
     shard.state = state;
     applied
 }
@@ -104,9 +105,8 @@ fn a_script_that_was_admitted_to_a_full_disk_adds_nothing() {
 #[test]
 fn the_cost_of_a_script_is_charged_to_no_later_command() {
     let mut shard = Stored::default();
-    run(&mut shard, script("redis.call('xadd s * f v')"));
-    assert!(shard.state.take_cost_bytes() > 0);
-    assert_eq!(shard.state.take_cost_bytes(), 0);
+    assert!(run(&mut shard, script("redis.call('xadd s * f v')")).cost_bytes > 0);
+    assert_eq!(shard.state.refuse_outdated().cost_bytes, 0);
 }
 
 #[test]
@@ -116,8 +116,8 @@ fn matching_a_channel_against_the_patterns_of_a_user_is_charged() {
         let channels = Some(vec![Bytes::from_static(b"*x"); patterns_count]);
         let args = vec![vec![b'c'; channel_bytes].into()];
         let mut shard = Stored::default();
-        run(&mut shard, Script { channels, args, ..script("redis.call('publish', ARGV[1])") });
-        shard.state.take_cost_bytes()
+        run(&mut shard, Script { channels, args, ..script("redis.call('publish', ARGV[1])") })
+            .cost_bytes
     };
     assert!(cost_with(11) >= cost_with(1) + 10 * channel_bytes as u64);
 }
@@ -175,12 +175,7 @@ fn replicas_that_have_evicted_different_undeclared_keys_agree() {
         lines.extend((0..5).map(|_| one_of(&forms).replace('K', one_of(&keys))));
         let [one, other] = [loaded.clone(), evicted].map(|mut shard| {
             let applied = run(&mut shard, undeclared(&lines));
-            (
-                applied,
-                shard.state.take_cost_bytes(),
-                shard.state.take_work_bytes(),
-                shard.state.hash(),
-            )
+            (applied, shard.state.hash())
         });
         assert_eq!(one, other, "{lines:?}");
         let is_refused = matches!(one.0.reply, Reply::Refused(Refusal::BacklogFull { .. }));
@@ -191,12 +186,15 @@ fn replicas_that_have_evicted_different_undeclared_keys_agree() {
 #[test]
 fn an_undeclared_key_does_not_grow_while_memory_is_short() {
     let mut shard = Stored::under(Rules::V15);
-    shard
+    let restriction = Some(Restriction { admits_groups: false, ..Restriction::none(NodeId(2)) });
+    let script = Command::Script(undeclared(&["xadd a * f v"]));
+    let reply = shard
         .state
-        .restrict_next(Some(Restriction { admits_groups: false, ..Restriction::none(NodeId(2)) }));
-    let reply = run(&mut shard, undeclared(&["xadd a * f v"])).reply;
+        .apply_with(Some(&Lines), restriction, &streams::NoBlocks, NOW, &script)
+        .unwrap()
+        .reply;
     assert_eq!(reply, Reply::Refused(Refusal::OutOfMemory(NodeId(2))));
-    assert_eq!((shard.state.keys_count(), shard.state.cross_slot_uses()), (0, 1));
+    assert_eq!((shard.state.keys_count(), shard.state.counters().cross_slot_uses), (0, 1));
 }
 
 #[test]

@@ -21,6 +21,8 @@ const CHECKED_BYTES_MAX: usize = 128 << 10;
 #[derive(Clone)]
 pub(crate) struct Stored {
     pub(crate) state: State,
+    /// What the last command has cost.
+    pub(crate) cost_bytes: u64,
     pub(crate) parts: BTreeMap<Bytes, Bytes>,
 }
 
@@ -52,7 +54,7 @@ impl Stored {
     pub(crate) fn under(rules: Rules) -> Self {
         let mut state = State::new();
         state.adopt_rules(rules);
-        Self { state, parts: BTreeMap::new() }
+        Self { state, parts: BTreeMap::new(), cost_bytes: 0 }
     }
 
     /// A copy under the newest rules.
@@ -139,6 +141,7 @@ impl Stored {
         let applied = state.apply(self, stamp, command).unwrap();
         command.keys().for_each(|key| state.assert_invariants(key, CHECKED_BYTES_MAX));
         self.state = state;
+        self.cost_bytes = applied.cost_bytes;
         (self.resolve(applied.reply), applied.events)
     }
 

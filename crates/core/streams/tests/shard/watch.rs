@@ -3,11 +3,13 @@
 
 use base::{Entropy, SeededEntropy};
 use bytes::Bytes;
+use streams::clock::Outage;
 use streams::command::{Command, Stamp, Step, Transaction};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 
 use super::random::Script;
+use super::script::command;
 use super::sequences::Step as Done;
 use super::stored::Stored;
 
@@ -75,4 +77,19 @@ fn a_transaction_runs_only_if_the_keys_it_watches_are_unchanged() {
         }
     }
     assert!(ran > 50 && failed > 50 && spared > 20, "{ran} {failed} {spared}");
+}
+
+#[test]
+fn an_outage_aborts_no_transaction_whatever_command_follows_it() {
+    for next in ["xadd other * f v", "del missing"] {
+        let mut shard = Stored::default();
+        let stamp = Stamp { now_ms: 1 };
+        for line in ["ensure s g 0 ackwait 20", "xadd s * f v", "fetch s g ann 1"] {
+            shard.apply(stamp, &command(line));
+        }
+        let watched = shard.apply(stamp, &command("watch s"));
+        shard.state.note_outage(Outage { from_ms: 1, until_ms: 1 + Outage::MS_MIN });
+        shard.apply(stamp, &command(next));
+        assert_eq!(shard.apply(stamp, &command("watch s")), watched, "{next}");
+    }
 }

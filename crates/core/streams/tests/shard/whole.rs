@@ -54,9 +54,10 @@ fn with(budgets: Budgets, shard: &Stored) -> Stored {
 
 fn apply(shard: &mut Stored, stamp: Stamp, command: &Command) -> (Reply<Entry>, Vec<Event>) {
     let mut state = std::mem::take(&mut shard.state);
-    let applied = state.apply_with(Some(&Encoded), shard, stamp, command).unwrap();
+    let applied = state.apply_with(Some(&Encoded), None, shard, stamp, command).unwrap();
     let reply = state.resolve(shard, applied.reply).unwrap();
     shard.state = state;
+    shard.cost_bytes = applied.cost_bytes;
     (reply, applied.events)
 }
 
@@ -96,7 +97,8 @@ impl Comparison<'_> {
     fn command(&mut self, stamp: Stamp, command: &Command, steps: &[Step]) {
         let mut free = with(Budgets::default(), &self.tight);
         let (reply, events) = self.replicate(stamp, command);
-        let counted = self.tight.state.interrupted_count() - free.state.interrupted_count();
+        let counted =
+            self.tight.state.counters().interrupted_count - free.state.counters().interrupted_count;
         assert_eq!(counted, u64::from(is_interrupted(&reply)));
         match reply {
             Reply::Refused(limit) if limit.is_limit() => {
@@ -140,7 +142,7 @@ impl Comparison<'_> {
         let outcome = apply(&mut self.tight, stamp, command);
         assert_eq!(apply(&mut self.saved, stamp, command), outcome, "{command:?}");
         assert_eq!(self.saved.state.hash(), self.tight.state.hash(), "{command:?}");
-        assert_eq!(self.saved.state.take_cost_bytes(), self.tight.state.take_cost_bytes());
+        assert_eq!(self.saved.cost_bytes, self.tight.cost_bytes);
         assert_eq!(self.saved.state.scheduled_next_ms(), self.tight.state.scheduled_next_ms());
         outcome
     }

@@ -73,7 +73,7 @@ impl ReadingConsumer<'_> {
             ..*progress
         };
         self.read_ahead(&mut search)?;
-        if self.stream.last_live_id() > self.group.last_id
+        if self.stream.last_live_id() > self.group.meta.last_id
             && self.group.may_block()
             && self.intake.blocked > 0
         {
@@ -173,7 +173,7 @@ impl ReadingConsumer<'_> {
     /// Moves the group on, and delivers or blocks each entry that it passes.
     fn read_ahead(&mut self, progress: &mut OrderedRead<'_>) -> Result<(), Fault> {
         let Self { stream, blocks, .. } = *self;
-        let Some(start) = self.group.last_id.next() else { return Ok(()) };
+        let Some(start) = self.group.meta.last_id.next() else { return Ok(()) };
         let mut passed = Vec::new();
         let mut walk = stream.walk_from(start);
         while self.may_read_ahead(progress)

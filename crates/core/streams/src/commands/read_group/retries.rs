@@ -126,7 +126,7 @@ impl ReadingConsumer<'_> {
     fn forget(&mut self, read: &ReadGroup, id: EntryId) {
         if read.claim_idle_ms.is_none() || self.group.strict_deadlines(self.rules).is_some() {
             self.group.lose_pending(id, Losses::under(self.rules));
-        } else if id <= self.stream.last_id {
+        } else if id <= self.stream.meta.last_id {
             // As in Redis it stays pending. An id above the last one may still be added.
             self.group.mark_deleted(id);
         }

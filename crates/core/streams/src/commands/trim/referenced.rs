@@ -29,8 +29,8 @@ impl ApplyContext<'_> {
         if !trim.is_checked(self.state.rules) {
             return Ok(());
         }
-        let Some(stream) = self.state.stream(key) else { return Ok(()) };
-        let rule = ReferenceRule::new(stream, trim, self.state.rules, stream.length + added);
+        let Some(stream) = self.state.stream(key)? else { return Ok(()) };
+        let rule = ReferenceRule::new(stream, trim, self.state.rules, stream.meta.length + added);
         let budget = BlockBudget::of_bytes(self.state.budgets.read_bytes);
         if rule.fits(stream, self.blocks, budget)? {
             Ok(())
@@ -113,7 +113,7 @@ impl<'a> ReferenceRule<'a> {
         };
         let all_exist = match section {
             Section::Block(span) => self.pending_entries_exist(stream, span),
-            Section::Page(_) => !stream.rewound && *ids.start() > stream.max_deleted_id,
+            Section::Page(_) => !stream.meta.rewound && *ids.start() > stream.meta.max_deleted_id,
         };
         self.trim.references == References::Acked
             && self.rules.has(Behaviour::TrimSkipsUnfinished)
@@ -140,15 +140,15 @@ impl<'a> ReferenceRule<'a> {
     /// gaps in a block, but never at a pending id.
     fn pending_entries_exist(&self, stream: &Stream, span: &Span) -> bool {
         let is_only_trimmed =
-            self.rules.has(Behaviour::WholeTrims) && span.first() > stream.max_deleted_id;
-        !stream.rewound && (span.deletions.is_none() || is_only_trimmed)
+            self.rules.has(Behaviour::WholeTrims) && span.first() > stream.meta.max_deleted_id;
+        !stream.meta.rewound && (span.deletions.is_none() || is_only_trimmed)
     }
 
     /// Whether the section is a folded page that the trim removes whole, without having to remove any group's
     /// reference to its entries.
     fn removes_page(&self, stream: &Stream, section: &Section, removed: u64) -> bool {
         // After XSETID the trim may pass over a block, because an earlier one had greater ids.
-        if stream.rewound || matches!(section, Section::Block(_)) {
+        if stream.meta.rewound || matches!(section, Section::Block(_)) {
             return false;
         }
         self.decide(section, removed) == Head::Remove
@@ -241,7 +241,7 @@ impl Stream {
         trim.approximate
             && trim.references == References::Acked
             && rules.has(Behaviour::SparseAckedTrims)
-            && !self.entries_added.is_multiple_of(SPARSE_TRIM_APPENDS)
+            && !self.meta.entries_added.is_multiple_of(SPARSE_TRIM_APPENDS)
             // With a lower LIMIT, the remaining trims would not keep up.
             && trim.limit.is_none_or(|limit| limit == 0 || limit >= 2 * SPARSE_TRIM_APPENDS)
             && self.groups_up_to(Criterion::Blocking, EntryId::MAX).any(has_many_blocked)
@@ -254,11 +254,11 @@ impl Stream {
         trim: &Trim,
         trimming: Trimming,
     ) -> Result<u64, Fault> {
-        let rule = ReferenceRule::new(self, trim, trimming.rules, self.length);
+        let rule = ReferenceRule::new(self, trim, trimming.rules, self.meta.length);
         let mut budget = BlockBudget::default();
         let mut from = Some(EntryId::MIN);
         while let Some(start) = from {
-            let removed = rule.length - self.length;
+            let removed = rule.length - self.meta.length;
             let Some(section) = rule.next_section(self, blocks, start, removed)? else { break };
             if rule.removes_page(self, &section, removed) && self.remove_page(&section, trimming) {
                 from = section.last_ever().next();
@@ -279,7 +279,7 @@ impl Stream {
                 Plan::ByEntry => break,
             }
         }
-        Ok(rule.length - self.length)
+        Ok(rule.length - self.meta.length)
     }
 
     /// The first block that ever contained an id at or after `start`, or a folded page that begins with that
@@ -306,7 +306,7 @@ impl Stream {
         span: &Span,
         trimming: Trimming,
     ) -> Result<(), Fault> {
-        let mut length = self.length;
+        let mut length = self.meta.length;
         let mut cut = 0u128;
         let mut removed = Vec::new();
         let mut left = None;

@@ -15,7 +15,7 @@ use crate::data::stream::Stream;
 impl Stream {
     /// A lower bound on the number of the next block to be sealed.
     fn sealed_next(&self) -> BlockNumber {
-        self.tail.as_ref().map_or(BlockNumber(self.block_next), |tail| tail.number)
+        self.tail.as_ref().map_or(BlockNumber(self.meta.block_next), |tail| tail.number)
     }
 
     /// Whether all sealed blocks precede the open block, by ids and by numbers, and have lower numbers
@@ -86,9 +86,8 @@ impl Stream {
     pub(crate) fn drop_page(&mut self, folded: &Folded) {
         let summary = folded.summary;
         self.forget_page(folded);
-        self.length -= u64::from(summary.live);
+        self.meta.change().length -= u64::from(summary.live);
         self.resident.remove_range(summary.number.blocks());
-        self.changed.meta = true;
         let prefix = page_blocks_prefix(self.number, summary.number);
         self.unsaved.dropped_prefixes.push(prefix);
         self.unsaved.freed_bytes += summary.bytes;

@@ -26,11 +26,11 @@ use crate::data::stream::Stream;
 impl Group {
     /// The field of ORDERBY or FAIRBY.
     pub(crate) fn order_field(&self) -> Option<&Bytes> {
-        self.policy.as_ref()?.key_field()
+        self.meta.policy.as_ref()?.key_field()
     }
 
     pub(in crate::data) fn discipline(&self) -> Discipline {
-        match self.policy.as_ref().filter(|policy| policy.fair_by.is_some()) {
+        match self.meta.policy.as_ref().filter(|policy| policy.fair_by.is_some()) {
             Some(policy) => Discipline::InTurns { per_key: policy.per_key.unwrap_or(u64::MAX) },
             None => Discipline::OldestFirst,
         }
@@ -128,8 +128,7 @@ impl Group {
     /// Sets the group's position. Entries after the new position leave the order, because the group will read
     /// them again. If the position moves forward, the pending entries that it passes join the order.
     pub(crate) fn move_to(&mut self, last_id: EntryId) {
-        let before = std::mem::replace(&mut self.last_id, last_id);
-        self.changed = true;
+        let before = std::mem::replace(&mut self.meta.change().last_id, last_id);
         while let Some(id) = self.last_in_order().filter(|id| *id > last_id) {
             self.set_turn(id, RetryTurn::None);
             let stage = self.stage_of(id);
@@ -142,7 +141,7 @@ impl Group {
 
     /// Notes that an entry has joined the pending list.
     pub(in crate::data) fn order_pending(&mut self, id: EntryId) {
-        if !self.is_ordered() || id > self.last_id {
+        if !self.is_ordered() || id > self.meta.last_id {
             return;
         }
         if !self.order_mut().unblock(id) && self.order_field().is_some() {
@@ -162,7 +161,7 @@ impl Group {
         }
         // Strict order needs the key for as long as a worker may be busy with the entry.
         let is_in_work =
-            || after.is_owned() && self.policy.as_ref().is_some_and(|it| it.keeps_order());
+            || after.is_owned() && self.meta.policy.as_ref().is_some_and(|it| it.keeps_order());
         if after.history.is_removed && after.queueing.turn == RetryTurn::None && !is_in_work() {
             self.free_key(id);
         }
@@ -225,7 +224,7 @@ impl Group {
         let entries =
             Vec::from_iter(order.keys.iter().map(|(id, key)| (*id, *key, self.stage_of(*id))));
         let fits = |(id, key, stage): &(EntryId, Key, Stage)| match key {
-            _ if *id > self.last_id => false,
+            _ if *id > self.meta.last_id => false,
             Key::Missing => *stage == Stage::Blocked,
             Key::Unknown | Key::Hash(_) => self.order_field().is_some(),
         };
@@ -245,7 +244,7 @@ impl Group {
             return;
         }
         let passed =
-            self.pending.from(first).map(|(id, _)| *id).take_while(|id| *id <= self.last_id);
+            self.pending.from(first).map(|(id, _)| *id).take_while(|id| *id <= self.meta.last_id);
         let passed = BTreeSet::from_iter(passed);
         if !passed.is_empty() {
             self.order_mut().insert_unknown(passed);

@@ -13,15 +13,15 @@ use super::dormant::{Bounds, Dormant};
 use super::group::Group;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::Section;
-use crate::data::stream::{Body, Stream};
+use crate::data::stream::Stream;
 
 impl Bounds {
     /// Adds to a [`Dormant`] group's count of unread entries the appends that it has missed. The group stays
     /// dormant.
     fn catch_up(&self, group: &mut Group) {
         if let Some(dormant) = group.dormant.as_mut().filter(|it| it.counted < self.appends) {
-            group.ahead_count = group.ahead_count.saturating_add(self.appends - dormant.counted);
-            group.changed = true;
+            group.meta.change().ahead_count =
+                group.meta.ahead_count.saturating_add(self.appends - dormant.counted);
             dormant.counted = self.appends;
         }
     }
@@ -39,12 +39,12 @@ impl Bounds {
 
 impl Group {
     pub(crate) fn backlog_max(&self) -> Option<u64> {
-        self.policy.as_ref()?.backlog_max
+        self.meta.policy.as_ref()?.backlog_max
     }
 
     /// Notes that entries ahead of the group were read or removed.
     pub(crate) fn lower_ahead_count(&mut self, count: u64) {
-        self.ahead_count = self.ahead_count.saturating_sub(count);
+        self.meta.change().ahead_count = self.meta.ahead_count.saturating_sub(count);
     }
 
     /// The number of unread, blocked and pending entries, if `ahead_count` entries follow the group's
@@ -60,14 +60,14 @@ impl Stream {
     pub(crate) fn ahead_count(&self, group: &Group) -> u64 {
         let dormant = group.dormant.zip(self.bounds.as_ref());
         let uncounted = dormant.map_or(0, |(dormant, bounds)| bounds.appends - dormant.counted);
-        group.ahead_count.saturating_add(uncounted)
+        group.meta.ahead_count.saturating_add(uncounted)
     }
 
     /// The number of a group's unread, blocked and pending entries; `None` without MAXBACKLOG.
     pub(crate) fn backlog(&self, group: &Group) -> Option<u64> {
         group.backlog_max()?;
         // Damage can leave the count too high, but it must not keep a group full that has nothing to read.
-        let has_unread = self.last_live_id() > group.last_id;
+        let has_unread = self.last_live_id() > group.meta.last_id;
         Some(group.backlog(if has_unread { self.ahead_count(group) } else { 0 }))
     }
 
@@ -94,18 +94,17 @@ impl Stream {
         bounds.appends += 1;
         let last_live_id = self.last_live_id();
         let Bounds { appends, awake, dormant } = &mut *bounds;
-        let Body { groups, unsaved, .. } = &mut **self;
+        let Self { groups, unsaved, .. } = self;
         awake.retain(|name| {
             let Some(group) = groups.get_mut(name) else { return false };
             let Some(backlog_max) = group.backlog_max() else { return false };
-            if id <= group.last_id {
+            if id <= group.meta.last_id {
                 return true;
             }
-            let before = if last_live_id > group.last_id { group.ahead_count } else { 0 };
-            group.ahead_count = before.saturating_add(1);
-            group.changed = true;
+            let before = if last_live_id > group.meta.last_id { group.meta.ahead_count } else { 0 };
+            group.meta.change().ahead_count = before.saturating_add(1);
             unsaved.list_group(name, group);
-            let room = backlog_max.saturating_sub(group.backlog(group.ahead_count));
+            let room = backlog_max.saturating_sub(group.backlog(group.meta.ahead_count));
             if room > 0 {
                 let full_at = appends.saturating_add(room);
                 group.dormant = Some(Dormant { counted: *appends, full_at });
@@ -124,7 +123,7 @@ impl Stream {
 
     /// Brings the counts of the dormant groups up to date, for a checkpoint.
     pub(crate) fn catch_up_dormant(&mut self) {
-        let Body { bounds: Some(bounds), groups, unsaved, .. } = &mut **self else { return };
+        let Self { bounds: Some(bounds), groups, unsaved, .. } = self else { return };
         for (_, name) in &bounds.dormant {
             if let Some(group) = groups.get_mut(name) {
                 bounds.catch_up(group);
@@ -139,10 +138,9 @@ impl Stream {
         let Some(group) = self.groups.get(name).filter(|it| it.backlog_max().is_some()) else {
             return Ok(());
         };
-        let count = self.count_after(blocks, group.last_id)?;
+        let count = self.count_after(blocks, group.meta.last_id)?;
         if let Some(group) = self.group_mut(name) {
-            group.ahead_count = count;
-            group.changed = true;
+            group.meta.change().ahead_count = count;
         }
         self.note_bound(name);
         Ok(())

@@ -24,14 +24,13 @@ impl Group {
         let field_before = self.order_field().cloned();
         let was_fair = self.is_fair();
         let had_jitter = self.has_jitter();
-        self.policy = policy;
-        self.changed = true;
+        self.meta.change().policy = policy;
         if self.has_jitter() != had_jitter {
             self.sort_claim_order();
         }
         self.fit_delivery_times();
         if self.backlog_max().is_none() {
-            self.ahead_count = 0;
+            self.meta.change().ahead_count = 0;
         }
         let reorders = self.order_field() != field_before.as_ref() || self.is_fair() != was_fair;
         let discipline = self.discipline();
@@ -45,38 +44,38 @@ impl Group {
 
     /// Whether the policy has PROTECT.
     pub(crate) fn protects(&self) -> bool {
-        self.policy.as_ref().is_some_and(|policy| policy.protect)
+        self.meta.policy.as_ref().is_some_and(|policy| policy.protect)
     }
 
     pub(crate) fn has_quotas(&self) -> bool {
-        self.policy.as_ref().is_some_and(|policy| policy.uses(Feature::Quotas))
+        self.meta.policy.as_ref().is_some_and(|policy| policy.uses(Feature::Quotas))
     }
 
     /// The feature that a cluster must support to hold this group's own record, given that every group
     /// needs `at_least`.
     pub(crate) fn feature(&self, at_least: Feature) -> Feature {
-        let of_state = if self.owes_round {
+        let of_state = if self.meta.owes_round {
             Feature::RulesV15
         } else if self.has_calls_or_grace() {
             Feature::RulesV14
-        } else if self.last_dead_letter.is_some() || self.ahead_count > 0 {
+        } else if self.meta.last_dead_letter.is_some() || self.meta.ahead_count > 0 {
             Feature::RulesV13
-        } else if self.paused_until_ms.is_some() {
+        } else if self.meta.paused_until_ms.is_some() {
             Feature::Controls
         } else {
             at_least
         };
-        self.policy.as_ref().map_or(of_state, |policy| policy.feature(of_state))
+        self.meta.policy.as_ref().map_or(of_state, |policy| policy.feature(of_state))
     }
 
     /// Whether the group itself has state to store that exists only from rules V14 on: a grace period,
     /// or the state of its `Consume` calls.
     pub(crate) fn has_calls_or_grace(&self) -> bool {
-        self.grace.is_some() || self.calls.as_ref().is_some_and(|calls| calls.is_stored())
+        self.meta.grace.is_some() || self.meta.calls.as_ref().is_some_and(|calls| calls.is_stored())
     }
 
     pub(super) fn has_jitter(&self) -> bool {
-        self.policy.as_ref().is_some_and(|policy| policy.jitter_percent.is_some())
+        self.meta.policy.as_ref().is_some_and(|policy| policy.jitter_percent.is_some())
     }
 
     /// Whether pending entries can hold back new ones: the group has ORDERBY, FAIRBY or MAXPENDING.
@@ -87,7 +86,7 @@ impl Group {
     /// A parked entry (rejected, with no dead-letter stream to take it) that can hold back other
     /// entries, because it occupies an ORDERBY or PERKEY key or a place of MAXPENDING.
     pub(crate) fn parked_obstacle(&self, rules: Rules, now_ms: u64) -> Option<EntryId> {
-        let policy = self.policy.as_ref()?;
+        let policy = self.meta.policy.as_ref()?;
         let keeps_place = policy.pending_max.is_some() && !self.lines_up_retries(rules);
         let keeps_key = policy.order_by.is_some() || policy.per_key.is_some();
         self.deadlines(rules).filter(|_| keeps_place || keeps_key)?.parked(now_ms).next()
@@ -159,7 +158,7 @@ impl Group {
 
     /// The time before which a pause or the rate allows no delivery.
     pub(crate) fn held_until_ms(&self) -> u64 {
-        self.paused_until_ms.unwrap_or(0).max(self.rate_allows_ms())
+        self.meta.paused_until_ms.unwrap_or(0).max(self.rate_allows_ms())
     }
 
     pub(crate) fn is_held(&self, now_ms: u64) -> bool {
@@ -167,17 +166,17 @@ impl Group {
     }
 
     pub(crate) fn is_paused(&self, now_ms: u64) -> bool {
-        self.paused_until_ms.is_some_and(|until_ms| now_ms < until_ms)
+        self.meta.paused_until_ms.is_some_and(|until_ms| now_ms < until_ms)
     }
 
     /// Whether the group still has a pause whose time is over. The leader's upkeep removes it.
     pub(crate) fn is_pause_over(&self, now_ms: u64) -> bool {
-        self.paused_until_ms.is_some() && !self.is_paused(now_ms)
+        self.meta.paused_until_ms.is_some() && !self.is_paused(now_ms)
     }
 
     /// What is left of the pause.
     pub(crate) fn pause(&self, now_ms: u64) -> Pause {
-        match self.paused_until_ms {
+        match self.meta.paused_until_ms {
             Some(NEVER_MS) => Pause::UntilResumed,
             Some(until_ms) if now_ms < until_ms => Pause::ForMs(until_ms - now_ms),
             Some(_) | None => Pause::None,
@@ -185,15 +184,14 @@ impl Group {
     }
 
     pub(crate) fn set_pause(&mut self, pause: Pause, now_ms: u64) {
-        self.paused_until_ms = match pause {
+        self.meta.change().paused_until_ms = match pause {
             Pause::None => None,
             Pause::ForMs(ms) => Some(now_ms.saturating_add(ms)),
             Pause::UntilResumed => Some(NEVER_MS),
         };
-        self.changed = true;
     }
 
     pub(crate) fn pending_max(&self) -> Option<u64> {
-        self.policy.as_ref()?.pending_max
+        self.meta.policy.as_ref()?.pending_max
     }
 }

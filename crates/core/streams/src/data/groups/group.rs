@@ -17,6 +17,7 @@ use crate::api::read::CallId;
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::containers::checksum::{HashSum, Summand, hash_of};
 use crate::data::steps::CountedMap;
+use crate::data::tracked::Tracked;
 
 use super::calls::Calls;
 use super::claim_order::{ClaimOrder, DeliveryCount};
@@ -95,13 +96,43 @@ impl From<GroupBytes> for Footprint {
     }
 }
 
+/// What a checkpoint saves of a group in one part. Its lists have parts of their own.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct GroupMeta {
+    pub(crate) last_id: EntryId,
+    /// How many of the entries ever added the group has read, if known.
+    pub(crate) entries_read: Option<u64>,
+    pub(crate) consumer_next: u64,
+    /// The group's delivery policy. Change it with [`Group::set_policy`], which also updates derived
+    /// state.
+    pub(crate) policy: Option<Arc<Policy>>,
+    /// Deleted consumers whose pending entries have yet to be released. They are no longer in `names`.
+    pub(crate) leaving: BTreeSet<ConsumerNumber>,
+    /// The number of entries that were removed before the group had handled them: see [`super::losses`].
+    /// While the group is [overrun](super::group_index), this lacks the latest ones.
+    pub(crate) lost_count: u64,
+    /// The time at which the group's pause ends, or has ended.
+    pub(crate) paused_until_ms: Option<u64>,
+    /// The stream and the id of the newest dead letter that the group has made under rules V13.
+    pub(crate) last_dead_letter: Option<Box<(Bytes, EntryId)>>,
+    /// With MAXBACKLOG, the number of entries after `last_id`; otherwise 0. While the group is dormant it
+    /// lacks the latest appends, which [`Stream::ahead_count`](crate::data::stream::Stream::ahead_count) adds.
+    pub(crate) ahead_count: u64,
+    /// Whether the last read with `>` delivered an entry that had to be alone. New entries then go before the
+    /// next such entry.
+    pub(crate) owes_round: bool,
+    /// The state of the `Consume` calls that read from the group. `None` is the same as no calls.
+    pub(crate) calls: Option<Box<Calls>>,
+    /// The extra time that the owners of pending entries got after the last outage, before they time
+    /// out.
+    pub(crate) grace: Option<Box<Grace>>,
+}
+
 /// A consumer group.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Group {
     pub(crate) number: GroupNumber,
-    pub(crate) last_id: EntryId,
-    /// How many of the entries ever added the group has read, if known.
-    pub(crate) entries_read: Option<u64>,
+    pub(crate) meta: Tracked<GroupMeta>,
     pub(crate) pending: ChunkMap<EntryId, Pending, PENDING_CHUNK_ITEMS, HashSum>,
     /// The pending entries in the order in which they are claimed, derived from `pending`.
     pub(crate) claim_order: ClaimOrder,
@@ -110,47 +141,21 @@ pub(crate) struct Group {
     pub(crate) counts: PendingCounts,
     /// The consumers that have pending entries, derived from `pending`.
     pub(crate) owners: BTreeSet<ConsumerNumber>,
-    /// The state of the `Consume` calls that read from the group. `None` is the same as no calls.
-    pub(crate) calls: Option<Box<Calls>>,
-    /// Whether the last read with `>` delivered an entry that had to be alone. New entries then go before the
-    /// next such entry.
-    pub(crate) owes_round: bool,
-    /// The extra time that the owners of pending entries got after the last outage, before they time
-    /// out.
-    pub(crate) grace: Option<Box<Grace>>,
     pub(crate) consumers: ChunkMap<ConsumerNumber, Consumer, CONSUMER_CHUNK_ITEMS, HashSum>,
     pub(crate) names: CountedMap<Bytes, ConsumerNumber>,
     /// The size of the names of all consumers.
     pub(crate) names_bytes: usize,
-    pub(crate) consumer_next: u64,
-    /// The group's delivery policy. Change it with [`Group::set_policy`], which also updates derived
-    /// state.
-    pub(crate) policy: Option<Arc<Policy>>,
     /// The ORDERBY or FAIRBY keys of the pending entries and of the blocked ones (read past, but not yet
     /// delivered). `None` is the same as an empty order.
     pub(crate) order: Option<Box<Order>>,
     /// With RATE, the times of the last deliveries, the oldest first. `None` is the same as none.
     pub(crate) delivery_times: Option<Box<NumberQueue>>,
-    /// With MAXBACKLOG, the number of entries after `last_id`; otherwise 0. While the group is dormant it
-    /// lacks the latest appends, which [`Stream::ahead_count`](crate::data::stream::Stream::ahead_count) adds.
-    pub(crate) ahead_count: u64,
     pub(crate) dormant: Option<Dormant>,
     /// Why pending entries were last given back. `None` is the same as no reasons.
     pub(crate) reasons: Option<Box<Reasons>>,
-    /// The time at which the group's pause ends, or has ended.
-    pub(crate) paused_until_ms: Option<u64>,
-    /// The number of entries that were removed before the group had handled them: see [`super::losses`].
-    /// While the group is [overrun](super::group_index), this lacks the latest ones.
-    pub(crate) lost_count: u64,
-    /// The stream and the id of the newest dead letter that the group has made under rules V13.
-    pub(crate) last_dead_letter: Option<Box<(Bytes, EntryId)>>,
-    /// Deleted consumers whose pending entries have yet to be released. They are no longer in `names`.
-    pub(crate) leaving: BTreeSet<ConsumerNumber>,
     /// The group's memory usage as included in the stream's total; `None` if the group may have changed since
     /// it was measured.
     pub(crate) counted: Option<GroupBytes>,
-    /// Whether anything but pending entries and consumers changed since the last checkpoint.
-    pub(crate) changed: bool,
     /// Whether this group is already in the stream's list of changed groups.
     pub(crate) listed: bool,
     /// Whether a checkpoint contains the group.
@@ -173,15 +178,14 @@ impl Group {
         if let Some(number) = self.names.get(name) {
             return (*number, false);
         }
-        let number = ConsumerNumber(self.consumer_next);
-        self.consumer_next += 1;
+        let number = ConsumerNumber(self.meta.consumer_next);
+        self.meta.change().consumer_next += 1;
         // A copy: `name` is a slice of a whole batch.
         let name = Bytes::copy_from_slice(name);
         let consumer = Consumer { name: name.clone(), seen_ms: now_ms, ..Consumer::default() };
         self.consumers.insert(number, consumer);
         self.names_bytes += name.len();
         self.names.insert(name, number);
-        self.changed = true;
         (number, true)
     }
 
@@ -256,18 +260,23 @@ impl Group {
     }
 
     pub(crate) fn dead_letter_key(&self) -> Option<&Bytes> {
-        self.policy.as_ref()?.dead_letter_stream.as_ref()
+        self.meta.policy.as_ref()?.dead_letter_stream.as_ref()
     }
 
     /// The deadlines of the pending entries, if the group has a policy.
     pub(crate) fn deadlines(&self, rules: Rules) -> Option<Deadlines<'_>> {
-        let policy = self.policy.as_deref()?;
-        Some(Deadlines { policy, order: &self.claim_order, grace: self.grace.as_deref(), rules })
+        let policy = self.meta.policy.as_deref()?;
+        Some(Deadlines {
+            policy,
+            order: &self.claim_order,
+            grace: self.meta.grace.as_deref(),
+            rules,
+        })
     }
 
     /// Whether the group records events, such as timeouts, in the `History` of its pending entries.
     pub(crate) fn keeps_marks(&self, rules: Rules) -> bool {
-        rules.has(Behaviour::MarkedDeliveries) && self.policy.is_some()
+        rules.has(Behaviour::MarkedDeliveries) && self.meta.policy.is_some()
     }
 
     /// The deadlines, if the group [keeps marks](Group::keeps_marks).
@@ -350,7 +359,7 @@ impl Group {
     ) -> bool {
         self.names_bytes += items.iter().map(|(_, it)| it.name.len()).sum::<usize>();
         let mut name = |(number, consumer): &(ConsumerNumber, Consumer)| {
-            self.leaving.contains(number)
+            self.meta.leaving.contains(number)
                 || self.names.insert(consumer.name.clone(), *number).is_none()
         };
         items.iter().all(&mut name) && self.consumers.load(chunk, items)
@@ -366,8 +375,7 @@ impl Group {
     /// Returns their number, or `None` if there is no such consumer.
     pub(crate) fn dismiss_consumer(&mut self, name: &[u8]) -> Option<u64> {
         let number = self.names.remove(name)?;
-        self.leaving.insert(number);
-        self.changed = true;
+        self.meta.change().leaving.insert(number);
         self.consumers.get(&number).map(|consumer| consumer.pending.len() as u64)
     }
 
@@ -376,7 +384,7 @@ impl Group {
     pub(crate) fn give_back(&mut self, rules: Rules, now_ms: u64, entries_max: usize) -> usize {
         let suspects = self.keeps_marks(rules);
         let mut released = 0;
-        while let Some(number) = self.leaving.first().copied() {
+        while let Some(number) = self.meta.leaving.first().copied() {
             let consumer = self.consumers.get(&number);
             let ids = consumer.into_iter().flat_map(|consumer| &consumer.pending).copied();
             let ids: Vec<EntryId> = ids.take(entries_max - released + 1).collect();
@@ -388,8 +396,7 @@ impl Group {
                 released += 1;
             }
             self.remove_consumer(number);
-            self.leaving.remove(&number);
-            self.changed = true;
+            self.meta.change().leaving.remove(&number);
         }
         released
     }

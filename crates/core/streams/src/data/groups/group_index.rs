@@ -47,11 +47,11 @@ impl Criterion {
     /// The id by which this criterion sorts `group`; `None` if it leaves the group out. The stream has no entry
     /// below `floor`, and will never get one.
     pub(super) fn of(self, group: &Group, floor: EntryId) -> Option<EntryId> {
-        let has_policy = group.policy.is_some();
+        let has_policy = group.meta.policy.is_some();
         let has_blocked = group.blocked_count() > 0;
-        let is_waiting = !group.leaving.is_empty() || group.paused_until_ms.is_some();
+        let is_waiting = !group.meta.leaving.is_empty() || group.meta.paused_until_ms.is_some();
         match self {
-            Self::Position => Some(group.last_id),
+            Self::Position => Some(group.meta.last_id),
             Self::Unfinished => group.first_unfinished(),
             Self::Blocking => has_blocked.then(|| group.first_unfinished())?,
             Self::Protected => group.protects().then(|| first_needed(group, EntryId::MIN))?,
@@ -68,15 +68,15 @@ impl Criterion {
 
 /// The lower of the group's first unread id and its first pending or blocked id at or after `floor`.
 fn first_needed(group: &Group, floor: EntryId) -> Option<EntryId> {
-    group.first_unfinished_from(floor).into_iter().chain(group.last_id.next()).min()
+    group.first_unfinished_from(floor).into_iter().chain(group.meta.last_id.next()).min()
 }
 
 /// Whether trims have passed the group, so that the index counts its losses. A group with MAXBACKLOG always
 /// counts its own losses, because a removal also changes its backlog.
 fn is_overrun(group: &Group, floor: EntryId) -> bool {
-    group.policy.is_some()
+    group.meta.policy.is_some()
         && group.backlog_max().is_none()
-        && group.last_id < floor
+        && group.meta.last_id < floor
         && group.blocked_count() == 0
         && group.first_unfinished_from(floor).is_none()
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::group::Group;
 use super::group_index::{Criterion, GroupIndex};
 use crate::data::steps;
-use crate::data::stream::{Body, Stream};
+use crate::data::stream::Stream;
 
 /// Examining up to this many groups costs less than keeping an index.
 const UNINDEXED_GROUPS_MAX: usize = 32;
@@ -68,12 +68,12 @@ impl Stream {
         if self.groups.len() <= UNINDEXED_GROUPS_MAX {
             return self.drop_group_index();
         }
-        let floor = if self.length > 0 {
+        let floor = if self.meta.length > 0 {
             self.first_id()
         } else {
-            self.last_id.next().unwrap_or(EntryId::MAX)
+            self.meta.last_id.next().unwrap_or(EntryId::MAX)
         };
-        let Body { groups, group_index, .. } = &mut **self;
+        let Self { groups, group_index, .. } = self;
         let unlisted = match group_index {
             Some(index) => std::mem::take(&mut index.unlisted),
             None => groups.keys().cloned().collect(),
@@ -93,7 +93,7 @@ impl Stream {
 
     /// Brings the losses of the overrun groups up to date, as a checkpoint needs them.
     pub(crate) fn catch_up_overrun(&mut self) {
-        let Body { group_index: Some(index), groups, unsaved, .. } = &mut **self else { return };
+        let Self { group_index: Some(index), groups, unsaved, .. } = self else { return };
         let GroupIndex { overrun, removed_count, saved_count, .. } = &mut **index;
         if std::mem::replace(saved_count, *removed_count) == *removed_count {
             return;

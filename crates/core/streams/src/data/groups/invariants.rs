@@ -8,7 +8,9 @@ use super::claim_order::{ClaimOrder, RetryTurn, Tier};
 use super::group::Group;
 use super::group_index::Criterion;
 use crate::data::by_key::order::Key;
+use crate::data::groups::group::GroupMeta;
 use crate::data::stream::Stream;
+use crate::data::tracked::Tracked;
 
 impl Stream {
     /// Panics if an invariant is broken. Visits every pending and blocked entry.
@@ -30,12 +32,18 @@ impl Stream {
 impl Group {
     /// The state that is updated with each change equals the state derived anew from the pending entries.
     fn assert_indexed(&self) {
-        let mut anew =
-            Self { pending: self.pending.copy(), policy: self.policy.clone(), ..Self::default() };
+        let mut anew = Self {
+            pending: self.pending.copy(),
+            meta: Tracked::saved(GroupMeta {
+                policy: self.meta.policy.clone(),
+                ..GroupMeta::default()
+            }),
+            ..Self::default()
+        };
         anew.index_pending();
         let listed = |order: &ClaimOrder| Vec::from_iter(order.tiers().flat_map(Tier::iter));
         let of_calls = |group: &Self| {
-            Vec::from_iter(group.calls.iter().flat_map(|it| &it.deliveries).copied())
+            Vec::from_iter(group.meta.calls.iter().flat_map(|it| &it.deliveries).copied())
         };
         assert_eq!(listed(&self.claim_order), listed(&anew.claim_order));
         assert_eq!(listed(&self.removed_order), listed(&anew.removed_order));
@@ -56,7 +64,7 @@ impl Group {
             .flat_map(|(number, it)| it.pending.iter().map(|id| (*number, *id)));
         assert_eq!(BTreeSet::from_iter(listed), owned);
         assert_eq!(self.owners, owned.iter().map(|(owner, _)| *owner).collect());
-        assert_eq!(self.names.len() + self.leaving.len(), self.consumers.len());
+        assert_eq!(self.names.len() + self.meta.leaving.len(), self.consumers.len());
 
         let mut tokens = BTreeSet::new();
         assert!(
@@ -72,7 +80,7 @@ impl Group {
     /// The order has only entries that the group has passed, and the key of each retry that is in line.
     fn assert_ordered(&self) {
         let ids = || self.order.iter().flat_map(|it| it.keys.iter()).map(|(id, _)| id);
-        assert!(ids().all(|id| *id <= self.last_id));
+        assert!(ids().all(|id| *id <= self.meta.last_id));
         assert_eq!(
             ids().filter(|id| self.pending.get(id).is_none()).count() as u64,
             self.blocked_count()

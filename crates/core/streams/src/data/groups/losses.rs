@@ -62,7 +62,7 @@ impl Group {
     /// Removes a pending entry that the stream no longer has. Returns whether it was pending.
     pub(crate) fn lose_pending(&mut self, id: EntryId, losses: Losses) -> bool {
         let was_pending = self.drop_pending(id);
-        if was_pending && losses != Losses::Ignored && self.policy.is_some() {
+        if was_pending && losses != Losses::Ignored && self.meta.policy.is_some() {
             self.add_lost(1);
         }
         was_pending
@@ -71,14 +71,13 @@ impl Group {
     /// Removes blocked entries that the stream no longer has.
     pub(crate) fn lose_blocked(&mut self, ids: &[EntryId]) {
         self.order.iter_mut().for_each(|order| order.remove_blocked(ids));
-        if self.policy.is_some() {
+        if self.meta.policy.is_some() {
             self.add_lost(ids.len() as u64);
         }
     }
 
     pub(super) fn add_lost(&mut self, count: u64) {
-        self.lost_count = self.lost_count.saturating_add(count);
-        self.changed |= count > 0;
+        self.meta.change().lost_count = self.meta.lost_count.saturating_add(count);
     }
 }
 
@@ -97,7 +96,7 @@ impl Stream {
         let Some(span) = self.locate(blocks, *ids.start())? else { return Ok(()) };
         let mut counts = Vec::new();
         for (name, group) in self.groups_up_to(Criterion::Affected, *ids.end()) {
-            if group.policy.is_some() && group.last_id < *ids.end() {
+            if group.meta.policy.is_some() && group.meta.last_id < *ids.end() {
                 counts.push((name.clone(), self.unread_in(blocks, &span, &ids, group)?));
             }
         }
@@ -122,11 +121,11 @@ impl Stream {
         let PageSummary { first, last, live, .. } = page.summary;
         let mut counts = Vec::new();
         for (name, group) in self.groups_up_to(Criterion::Affected, last) {
-            if group.policy.is_none() || group.last_id >= last {
+            if group.meta.policy.is_none() || group.meta.last_id >= last {
                 continue;
             }
             let has_pending = group.pending.from(first).next().is_some_and(|(id, _)| *id <= last);
-            if group.last_id >= first || has_pending {
+            if group.meta.last_id >= first || has_pending {
                 return false;
             }
             counts.push((name.clone(), Removed::unread(live)));
@@ -139,7 +138,8 @@ impl Stream {
     /// Counts unreadable entries as lost for the groups that have not read past them. A group whose position is
     /// inside the range counts them all, because only the unreadable blocks could tell how many it has read.
     pub(crate) fn lose_unreadable(&mut self, entries: &LostEntries, losses: Losses) {
-        let is_behind = |group: &Group| group.policy.is_some() && group.last_id < entries.last;
+        let is_behind =
+            |group: &Group| group.meta.policy.is_some() && group.meta.last_id < entries.last;
         let behind = self
             .groups_up_to(Criterion::Affected, entries.last)
             .filter(|(_, group)| is_behind(group));
@@ -158,7 +158,7 @@ impl Stream {
         for name in Vec::from_iter(affected.map(|(name, _)| name.clone())) {
             let Some(group) = self.group_mut(&name) else { continue };
             group.lose_blocked(&group.blocked_within(ids));
-            if losses == Losses::Marked && group.policy.is_some() {
+            if losses == Losses::Marked && group.meta.policy.is_some() {
                 group.mark_removed(ids);
             }
         }
@@ -174,7 +174,6 @@ impl Stream {
             if let Some(group) = self.group_mut(&name) {
                 group.add_lost(removed.count - removed.pending_count);
                 group.lower_ahead_count(removed.count);
-                group.changed = true;
             }
         }
     }
@@ -190,12 +189,12 @@ impl Stream {
     ) -> Result<Removed, Fault> {
         let is_whole = ids.contains(&span.first()) && ids.contains(&span.last());
         let has_pending = group.pending.from(span.first()).next().is_some();
-        if is_whole && group.last_id < span.first() && !has_pending {
+        if is_whole && group.meta.last_id < span.first() && !has_pending {
             return Ok(Removed::unread(span.live));
         }
         let mut removed = Removed::default();
         self.visit(blocks, span, false, |entry| {
-            if entry.id > group.last_id && ids.contains(&entry.id) {
+            if entry.id > group.meta.last_id && ids.contains(&entry.id) {
                 removed.count += 1;
                 removed.pending_count += u64::from(group.pending.get(&entry.id).is_some());
             }
@@ -218,6 +217,7 @@ impl Stream {
     /// A group's own `lost_count`, plus the losses that the group index has counted for it while it is overrun.
     pub(crate) fn counted_losses(&self, name: &[u8], group: &Group) -> u64 {
         group
+            .meta
             .lost_count
             .saturating_add(self.group_index.as_ref().map_or(0, |it| it.uncounted_losses(name)))
     }

@@ -189,7 +189,7 @@ impl Moment<'_> {
 impl Group {
     fn moment(&self, rules: Rules, now_ms: u64) -> Option<Moment<'_>> {
         let deadlines = self.marked_deadlines(rules)?;
-        Some(Moment { group: self, calls: self.calls.as_deref()?, deadlines, now_ms })
+        Some(Moment { group: self, calls: self.meta.calls.as_deref()?, deadlines, now_ms })
     }
 
     pub(crate) fn offer(&self, rules: Rules, receiver: Receiver, now_ms: u64) -> Offer {
@@ -210,14 +210,14 @@ impl Group {
     /// an owner that did not answer.
     pub(crate) fn note_time_out(&mut self, id: EntryId) {
         let delivery = self.pending.get(&id).and_then(|pending| pending.in_call(id));
-        if let Some((CallDelivery { call, .. }, calls)) = delivery.zip(self.calls.as_mut())
+        if let Some((CallDelivery { call, .. }, calls)) =
+            delivery.zip(self.meta.change().calls.as_mut())
             && !calls.stalled.contains(&call)
         {
             if calls.stalled.len() >= STALLED_MAX {
                 calls.stalled.remove(0);
             }
             calls.stalled.push(call);
-            self.changed = true;
         }
     }
 
@@ -237,10 +237,9 @@ impl Group {
         for id in timed_out {
             self.change_pending(id, Pending::excused);
         }
-        let calls = self.calls.get_or_insert_default();
+        let calls = self.meta.change().calls.get_or_insert_default();
         calls.stalled.retain(|stalled| Some(*stalled) != call);
         calls.worked_ms = now_ms;
-        self.changed = true;
         is_freed
     }
 }

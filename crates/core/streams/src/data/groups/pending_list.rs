@@ -102,7 +102,7 @@ impl Group {
 
     /// The number of entries without an owner, or whose owner was deleted.
     pub(crate) fn released_count(&self) -> u64 {
-        let leaving = self.leaving.iter().filter_map(|number| self.consumers.get(number));
+        let leaving = self.meta.leaving.iter().filter_map(|number| self.consumers.get(number));
         let abandoned: usize = leaving.map(|consumer| consumer.pending.len()).sum();
         (self.pending.len() + abandoned) as u64 - self.counts.owned
     }
@@ -127,8 +127,8 @@ impl Group {
         self.pending.iter().for_each(|(_, pending)| self.counts.add(pending, 1));
         let deliveries =
             BTreeSet::from_iter(self.pending.iter().filter_map(|(id, it)| it.in_call(*id)));
-        if self.calls.is_some() || !deliveries.is_empty() {
-            self.calls.get_or_insert_default().deliveries = deliveries;
+        if self.meta.calls.is_some() || !deliveries.is_empty() {
+            self.meta.change().calls.get_or_insert_default().deliveries = deliveries;
         }
     }
 
@@ -154,7 +154,7 @@ impl Group {
 
         let [from, to] = both.map(|it| it?.in_call(id));
         if from != to {
-            self.calls.get_or_insert_default().replace(from, to);
+            self.meta.change().calls.get_or_insert_default().replace(from, to);
         }
         let [from, to] = both.map(|it| it?.owner());
         if from != to {

@@ -18,7 +18,7 @@ impl Group {
     /// ACKWAIT if that is shorter.
     pub(crate) fn grant_grace(&mut self, outage: Outage) {
         let length_ms = outage.length_ms().min(self.ack_wait_ms().unwrap_or(0));
-        let grace = self.grace.get_or_insert_default();
+        let grace = self.meta.change().grace.get_or_insert_default();
         if grace.until_ms < outage.from_ms {
             grace.outages_from_ms.clear();
         } else if grace.outages_from_ms.len() == OUTAGES_MAX {
@@ -26,7 +26,6 @@ impl Group {
         }
         grace.outages_from_ms.push(outage.from_ms);
         grace.until_ms = grace.until_ms.max(outage.until_ms.saturating_add(length_ms));
-        self.changed = true;
     }
 
     /// Lets current deliveries keep the timeout that their owners were given. Called before ACKWAIT
@@ -42,6 +41,6 @@ impl Group {
     }
 
     pub(crate) fn ack_wait_ms(&self) -> Option<u64> {
-        self.policy.as_ref()?.ack_wait_ms
+        self.meta.policy.as_ref()?.ack_wait_ms
     }
 }

@@ -112,7 +112,7 @@ impl<'a> Prospect<'a> {
     pub(crate) fn next(self) -> Option<Next> {
         // Without a policy, a pending id that XSETID has left above the last one stays, and yields nothing.
         let stays = |next: &Next| {
-            matches!(next, Next::Pending(id, _) if *id > self.stream.last_id)
+            matches!(next, Next::Pending(id, _) if *id > self.stream.meta.last_id)
                 && self.wanted != Wanted::Due
                 && self.group.claim_deadlines(self.rules).is_none()
         };
@@ -139,7 +139,7 @@ impl<'a> Prospect<'a> {
     /// Whether the reader may get an entry that was never delivered.
     pub(crate) fn has_new(self) -> bool {
         let Self { stream, group, rules, now_ms, .. } = self;
-        let has_unread = stream.length > 0 && stream.last_live_id() > group.last_id;
+        let has_unread = stream.meta.length > 0 && stream.last_live_id() > group.meta.last_id;
         self.offer.entries_max > 0 && group.new_count(rules, now_ms, has_unread.into()) > 0
     }
 

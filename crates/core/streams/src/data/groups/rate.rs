@@ -15,7 +15,7 @@ pub(crate) struct Allowance {
 
 impl Group {
     pub(crate) fn rate(&self) -> Option<Rate> {
-        self.policy.as_ref()?.rate()
+        self.meta.policy.as_ref()?.rate()
     }
 
     /// How many of `wanted` deliveries RATE allows at `now_ms`. The cost is at most proportional to

@@ -4,14 +4,14 @@ use fuzz::Random;
 
 use super::*;
 use crate::api::rules::Rules;
-use crate::data::stream::Stream;
+use crate::data::key::{Key, KeyValue};
 
 type Plain = BTreeMap<Vec<u8>, StreamNumber>;
 
 const KEYS: usize = 1_500;
 
 fn stub(key: &[u8], number: StreamNumber) -> Vec<u8> {
-    let stream = Stream { key: key.to_vec().into(), number, ..Stream::default() };
+    let stream = Key::new(number, key, KeyValue::Stream(Box::default()));
     // Sizes of one byte and of two.
     Stub::encode(&stream, Rules::default(), &vec![0; 3 + number.0 as usize % 200])
 }

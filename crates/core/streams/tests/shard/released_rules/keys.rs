@@ -120,16 +120,14 @@ impl Run<'_> {
         let origin = Origin { node: NodeId(1), seat: None, incarnation: Incarnation::default() };
         let mut state = std::mem::take(&mut self.shard.state);
         state.admit(&origin, sequence, sequence);
-        state.restrict_next(self.restriction());
-        let applied = state.apply_with(Some(&Encoded), &self.shard, stamp, &command).unwrap();
+        let restriction = self.restriction();
+        let applied =
+            state.apply_with(Some(&Encoded), restriction, &self.shard, stamp, &command).unwrap();
         // The hash covers a kept reply.
         state.keep(&origin, sequence, &applied.reply);
-        for number in [
-            state.take_cost_bytes(),
-            state.take_work_bytes(),
-            applied.events.len() as u64,
-            state.hash(),
-        ] {
+        for number in
+            [applied.cost_bytes, applied.work_bytes, applied.events.len() as u64, state.hash()]
+        {
             self.digest.update(&number.to_le_bytes());
         }
         self.digest.update(&command.encode());

@@ -15,7 +15,6 @@ use crate::data::blocks::index_entry::IndexEntry;
 use crate::data::blocks::index_page::IndexPage;
 use crate::data::part_key::PartKey;
 use crate::data::retention::times_around;
-use crate::data::stream::Stream;
 
 /// A summary of a key as it was backed up, without its entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -72,14 +71,16 @@ impl Outline {
     fn add_part(&mut self, part: PartKey, value: &Bytes) -> Result<(), Fault> {
         match part {
             PartKey::Stream(number) => {
-                let stream = values::read_stream(number, value)?;
-                let hash = stream.string().map_or(0, |value| xxh3_64(value));
-                let outline = ValueOutline { key_type: stream.key_type(), hash };
-                self.value = stream.value.is_some().then_some(outline);
-                self.length = stream.length;
-                self.last_id = stream.last_id;
-                self.entries_added = stream.entries_added;
-                self.retention = Some(stream.retention).filter(Retention::is_set);
+                let key = values::read_key(number, value)?;
+                let Some(stream) = key.stream() else {
+                    let hash = key.string().map_or(0, |value| xxh3_64(value));
+                    self.value = Some(ValueOutline { key_type: key.key_type(), hash });
+                    return Ok(());
+                };
+                self.length = stream.meta.length;
+                self.last_id = stream.meta.last_id;
+                self.entries_added = stream.meta.entries_added;
+                self.retention = Some(stream.meta.retention).filter(Retention::is_set);
             }
             PartKey::Elements(..) => {
                 if let Some(outline) = &mut self.value
@@ -91,9 +92,7 @@ impl Outline {
                 }
             }
             PartKey::Expiry(_) => {
-                let mut stream = Stream::default();
-                stream.load_expiry(value)?;
-                self.expires_ms = stream.expires_ms;
+                self.expires_ms = values::read_lone_number(value, "expiry")?.get()
             }
             PartKey::Tail(_) => {
                 let tail = values::read_tail(value)?;

@@ -13,6 +13,7 @@ use crate::api::lost::LostEntries;
 use crate::api::restore::Piece;
 use crate::data::blocks::index_entry::IndexEntry;
 use crate::data::blocks::index_page::IndexPage;
+use crate::data::key::Key;
 use crate::data::part_key::PartKey;
 
 /// What is left of one key. Give it all pieces by [`Salvage::survey`], and then by [`Salvage::mend`].
@@ -60,8 +61,9 @@ impl Salvage {
         for (name, value) in &piece.parts {
             match part_named(name) {
                 Some(PartKey::Stream(number)) => {
+                    let key = values::read_key(number, value).ok();
                     self.unfound_count =
-                        values::read_stream(number, value).map_or(0, |it| it.length);
+                        key.as_ref().and_then(Key::stream).map_or(0, |it| it.meta.length);
                 }
                 Some(PartKey::Tail(_)) => {
                     self.find(values::read_tail(value).map_or(0, |tail| tail.live));
@@ -135,11 +137,12 @@ impl Salvage {
         let is_kept = |entry: &IndexEntry| self.kept.contains(entry.meta.number);
         match part_named(name) {
             Some(PartKey::Stream(number)) => {
-                let mut stream = values::read_stream(number, &value).ok()?;
-                stream.length = stream.length.saturating_sub(self.unfound_count);
-                let last_lost = self.last_lost().unwrap_or(stream.last_id);
-                stream.max_deleted_id = stream.max_deleted_id.max(last_lost);
-                Some(values::put_stream(&stream))
+                let mut key = values::read_key(number, &value).ok()?;
+                let Some(stream) = key.stream_mut() else { return Some(value) };
+                stream.meta.change().length = stream.meta.length.saturating_sub(self.unfound_count);
+                let last_lost = self.last_lost().unwrap_or(stream.meta.last_id);
+                stream.note_deleted(last_lost);
+                Some(values::put_key(&key))
             }
             Some(PartKey::Block(key)) => self.kept.contains(key.block).then_some(value),
             Some(PartKey::IndexChunk(..)) => {

@@ -171,11 +171,11 @@ impl Contents {
                 let (name, group) = group_values::read_group(number, value)?;
                 let names = group.names.keys().map(|name| xxh3_64(name));
                 let contents = GroupContents {
-                    last_id: group.last_id,
+                    last_id: group.meta.last_id,
                     pending_hash: 0,
                     // The first version of a group has its consumers in this part.
                     consumers_hash: names.fold(0, u64::wrapping_add),
-                    policy: group.policy,
+                    policy: group.meta.policy.clone(),
                 };
                 self.groups.insert(number, (name, contents));
             }

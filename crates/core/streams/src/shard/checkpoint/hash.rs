@@ -14,8 +14,8 @@ use crate::data::containers::checksum::{HashSum, Summand};
 use crate::data::containers::chunks::ChunkMap;
 use crate::data::groups::group::Group;
 use crate::data::idempotence::Idempotence;
+use crate::data::key::{Key, KeyValue};
 use crate::data::stream::Stream;
-use crate::data::values::key_value::KeyValue;
 use crate::encoding::Encoded;
 use crate::encoding::primitives::Put;
 use crate::shard::listed::Listed;
@@ -63,7 +63,7 @@ impl State {
             hasher.buffer.put_number(listed.number().0);
             hasher.buffer.put_bytes(listed.key());
             match listed {
-                Listed::Loaded(stream) => hasher.stream(stream),
+                Listed::Loaded(key) => hasher.key(key),
                 Listed::Evicted(stub) => hasher.stub(stub),
             }
             hasher.drain();
@@ -100,25 +100,29 @@ impl Stub<'_> {
     /// Encodes a stream's stub, the record that stays in memory when the stream is evicted. The state's
     /// hash can't be composed of hashes of streams, so the stub keeps the bytes that the stream adds to
     /// it.
-    pub(super) fn bytes_of(stream: &Stream, rules: Rules) -> Vec<u8> {
-        Stub::encode(stream, rules, &hash_input(stream, rules.has(Behaviour::PagedIndex)))
+    pub(super) fn bytes_of(key: &Key, rules: Rules) -> Vec<u8> {
+        Stub::encode(key, rules, &hash_input(key, rules.has(Behaviour::PagedIndex)))
     }
 
     /// Whether this is the stub of a stream in exactly this state.
-    pub(super) fn stands_for(self, stream: &Stream) -> bool {
-        stream.number == self.number()
-            && stream.key == self.key()
-            && hash_input(stream, self.is_summed()) == self.hash_input()
+    pub(super) fn stands_for(self, key: &Key) -> bool {
+        key.number == self.number()
+            && key.name() == self.key()
+            && hash_input(key, self.is_summed()) == self.hash_input()
     }
 }
 
 /// The bytes that a stream adds to the hash, after its number and key.
-fn hash_input(stream: &Stream, sums_blocks: bool) -> Vec<u8> {
+fn hash_input(key: &Key, sums_blocks: bool) -> Vec<u8> {
     let mut hasher =
         Hasher { hash: None, sums_blocks, sums_groups: false, buffer: Vec::with_capacity(128) };
-    hasher.stream(stream);
+    hasher.key(key);
     hasher.buffer
 }
+
+/// The hash of every key begins with the counters and the blocks of a stream, and ends with the number of its groups.
+/// For other types they are zeros.
+const NO_ENTRIES: [u8; 11] = [0; 11];
 
 const DRAIN_BYTES: usize = 16 << 10;
 
@@ -168,16 +172,52 @@ impl Hasher {
         hash.digest()
     }
 
-    fn stream(&mut self, stream: &Stream) {
+    fn key(&mut self, key: &Key) {
+        match key.value() {
+            KeyValue::Stream(stream) => self.stream(key, stream),
+            KeyValue::String(value) => self.other_type(key, |to| {
+                to.put_raw(b"string");
+                to.put_u64_le(xxh3_64(value));
+            }),
+            KeyValue::Collection(collection) => self.other_type(key, |to| {
+                to.put_raw(b"collection");
+                collection.of_type.put(to);
+                to.put_u64_le(collection.hash());
+            }),
+        }
+    }
+
+    fn other_type(&mut self, key: &Key, put_value: impl FnOnce(&mut Vec<u8>)) {
+        self.buffer.put_raw(&NO_ENTRIES);
+        self.optional_numbers(key);
+        put_value(&mut self.buffer);
+        self.buffer.put_size(0);
+    }
+
+    fn optional_numbers(&mut self, key: &Key) {
+        let touched_ms = key.stream().and_then(|stream| stream.touched_ms.get());
+        for (name, number) in [
+            (b"expires", key.expires_ms.get()),
+            (b"touched", touched_ms),
+            (b"watched", key.watched.get()),
+        ] {
+            if let Some(number) = number {
+                self.buffer.put_raw(name);
+                self.buffer.put_number(number);
+            }
+        }
+    }
+
+    fn stream(&mut self, key: &Key, stream: &Stream) {
         let to = &mut self.buffer;
         // A stub reads the length and the last id from these bytes.
-        to.put_number(stream.length);
-        to.put_id(stream.last_id);
-        to.put_id(stream.max_deleted_id);
-        to.put_number(stream.entries_added);
-        to.put_bool(stream.rewound);
-        to.put_number(stream.block_next);
-        to.put_number(stream.group_next);
+        to.put_number(stream.meta.length);
+        to.put_id(stream.meta.last_id);
+        to.put_id(stream.meta.max_deleted_id);
+        to.put_number(stream.meta.entries_added);
+        to.put_bool(stream.meta.rewound);
+        to.put_number(stream.meta.block_next);
+        to.put_number(stream.meta.group_next);
         let totals = stream.index.totals();
         if self.sums_blocks {
             self.summed_blocks(totals.blocks, totals.hash);
@@ -185,31 +225,17 @@ impl Hasher {
             self.listed_blocks(stream);
         }
         self.buffer.put_bool(stream.tail.is_some());
-        if let Some(tail) = &stream.tail {
+        if let Some(tail) = &*stream.tail {
             self.tail(tail);
         }
-        if let Some(id) = stream.max_trimmed_id {
+        if let Some(id) = stream.meta.max_trimmed_id {
             self.buffer.put_raw(b"trimmed");
             self.buffer.put_id(id);
         }
-        if let Some(expires_ms) = stream.expires_ms {
-            self.buffer.put_raw(b"expires");
-            self.buffer.put_number(expires_ms);
-        }
-        if let Some(touched_ms) = stream.touched_ms {
-            self.buffer.put_raw(b"touched");
-            self.buffer.put_number(touched_ms);
-        }
-        if let Some(number) = stream.watched {
-            self.buffer.put_raw(b"watched");
-            self.buffer.put_number(number);
-        }
-        if let Some(value) = &stream.value {
-            self.value(value);
-        }
-        if stream.retention.is_set() {
+        self.optional_numbers(key);
+        if stream.meta.retention.is_set() {
             self.buffer.put_raw(b"retention");
-            stream.retention.put(&mut self.buffer);
+            stream.meta.retention.put(&mut self.buffer);
         }
         if let Some(timetable) = &stream.timetable {
             timetable::put_hashed(&mut self.buffer, timetable);
@@ -220,21 +246,6 @@ impl Hasher {
             self.group(name, group, stream.counted_losses(name, group));
             self.quotas_and_reasons(group, stream.ahead_count(group));
         }
-    }
-
-    fn value(&mut self, value: &KeyValue) {
-        match value {
-            KeyValue::String(value) => {
-                self.buffer.put_raw(b"string");
-                self.buffer.put_u64_le(xxh3_64(value));
-            }
-            KeyValue::Collection(collection) => {
-                self.buffer.put_raw(b"collection");
-                collection.of_type.put(&mut self.buffer);
-                self.buffer.put_u64_le(collection.hash());
-            }
-        }
-        self.drain();
     }
 
     fn producers(&mut self, idempotence: &Idempotence) {
@@ -303,10 +314,10 @@ impl Hasher {
         let to = &mut self.buffer;
         to.put_bytes(name);
         to.put_number(group.number.0);
-        to.put_id(group.last_id);
-        to.put_option(group.entries_read, Put::put_number);
-        to.put_number(group.consumer_next);
-        if let Some(policy) = &group.policy {
+        to.put_id(group.meta.last_id);
+        to.put_option(group.meta.entries_read, Put::put_number);
+        to.put_number(group.meta.consumer_next);
+        if let Some(policy) = &group.meta.policy {
             to.put_raw(b"policy");
             policy.put(to);
         }
@@ -314,20 +325,20 @@ impl Hasher {
             to.put_raw(b"lost");
             to.put_number(lost_count);
         }
-        if let Some(until_ms) = group.paused_until_ms {
+        if let Some(until_ms) = group.meta.paused_until_ms {
             to.put_raw(b"paused");
             to.put_number(until_ms);
         }
-        if let Some((key, id)) = group.last_dead_letter.as_deref() {
+        if let Some((key, id)) = group.meta.last_dead_letter.as_deref() {
             to.put_raw(b"dead letter");
             to.put_bytes(key);
             to.put_id(*id);
         }
-        for number in &group.leaving {
+        for number in &group.meta.leaving {
             to.put_raw(b"leaving");
             to.put_number(number.0);
         }
-        if group.owes_round {
+        if group.meta.owes_round {
             to.put_raw(b"round");
         }
         if group.has_calls_or_grace() {

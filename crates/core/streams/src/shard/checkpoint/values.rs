@@ -27,9 +27,10 @@ use crate::data::blocks::block::{Block, OpenBlock};
 use crate::data::blocks::deletions::{put_deletions, read_deletions};
 use crate::data::blocks::tail::Tail;
 use crate::data::idempotence::Idempotence;
-use crate::data::stream::{Body, Changed, Stream};
+use crate::data::key::{Key, KeyValue};
+use crate::data::stream::{Stream, StreamMeta};
+use crate::data::tracked::{Tracked, TrackedNumber};
 use crate::data::values::collection::Collection;
-use crate::data::values::key_value::KeyValue;
 use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
 use crate::shard::session::Session;
@@ -55,28 +56,37 @@ pub(super) fn version_of(value: &Bytes, newest: u8) -> u8 {
     version.filter(|version| (VERSION..=newest).contains(version)).unwrap_or(VERSION)
 }
 
-pub(crate) fn put_stream(stream: &Stream) -> Bytes {
-    if let Some(value) = &stream.value {
-        return put_key_value(&stream.key, value);
+pub(crate) fn put_key(key: &Key) -> Bytes {
+    let mut to = Vec::new();
+    match key.value() {
+        KeyValue::Stream(stream) => put_stream(&mut to, stream),
+        KeyValue::String(value) => to.put_tagged(VERSION_STRING, &[key.name(), value]),
+        KeyValue::Collection(collection) => {
+            to.put_tagged(VERSION_COLLECTION, &[key.name()]);
+            collection.of_type.put(&mut to);
+        }
     }
-    let version = if stream.max_trimmed_id.is_some() {
+    to.into()
+}
+
+fn put_stream(to: &mut Vec<u8>, stream: &Stream) {
+    let version = if stream.meta.max_trimmed_id.is_some() {
         VERSION_TRIMMED
-    } else if stream.retention.is_set() {
+    } else if stream.meta.retention.is_set() {
         VERSION_RETENTION
     } else if stream.idempotence.is_used() {
         VERSION_PRODUCERS
     } else {
         VERSION
     };
-    let mut to = vec![version];
-    to.put_bytes(&stream.key);
-    to.put_number(stream.length);
-    to.put_id(stream.last_id);
-    to.put_id(stream.max_deleted_id);
-    to.put_number(stream.entries_added);
-    to.put_bool(stream.rewound);
-    to.put_number(stream.block_next);
-    to.put_number(stream.group_next);
+    to.put_tagged(version, &[&stream.key]);
+    to.put_number(stream.meta.length);
+    to.put_id(stream.meta.last_id);
+    to.put_id(stream.meta.max_deleted_id);
+    to.put_number(stream.meta.entries_added);
+    to.put_bool(stream.meta.rewound);
+    to.put_number(stream.meta.block_next);
+    to.put_number(stream.meta.group_next);
     if version >= VERSION_PRODUCERS {
         let idempotence = &stream.idempotence;
         to.put_option(idempotence.duration_ms, Put::put_number);
@@ -86,58 +96,51 @@ pub(crate) fn put_stream(stream: &Stream) -> Bytes {
             .for_each(|number| to.put_number(number));
     }
     if version >= VERSION_RETENTION {
-        stream.retention.put(&mut to);
+        stream.meta.retention.put(to);
     }
-    if let Some(id) = stream.max_trimmed_id {
+    if let Some(id) = stream.meta.max_trimmed_id {
         to.put_id(id);
     }
-    Bytes::from(to)
 }
 
-fn put_key_value(key: &Bytes, value: &KeyValue) -> Bytes {
-    let mut to = Vec::new();
-    match value {
-        KeyValue::String(value) => to.put_tagged(VERSION_STRING, &[key, value]),
-        KeyValue::Collection(collection) => {
-            to.put_tagged(VERSION_COLLECTION, &[key]);
-            collection.of_type.put(&mut to);
-        }
-    }
-    to.into()
-}
-
-pub(crate) fn read_stream(number: StreamNumber, value: &Bytes) -> Result<Stream, Fault> {
+pub(crate) fn read_key(number: StreamNumber, value: &Bytes) -> Result<Key, Fault> {
     let version = version_of(value, VERSION_TRIMMED);
     Decoder::decode(value, "stream", version, |from| {
-        let key = from.copied_bytes()?;
-        let changed = Changed { stored: true, ..Changed::default() };
-        if matches!(version, VERSION_STRING | VERSION_COLLECTION) {
-            let value = Some(match version {
-                VERSION_STRING => KeyValue::String(from.copied_bytes()?),
-                _ => KeyValue::Collection(Collection::new(Encoded::read(from)?).into()),
-            });
-            return Ok(Stream { number, key, changed, value, ..Stream::default() });
-        }
-        let mut body = Body {
-            length: from.number()?,
-            last_id: from.id()?,
-            max_deleted_id: from.id()?,
-            entries_added: from.number()?,
-            rewound: from.bool()?,
-            block_next: from.number()?,
-            group_next: from.number()?,
-            ..Body::default()
+        let name = from.bytes()?;
+        let value = match version {
+            VERSION_STRING => KeyValue::String(from.copied_bytes()?),
+            VERSION_COLLECTION => {
+                KeyValue::Collection(Collection::new(Encoded::read(from)?).into())
+            }
+            _ => KeyValue::Stream(read_stream(from, version)?.into()),
         };
-        if version >= VERSION_PRODUCERS {
-            body.idempotence = read_idempotence(from)?;
-        }
-        if version >= VERSION_RETENTION {
-            body.retention = Encoded::read(from)?;
-        }
-        if version >= VERSION_TRIMMED {
-            body.max_trimmed_id = Some(from.id()?);
-        }
-        Ok(Stream { number, key, changed, body: Some(body.into()), ..Stream::default() })
+        Ok(Key::saved(number, &name, value))
+    })
+}
+
+fn read_stream(from: &mut Decoder, version: u8) -> Result<Stream, Fault> {
+    let mut meta = StreamMeta {
+        length: from.number()?,
+        last_id: from.id()?,
+        max_deleted_id: from.id()?,
+        entries_added: from.number()?,
+        rewound: from.bool()?,
+        block_next: from.number()?,
+        group_next: from.number()?,
+        ..StreamMeta::default()
+    };
+    let idempotence =
+        if version >= VERSION_PRODUCERS { read_idempotence(from)? } else { Idempotence::default() };
+    if version >= VERSION_RETENTION {
+        meta.retention = Encoded::read(from)?;
+    }
+    if version >= VERSION_TRIMMED {
+        meta.max_trimmed_id = Some(from.id()?);
+    }
+    Ok(Stream {
+        meta: Tracked::saved(meta),
+        idempotence: Tracked::saved(idempotence),
+        ..Stream::default()
     })
 }
 
@@ -184,8 +187,8 @@ pub(crate) fn put_lone_number(number: u64) -> Bytes {
     Bytes::from(to)
 }
 
-pub(crate) fn read_lone_number(value: &Bytes, what: &'static str) -> Result<u64, Fault> {
-    Decoder::decode(value, what, VERSION, Decoder::number)
+pub(crate) fn read_lone_number(value: &Bytes, what: &'static str) -> Result<TrackedNumber, Fault> {
+    Decoder::decode(value, what, VERSION, Decoder::number).map(TrackedNumber::saved)
 }
 
 pub(crate) fn put_session(session: &Session) -> Bytes {

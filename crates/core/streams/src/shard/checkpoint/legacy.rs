@@ -38,13 +38,13 @@ impl Stream {
     pub(crate) fn is_too_new_for(&self, rules: Rules) -> bool {
         let of_group = |group: &Group| match Rules::of(group.feature(Feature::Restore).since()) {
             needed if needed >= Rules::V13 => needed,
-            _ if group.lost_count > 0 => Rules::V10,
+            _ if group.meta.lost_count > 0 => Rules::V10,
             _ => Rules::V1,
         };
         let entries = self.groups.values().flat_map(|group| group.pending.iter());
         let version = entries.map(|(_, pending)| pending_values::version_for(pending)).max();
         Rules::of(pending_values::feature_of(version).since()) > rules
             || self.groups.values().any(|group| of_group(group) > rules)
-            || (self.max_trimmed_id.is_some() && !rules.has(Behaviour::RecordedTrims))
+            || (self.meta.max_trimmed_id.is_some() && !rules.has(Behaviour::RecordedTrims))
     }
 }

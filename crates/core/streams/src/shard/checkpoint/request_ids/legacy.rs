@@ -7,9 +7,9 @@
 use bytes::Bytes;
 
 use crate::api::error::Fault;
-use crate::checkpoint::values::VERSION;
 use crate::data::idempotence::legacy::Addition;
 use crate::encoding::primitives::{Decoder, Put};
+use crate::shard::checkpoint::values::VERSION;
 
 pub(crate) fn put_addition(to: &mut Vec<u8>, number: u64, addition: &Addition) {
     to.put_number(number);

@@ -8,11 +8,13 @@
 //! ```
 //! The store lacks the parts of a frozen stream, so only [`State::release`] makes it evictable.
 
+use crate::api::command::Stamp;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::data::blocks::block::Blocks;
+use crate::data::key::Key;
 use crate::data::stream::Stream;
 use crate::shard::state::State;
 use crate::shard::stub::Stub;
@@ -23,6 +25,9 @@ use super::load::Loader;
 /// two for each stream loaded since the previous call.
 const STEPS: usize = 1000;
 
+/// The most evicted streams that are loaded before one search, which takes some milliseconds.
+const WOKEN_MAX: usize = 100;
+
 impl State {
     /// Evicts streams that were not used lately, until the evictable ones take at most `bytes_max`
     /// of memory. Does a bounded amount of work, and returns whether there is more.
@@ -30,34 +35,46 @@ impl State {
     /// Call it only after the last reply was resolved.
     pub fn evict(&mut self, bytes_max: usize) -> bool {
         // Two steps evict a stream, so eviction keeps up with any number of loads.
-        let loads = std::mem::take(&mut self.loads);
+        let loads = std::mem::take(&mut self.local.loads);
         for _ in 0..STEPS + 2 * loads {
-            if self.evictable.bytes() <= bytes_max {
+            if self.keys.evictable.bytes() <= bytes_max {
                 return false;
             }
-            if let Some(number) = self.evictable.advance() {
+            if let Some(number) = self.keys.evictable.advance() {
                 self.evict_stream(number);
             }
         }
-        self.evictable.bytes() > bytes_max
+        self.keys.evictable.bytes() > bytes_max
     }
 
     fn evict_stream(&mut self, number: StreamNumber) {
-        let Some(stream) = self.streams.get(&number).filter(|it| !it.changed.listed) else {
+        let Some(key) = self.keys.loaded.get(&number).filter(|it| !it.is_listed) else {
             return;
         };
-        self.evicted.insert(Stub(&Stub::bytes_of(stream, self.rules)));
-        if stream.needs_upkeep() {
-            self.upkeep.remove(&number);
+        self.keys.evicted.insert(Stub(&Stub::bytes_of(key, self.rules)));
+        if key.stream().is_some_and(Stream::needs_upkeep) {
+            self.keys.upkeep.remove(&number);
         }
-        self.account.remove(stream);
-        self.names.remove(&stream.key);
-        self.streams.remove(&number);
+        self.keys.remove(number);
+    }
+
+    /// Loads some of the evicted streams whose retention has become due, so that [`State::search_upkeep`] visits
+    /// them. They stay in memory until they have changed.
+    pub fn wake_due(&mut self, blocks: &dyn Blocks, stamp: Stamp) -> Result<(), Fault> {
+        if self.clock_ahead_ms(stamp).is_some() {
+            return Ok(());
+        }
+        let due = self.keys.evicted.due(self.clock.max(stamp).now_ms).take(WOKEN_MAX);
+        for (number, key) in Vec::from_iter(due.map(|stub| (stub.number(), stub.key().to_vec()))) {
+            self.load_key(blocks, &key)?;
+            self.keys.evictable.pin(number);
+        }
+        Ok(())
     }
 
     /// The number of streams that are only in the store.
     pub fn evicted_count(&self) -> u64 {
-        self.evicted.len() as u64
+        self.keys.evicted.len() as u64
     }
 
     /// Loads the evicted streams that [`State::answer`] needs for a query.
@@ -66,8 +83,8 @@ impl State {
             return Ok(());
         }
         query.keys().try_for_each(|key| {
-            if let Some(number) = self.names.get(key) {
-                self.evictable.note_used(*number);
+            if let Some(number) = self.keys.names.get(key) {
+                self.keys.evictable.note_used(*number);
                 return Ok(());
             }
             self.load_key(blocks, key)
@@ -79,7 +96,7 @@ impl State {
         match query {
             // Metrics ask every stream for its groups in turn.
             Query::GroupPage { key, .. } => {
-                self.evicted.get(key).is_some_and(|it| it.outline().groups_count == 0)
+                self.keys.evicted.get(key).is_some_and(|it| it.outline().groups_count == 0)
             }
             _ => query.is_in_stub(),
         }
@@ -97,7 +114,9 @@ impl State {
         reply.each_entry(&mut |entry| {
             if last != Some(entry.stream) {
                 last = Some(entry.stream);
-                keys.extend(self.evicted.numbered(entry.stream).map(|stub| stub.key().to_vec()));
+                keys.extend(
+                    self.keys.evicted.numbered(entry.stream).map(|stub| stub.key().to_vec()),
+                );
             }
         });
         keys.iter().try_for_each(|key| self.load_key(blocks, key))
@@ -106,39 +125,35 @@ impl State {
     /// Loads the stream of a key if it is evicted. Fails unless the store has exactly the stream
     /// that was evicted.
     pub fn load_key(&mut self, blocks: &dyn Blocks, key: &[u8]) -> Result<(), Fault> {
-        if self.evicted.len() == 0 || self.names.contains_key(key) {
+        if self.keys.evicted.len() == 0 || self.keys.names.contains_key(key) {
             return Ok(());
         }
-        let Some(stub) = self.evicted.get(key) else { return Ok(()) };
-        let number = stub.number();
-        let mut stream = stub.fetch(blocks)?;
-        stub.restore_sightings(&mut stream);
-        self.evicted.remove(key);
-        if self.folding.note(&stream, self.rules) {
-            self.folding.is_behind = true;
+        let Some(stub) = self.keys.evicted.get(key) else { return Ok(()) };
+        let mut fetched = stub.fetch(blocks)?;
+        if let Some(stream) = fetched.stream_mut() {
+            stub.restore_sightings(stream);
+        }
+        self.keys.evicted.remove(key);
+        if self.keys.folding.note(&fetched, self.rules) {
+            self.keys.folding.is_behind = true;
         } else {
-            self.evictable.add(&stream, self.rules);
+            self.keys.evictable.add(&fetched, self.rules);
         }
-        if stream.needs_upkeep() {
-            self.upkeep.insert(number);
-        }
-        self.account.add(&stream);
-        self.names.insert(stream.key.clone(), number);
-        self.streams.insert(number, Box::new(stream));
-        self.loads += 1;
+        self.keys.insert(Box::new(fetched));
+        self.local.loads += 1;
         Ok(())
     }
 }
 
 impl Stub<'_> {
     /// Reads the stream from the store. Fails unless the store has exactly the stream that was evicted.
-    pub(super) fn fetch(self, blocks: &dyn Blocks) -> Result<Stream, Fault> {
+    pub(super) fn fetch(self, blocks: &dyn Blocks) -> Result<Key, Fault> {
         let missing = Fault::StreamMissing(self.number());
         let Some(parts) = blocks.stream_parts(self.number()) else { return Err(missing) };
-        let mut loader = Loader::of_stream();
+        let mut loader = Loader::of_key();
         for (key, value) in parts {
             loader.part(&key, &value)?;
         }
-        loader.finish_stream()?.filter(|stream| self.stands_for(stream)).ok_or(missing)
+        loader.finish_key(None)?.filter(|key| self.stands_for(key)).ok_or(missing)
     }
 }

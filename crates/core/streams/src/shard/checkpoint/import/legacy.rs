@@ -9,14 +9,18 @@ use super::{are_below, is_consistent};
 use crate::api::id::BlockNumber;
 use crate::data::blocks::block::NoBlocks;
 use crate::data::blocks::index_entry::IndexEntry;
-use crate::data::stream::Stream;
+use crate::data::key::Key;
 
 /// Returns the stream with a copy of its index that no checkpoint contains. `None` unless the stream is
 /// consistent, and its index names exactly the blocks with these summaries.
 pub(super) fn with_summarised_blocks(
-    stream: Stream,
+    mut key: Key,
     mut summaries: BTreeMap<BlockNumber, Bytes>,
-) -> Option<Stream> {
+) -> Option<Key> {
+    let is_consistent = is_consistent(&key);
+    let Some(stream) = key.stream_mut() else {
+        return (is_consistent && summaries.is_empty()).then_some(key);
+    };
     for entry in stream.index.loose_entries() {
         if summaries.remove(&entry.meta.number)? != summary(&entry) {
             return None;
@@ -24,9 +28,10 @@ pub(super) fn with_summarised_blocks(
     }
     let mut numbers = Vec::from_iter(stream.index.loose_entries().map(|entry| entry.meta.number.0));
     numbers.extend(stream.tail.as_ref().map(|tail| tail.number.0));
-    let has_its_blocks = summaries.is_empty() && are_below(numbers.into_iter(), stream.block_next);
-    let index = stream.loose_index(&NoBlocks).ok()?;
-    (has_its_blocks && is_consistent(&stream)).then_some(stream.with_index(index))
+    let has_its_blocks =
+        summaries.is_empty() && are_below(numbers.into_iter(), stream.meta.block_next);
+    stream.index = stream.loose_index(&NoBlocks).ok()?;
+    (has_its_blocks && is_consistent).then_some(key)
 }
 
 /// Encodes the values on which a block and its index entry must agree: base id, last id, checksum and number of

@@ -15,8 +15,10 @@ use crate::data::containers::checksum::Checksum;
 use crate::data::containers::chunks::ChunkMap;
 use crate::data::idempotence::Idempotence;
 use crate::data::idempotence::window::Tier;
+use crate::data::key::Key;
 use crate::data::part_key::PartKey;
-use crate::data::stream::{Body, Stream};
+use crate::data::stream::Stream;
+use crate::data::tracked::{NumberChange, TrackedNumber};
 use crate::shard::dirty::Dirty;
 use crate::shard::state::State;
 
@@ -55,7 +57,7 @@ pub struct Released {
 impl State {
     /// An estimate of what the next checkpoint would write.
     pub fn dirty(&self) -> Dirty {
-        self.dirty
+        self.local.dirty
     }
 
     /// Takes the changes since the last call, and folds some pages of indexes. The sealed blocks and
@@ -68,20 +70,20 @@ impl State {
     fn take_changes(&mut self) -> CheckpointParts {
         let mut parts = CheckpointParts {
             header: put_header(&Header::of(self)),
-            dropped_prefixes: std::mem::take(&mut self.dropped_prefixes),
+            dropped_prefixes: std::mem::take(&mut self.local.dropped_prefixes),
             ..CheckpointParts::default()
         };
         // In this order the store visits each of its pages once.
-        self.changed.sort_unstable();
-        for number in std::mem::take(&mut self.changed) {
-            if let Some(stream) = self.streams.get_mut(&number)
-                && std::mem::take(&mut stream.changed.listed)
+        self.local.changed.sort_unstable();
+        for number in std::mem::take(&mut self.local.changed) {
+            if let Some(key) = self.keys.loaded.get_mut(&number)
+                && std::mem::take(&mut key.is_listed)
             {
-                stream.checkpoint(&mut parts, &mut self.awaiting_release);
-                self.account.recount(stream);
-                self.folding.note(stream, self.rules);
-                self.evictable.remove(number);
-                self.frozen.push(number);
+                key.checkpoint(&mut parts, &mut self.local.awaiting_release);
+                self.keys.account.recount(key);
+                self.keys.folding.note(key, self.rules);
+                self.keys.evictable.remove(number);
+                self.local.frozen.push(number);
             }
         }
         for id in std::mem::take(&mut self.sessions.changed) {
@@ -92,13 +94,14 @@ impl State {
             }
         }
         for (name, restoring) in &mut self.restoring {
-            restoring.blocks.checkpoint(&mut parts, &mut self.awaiting_release);
+            restoring.blocks.checkpoint(&mut parts, &mut self.local.awaiting_release);
             let new = (0..).zip(&restoring.pieces).skip(restoring.stored);
             for (at, piece) in new {
                 let key = PartKey::Piece(restoring.blocks.number, at).encode();
                 parts.put.push((key, piece.clone()));
             }
             restoring.stored = restoring.pieces.len();
+            restoring.is_stored = true;
             let is_changed =
                 restoring.progress.as_mut().is_some_and(|it| std::mem::take(&mut it.changed));
             if let Some(progress) = restoring.progress.as_ref().filter(|_| is_changed) {
@@ -114,8 +117,8 @@ impl State {
             parts.dropped_prefixes.append(&mut theirs.dropped_prefixes);
             departed.is_frozen = true;
         }
-        self.dirty = Dirty::default();
-        self.evictable.freeze_pinned();
+        self.local.dirty = Dirty::default();
+        self.keys.evictable.freeze_pinned();
         parts
     }
 
@@ -124,25 +127,29 @@ impl State {
     /// that have not changed since become evictable.
     pub fn release(&mut self) -> Released {
         let mut released = Released::default();
-        self.evictable.release_pinned();
+        self.keys.evictable.release_pinned();
         let mut restoring: BTreeMap<_, _> =
-            self.restoring.values_mut().map(|it| (it.blocks.number, &mut it.blocks)).collect();
-        for key in std::mem::take(&mut self.awaiting_release) {
+            self.restoring.values_mut().map(|it| (it.blocks.number, &mut *it.blocks)).collect();
+        for key in std::mem::take(&mut self.local.awaiting_release) {
             let stream = self
-                .streams
+                .keys
+                .loaded
                 .get_mut(&key.stream)
+                .and_then(|it| it.stream_mut())
                 .or_else(|| restoring.get_mut(&key.stream).map(|it| &mut **it));
             if let Some(resident) = stream.and_then(|stream| stream.resident.remove(key.block)) {
                 released.blocks.push((key, resident.block));
             }
         }
         restoring.values_mut().for_each(|stream| stream.release_pages(&mut released));
-        for number in std::mem::take(&mut self.frozen) {
-            let Some(stream) = self.streams.get_mut(&number) else { continue };
-            stream.release_pages(&mut released);
-            self.account.recount(stream);
-            if !stream.changed.listed && !self.folding.streams.contains(&number) {
-                self.evictable.add(stream, self.rules);
+        for number in std::mem::take(&mut self.local.frozen) {
+            let Some(key) = self.keys.loaded.get_mut(&number) else { continue };
+            if let Some(stream) = key.stream_mut() {
+                stream.release_pages(&mut released);
+            }
+            self.keys.account.recount(key);
+            if !key.is_listed && !self.keys.folding.streams.contains(&number) {
+                self.keys.evictable.add(key, self.rules);
             }
         }
         if let Some(departed) = &mut self.departed {
@@ -156,23 +163,26 @@ impl State {
     }
 }
 
-impl Stream {
+impl Key {
     fn checkpoint(&mut self, parts: &mut CheckpointParts, awaiting: &mut Vec<BlockKey>) {
         let number = self.number;
-        if std::mem::take(&mut self.changed.meta) {
-            parts.put.push((PartKey::Stream(number).encode(), values::put_stream(self)));
+        if self.take_change() {
+            parts.put.push((PartKey::Stream(number).encode(), values::put_key(self)));
         }
-        if self.body.is_some() {
-            self.checkpoint_body(parts, awaiting);
+        if let Some(stream) = self.stream_mut() {
+            stream.checkpoint(parts, awaiting);
         }
-        self.checkpoint_numbers(parts);
+        parts.add_number(&mut self.expires_ms, PartKey::Expiry(number));
+        parts.add_number(&mut self.watched, PartKey::Watch(number));
         if let Some(collection) = self.collection_mut() {
             collection.checkpoint(number, parts);
         }
-        self.changed.stored = true;
+        self.is_stored = true;
     }
+}
 
-    fn checkpoint_body(&mut self, parts: &mut CheckpointParts, awaiting: &mut Vec<BlockKey>) {
+impl Stream {
+    fn checkpoint(&mut self, parts: &mut CheckpointParts, awaiting: &mut Vec<BlockKey>) {
         let number = self.number;
         self.checkpoint_index(parts);
         self.checkpoint_tail(parts);
@@ -195,6 +205,7 @@ impl Stream {
         self.unsaved.freed_bytes = 0;
         self.unsaved.unfolded_blocks = 0;
         parts.dropped_prefixes.append(&mut self.unsaved.dropped_prefixes);
+        parts.add_number(&mut self.touched_ms, PartKey::Touched(number));
     }
 
     fn checkpoint_index(&mut self, parts: &mut CheckpointParts) {
@@ -229,9 +240,6 @@ impl Stream {
 
     /// Hands over the resident pages that a checkpoint contains.
     fn release_pages(&mut self, released: &mut Released) {
-        if self.body.is_none() {
-            return;
-        }
         self.release_timetable(released);
         let stored: Vec<_> = self.index.resident.extract_if(.., |_, it| it.stored).collect();
         for (_, resident) in stored {
@@ -240,45 +248,21 @@ impl Stream {
     }
 
     fn checkpoint_tail(&mut self, parts: &mut CheckpointParts) {
-        if !std::mem::take(&mut self.changed.tail) {
+        if !self.tail.take_change() {
             return;
         }
         let key = PartKey::Tail(self.number).encode();
-        let was_stored = self.changed.tail_stored;
-        match &mut self.tail {
+        match self.tail.for_checkpoint() {
             Some(tail) => parts.put.push((key, values::put_tail(tail))),
-            None if was_stored => parts.removed.push(key),
+            None if self.has_stored_tail => parts.removed.push(key),
             None => {}
         }
-        self.changed.tail_stored = self.tail.is_some();
-    }
-
-    fn checkpoint_numbers(&mut self, parts: &mut CheckpointParts) {
-        let touched_ms = self.touched_ms;
-        let changed = &mut self.changed;
-        let expiry = (&mut changed.expiry, &mut changed.expiry_stored);
-        let watch = (&mut changed.watch, &mut changed.watch_stored);
-        let touched = (&mut changed.touched, &mut changed.touched_stored);
-        for ((changed, stored), key, number) in [
-            (touched, PartKey::Touched(self.number), touched_ms),
-            (expiry, PartKey::Expiry(self.number), self.expires_ms),
-            (watch, PartKey::Watch(self.number), self.watched),
-        ] {
-            if !std::mem::take(changed) {
-                continue;
-            }
-            match number {
-                Some(number) => parts.put.push((key.encode(), values::put_lone_number(number))),
-                None if *stored => parts.removed.push(key.encode()),
-                None => {}
-            }
-            *stored = number.is_some();
-        }
+        self.has_stored_tail = self.tail.is_some();
     }
 
     fn checkpoint_producers(&mut self, parts: &mut CheckpointParts) {
         let stream = self.number;
-        let Idempotence { texts, fingerprints, .. } = &mut self.idempotence;
+        let Idempotence { texts, fingerprints, .. } = self.idempotence.for_checkpoint();
         if let Some(ids) = texts {
             let key = |chunk| PartKey::ProducerChunk(stream, chunk);
             parts.add_chunks(&mut ids.additions, key, request_ids::legacy::put_producer_chunk);
@@ -296,13 +280,13 @@ impl Stream {
 
     fn checkpoint_group(&mut self, name: &Bytes, parts: &mut CheckpointParts) {
         let stream = self.number;
-        let Body { groups, counted, .. } = &mut **self;
+        let Self { groups, counted, .. } = self;
         let Some(group) = groups.get_mut(name) else { return };
         counted.note_change(name, group);
         if !std::mem::take(&mut group.listed) {
             return;
         }
-        if std::mem::take(&mut group.changed) {
+        if group.meta.take_change() {
             let key = PartKey::Group(stream, group.number).encode();
             parts.put.push((key, group_values::put_group(name, group)));
         }
@@ -333,6 +317,16 @@ impl Stream {
 }
 
 impl CheckpointParts {
+    fn add_number(&mut self, number: &mut TrackedNumber, key: PartKey) {
+        match number.take_change() {
+            Some(NumberChange::Put(number)) => {
+                self.put.push((key.encode(), values::put_lone_number(number)))
+            }
+            Some(NumberChange::Remove) => self.removed.push(key.encode()),
+            None => {}
+        }
+    }
+
     /// Adds the chunks of a map that have changed or gone since the last checkpoint.
     fn add_chunks<K: Ord + Copy, V, const MAX: usize>(
         &mut self,

@@ -118,7 +118,7 @@ impl IncrementExporter {
         let part = PartKey::decode(&key);
         if let Some(PartKey::Stream(number)) = part {
             let value = stored.value(&key)?;
-            let name = values::read_stream(number, &value)?.key;
+            let name = values::read_key(number, &value)?.name().clone();
             self.open = None;
             if self.only.is_empty() || self.only.contains(&name) {
                 let prefix = stream_prefix(number);

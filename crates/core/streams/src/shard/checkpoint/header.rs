@@ -50,16 +50,16 @@ const VERSION_VALUE_LIMITS: u8 = 8;
 
 /// The properties of the state as a whole.
 pub(crate) struct Header {
-    pub(crate) counters: Counters,
+    pub(crate) counters: Inherited,
     pub(crate) slots: Ownership,
     /// The counters at the cut of a split, while the state has departed keys.
-    pub(crate) at_cut: Option<Counters>,
+    pub(crate) at_cut: Option<Inherited>,
 }
 
 /// The shard-wide values, such as the clock and the next stream number, that the new shard of a split
 /// inherits beside its keys.
 #[derive(Clone, Debug)]
-pub(crate) struct Counters {
+pub(crate) struct Inherited {
     pub(crate) clock_ms: u64,
     pub(crate) lowering: Option<Lowering>,
     pub(crate) stream_next: u64,
@@ -70,7 +70,7 @@ pub(crate) struct Counters {
 
 impl Header {
     pub(crate) fn of(state: &State) -> Self {
-        let counters = |it: &State| Counters {
+        let counters = |it: &State| Inherited {
             clock_ms: it.clock.now_ms,
             lowering: it.lowering,
             stream_next: it.stream_next,
@@ -105,7 +105,7 @@ pub(crate) fn put_header(header: &Header) -> Bytes {
     } else {
         VERSION
     };
-    let put_counters = |to: &mut Vec<u8>, it: &Counters| {
+    let put_counters = |to: &mut Vec<u8>, it: &Inherited| {
         to.put_number(it.clock_ms);
         to.put_number(it.stream_next);
         if version >= VERSION_SETTINGS {
@@ -157,7 +157,7 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
         if version >= VERSION_VALUE_LIMITS {
             settings.value_limits = Encoded::read(from)?;
         }
-        Ok(Counters { clock_ms, lowering, stream_next, settings, rules, defaults })
+        Ok(Inherited { clock_ms, lowering, stream_next, settings, rules, defaults })
     };
     let read_range = |from: &mut Decoder| Ok(Encoded::read(from)?..=Encoded::read(from)?);
     Decoder::decode(value, "header", version, |from| {

@@ -11,8 +11,10 @@ use crate::api::rules::Behaviour;
 use crate::data::blocks::index::Index;
 use crate::data::groups::group::{Group, GroupNumber};
 use crate::data::idempotence::window::Tier;
+use crate::data::key::Key;
 use crate::data::part_key::{PartKey, TimetablePart};
 use crate::data::stream::Stream;
+use crate::data::tracked::Tracked;
 use crate::data::values::collection::Collection;
 use crate::shard::evictable::is_evictable;
 use crate::shard::evicted::Evicted;
@@ -23,7 +25,7 @@ use crate::shard::stub::Stub;
 use crate::shard::stubs::Stubs;
 
 use super::group_values;
-use super::header::{Counters, Header, read_header};
+use super::header::{Header, Inherited, read_header};
 use super::index_values;
 use super::order_values;
 use super::pending_values;
@@ -49,8 +51,8 @@ impl State {
         loader.finish()
     }
 
-    fn with_counters(mut self, counters: Counters) -> Self {
-        let Counters { clock_ms, lowering, stream_next, settings, rules, defaults } = counters;
+    fn with_counters(mut self, counters: Inherited) -> Self {
+        let Inherited { clock_ms, lowering, stream_next, settings, rules, defaults } = counters;
         let clock = Stamp { now_ms: clock_ms };
         self.set_rules(rules);
         Self { clock, lowering, stream_next, settings, defaults, ..self }
@@ -61,8 +63,8 @@ impl State {
 #[derive(Debug)]
 pub struct Loader {
     state: State,
-    /// The stream to which the next parts belong.
-    open: Option<Stream>,
+    /// The key to which the next parts belong.
+    open: Option<Key>,
     /// The number and name of its last group, to which the next parts of a group belong.
     open_group: Option<(GroupNumber, Bytes)>,
     /// The scheduled entries of the `open` stream that are loaded so far.
@@ -71,7 +73,7 @@ pub struct Loader {
     stubs: Option<Stubs>,
     /// The shard's counters at the cut of a split. Set only if the checkpoint still has keys that departed in
     /// that split.
-    at_cut: Option<Counters>,
+    at_cut: Option<Inherited>,
     /// The keys that are being restored under rules V11. Their indexes follow as parts.
     restored_keys: BTreeMap<StreamNumber, Bytes>,
 }
@@ -81,7 +83,7 @@ impl Loader {
     pub fn new(header: &[u8]) -> Result<Self, Fault> {
         let Header { counters, slots, at_cut } = read_header(&Bytes::copy_from_slice(header))?;
         let state = State { slots, ..State::default() }.with_counters(counters);
-        Ok(Self { state, at_cut, ..Self::of_stream() })
+        Ok(Self { state, at_cut, ..Self::of_key() })
     }
 
     /// Evicts each stream that can be evicted as soon as its last part was added.
@@ -90,7 +92,7 @@ impl Loader {
     }
 
     /// Starts without a header, for the parts of one stream.
-    pub(super) fn of_stream() -> Self {
+    pub(super) fn of_key() -> Self {
         Self {
             state: State::default(),
             open: None,
@@ -119,7 +121,7 @@ impl Loader {
             }
             PartKey::Stream(number) => {
                 self.close()?;
-                self.open = Some(values::read_stream(number, value)?);
+                self.open = Some(values::read_key(number, value)?);
             }
             PartKey::IndexChunk(number, chunk) => {
                 let entries = index_values::read_index_chunk(value)?;
@@ -141,13 +143,17 @@ impl Loader {
             }
             PartKey::Tail(number) => {
                 let stream = self.stream(number)?;
-                stream.tail = Some(values::read_tail(value)?);
-                stream.changed.tail_stored = true;
+                stream.tail = Tracked::saved(Some(values::read_tail(value)?));
+                stream.has_stored_tail = true;
             }
             PartKey::Elements(number, part) => self.collection(number)?.load_part(part, value)?,
-            PartKey::Touched(number) => self.stream(number)?.load_touched(value)?,
-            PartKey::Expiry(number) => self.stream(number)?.load_expiry(value)?,
-            PartKey::Watch(number) => self.stream(number)?.load_watch(value)?,
+            PartKey::Touched(number) => self.touched(number, value)?,
+            PartKey::Expiry(number) => {
+                self.key(number)?.expires_ms = values::read_lone_number(value, "expiry")?
+            }
+            PartKey::Watch(number) => {
+                self.key(number)?.watched = values::read_lone_number(value, "watch")?
+            }
             PartKey::Group(number, group) => self.load_group(number, group, value)?,
             PartKey::PendingChunk(number, group, chunk) => {
                 load_pending(self.group(number, group)?, chunk, value)?;
@@ -199,11 +205,11 @@ impl Loader {
             let is_evicted = |(key, number): (&Bytes, &StreamNumber)| {
                 evicted.get(key).or(evicted.numbered(*number)).is_some()
             };
-            !state.names.iter().any(is_evicted)
+            !state.keys.names.iter().any(is_evicted)
         };
-        state.evicted = evicted.filter(is_apart).ok_or_else(|| damaged("stream twice"))?;
+        state.keys.evicted = evicted.filter(is_apart).ok_or_else(|| damaged("stream twice"))?;
         let keys = state.listed_by_number().map(|listed| (listed.key(), listed.number()));
-        state.scan_index = ScanIndex::of(keys);
+        state.indexes.scan = ScanIndex::of(keys);
         state.departed = self.at_cut.map(|at_cut| {
             let state = state.take_departing().with_counters(at_cut);
             Box::new(Departed { state, is_frozen: true, is_stored: true })
@@ -211,22 +217,37 @@ impl Loader {
         Ok(state)
     }
 
-    /// Completes and returns the stream that is being loaded, if any. Fails if its parts contradict each other.
-    pub(super) fn finish_stream(&mut self) -> Result<Option<Stream>, Fault> {
-        let Some(mut stream) = self.open.take() else { return Ok(None) };
-        if let Some(timetable) = self.open_timetable.take() {
-            stream.timetable = Some(timetable.finish()?);
+    /// Completes and returns the key that is being loaded, if any. `index` is that of a stream whose parts lack it. Fails
+    /// if the parts contradict each other.
+    pub(super) fn finish_key(&mut self, index: Option<Index>) -> Result<Option<Key>, Fault> {
+        let Some(mut key) = self.open.take() else { return Ok(None) };
+        if let Some(stream) = key.stream_mut() {
+            stream.timetable =
+                self.open_timetable.take().map(TimetableLoader::finish).transpose()?;
+            match index {
+                Some(index) => stream.index = index,
+                None => {
+                    stream.index.is_irregular |=
+                        !(stream.index.is_in_order() && stream.ends_in_order())
+                }
+            }
+            link(stream)?;
+        } else if index.is_some_and(|index| index.totals().blocks > 0) {
+            return Err(damaged("blocks without their stream"));
         }
-        if !(stream.index.is_in_order() && stream.ends_in_order()) {
-            stream.index.is_irregular = true;
+        if key.collection().is_some_and(|collection| collection.len() == 0) {
+            return Err(damaged("collection without elements"));
         }
-        checked(stream).map(Some)
+        key.count_anew();
+        Ok(Some(key))
     }
 
-    /// Completes and returns the stream that is being loaded, using `index` because its parts lacked the block
-    /// index. Fails if the parts contradict each other.
-    pub(super) fn finish_stream_with(&mut self, index: Index) -> Result<Option<Stream>, Fault> {
-        self.open.take().map(|stream| checked(stream.with_index(index))).transpose()
+    fn touched(&mut self, number: StreamNumber, value: &Bytes) -> Result<(), Fault> {
+        let touched_ms = values::read_lone_number(value, "touched")?;
+        if let Some(stream) = self.key(number)?.stream_mut() {
+            stream.touched_ms = touched_ms;
+        }
+        Ok(())
     }
 
     fn piece(&mut self, number: StreamNumber, value: &Bytes) -> Result<(), Fault> {
@@ -237,7 +258,7 @@ impl Loader {
         restoring.touched_ms = touched_ms;
         restoring.stored = restoring.pieces.len();
         restoring.blocks.number = number;
-        restoring.blocks.changed.stored = true;
+        restoring.is_stored = true;
         Ok(())
     }
 
@@ -246,7 +267,7 @@ impl Loader {
         restoring.pieces = self.state.restoring.remove(&key).unwrap_or_default().pieces;
         restoring.stored = restoring.pieces.len();
         restoring.blocks.number = number;
-        restoring.blocks.changed.stored = true;
+        restoring.is_stored = true;
         self.state.restoring.insert(key.clone(), restoring);
         self.restored_keys.insert(number, key);
         Ok(())
@@ -272,12 +293,18 @@ impl Loader {
     }
 
     fn stream(&mut self, number: StreamNumber) -> Result<&mut Stream, Fault> {
-        let open = self.open.as_mut().filter(|stream| stream.number == number);
-        open.ok_or_else(|| damaged("part without its stream"))
+        self.key(number)?.stream_mut().ok_or_else(|| damaged("part without its stream"))
+    }
+
+    fn key(&mut self, number: StreamNumber) -> Result<&mut Key, Fault> {
+        self.open
+            .as_mut()
+            .filter(|key| key.number == number)
+            .ok_or_else(|| damaged("part without its key"))
     }
 
     fn collection(&mut self, number: StreamNumber) -> Result<&mut Collection, Fault> {
-        let collection = self.stream(number)?.collection_mut();
+        let collection = self.key(number)?.collection_mut();
         collection.ok_or_else(|| damaged("elements without their collection"))
     }
 
@@ -289,48 +316,44 @@ impl Loader {
     }
 
     fn close(&mut self) -> Result<(), Fault> {
-        let Some(stream) = self.finish_stream()? else { return Ok(()) };
+        let Some(key) = self.finish_key(None)? else { return Ok(()) };
         let state = &mut self.state;
-        let number = stream.number;
-        if number.0 >= state.stream_next {
+        if key.number.0 >= state.stream_next {
             return Err(damaged("number of a stream"));
         }
-        if let Some(expires_ms) = stream.expires_ms {
-            state.expiring.insert((expires_ms, number));
-        }
-        state.timers.update(&stream);
-        state.id_timers.insert(number, stream.idempotence.timer());
+        state.indexes.add_times(&key);
         // A departed stream keeps the rules that the shard had at the cut.
-        let at_cut = self.at_cut.as_ref().filter(|_| state.slots.departs(&stream.key));
+        let at_cut = self.at_cut.as_ref().filter(|_| state.slots.departs(key.name()));
         let rules = at_cut.map_or(state.rules, |at_cut| at_cut.rules);
-        if !rules.has(Behaviour::PagedIndex) && stream.index.folded.len() > 0 {
+        if !rules.has(Behaviour::PagedIndex)
+            && key.stream().is_some_and(|it| it.index.folded.len() > 0)
+        {
             return Err(damaged("folded index before rules V11"));
         }
-        let must_fold = state.folding.note(&stream, rules);
-        state.folding.is_behind |= must_fold;
+        let must_fold = state.keys.folding.note(&key, rules);
+        state.keys.folding.is_behind |= must_fold;
         if let Some(stubs) = &mut self.stubs
             && !must_fold
-            && is_evictable(&stream, rules)
+            && is_evictable(&key, rules)
         {
-            let is_new = stubs.insert(Stub(&Stub::bytes_of(&stream, rules)));
+            let is_new = stubs.insert(Stub(&Stub::bytes_of(&key, rules)));
             return if is_new { Ok(()) } else { Err(damaged("stream twice")) };
         }
-        state.account.add(&stream);
-        state.charges = state.charges + stream.charges(state.rules);
-        if stream.needs_upkeep() {
-            state.upkeep.insert(number);
+        if state.keys.names.contains_key(key.name()) || state.keys.loaded.contains_key(&key.number)
+        {
+            return Err(damaged("stream twice"));
         }
+        state.charges = state.charges + key.charges(state.rules);
         if !must_fold {
-            state.evictable.add(&stream, rules);
+            state.keys.evictable.add(&key, rules);
         }
-        let key_is_new = state.names.insert(stream.key.clone(), number).is_none();
-        let number_is_new = state.streams.insert(number, Box::new(stream)).is_none();
-        if key_is_new && number_is_new { Ok(()) } else { Err(damaged("stream twice")) }
+        state.keys.insert(Box::new(key));
+        Ok(())
     }
 }
 
 fn load_id_texts(stream: &mut Stream, chunk: u64, value: &Bytes) -> Result<(), Fault> {
-    let ids = stream.idempotence.texts.get_or_insert_default();
+    let ids = stream.idempotence.for_checkpoint().texts.get_or_insert_default();
     let is_in_order = ids.load(chunk, request_ids::legacy::read_producer_chunk(value)?);
     if is_in_order { Ok(()) } else { Err(damaged("producer chunk out of order")) }
 }
@@ -341,7 +364,7 @@ fn load_fingerprints(
     chunk: u64,
     value: &Bytes,
 ) -> Result<(), Fault> {
-    let ids = stream.idempotence.fingerprints.get_or_insert_default();
+    let ids = stream.idempotence.for_checkpoint().fingerprints.get_or_insert_default();
     let is_in_order = ids.tier_mut(tier).load(chunk, request_ids::read_fingerprint_chunk(value)?);
     if is_in_order { Ok(()) } else { Err(damaged("fingerprint chunk out of order")) }
 }
@@ -378,44 +401,19 @@ fn load_keys(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> 
     if is_in_order { Ok(()) } else { Err(damaged("key chunk out of order")) }
 }
 
-/// Loaders for the checkpoint parts that hold a single number.
-impl Stream {
-    fn load_touched(&mut self, value: &Bytes) -> Result<(), Fault> {
-        self.touched_ms = Some(values::read_lone_number(value, "touched")?);
-        self.changed.touched_stored = true;
-        Ok(())
-    }
-
-    pub(super) fn load_expiry(&mut self, value: &Bytes) -> Result<(), Fault> {
-        self.expires_ms = Some(values::read_lone_number(value, "expiry")?);
-        self.changed.expiry_stored = true;
-        Ok(())
-    }
-
-    fn load_watch(&mut self, value: &Bytes) -> Result<(), Fault> {
-        self.watched = Some(values::read_lone_number(value, "watch")?);
-        self.changed.watch_stored = true;
-        Ok(())
-    }
-}
-
-/// Fails if the parts of a stream contradict each other.
-fn checked(mut stream: Stream) -> Result<Stream, Fault> {
-    if !stream.body.iter_mut().flat_map(|body| body.groups.values_mut()).all(Group::link) {
+/// Derives the indexes of a stream's groups and request ids. Fails if its parts contradict each other.
+fn link(stream: &mut Stream) -> Result<(), Fault> {
+    if !stream.groups.values_mut().all(Group::link) {
         return Err(damaged("pending entries without their consumer, or keys without their order"));
     }
-    if !stream.body.iter_mut().all(|body| body.idempotence.link()) {
+    if !stream.idempotence.for_checkpoint().link() {
         return Err(damaged("numbers of request ids"));
     }
     let tail_live = stream.tail.as_ref().map_or(0, |tail| tail.live);
-    if stream.index.totals().live + u64::from(tail_live) != stream.length {
+    if stream.index.totals().live + u64::from(tail_live) != stream.meta.length {
         return Err(damaged("length of a stream"));
     }
-    if stream.collection().is_some_and(|collection| collection.len() == 0) {
-        return Err(damaged("collection without elements"));
-    }
-    stream.count_anew();
-    Ok(stream)
+    Ok(())
 }
 
 fn damaged(detail: &str) -> Fault {

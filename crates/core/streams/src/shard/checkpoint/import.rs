@@ -23,8 +23,8 @@ use crate::data::blocks::index_entry::IndexEntry;
 use crate::data::blocks::index_page::IndexPage;
 use crate::data::blocks::section::{Section, are_in_order};
 use crate::data::groups::group::Group;
+use crate::data::key::Key;
 use crate::data::part_key::{PartKey, TimetablePart};
-use crate::data::stream::Stream;
 use crate::data::values::collection::Collection;
 use crate::shard::restoring::Restoring;
 
@@ -141,11 +141,11 @@ impl Restoring {
         }
     }
 
-    /// The stream that the pieces describe, under its old key and without its sealed blocks; `None`
+    /// The key that the pieces describe, under its old name and without its sealed blocks; `None`
     /// if they contradict each other. Takes the index out of the restore.
-    pub(crate) fn assemble(&mut self) -> Option<Stream> {
+    pub(crate) fn assemble(&mut self) -> Option<Key> {
         let number = self.blocks.number;
-        let mut loader = Loader::of_stream();
+        let mut loader = Loader::of_key();
         let mut summaries = BTreeMap::new();
         let mut digests = Vec::new();
         for piece in &self.pieces {
@@ -160,51 +160,45 @@ impl Restoring {
             }
         }
         let Some(progress) = &self.progress else {
-            return legacy::with_summarised_blocks(loader.finish_stream().ok()??, summaries);
+            return legacy::with_summarised_blocks(loader.finish_key(None).ok()??, summaries);
         };
         let is_balanced = progress.balance == 0;
-        let mut stream =
-            loader.finish_stream_with(std::mem::take(&mut self.blocks.index)).ok()??;
+        let mut key = loader.finish_key(Some(std::mem::take(&mut self.blocks.index))).ok()??;
         if !digests.is_empty() {
-            stream.timetable = Some(self.assemble_timetable(&digests)?);
+            key.stream_mut()?.timetable = Some(self.assemble_timetable(&digests)?);
         }
-        let tail = stream.tail.iter().map(|tail| tail.number.0);
-        let has_its_blocks =
-            is_balanced && stream.ends_in_order() && are_below(tail, stream.block_next);
-        (has_its_blocks && is_consistent(&stream)).then_some(stream)
+        let has_its_tail = key.stream().is_none_or(|stream| {
+            let tail = stream.tail.iter().map(|tail| tail.number.0);
+            stream.ends_in_order() && are_below(tail, stream.meta.block_next)
+        });
+        (is_balanced && has_its_tail && is_consistent(&key)).then_some(key)
     }
 }
 
 /// Whether a restored key is consistent. Above all, each counter must be ahead of the numbers that it has
 /// issued. Block numbers are not checked here.
-fn is_consistent(stream: &Stream) -> bool {
+fn is_consistent(key: &Key) -> bool {
+    let Some(stream) = key.stream() else {
+        return key.collection().is_none_or(has_elements_within_limits);
+    };
     let is_group_consistent = |group: &Group| {
-        are_below(group.consumers.iter().map(|(it, _)| it.0), group.consumer_next)
+        are_below(group.consumers.iter().map(|(it, _)| it.0), group.meta.consumer_next)
             && group
                 .pending
                 .iter()
                 .all(|(_, it)| it.token().is_none_or(|it| it.get() < COUNTER_MAX))
     };
-    are_below(stream.groups.values().map(|it| it.number.0), stream.group_next)
+    are_below(stream.groups.values().map(|it| it.number.0), stream.meta.group_next)
         && stream.idempotence.number_next < COUNTER_MAX
         && stream.groups.values().all(is_group_consistent)
-        && stream.last_live_id() <= stream.last_id
-        && stream.length <= stream.entries_added
-        && !(stream.string().is_some() && stream.has_scheduled())
-        && !(stream.collection().is_some() && has_parts_of_stream(stream))
-        && stream.collection().is_none_or(has_elements_within_limits)
+        && stream.last_live_id() <= stream.meta.last_id
+        && stream.meta.length <= stream.meta.entries_added
 }
 
 fn has_elements_within_limits(collection: &Collection) -> bool {
     collection.in_order(0..collection.len()).all(|(name, element)| {
         element.number < COUNTER_MAX && element.content.bytes_with(name) <= ELEMENT_BYTES_MAX
     })
-}
-
-/// Whether a key has groups, producers or scheduled entries. Ordinary entries are not checked here: they show
-/// in the key's length and counters.
-fn has_parts_of_stream(record: &Stream) -> bool {
-    !record.groups.is_empty() || record.timetable.is_some() || record.idempotence.is_used()
 }
 
 /// Whether all `numbers` are distinct and below the counter `next`, and `next` is below `COUNTER_MAX`.

@@ -22,8 +22,9 @@ use crate::api::error::Fault;
 use crate::api::read::CallId;
 use crate::data::groups::calls::STALLED_MAX;
 use crate::data::groups::grace::{Grace, OUTAGES_MAX};
-use crate::data::groups::group::{Consumer, Group, GroupNumber};
+use crate::data::groups::group::{Consumer, Group, GroupMeta, GroupNumber};
 use crate::data::groups::pending::ConsumerNumber;
+use crate::data::tracked::Tracked;
 use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
 
@@ -48,44 +49,44 @@ const VERSION_CALLS: u8 = 8;
 const VERSION_ROUND: u8 = 9;
 
 pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
-    let version = if group.owes_round {
+    let version = if group.meta.owes_round {
         VERSION_ROUND
     } else if group.has_calls_or_grace() {
         VERSION_CALLS
-    } else if group.ahead_count > 0 {
+    } else if group.meta.ahead_count > 0 {
         VERSION_BACKLOG
-    } else if group.last_dead_letter.is_some() {
+    } else if group.meta.last_dead_letter.is_some() {
         VERSION_DEAD_LETTER
-    } else if group.paused_until_ms.is_some() {
+    } else if group.meta.paused_until_ms.is_some() {
         VERSION_PAUSE
-    } else if group.lost_count > 0 {
+    } else if group.meta.lost_count > 0 {
         VERSION_LOSSES
-    } else if group.policy.is_some() || !group.leaving.is_empty() {
+    } else if group.meta.policy.is_some() || !group.meta.leaving.is_empty() {
         VERSION_POLICY
     } else {
         VERSION_CHUNKED
     };
     let mut to = vec![version];
     to.put_bytes(name);
-    to.put_id(group.last_id);
-    to.put_option(group.entries_read, Put::put_number);
-    to.put_number(group.consumer_next);
+    to.put_id(group.meta.last_id);
+    to.put_option(group.meta.entries_read, Put::put_number);
+    to.put_number(group.meta.consumer_next);
     if version >= VERSION_POLICY {
-        to.put_option(group.policy.as_deref(), |to, policy| policy.put(to));
-        let leaving: Vec<ConsumerNumber> = group.leaving.iter().copied().collect();
+        to.put_option(group.meta.policy.as_deref(), |to, policy| policy.put(to));
+        let leaving: Vec<ConsumerNumber> = group.meta.leaving.iter().copied().collect();
         to.put_list(&leaving, |to, number| to.put_number(number.0));
     }
     if version >= VERSION_LOSSES {
-        to.put_number(group.lost_count);
+        to.put_number(group.meta.lost_count);
     }
     if version >= VERSION_BACKLOG {
-        to.put_option(group.paused_until_ms, Put::put_number);
-        to.put_option(group.last_dead_letter.as_deref(), put_dead_letter);
-        to.put_number(group.ahead_count);
-    } else if let Some(letter) = &group.last_dead_letter {
-        to.put_option(group.paused_until_ms, Put::put_number);
+        to.put_option(group.meta.paused_until_ms, Put::put_number);
+        to.put_option(group.meta.last_dead_letter.as_deref(), put_dead_letter);
+        to.put_number(group.meta.ahead_count);
+    } else if let Some(letter) = &group.meta.last_dead_letter {
+        to.put_option(group.meta.paused_until_ms, Put::put_number);
         put_dead_letter(&mut to, letter);
-    } else if let Some(until_ms) = group.paused_until_ms {
+    } else if let Some(until_ms) = group.meta.paused_until_ms {
         to.put_number(until_ms);
     }
     if version >= VERSION_CALLS {
@@ -98,42 +99,42 @@ pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, G
     let version = version_of(value, VERSION_ROUND);
     Decoder::decode(value, "group", version, |from| {
         let name = from.copied_bytes()?;
-        let mut group = Group {
-            number,
+        let mut meta = GroupMeta {
             last_id: from.id()?,
             entries_read: from.option(Decoder::number)?,
             consumer_next: from.number()?,
             owes_round: version == VERSION_ROUND,
-            stored: true,
-            ..Group::default()
+            ..GroupMeta::default()
         };
         if version >= VERSION_POLICY {
-            group.policy = from.option(Encoded::read)?.map(Arc::new);
+            meta.policy = from.option(Encoded::read)?.map(Arc::new);
             let leaving = from.list(|from| from.number().map(ConsumerNumber))?;
-            group.leaving = leaving.into_iter().collect();
+            meta.leaving = leaving.into_iter().collect();
         }
         if version >= VERSION_LOSSES {
-            group.lost_count = from.number()?;
+            meta.lost_count = from.number()?;
         }
         if version >= VERSION_BACKLOG {
-            group.paused_until_ms = from.option(Decoder::number)?;
-            group.last_dead_letter = from.option(read_dead_letter)?;
-            group.ahead_count = from.number()?;
+            meta.paused_until_ms = from.option(Decoder::number)?;
+            meta.last_dead_letter = from.option(read_dead_letter)?;
+            meta.ahead_count = from.number()?;
         } else if version == VERSION_DEAD_LETTER {
-            group.paused_until_ms = from.option(Decoder::number)?;
-            group.last_dead_letter = Some(read_dead_letter(from)?);
+            meta.paused_until_ms = from.option(Decoder::number)?;
+            meta.last_dead_letter = Some(read_dead_letter(from)?);
         } else if version == VERSION_PAUSE {
-            group.paused_until_ms = Some(from.number()?);
-        } else if version == VERSION_LOSSES && group.lost_count == 0 {
+            meta.paused_until_ms = Some(from.number()?);
+        } else if version == VERSION_LOSSES && meta.lost_count == 0 {
             return Err(from.damaged("a group with losses has none"));
         }
         if version >= VERSION_CALLS {
-            read_calls_and_grace(from, &mut group)?;
+            read_calls_and_grace(from, &mut meta)?;
         }
+        let mut group =
+            Group { number, meta: Tracked::saved(meta), stored: true, ..Group::default() };
         if version < VERSION_CHUNKED {
             // Group and consumers count as changed, so the next checkpoint writes both in the new
             // version.
-            group.changed = true;
+            group.meta.mark_changed();
             for (number, consumer) in from.list(read_consumer)? {
                 let new = group.names.insert(consumer.name.clone(), number).is_none();
                 if group.consumers.insert(number, consumer).is_some() || !new {
@@ -146,16 +147,16 @@ pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, G
 }
 
 pub(super) fn put_calls_and_grace(to: &mut Vec<u8>, group: &Group) {
-    let calls = group.calls.as_deref();
+    let calls = group.meta.calls.as_deref();
     to.put_list(calls.map_or(&[], |it| &it.stalled[..]), |to, call| to.put_number(call.0.get()));
     to.put_number(calls.map_or(0, |calls| calls.worked_ms));
-    to.put_option(group.grace.as_deref(), |to, grace| {
+    to.put_option(group.meta.grace.as_deref(), |to, grace| {
         to.put_list(&grace.outages_from_ms, |to, from_ms| to.put_number(*from_ms));
         to.put_number(grace.until_ms);
     });
 }
 
-fn read_calls_and_grace(from: &mut Decoder, group: &mut Group) -> Result<(), Fault> {
+fn read_calls_and_grace(from: &mut Decoder, group: &mut GroupMeta) -> Result<(), Fault> {
     let calls = group.calls.get_or_insert_default();
     calls.stalled =
         from.list(|from| CallId::of(from.number()?).ok_or_else(|| from.damaged("call")))?;

@@ -50,7 +50,7 @@ impl Exporter {
         let bytes = key.len() + value.len();
         if let Some(PartKey::Stream(number)) = PartKey::decode(key) {
             complete = self.finish();
-            let key = values::read_stream(number, &value)?.key;
+            let key = values::read_key(number, &value)?.name().clone();
             if self.only.is_empty() || self.only.contains(&key) {
                 self.open = Some((stream_prefix(number), Piece { key, ..Piece::default() }));
             }
@@ -123,8 +123,10 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
         },
         PartKey::Elements(..) => Feature::Collections,
         PartKey::FingerprintChunk(..) => Feature::RulesV15,
-        PartKey::Stream(number) => match values::read_stream(number, value) {
-            Ok(record) if record.max_trimmed_id.is_some() => Feature::TrimmedIds,
+        PartKey::Stream(number) => match values::read_key(number, value) {
+            Ok(record) if record.stream().is_some_and(|it| it.meta.max_trimmed_id.is_some()) => {
+                Feature::TrimmedIds
+            }
             Ok(record) => record.collection().map_or(Feature::Restore, |it| it.of_type.feature()),
             Err(_) => Feature::Restore,
         },
@@ -162,7 +164,7 @@ pub fn remove_own_dead_letter(piece: &mut Piece) -> Vec<Bytes> {
         if let Some(PartKey::Group(_, number)) = part_named(name)
             && let Ok((name, mut group)) = group_values::read_group(number, value)
             && group.dead_letter_key().is_some_and(|key| *key == piece.key)
-            && let Some(policy) = &mut group.policy
+            && let Some(policy) = &mut group.meta.change().policy
         {
             let policy = Arc::make_mut(policy);
             policy.deliveries_max = None;

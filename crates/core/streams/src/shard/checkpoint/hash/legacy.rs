@@ -3,11 +3,11 @@
 use bytes::Bytes;
 
 use crate::api::error::Fault;
-use crate::checkpoint::request_ids::legacy::put_addition;
 use crate::data::blocks::index_entry::IndexEntry;
 use crate::data::idempotence::legacy::TextIds;
 use crate::data::stream::Stream;
 use crate::encoding::primitives::{Decoder, Put};
+use crate::shard::checkpoint::request_ids::legacy::put_addition;
 
 use super::Hasher;
 

@@ -41,7 +41,7 @@ pub enum PageCheck {
 impl State {
     /// Whether a checkpoint has indexes to fold, even if nothing was applied since the last.
     pub fn wants_checkpoint(&self) -> bool {
-        self.folding.is_behind && !self.folding.streams.is_empty()
+        self.keys.folding.is_behind && !self.keys.folding.streams.is_empty()
     }
 
     /// The approximate number of blocks whose index entries wait to be folded into pages; 0 unless the
@@ -50,7 +50,7 @@ impl State {
         if !self.wants_checkpoint() {
             return 0;
         }
-        let streams = self.folding.streams.iter().filter_map(|number| self.streams.get(number));
+        let streams = self.keys.folding.streams.iter().filter_map(|number| self.loaded_as(*number));
         streams.map(|stream| stream.index.loose.len() as u64).sum()
     }
 
@@ -59,22 +59,26 @@ impl State {
         if !self.rules.has(Behaviour::PagedIndex) {
             return;
         }
-        for number in std::iter::from_fn(|| self.folding.streams.pop_first()).take(VISITS_MAX) {
-            if let Some(stream) = self.streams.get_mut(&number)
-                && !std::mem::replace(&mut stream.changed.listed, true)
+        for number in std::iter::from_fn(|| self.keys.folding.streams.pop_first()).take(VISITS_MAX)
+        {
+            if let Some(key) = self.keys.loaded.get_mut(&number)
+                && !std::mem::replace(&mut key.is_listed, true)
             {
-                self.changed.push(number);
+                self.local.changed.push(number);
             }
         }
-        self.folding.is_behind = !self.folding.streams.is_empty();
+        self.keys.folding.is_behind = !self.keys.folding.streams.is_empty();
         let mut spare = SPARE_PAGES_MAX;
-        for number in &self.changed {
-            let Some(stream) = self.streams.get_mut(number) else { continue };
+        for number in &self.local.changed {
+            let Some(stream) = self.keys.loaded.get_mut(number).and_then(|it| it.stream_mut())
+            else {
+                continue;
+            };
             // As many pages as commands have made loose, so that folding keeps up with any load.
             let sealed_pages = stream.unsaved.sealed.len().div_ceil(PAGE_BLOCKS as usize);
             let earned = sealed_pages + stream.index.unfolded.len();
             let mut pages: Vec<_> = stream.foldable_pages().take(earned + spare + 1).collect();
-            self.folding.is_behind |= pages.len() > earned + spare;
+            self.keys.folding.is_behind |= pages.len() > earned + spare;
             pages.truncate(earned + spare);
             spare -= pages.len().saturating_sub(earned);
             pages.into_iter().for_each(|(page, base)| stream.index.fold(page, base));
@@ -115,8 +119,8 @@ impl State {
         };
         let restoring = self.restoring.values().find(|it| it.blocks.number == number);
         Ok(match (self.listed_as(number), restoring, &self.departed) {
-            (Some(Listed::Loaded(stream)), ..) => find(stream),
-            (Some(Listed::Evicted(stub)), ..) => find(&stub.fetch(blocks)?),
+            (Some(Listed::Loaded(key)), ..) => key.stream().and_then(find),
+            (Some(Listed::Evicted(stub)), ..) => stub.fetch(blocks)?.stream().and_then(find),
             (None, Some(restoring), _) => find(&restoring.blocks),
             (None, None, Some(departed)) => {
                 departed.state.folded_page(blocks, number, page, likely_base)?

@@ -1,0 +1,59 @@
+//! What lives for one command. A transaction is one command.
+
+use crate::api::id::StreamNumber;
+use crate::api::limits::{HANDLED_ITEM_BYTES, SAVED_ITEM_BYTES};
+use crate::api::restriction::Restriction;
+use crate::api::rules::{Behaviour, Rules};
+use crate::data::values::charges::Charges;
+use crate::shard::savepoint::Savepoint;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RunningCommand {
+    /// The leader's restriction of the command, less the intake that its reads have used.
+    pub(crate) restriction: Option<Restriction>,
+    /// The WATCH numbers that the command has cleared on streams that it may change. They are restored
+    /// if it changes nothing.
+    pub(crate) unwatched: Vec<(StreamNumber, u64)>,
+    /// The bytes that the command copied; a transaction counts as one command.
+    pub(crate) copied_bytes: u64,
+    /// The cost of the command's scripts so far, in bytes.
+    pub(crate) script_bytes: u64,
+    /// The number of items that the savepoint of the command has copied.
+    pub(crate) saved_items: u64,
+    /// The work of the command: see `machine/work.rs`.
+    pub(crate) handled_items: u64,
+    /// The level to which the command may raise `charges`. It matters only where it exceeds
+    /// the ordinary limits.
+    pub(crate) charges_granted: Charges,
+    /// The data needed to undo the command's changes. Present only during a large transaction
+    /// or script.
+    pub(crate) savepoint: Option<Box<Savepoint>>,
+}
+
+impl RunningCommand {
+    /// The cost of the command's copies, scripts and savepoint.
+    pub(crate) fn cost_bytes(&self) -> u64 {
+        self.copied_bytes + self.script_bytes + self.saved_items * SAVED_ITEM_BYTES
+    }
+
+    /// The command's other work, in the same unit.
+    pub(crate) fn work_bytes(&self, rules: Rules) -> u64 {
+        let counted_items =
+            if rules.has(Behaviour::AllCommandsCount) { self.handled_items } else { 0 };
+        counted_items.saturating_mul(HANDLED_ITEM_BYTES)
+    }
+
+    /// What remains of a finished command: nothing, under the newest rules. Older programs let two fields outlive
+    /// their command, and all replicas must do the same.
+    pub(crate) fn into_remains(self, rules: Rules) -> Self {
+        Self {
+            copied_bytes: if rules.has(Behaviour::CopyChargedOnce) { 0 } else { self.copied_bytes },
+            unwatched: if rules.has(Behaviour::OutageKeepsWatches) {
+                Vec::new()
+            } else {
+                self.unwatched
+            },
+            ..Self::default()
+        }
+    }
+}
