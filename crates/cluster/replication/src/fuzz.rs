@@ -15,7 +15,7 @@ use replica::runtime::types::{
 };
 use replica::snapshot::ranges::BlockRanges;
 use replica::term_history::TermHistory;
-use streams::command::Command;
+use streams::command::{Command, ShardCommand};
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::{CommandRun, Origin, Seat};
@@ -85,7 +85,7 @@ fn length_of(key: &'static [u8]) -> Query {
 /// Valid messages of most kinds, each after the byte that selects its decoder.
 fn corpus() -> Vec<Vec<u8>> {
     let vote = Vote { leader_id: LeaderId { term: 3, voted_for: 2 }, committed: true };
-    let normal = EntryPayload::Normal(Proposal(Command::Flush.encode()));
+    let normal = EntryPayload::Normal(Proposal(Command::Shard(ShardCommand::Flush).encode()));
     let entries = vec![
         Entry { log_id: log_id(3, 8), payload: EntryPayload::Blank },
         Entry { log_id: log_id(3, 9), payload: normal },

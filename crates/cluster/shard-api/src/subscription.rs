@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 
-use streams::command::{Command, ReadGroup};
+use streams::command::{Command, DeliveryCommand, ReadGroup};
 use streams::delivery::Fetch;
 use streams::query::Query;
 use streams::reply::Reply;
@@ -34,7 +34,7 @@ impl Wait {
     pub fn with_group_read(read: ReadGroup) -> Self {
         Self {
             query: Query::WouldDeliver(read.clone()),
-            standing: Some(Command::ReadGroup(read).into()),
+            standing: Some(Command::Delivery(DeliveryCommand::Read(read)).into()),
         }
     }
 
@@ -42,7 +42,7 @@ impl Wait {
     pub fn with_fetch(fetch: Fetch) -> Self {
         Self {
             query: Query::WouldDeliver(fetch.as_read()),
-            standing: Some(Command::Fetch(fetch).into()),
+            standing: Some(Command::Delivery(DeliveryCommand::Fetch(fetch)).into()),
         }
     }
 }

@@ -8,7 +8,7 @@ use base::Feature;
 use replication::requests::routing::Routing;
 use shard_api::defaults::{self, DefaultsChange, DefaultsError};
 use shard_api::{AdminError, ProposeError};
-use streams::command::Command;
+use streams::command::{Command, ShardCommand};
 use streams::defaults::{Defaults, PrefixDefaults};
 use streams::reply::Reply;
 use tokio::time::Instant;
@@ -102,8 +102,10 @@ impl DefaultsSync {
     async fn distribute(&self, defaults: &Defaults) -> Result<(), ProposeError> {
         loop {
             let map = self.routing.map();
-            let propose =
-                |shard| self.intake.propose(shard, Command::SetDefaults(defaults.clone()));
+            let propose = |shard| {
+                self.intake
+                    .propose(shard, Command::Shard(ShardCommand::SetDefaults(defaults.clone())))
+            };
             let outcomes = futures::future::join_all(map.shards().map(propose)).await;
             if self.routing.map().len() != map.len() {
                 continue;
@@ -126,7 +128,10 @@ impl DefaultsSync {
             let revision = group.replica.with(|data| data.state().defaults_revision());
             if revision < chosen.revision {
                 // No reply is needed: the next call checks the result.
-                drop(self.intake.propose(group.shard, Command::SetDefaults(defaults::of(chosen))));
+                drop(self.intake.propose(
+                    group.shard,
+                    Command::Shard(ShardCommand::SetDefaults(defaults::of(chosen))),
+                ));
             }
         }
     }

@@ -16,7 +16,7 @@ use replication::requests::meta;
 use replication::requests::routing::Routing;
 use shard_api::settings::Settings;
 use shard_api::{AdminError, Outcome, ProposeError, format};
-use streams::command::Command;
+use streams::command::{Command, ShardCommand};
 use streams::reply::Reply;
 use tokio::time::{Instant, sleep};
 use topology::{MetaCommand, MetaReply};
@@ -72,7 +72,10 @@ impl SettingsSync {
         };
         let shards = self.routing.table().map.shards();
         let proposals: Vec<_> = shards
-            .map(|shard| self.intake.propose(shard, Command::SetSettings(settings.shards)))
+            .map(|shard| {
+                self.intake
+                    .propose(shard, Command::Shard(ShardCommand::SetSettings(settings.shards)))
+            })
             .collect();
         for proposal in proposals {
             // If a shard misses the settings now, its leader adds them later.
@@ -128,7 +131,10 @@ impl SettingsSync {
             let revision = group.replica.with(|data| data.state().settings().revision);
             if revision < chosen.revision {
                 // No reply is needed: the next call checks the result.
-                drop(self.intake.propose(group.shard, Command::SetSettings(chosen)));
+                drop(
+                    self.intake
+                        .propose(group.shard, Command::Shard(ShardCommand::SetSettings(chosen))),
+                );
             }
         }
         Ok(())

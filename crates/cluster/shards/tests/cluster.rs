@@ -15,7 +15,10 @@ use shard_api::{ClusterView, Management, Member, Outcome, ProposeError, Shards};
 use shards::{Driver, Environment, Options, ShardService};
 use store::Memory;
 use streams::Texts;
-use streams::command::{Add, Command, ExpireCondition, ExpireTime, Step, Transaction};
+use streams::command::{
+    Add, Command, ExpireCondition, ExpireTime, KeyCommand, ScheduleCommand, Step, StreamCommand,
+    Transaction,
+};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::Reply;
@@ -275,10 +278,12 @@ async fn expired_keys_are_removed_without_being_read() {
     for number in 0..6 {
         assert!(matches!(write(&node, number, 1).await, Ok(Reply::Added(_))));
     }
-    let expire = |ms| Command::Expire {
-        key: key(0),
-        time: ExpireTime::InMs(ms),
-        condition: ExpireCondition::Always,
+    let expire = |ms| {
+        Command::Key(KeyCommand::Expire {
+            key: key(0),
+            time: ExpireTime::InMs(ms),
+            condition: ExpireCondition::Always,
+        })
     };
     assert_eq!(node.write(shard, expire(3_600_000)).await, Ok(Reply::Count(1)));
     let applied = |node: &ShardService| {
@@ -375,7 +380,14 @@ async fn a_read_that_waits_for_the_disk_delays_only_the_later_reads_of_its_calle
         callers.push(tokio::spawn(async move {
             let start = EntryId::MIN;
             let end = EntryId::MAX;
-            let range = Query::Range { key: key(0), start, end, count: Some(1), reverse: false };
+            let range = Query::Range {
+                key: key(0),
+                start,
+                end,
+                count: Some(1),
+                reverse: false,
+                trimmed_up_to: None,
+            };
             let cold = node.read(node.shard_of(&key(0)), range);
             tokio::join!(cold, length(&node, 0))
         }));
@@ -412,13 +424,13 @@ async fn a_read_that_waits_for_the_disk_delays_only_the_later_reads_of_its_calle
 fn schedule(when: When, number: u64) -> Command {
     let name = Bytes::from(number.to_string());
     let fields = Texts::of([&b"n"[..], &name]);
-    Command::Schedule(Schedule {
+    Command::Schedule(ScheduleCommand::Add(Schedule {
         key: key(0),
         when,
         naming: Naming::Replacing(name),
         no_overlap: false,
         fields,
-    })
+    }))
 }
 
 fn send(node: &ShardService, command: Command) -> shard_api::Pending {
@@ -439,7 +451,14 @@ async fn appended(node: &ShardService, count: u64) -> Vec<(u64, u64)> {
     let has_all = async || matches!(length(node, 0).await, Ok(Reply::Count(it)) if it >= count);
     until("all entries are appended", has_all).await;
     let start = EntryId::MIN;
-    let range = Query::Range { key: key(0), start, end: EntryId::MAX, count: None, reverse: false };
+    let range = Query::Range {
+        key: key(0),
+        start,
+        end: EntryId::MAX,
+        count: None,
+        reverse: false,
+        trimmed_up_to: None,
+    };
     let Ok(Reply::Entries(entries)) = node.read(node.shard_of(&key(0)), range).await else {
         panic!("no entries");
     };
@@ -501,11 +520,13 @@ async fn a_scheduled_entry_waits_for_ids_and_for_disk_space_and_costs_no_log_ent
     cluster.ready().await;
     let node = &cluster.nodes[&NodeId(1)];
     let replica = || node.status().shards.into_iter().find(|it| it.shard == node.shard_of(&key(0)));
-    let set_id = |last_id| Command::SetId {
-        key: key(0),
-        last_id,
-        entries_added: None,
-        max_deleted_id: None,
+    let set_id = |last_id| {
+        Command::Stream(StreamCommand::SetId {
+            key: key(0),
+            last_id,
+            entries_added: None,
+            max_deleted_id: None,
+        })
     };
     let stays_scheduled = async || {
         cluster.agree().await;

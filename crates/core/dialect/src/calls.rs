@@ -6,7 +6,7 @@
 use bytes::{Bytes, BytesMut};
 use resp::{Protocol, ReplyParser, Writer};
 use script::Value;
-use streams::command::{Command, Stamp, Step};
+use streams::command::{Command, DeliveryCommand, Stamp, Step};
 use streams::reply::{Entry, Reply};
 use streams::scripting::{Edition, Script};
 use streams::{Call, Dialect};
@@ -102,7 +102,9 @@ fn step_of(
         }
         Parser::Read(parse) => Step::Query(parse(words)?),
         Parser::ReadStreams(parse) => Step::Query(parse(words)?.0),
-        Parser::ReadGroup(parse) => Step::Command(Command::ReadGroup(parse(words)?.0)),
+        Parser::ReadGroup(parse) => {
+            Step::Command(Command::Delivery(DeliveryCommand::Read(parse(words)?.0)))
+        }
         Parser::Write(parse) => {
             let command = match spec.name {
                 "XSCHEDULE" => xschedule::schedule_in(script.edition, words)?,

@@ -27,6 +27,30 @@ pub struct Program {
 }
 
 impl Program {
+    /// A program that calls one command with all of `ARGV`, and returns `result`. `command` is in lower case.
+    pub fn calling(command: &str, result: u32) -> Self {
+        let command = Bytes::copy_from_slice(command.as_bytes());
+        let call = [
+            Op::Mark,
+            Op::Mark,
+            Op::Mark,
+            Op::Get(ARGV_SLOT),
+            Op::Builtin(Builtin::Unpack),
+            Op::Command(0, OnError::Raise),
+            Op::Adjust(0),
+        ];
+        let ending = [Op::Mark, Op::Number(f64::from(result).to_bits()), Op::Return];
+        Self {
+            access: Access::ReadWrite,
+            calls: vec![CallSite { line: 1, command, first_argument: None }],
+            instructions: call
+                .into_iter()
+                .chain(ending)
+                .map(|op| Instruction { line: 1, op })
+                .collect(),
+        }
+    }
+
     /// Every place that calls a command by a literal name, reachable or not. A run calls no other
     /// command, unless it [computes names](Program::computes_names).
     pub fn calls(&self) -> &[CallSite] {
@@ -319,5 +343,16 @@ impl Builtin {
             Self::Decode => "cjson.decode",
             Self::Encode => "cjson.encode",
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_built_call_is_what_the_compiler_makes_of_it() {
+        let compiled = crate::compile(b"redis.call('publish', unpack(ARGV)) return 3").unwrap();
+        assert_eq!(Program::calling("publish", 3), compiled);
     }
 }

@@ -8,7 +8,8 @@ use std::time::Duration;
 use base::{Entropy, EntryId, Incarnation, NodeId, SeededEntropy, thread_time};
 use bytes::Bytes;
 use streams::command::{
-    Add, AddId, Command, GroupStart, Keep, ReadFrom, ReadGroup, References, Stamp, Trim,
+    Add, AddId, Command, DeliveryCommand, GroupCommand, GroupStart, Keep, ReadFrom, ReadGroup,
+    References, SettlementCommand, Stamp, Trim,
 };
 use streams::policy::Policy;
 use streams::reply::Reply;
@@ -56,6 +57,7 @@ fn add_command(key: u64, trim: Option<Trim>) -> Command {
         must_exist: false,
         trim,
         producer: None,
+        last_id: None,
     })
 }
 
@@ -147,17 +149,22 @@ fn group() {
     let entries_read = None;
     let key_of = key.clone();
     let group_of = group.clone();
-    let create =
-        Command::GroupCreate { key: key_of, group: group_of, start, make_stream, entries_read };
+    let create = Command::Group(GroupCommand::Create {
+        key: key_of,
+        group: group_of,
+        start,
+        make_stream,
+        entries_read,
+    });
     state.apply(&none, stamp, &create).expect("no fault");
-    let read = Command::ReadGroup(ReadGroup {
+    let read = Command::Delivery(DeliveryCommand::Read(ReadGroup {
         group: group.clone(),
         consumer: Bytes::from_static(b"consumer"),
         count: 10,
         no_ack: false,
         streams: vec![(key.clone(), ReadFrom::New)],
         ..ReadGroup::default()
-    });
+    }));
     let elapsed = timed(|| {
         for _ in 0..ENTRIES / 10 {
             state.apply(&none, stamp, &read).expect("no fault");
@@ -167,10 +174,12 @@ fn group() {
     let mut hash = 0;
     report("hash, with 1,000,000 pending", 1, timed(|| hash = state.hash()));
     report("checkpoint of all of it", 1, timed(|| drop(state.checkpoint())));
-    let ack = |number: u64| Command::Ack {
-        key: key.clone(),
-        group: group.clone(),
-        ids: vec![EntryId::new(number, 0)],
+    let ack = |number: u64| {
+        Command::Settlement(SettlementCommand::Ack {
+            key: key.clone(),
+            group: group.clone(),
+            ids: vec![EntryId::new(number, 0)],
+        })
     };
     let acks: Vec<Command> = (1..ENTRIES).map(ack).collect();
     let elapsed = timed(|| {
@@ -194,7 +203,12 @@ fn work(what: &str, keys_count: u64, policy: Policy) {
     let group = Bytes::from_static(b"group");
     let policy = Box::new(Policy { ack_wait_ms: Some(1000), ..policy });
     let start = GroupStart::Last;
-    apply(Command::GroupEnsure { key: key.clone(), group: group.clone(), start, policy });
+    apply(Command::Group(GroupCommand::Ensure {
+        key: key.clone(),
+        group: group.clone(),
+        start,
+        policy,
+    }));
     let random = SeededEntropy::new(1);
     let payload = "x".repeat(PAYLOAD_BYTES);
     for _ in 0..ENTRIES {
@@ -209,8 +223,12 @@ fn work(what: &str, keys_count: u64, policy: Policy) {
         while acknowledged < ENTRIES {
             let ids: Vec<EntryId> = held.pop_front().unwrap_or_default();
             acknowledged += ids.len() as u64;
-            apply(Command::Ack { key: key.clone(), group: group.clone(), ids });
-            held.push_back(match apply(Command::ReadGroup(read.clone())) {
+            apply(Command::Settlement(SettlementCommand::Ack {
+                key: key.clone(),
+                group: group.clone(),
+                ids,
+            }));
+            held.push_back(match apply(Command::Delivery(DeliveryCommand::Read(read.clone()))) {
                 Reply::Streams(found) => found[0].1.iter().map(|entry| entry.id).collect(),
                 _ => Vec::new(),
             });

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use base::{EntryId, thread_time};
 use bytes::Bytes;
-use streams::command::{Add, Command, Keep, References, Stamp, Trim};
+use streams::command::{Add, Command, Keep, References, Stamp, StreamCommand, Trim};
 use streams::id::{BlockKey, PageKey, StreamNumber};
 use streams::query::Query;
 use streams::schedule::TimetableKey;
@@ -131,7 +131,14 @@ impl Shard {
                 let start = EntryId::new(block * BLOCK_ENTRIES + 40, 0);
                 let end = EntryId::MAX;
                 let count = Some(10);
-                let range = Query::Range { key: KEY, start, end, count, reverse: false };
+                let range = Query::Range {
+                    key: KEY,
+                    start,
+                    end,
+                    count,
+                    reverse: false,
+                    trimmed_up_to: None,
+                };
                 let reply = self.state.answer(&self.blocks, Stamp::default(), &range);
                 self.state.resolve(&self.blocks, reply.expect("no fault")).expect("no fault");
             }
@@ -146,7 +153,7 @@ impl Shard {
                 let keep = Keep::Newest(0);
                 let limit = Some(BLOCK_ENTRIES);
                 let trim = Trim { keep, approximate: true, limit, references: References::Keep };
-                let trim = Command::Trim { key: KEY, trim };
+                let trim = Command::Stream(StreamCommand::Trim { key: KEY, trim });
                 self.state.apply(&self.blocks, Stamp::default(), &trim).expect("no fault");
             }
         });

@@ -8,7 +8,8 @@ use std::time::Duration;
 use base::{EntryId, thread_time};
 use bytes::Bytes;
 use streams::command::{
-    Add, AddId, AutoClaim, Command, GroupStart, Nack, NackMode, ReadFrom, ReadGroup, Stamp,
+    Add, AddId, AutoClaim, Command, DeliveryCommand, GroupCommand, GroupStart, Nack, NackMode,
+    ReadFrom, ReadGroup, SettlementCommand, Stamp, StreamCommand,
 };
 use streams::policy::Policy;
 use streams::query::Query;
@@ -30,17 +31,17 @@ fn main() {
     let start = GroupStart::After(EntryId::MIN);
     run(
         &mut shard,
-        &Command::GroupCreate {
+        &Command::Group(GroupCommand::Create {
             key: key.clone(),
             group: group.clone(),
             start,
             make_stream: false,
             entries_read: None,
-        },
+        }),
     );
     let before = resident_bytes();
     for consumer in 0..CONSUMERS {
-        run(&mut shard, &Command::ReadGroup(read(consumer)));
+        run(&mut shard, &Command::Delivery(DeliveryCommand::Read(read(consumer))));
     }
     let each = (resident_bytes() - before) / ENTRIES;
     report("a pending entry, bytes of memory", &each.to_string());
@@ -52,19 +53,27 @@ fn main() {
         deliveries: None,
         force: false,
         reason: Bytes::new(),
+        delay_ms: None,
     };
-    run(&mut shard, &Command::Nack(nacked));
+    run(&mut shard, &Command::Settlement(SettlementCommand::Nack(nacked)));
     // A deletion ahead of this group, so that its lag has to be counted.
-    let create = Command::GroupCreate {
+    let create = Command::Group(GroupCommand::Create {
         key: key.clone(),
         group: name("behind"),
         start: GroupStart::After(EntryId::new(NOW.now_ms, 150)),
         make_stream: false,
         entries_read: None,
-    };
+    });
     run(&mut shard, &create);
     let deleted = EntryId::new(NOW.now_ms, ENTRIES / 2);
-    run(&mut shard, &Command::DeleteEntries { key: key.clone(), ids: vec![deleted] });
+    run(
+        &mut shard,
+        &Command::Stream(StreamCommand::DeleteEntries {
+            key: key.clone(),
+            ids: vec![deleted],
+            references: None,
+        }),
+    );
     ask(&shard, "XPENDING", &Query::PendingSummary { key: key.clone(), group: group.clone() });
     let range = |min_idle_ms, count| Query::PendingRange {
         key: key.clone(),
@@ -102,7 +111,7 @@ fn policy(shard: &mut State) {
         count: ENTRIES,
         just_id: true,
     };
-    run(shard, &Command::AutoClaim(claim));
+    run(shard, &Command::Delivery(DeliveryCommand::AutoClaim(claim)));
     let policy = Policy {
         ack_wait_ms: Some(1),
         deliveries_max: Some(1),
@@ -110,9 +119,10 @@ fn policy(shard: &mut State) {
         ..Policy::default()
     };
     let policy = Some(Box::new(policy));
-    let set = Command::SetPolicy { key: key.clone(), group: group.clone(), policy };
+    let set =
+        Command::Group(GroupCommand::SetPolicy { key: key.clone(), group: group.clone(), policy });
     time(shard, "XGROUP SETPOLICY", NOW, &set);
-    let delete = Command::ConsumerDelete { key, group, consumer: one };
+    let delete = Command::Group(GroupCommand::DeleteConsumer { key, group, consumer: one });
     time(shard, "XGROUP DELCONSUMER", NOW, &delete);
     let mut slowest = Duration::ZERO;
     let mut steps = 0;
@@ -166,6 +176,7 @@ fn add() -> Command {
         must_exist: false,
         trim: None,
         producer: None,
+        last_id: None,
     })
 }
 

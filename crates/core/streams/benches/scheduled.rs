@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use base::{Entropy, SeededEntropy, thread_time};
 use bytes::Bytes;
-use streams::command::{Command, Stamp};
+use streams::command::{Command, ScheduleCommand, Stamp};
 use streams::id::{BlockKey, PageKey, StreamNumber};
 use streams::schedule::{Naming, Schedule, TimetableKey, When};
 use streams::{Block, Blocks, IndexPage, Rules, State, Texts};
@@ -74,7 +74,7 @@ fn measure(what: &str, entries: u32, naming: impl Fn() -> Naming) {
             no_overlap: false,
             fields: fields.clone(),
         };
-        scheduling += shard.apply(NOW, &Command::Schedule(schedule));
+        scheduling += shard.apply(NOW, &Command::Schedule(ScheduleCommand::Add(schedule)));
     }
     let written_bytes = shard.written_bytes / entries as usize;
     println!(

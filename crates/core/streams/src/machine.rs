@@ -5,6 +5,7 @@ pub(crate) mod admission;
 pub(crate) mod apply;
 pub(crate) mod blocked_reads;
 mod call_steps;
+mod collection_costs;
 pub(crate) mod command_reads;
 mod compound;
 pub(crate) mod defaults;

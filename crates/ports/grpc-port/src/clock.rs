@@ -6,7 +6,7 @@ use bytes::Bytes;
 use port_common::backend::Backend;
 use port_common::failure::CallFailure;
 use streams::clock::TimeAhead;
-use streams::command::Command;
+use streams::command::{Command, ShardCommand};
 use streams::query::Query;
 use streams::reply::Reply;
 use weir_proto::v1;
@@ -15,7 +15,10 @@ pub(super) async fn lower(
     backend: &Backend,
     shard: u32,
 ) -> Result<v1::LowerClockResponse, CallFailure> {
-    match backend.write_at(existing(backend, shard)?, Command::LowerClock, None).await? {
+    match backend
+        .write_at(existing(backend, shard)?, Command::Shard(ShardCommand::LowerClock), None)
+        .await?
+    {
         Reply::Count(lowered_ms) => Ok(v1::LowerClockResponse { lowered_ms }),
         _ => Err(CallFailure::unexpected_reply("LowerClock")),
     }

@@ -35,11 +35,16 @@ pub(super) fn append(
     let trim = request.trim.map(trim).transpose()?;
     let producer = producer(request.producer, request.request_id, id)?;
     let producer = numbered(producer, request.answered, format)?;
-    let add = Add { key, id, fields, must_exist: request.must_exist, trim, producer };
-    Ok(match request.last_id {
-        Some(last_id) => Command::AddIfLast { last_id: entry_id(last_id), add },
-        None => Command::Add(add),
-    })
+    let last_id = request.last_id.map(entry_id);
+    Ok(Command::Add(Add {
+        key,
+        id,
+        fields,
+        must_exist: request.must_exist,
+        last_id,
+        trim,
+        producer,
+    }))
 }
 
 /// The fields of a new entry, which has them as bytes or as text.

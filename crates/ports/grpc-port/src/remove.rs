@@ -2,7 +2,7 @@
 
 use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
-use streams::command::Command;
+use streams::command::{Command, KeyCommand, StreamCommand};
 use streams::policy::Retention;
 use weir_proto::v1;
 
@@ -17,7 +17,10 @@ impl StreamsService {
     ) -> Result<v1::TrimStreamResponse, CallFailure> {
         let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
         let trim = convert::trim(request.trim.unwrap_or_default())?;
-        let removed = self.backend.count(Command::Trim { key, trim }, deadline).await?;
+        let removed = self
+            .backend
+            .count(Command::Stream(StreamCommand::Trim { key, trim }), deadline)
+            .await?;
         Ok(v1::TrimStreamResponse { removed })
     }
 
@@ -28,7 +31,13 @@ impl StreamsService {
     ) -> Result<v1::DeleteEntriesResponse, CallFailure> {
         let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
         let ids = request.ids.into_iter().map(convert::entry_id).collect();
-        let removed = self.backend.count(Command::DeleteEntries { key, ids }, deadline).await?;
+        let removed = self
+            .backend
+            .count(
+                Command::Stream(StreamCommand::DeleteEntries { key, ids, references: None }),
+                deadline,
+            )
+            .await?;
         Ok(v1::DeleteEntriesResponse { removed })
     }
 
@@ -38,7 +47,10 @@ impl StreamsService {
         deadline: Option<Deadline>,
     ) -> Result<v1::DeleteStreamResponse, CallFailure> {
         let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
-        let removed = self.backend.count(Command::DeleteKeys { keys: vec![key] }, deadline).await?;
+        let removed = self
+            .backend
+            .count(Command::Key(KeyCommand::Delete { keys: vec![key] }), deadline)
+            .await?;
         Ok(v1::DeleteStreamResponse { existed: removed > 0 })
     }
 
@@ -55,7 +67,12 @@ impl StreamsService {
                 "`retention` sets no limit; 0 removes one",
             ));
         }
-        let command = Command::SetRetention { key, changes, duration_ms: None, ids_max: None };
+        let command = Command::Stream(StreamCommand::Configure {
+            key,
+            retention: Some(changes),
+            duration_ms: None,
+            ids_max: None,
+        });
         self.backend.write(command, deadline).await?;
         Ok(v1::SetRetentionResponse {})
     }

@@ -15,7 +15,7 @@ use port_common::failure::{CallFailure, Code};
 use port_common::rights::{self, Operation};
 use shard_api::defaults::{self, DefaultsChange};
 use shard_api::settings::{PROMOTION, RestoreRecord};
-use streams::command::Command;
+use streams::command::{Command, KeyCommand};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::restore::Piece;
@@ -67,7 +67,7 @@ pub(super) async fn run(
             is_last: last,
             parts: parts.into_iter().map(|it| (it.name, it.value)).collect(),
         };
-        let written = backend.write(Command::Restore { attempt, piece }, None);
+        let written = backend.write(Command::Key(KeyCommand::Restore { attempt, piece }), None);
         async { (key, written.await) }
     });
     let existing = existing_keys(join_all(writes).await)?;

@@ -7,7 +7,7 @@ use port_common::append;
 use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
 use port_common::token;
-use streams::command::Command;
+use streams::command::{Command, ScheduleCommand};
 use streams::limits::REPEAT_MS_MIN;
 use streams::schedule::{Cron, Naming, Repeat, Schedule, Scheduled, ScheduledPage, When};
 use weir_proto::v1::schedule_request::Due;
@@ -43,7 +43,10 @@ impl StreamsService {
         let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
         let name = name(request.name, request.name_bytes)?;
         let name = name.ok_or_else(|| CallFailure::invalid("NO_NAME", "`name` is empty"))?;
-        let removed = self.backend.count(Command::Unschedule { key, name }, deadline).await?;
+        let removed = self
+            .backend
+            .count(Command::Schedule(ScheduleCommand::Remove { key, name }), deadline)
+            .await?;
         Ok(v1::UnscheduleResponse { existed: removed > 0 })
     }
 

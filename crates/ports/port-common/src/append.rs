@@ -6,7 +6,7 @@ use futures::future::join_all;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use streams::Texts;
-use streams::command::{Add, AddAll, Command, Producer};
+use streams::command::{Add, AddAll, Command, Producer, ScheduleCommand};
 use streams::reply::Reply;
 use streams::schedule::{Naming, Schedule};
 
@@ -124,11 +124,8 @@ fn propose_each(
 ) -> Vec<impl Future<Output = Result<EntryId, CallFailure>> + use<>> {
     let propose = |(at, fields): (usize, Texts)| {
         let producer = producer.map(|it| it.with_id(at.to_string().into()));
-        let add = Add { key: key.clone(), fields, producer, ..Add::default() };
-        let command = match last_id {
-            Some(last_id) => Command::AddIfLast { last_id, add },
-            None => Command::Add(add),
-        };
+        let command =
+            Command::Add(Add { key: key.clone(), fields, last_id, producer, ..Add::default() });
         let answer = backend.write(command, None);
         async {
             match answer.await? {
@@ -150,7 +147,7 @@ pub async fn schedule(
     if schedule.when.repeat().is_some() && schedule.naming == Naming::Made {
         return Err(CallFailure::invalid("NO_NAME", "`repeat` needs a `name`"));
     }
-    match backend.write(Command::Schedule(schedule), deadline).await? {
+    match backend.write(Command::Schedule(ScheduleCommand::Add(schedule)), deadline).await? {
         Reply::Text(name) => Ok(name),
         _ => Err(CallFailure::unexpected_reply("a scheduled entry")),
     }

@@ -5,7 +5,10 @@ use bytes::Bytes;
 use shard_api::MemberChange;
 use shard_api::defaults::DefaultsChange;
 use shard_api::problem::named;
-use streams::command::{Command, GroupStart, Keep};
+use streams::command::{
+    Command, GroupCommand, GroupStart, Keep, KeyCommand, ScheduleCommand, SettlementCommand,
+    StreamCommand,
+};
 use streams::controls::Pause;
 use streams::policy::{Policy, Retention};
 use streams::schedule::{Naming, Schedule};
@@ -26,44 +29,53 @@ pub(super) fn of(operation: Operation, step: Step<'_>) -> Option<String> {
 
 fn of_command(operation: Operation, command: &Command) -> Option<String> {
     Some(match command {
-        Command::Schedule(Schedule { key, naming: Naming::Replacing(name), .. }) => {
-            line("scheduled replace", [key, name], "")
-        }
+        Command::Schedule(ScheduleCommand::Add(Schedule {
+            key,
+            naming: Naming::Replacing(name),
+            ..
+        })) => line("scheduled replace", [key, name], ""),
         Command::Add(_)
-        | Command::AddIfLast { .. }
         | Command::AddAll(_)
-        | Command::Schedule(_)
-        | Command::GroupCreate { .. } => return None,
-        Command::Unschedule { key, name } => line("scheduled cancel", [key, name], ""),
-        Command::DeleteKeys { keys } => line("stream delete", keys, ""),
-        Command::Trim { key, trim } => line("stream trim", [key], &kept(trim.keep)),
-        Command::SetRetention { key, changes, .. } => {
+        | Command::Schedule(ScheduleCommand::Add(_))
+        | Command::Group(GroupCommand::Create { .. }) => return None,
+        Command::Schedule(ScheduleCommand::Remove { key, name }) => {
+            line("scheduled cancel", [key, name], "")
+        }
+        Command::Key(KeyCommand::Delete { keys }) => line("stream delete", keys, ""),
+        Command::Stream(StreamCommand::Trim { key, trim }) => {
+            line("stream trim", [key], &kept(trim.keep))
+        }
+        Command::Stream(StreamCommand::Configure { key, retention: Some(changes), .. }) => {
             line("stream retention", [key], &limits(*changes))
         }
-        Command::DeleteEntries { key, ids } => line("entries delete", [key], &listed(ids)),
-        Command::Redrive { key, ids, add_missing } => {
+        Command::Stream(StreamCommand::DeleteEntries { key, ids, references: None }) => {
+            line("entries delete", [key], &listed(ids))
+        }
+        Command::Settlement(SettlementCommand::Redrive { key, ids, add_missing }) => {
             let option = if *add_missing { ", adding missing entries" } else { "" };
             line("redrive", [key], &(listed(ids) + option))
         }
-        Command::SetPolicy { key, group, policy } => {
+        Command::Group(GroupCommand::SetPolicy { key, group, policy }) => {
             line("group policy", [key, group], &policy.as_deref().map_or("none".to_owned(), rules))
         }
-        Command::UpdatePolicy { key, group, patch } => {
+        Command::Group(GroupCommand::UpdatePolicy { key, group, patch }) => {
             line("group policy", [key, group], &rules(patch.values()))
         }
-        Command::Pause { key, group, pause } => match pause {
+        Command::Group(GroupCommand::Pause { key, group, pause }) => match pause {
             Pause::None => line("group resume", [key, group], ""),
             Pause::ForMs(ms) => line("group pause", [key, group], &format!("for {ms} ms")),
             Pause::UntilResumed => line("group pause", [key, group], ""),
         },
-        Command::GroupSetId { key, group, start, .. } => {
+        Command::Group(GroupCommand::SetId { key, group, start, .. }) => {
             line("group seek", [key, group], &position(*start))
         }
-        Command::ConsumerDelete { key, group, consumer } => {
+        Command::Group(GroupCommand::DeleteConsumer { key, group, consumer }) => {
             line("consumer delete", [key, group, consumer], "")
         }
-        Command::Ack { key, group, ids } => line("acknowledge", [key, group], &listed(ids)),
-        Command::NackFor { nack, .. } => {
+        Command::Settlement(SettlementCommand::Ack { key, group, ids }) => {
+            line("acknowledge", [key, group], &listed(ids))
+        }
+        Command::Settlement(SettlementCommand::Nack(nack)) => {
             line("requeue", [&nack.key, &nack.group], &listed(&nack.ids))
         }
         // A command that has no words yet must not escape the log.

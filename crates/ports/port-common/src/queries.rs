@@ -31,7 +31,8 @@ impl Backend {
                 ProposeError::NeedsFormat { needed: Feature::RulesV13.since(), used: format };
             self.answer(self.shard_of(Some(&key)), Effect::Read, Err(too_old))?;
         }
-        let range = Query::Range { key, start, end, count: None, reverse: false };
+        let range =
+            Query::Range { key, start, end, count: None, reverse: false, trimmed_up_to: None };
         match self.read_and_hold(range, ReplyKind::Page(1)).await?.0 {
             Reply::Entries(entries) => Ok(entries.len() as u64),
             Reply::LongRange { entries, rest } => Ok(entries.len() as u64 + rest.count),

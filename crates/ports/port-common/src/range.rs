@@ -158,12 +158,7 @@ impl Cursor {
         let key = self.key.clone();
         let count = Some(self.query_count.min(self.limit));
         let reverse = self.reverse;
-        let query = match trimmed_up_to {
-            Some(trimmed_up_to) => {
-                Query::RangeUnlessTrimmed { key, start, end, count, reverse, trimmed_up_to }
-            }
-            None => Query::Range { key, start, end, count, reverse },
-        };
+        let query = Query::Range { key, start, end, count, reverse, trimmed_up_to };
         let (reply, room) = backend.read_and_hold(query, self.kind).await?;
         match reply {
             Reply::Entries(entries) | Reply::LongRange { entries, .. } => {

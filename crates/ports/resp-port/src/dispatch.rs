@@ -13,7 +13,7 @@ use base::{Feature, ShardId};
 use bytes::Bytes;
 use shard_api::{Outcome, Pending, Pipeline, ReplyKind, Shards};
 use streams::Routing;
-use streams::command::{Command, ReadGroup};
+use streams::command::{Command, DeliveryCommand, KeyCommand, ReadGroup};
 use streams::limits::READ_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -95,7 +95,6 @@ impl PendingAnswer {
             Query::Length { .. }
             | Query::Range { .. }
             | Query::RangeRest(_)
-            | Query::RangeUnlessTrimmed { .. }
             | Query::OldestUnacknowledged { .. }
             | Query::PendingSummary { .. }
             | Query::PendingRange { .. }
@@ -167,7 +166,7 @@ impl PendingAnswer {
     /// Watches keys of one shard: adds them to `watched` with their revisions.
     pub(crate) fn watch(shards: &Arc<dyn Shards>, keys: Vec<Bytes>, watched: WatchedKeys) -> Self {
         let shard = shard_of(shards.as_ref(), keys.iter());
-        let pending = shards.write(shard, Command::Watch { keys: keys.clone() });
+        let pending = shards.write(shard, Command::Key(KeyCommand::Watch { keys: keys.clone() }));
         Self::Watch(pending, keys, watched)
     }
 
@@ -193,7 +192,7 @@ impl PendingAnswer {
         let keys = || read.streams.iter().map(|(key, _)| key);
         if proposes_at_once(&**shards, keys()) {
             let shard = shard_of(&**shards, keys());
-            return Self::One(shards.write(shard, Command::ReadGroup(read)));
+            return Self::One(shards.write(shard, Command::Delivery(DeliveryCommand::Read(read))));
         }
         Self::Probe(GroupReadProbe::start(shards, read, |_| true))
     }

@@ -15,7 +15,7 @@ use shard_api::{
     ProposeError, ReplicaCount, ReplyKind, ReplyRoom, ReplySender, Shards, StopDelays,
     Subscription, Wait,
 };
-use streams::command::{Command, Stamp};
+use streams::command::{Command, ShardCommand, Stamp};
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
 use streams::reply::Reply;
@@ -283,7 +283,9 @@ impl FakeShards {
         let mut meta = inner.meta.clone();
         let had_defaults = meta.defaults().by_prefix.contains_key(&change.prefix()[..]);
         meta.apply(change.command(meta.defaults())?);
-        let set = Request::Write(Command::SetDefaults(defaults::of(meta.defaults())));
+        let set = Request::Write(Command::Shard(ShardCommand::SetDefaults(defaults::of(
+            meta.defaults(),
+        ))));
         if !inner.is_frozen {
             inner.meta = meta;
         }
@@ -418,7 +420,7 @@ impl Shards for FakeShards {
             inner.meta.apply(MetaCommand::Configure { values });
         }
         drop(inner);
-        let set = Command::SetSettings(self.settings().shards);
+        let set = Command::Shard(ShardCommand::SetSettings(self.settings().shards));
         let answers = self.map.shards().map(|shard| self.write(shard, set.clone()));
         Vec::from_iter(answers).pop().expect("there is a shard")
     }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use base::{EntryId, ManualClock};
 use streams::Texts;
 use streams::command::{
-    Add, AddId, Command, GroupStart, ReadFrom, ReadGroup, ReadLimits, Receiver, Stamp,
+    Add, AddId, Command, DeliveryCommand, GroupCommand, GroupStart, ReadFrom, ReadGroup,
+    ReadLimits, Receiver, Stamp, StreamCommand,
 };
 
 use crate::FakeShards;
@@ -29,12 +30,14 @@ fn contents() -> Vec<Command> {
         let fields = Texts::of(fields);
         Command::Add(Add { key: key.into(), id: AddId::Exact(id), fields, ..Add::default() })
     };
-    let create = |group: &'static str| Command::GroupCreate {
-        key: "s".into(),
-        group: group.into(),
-        start: GroupStart::After(EntryId::MIN),
-        make_stream: false,
-        entries_read: None,
+    let create = |group: &'static str| {
+        Command::Group(GroupCommand::Create {
+            key: "s".into(),
+            group: group.into(),
+            start: GroupStart::After(EntryId::MIN),
+            make_stream: false,
+            entries_read: None,
+        })
     };
     let read = ReadGroup {
         group: "g".into(),
@@ -51,9 +54,13 @@ fn contents() -> Vec<Command> {
         add("s", id(2), &["f", "2", "g", "3"]),
         add("s", id(3), &["f", "4"]),
         create("g"),
-        Command::ReadGroup(read),
+        Command::Delivery(DeliveryCommand::Read(read)),
         create("h"),
-        Command::DeleteEntries { key: "s".into(), ids: vec![id(1)] },
+        Command::Stream(StreamCommand::DeleteEntries {
+            key: "s".into(),
+            ids: vec![id(1)],
+            references: None,
+        }),
         add("t", EntryId::MAX, &["f", "v"]),
     ]
 }

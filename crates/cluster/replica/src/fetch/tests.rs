@@ -10,7 +10,8 @@ use futures::FutureExt;
 use store::{CheckpointNumber, Part, Store, Switch};
 use streams::ShardSettings;
 use streams::command::{
-    Add, Command, GroupStart, Keep, ReadFrom, ReadGroup, ReadLimits, References, Stamp, Trim,
+    Add, Command, DeliveryCommand, GroupCommand, GroupStart, Keep, ReadFrom, ReadGroup, ReadLimits,
+    References, ScheduleCommand, ShardCommand, Stamp, StreamCommand, Trim,
 };
 use streams::id::{BlockKey, BlockNumber, StreamNumber};
 use streams::query::After;
@@ -42,22 +43,28 @@ fn trim_of(keep: Keep, approximate: bool) -> Trim {
 }
 
 fn trim_below(number: u64) -> Command {
-    Command::Trim { key: KEY, trim: trim_of(Keep::From(id(number)), false) }
+    Command::Stream(StreamCommand::Trim { key: KEY, trim: trim_of(Keep::From(id(number)), false) })
 }
 
 fn create_group(start: GroupStart) -> Command {
-    Command::GroupCreate { key: KEY, group: GROUP, start, make_stream: false, entries_read: None }
+    Command::Group(GroupCommand::Create {
+        key: KEY,
+        group: GROUP,
+        start,
+        make_stream: false,
+        entries_read: None,
+    })
 }
 
 fn read_group(count: u64) -> Command {
     let streams = vec![(KEY, ReadFrom::New)];
-    Command::ReadGroup(ReadGroup {
+    Command::Delivery(DeliveryCommand::Read(ReadGroup {
         group: GROUP,
         count,
         no_ack: true,
         streams,
         ..Default::default()
-    })
+    }))
 }
 
 /// Polls a future whose work runs inline, and lets the runtime wake it. The first step of a fetch ends
@@ -94,7 +101,14 @@ async fn a_cold_range_reads_its_page_and_its_blocks_once_and_nothing_on_the_shar
         assert_eq!(history.take_reads(), Reads { blocks: 5, pages: 1, on_thread: 0 });
 
         let start = EntryId::MIN;
-        let back = Query::Range { key: KEY, start, end: id(1203), count: Some(4), reverse: true };
+        let back = Query::Range {
+            key: KEY,
+            start,
+            end: id(1203),
+            count: Some(4),
+            reverse: true,
+            trimmed_up_to: None,
+        };
         assert_eq!(history.read(back).await, [1203, 1202, 1201, 1200]);
         assert_eq!(history.take_reads(), Reads { blocks: 2, pages: 1, on_thread: 0 });
 
@@ -131,7 +145,7 @@ async fn the_reply_to_a_long_cold_range_is_built_only_once() {
 async fn a_repeated_long_range_is_answered_from_the_cache() {
     let mut history = History::new(0, CACHE_BYTES, Offload::threads());
     let settings = ShardSettings { revision: 2, block_entries_max: 4, ..ShardSettings::default() };
-    history.apply(Command::SetSettings(settings));
+    history.apply(Command::Shard(ShardCommand::SetSettings(settings)));
     history.append(1300);
     history.restart();
     assert_eq!(history.read(range(1, 1199)).await.len(), 1199);
@@ -161,7 +175,7 @@ async fn a_list_of_scheduled_entries_is_fetched_in_three_steps_off_the_shards_th
     let fields = add(KEY).fields;
     let schedule =
         Schedule { key: KEY, when: When::InMs(5), naming: Naming::Made, no_overlap: false, fields };
-    apply_all(&history.replica, vec![Command::Schedule(schedule); 500]);
+    apply_all(&history.replica, vec![Command::Schedule(ScheduleCommand::Add(schedule)); 500]);
     history.restart();
     let queries = [Query::Scheduled { key: KEY, after: None, count: 400 }];
     let mut attempts = 0;
@@ -206,7 +220,11 @@ async fn a_page_that_is_written_again_during_its_fetch_is_no_damage() {
     let mut history = History::new(SIZES[0], 0, Offload::inline());
     let mut answering = pin!(answer(history.replica.clone(), range(600, 2)));
     assert!(step(answering.as_mut()).await.is_none());
-    history.apply(Command::DeleteEntries { key: KEY, ids: vec![id(600)] });
+    history.apply(Command::Stream(StreamCommand::DeleteEntries {
+        key: KEY,
+        ids: vec![id(600)],
+        references: None,
+    }));
     history.checkpoint();
     history.append(1);
     history.checkpoint();
@@ -301,7 +319,12 @@ async fn a_group_is_read_ahead_for_when_it_is_moved_and_after_a_restart() {
     assert_eq!(history.take_reads(), Reads::default());
 
     let start = GroupStart::After(id(1199));
-    history.apply(Command::GroupSetId { key: KEY, group: GROUP, start, entries_read: None });
+    history.apply(Command::Group(GroupCommand::SetId {
+        key: KEY,
+        group: GROUP,
+        start,
+        entries_read: None,
+    }));
     assert_eq!(numbers(&apply_after_reading_ahead(&history, read_group(2)).await), [1200, 1201]);
     assert_eq!(history.take_reads().on_thread, 0);
 
@@ -326,7 +349,11 @@ async fn a_group_that_stalls_keeps_its_next_blocks_while_the_stream_grows() {
 #[tokio::test]
 async fn what_a_command_reads_on_the_shards_thread_is_counted() {
     let history = History::new(SIZES[0], CACHE_BYTES, Offload::threads());
-    history.apply(Command::DeleteEntries { key: KEY, ids: vec![id(600)] });
+    history.apply(Command::Stream(StreamCommand::DeleteEntries {
+        key: KEY,
+        ids: vec![id(600)],
+        references: None,
+    }));
     assert_eq!(history.take_reads(), Reads { blocks: 1, pages: 1, on_thread: 2 });
     assert_eq!(history.blocking_reads(), 2);
 }

@@ -10,7 +10,8 @@ use openraft::EntryPayload;
 use shard_api::format::{self, InUse};
 use store::{Memory, Store};
 use streams::command::{
-    Add, Command, GroupStart, Keep, ReadFrom, ReadGroup, References, Stamp, Trim,
+    Add, Command, DeliveryCommand, GroupCommand, GroupStart, Keep, KeyCommand, ReadFrom, ReadGroup,
+    References, ShardCommand, Stamp, StreamCommand, Trim,
 };
 use streams::query::Query;
 use streams::reply::Reply;
@@ -130,16 +131,18 @@ impl SplittingShard {
         let is_misplaced =
             self.apply_log() == Some(Reply::Refused(streams::error::Refusal::Misplaced));
         let command = match command {
-            Command::Split { .. } => Command::Void,
+            Command::Shard(ShardCommand::Split { .. }) => Command::Void,
             _ if is_misplaced => Command::Void,
-            Command::Flush if self.splits > 0 => Command::DeleteKeys { keys: keys(false) },
+            Command::Shard(ShardCommand::Flush) if self.splits > 0 => {
+                Command::Key(KeyCommand::Delete { keys: keys(false) })
+            }
             command => command,
         };
         self.whole.apply(&batch(command, 0), false).unwrap();
     }
 
     fn split(&mut self, step: SplitStep) {
-        self.apply(Command::Split { number: 1, step });
+        self.apply(Command::Shard(ShardCommand::Split { number: 1, step }));
         self.splits += u16::from(step == SplitStep::Cut);
     }
 
@@ -197,29 +200,38 @@ fn command(by: &dyn Entropy) -> Command {
     let key = from;
     let group = "g".into();
     match by.below(1000) {
-        0 => Command::Flush,
-        1..15 => Command::DeleteKeys { keys: vec![key] },
-        15..40 => Command::Rename { key, to, only_new: false },
-        40..50 => Command::Copy { key, to, replace: true },
-        50..55 => Command::GroupDestroy { key, group },
+        0 => Command::Shard(ShardCommand::Flush),
+        1..15 => Command::Key(KeyCommand::Delete { keys: vec![key] }),
+        15..40 => Command::Key(KeyCommand::Rename { key, to, only_new: false }),
+        40..50 => Command::Key(KeyCommand::Copy { key, to, replace: true }),
+        50..55 => Command::Group(GroupCommand::Destroy { key, group }),
         55..100 => {
             let keep = Keep::Newest(by.below(30));
             let references = References::Keep;
-            Command::Trim { key, trim: Trim { keep, approximate: false, limit: None, references } }
+            Command::Stream(StreamCommand::Trim {
+                key,
+                trim: Trim { keep, approximate: false, limit: None, references },
+            })
         }
         100..160 => {
             let start = GroupStart::After(EntryId::MIN);
-            Command::GroupCreate { key, group, start, make_stream: true, entries_read: None }
+            Command::Group(GroupCommand::Create {
+                key,
+                group,
+                start,
+                make_stream: true,
+                entries_read: None,
+            })
         }
         160..300 => {
             let streams = vec![(key, ReadFrom::New)];
-            Command::ReadGroup(ReadGroup {
+            Command::Delivery(DeliveryCommand::Read(ReadGroup {
                 group,
                 consumer: to,
                 count: 3,
                 streams,
                 ..ReadGroup::default()
-            })
+            }))
         }
         _ => Command::Add(entry(key, by.below(3000) as usize)),
     }

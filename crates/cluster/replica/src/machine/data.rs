@@ -12,7 +12,7 @@ use bytes::Bytes;
 use shard_api::{Bus, Publication};
 use store::{Store, Unwanted};
 use streams::PromotedSlots;
-use streams::command::{Command, ReadGroup, Stamp};
+use streams::command::{Command, ReadGroup, ShardCommand, Stamp, StreamCommand};
 use streams::error::Refusal;
 use streams::event::Event;
 use streams::limits::RUN_REPLY_BYTES_MAX;
@@ -212,7 +212,9 @@ impl Data {
         position: &mut UpkeepPosition,
     ) -> Vec<Command> {
         let has_old_rules = self.has_rules_before(rules);
-        let mut commands = Vec::from_iter(self.state.is_clamping().then_some(Command::ClampTimes));
+        let mut commands = Vec::from_iter(
+            self.state.is_clamping().then_some(Command::Shard(ShardCommand::ClampTimes)),
+        );
         if !has_old_rules
             && !self.state.has_expiring()
             && !self.state.has_upkeep()
@@ -223,7 +225,7 @@ impl Data {
         let stamp = stamp();
         let may_tick = self.state.clock_ahead_ms(stamp).is_none();
         let needs_tick = has_old_rules && may_tick || self.state.is_due(stamp);
-        commands.extend(needs_tick.then_some(Command::ExpireDue));
+        commands.extend(needs_tick.then_some(Command::Shard(ShardCommand::ExpireDue)));
         commands.extend(self.state.search_expired_ids(stamp));
         // A block that can't be read here is reported when a command or a query needs it.
         drop(self.blocks.open(|blocks| {
@@ -410,7 +412,7 @@ impl Data {
     pub fn trim_early(&mut self, batch: &Batch) {
         let Self { state, blocks, .. } = self;
         for command in batch.runs.iter().flat_map(|run| &run.commands) {
-            if matches!(command, Command::Trim { .. }) {
+            if matches!(command, Command::Stream(StreamCommand::Trim { .. })) {
                 drop(blocks.open(|blocks| state.apply(blocks, batch.stamp, command)));
             }
         }

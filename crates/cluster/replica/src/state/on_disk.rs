@@ -10,7 +10,9 @@ use bytes::Bytes;
 use journal::{Committer, Journal, Witness};
 use openraft::EntryPayload;
 use store::{Memory, Sled, Store};
-use streams::command::{Add, AddId, Command, Keep, References, Stamp, Trim};
+use streams::command::{
+    Add, AddId, Command, Keep, KeyCommand, References, Stamp, StreamCommand, Trim,
+};
 use streams::query::Query;
 use streams::reply::{Entry as StreamEntry, Reply};
 use streams::{Batch, CommandRun, Origin, Texts};
@@ -131,6 +133,7 @@ fn range(replica: &Replica<Data>, key: &str) -> Vec<StreamEntry> {
         end: EntryId::MAX,
         count: None,
         reverse: false,
+        trimmed_up_to: None,
     };
     let reply = replica.with(|data| data.answer(&query, Stamp::default()));
     let Reply::Entries(entries) = reply.unwrap() else { panic!("no entries") };
@@ -145,6 +148,7 @@ fn add(key: &str, bytes: usize) -> Command {
         must_exist: false,
         trim: None,
         producer: None,
+        last_id: None,
     })
 }
 
@@ -172,9 +176,14 @@ fn a_shard_on_sled_is_the_same_after_reopening_and_after_a_transfer() {
         let keep = Keep::Newest(50);
         let references = References::Keep;
         let trim = Trim { keep, approximate: round % 2 == 0, limit: None, references };
-        process.propose(vec![Command::Trim { key: Bytes::from_static(b"a"), trim }]);
+        process.propose(vec![Command::Stream(StreamCommand::Trim {
+            key: Bytes::from_static(b"a"),
+            trim,
+        })]);
         if round == 2 {
-            process.propose(vec![Command::DeleteKeys { keys: vec![Bytes::from_static(b"b")] }]);
+            process.propose(vec![Command::Key(KeyCommand::Delete {
+                keys: vec![Bytes::from_static(b"b")],
+            })]);
         }
         assert!(process.cache.bytes() <= 1_000_000);
         let hash = process.replica.hash();
@@ -220,7 +229,7 @@ fn while_a_snapshot_is_loaded_the_old_state_answers_and_its_lock_is_free() {
         process.replica.request_checkpoint();
         process.settle();
     }
-    leader.propose(vec![Command::DeleteKeys { keys: vec![Bytes::from_static(b"a")] }]);
+    leader.propose(vec![Command::Key(KeyCommand::Delete { keys: vec![Bytes::from_static(b"a")] })]);
     leader.replica.request_checkpoint();
     leader.settle();
     let mut reader =

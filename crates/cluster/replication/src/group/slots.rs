@@ -34,7 +34,7 @@ impl Slots {
 
 #[cfg(test)]
 mod tests {
-    use streams::command::{ReadFrom, ReadGroup};
+    use streams::command::{DeliveryCommand, KeyCommand, ReadFrom, ReadGroup};
 
     use super::*;
 
@@ -45,18 +45,18 @@ mod tests {
             let names = (0..).map(|number| Bytes::from(format!("key-{number}")));
             names.filter(|key| map.shard_of(key) == ShardId(shard)).nth(nth).unwrap()
         };
-        let remove = |keys: [Bytes; 2]| Command::DeleteKeys { keys: keys.into() };
+        let remove = |keys: [Bytes; 2]| Command::Key(KeyCommand::Delete { keys: keys.into() });
         let read = |keys: [Bytes; 2]| {
             let group = Bytes::from_static(b"g");
             let consumer = Bytes::from_static(b"c");
             let streams = keys.map(|key| (key, ReadFrom::New)).into();
-            Command::ReadGroup(ReadGroup {
+            Command::Delivery(DeliveryCommand::Read(ReadGroup {
                 group,
                 consumer,
                 count: 1,
                 streams,
                 ..ReadGroup::default()
-            })
+            }))
         };
         let ours = [name(1, 0), name(1, 1)];
         let mixed = [name(1, 0), name(0, 0)];

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use base::{Feature, NodeId};
 use shard_api::format::InUse;
-use streams::command::{Command, ReadGroup};
+use streams::command::{Command, DeliveryCommand, ReadGroup};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -129,8 +129,8 @@ impl EmptyReads {
             return None;
         }
         let reads = run.commands.iter().map(|command| match command {
-            Command::ReadGroup(read) => Some(Cow::Borrowed(read)),
-            Command::Fetch(fetch) => Some(Cow::Owned(fetch.as_read())),
+            Command::Delivery(DeliveryCommand::Read(read)) => Some(Cow::Borrowed(read)),
+            Command::Delivery(DeliveryCommand::Fetch(fetch)) => Some(Cow::Owned(fetch.as_read())),
             _ => None,
         });
         let reads: Vec<Cow<'_, ReadGroup>> = reads.collect::<Option<_>>()?;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::{RwLock, RwLockReadGuard};
 use shard_api::{Outcome, ProposeError, SendState};
-use streams::command::{Appends, Command, Step};
+use streams::command::{Appends, Command, KeyCommand, ShardCommand, Step};
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
 use tokio::sync::{oneshot, watch};
@@ -84,7 +84,7 @@ impl Table {
             return self.send_to(shard, request);
         }
         let first = match &request {
-            Request::Write { command: Command::DeleteKeys { keys }, .. }
+            Request::Write { command: Command::Key(KeyCommand::Delete { keys }), .. }
                 if self.has_moved(shard, keys.iter()) =>
             {
                 let parts = self.removals(keys);
@@ -112,7 +112,9 @@ impl Table {
     pub(crate) fn send_after_split(&self, old: ShardId, new: ShardId, request: Request) {
         match &request {
             Request::Write {
-                command: command @ (Command::Flush | Command::SetSettings(_)),
+                command:
+                    command @ (Command::Shard(ShardCommand::Flush)
+                    | Command::Shard(ShardCommand::SetSettings(_))),
                 ..
             } => {
                 let parts = vec![(old, command.clone()), (new, command.clone())];
@@ -139,7 +141,10 @@ impl Table {
         for key in keys {
             by_shard.entry(self.map.shard_of(key)).or_default().push(key.clone());
         }
-        by_shard.into_iter().map(|(shard, keys)| (shard, Command::DeleteKeys { keys })).collect()
+        by_shard
+            .into_iter()
+            .map(|(shard, keys)| (shard, Command::Key(KeyCommand::Delete { keys })))
+            .collect()
     }
 
     /// Gives each shard its own appends, and puts their replies back in order.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use base::NodeId;
 use futures::future::join_all;
 use replica::machine::data::Data;
-use streams::command::Command;
+use streams::command::{Command, ScheduleCommand};
 use streams::reply::{Entry, Reply};
 use tokio::time::{sleep, timeout};
 
@@ -100,10 +100,10 @@ impl Timer {
         let key = command.keys().next()?.clone();
         match self.send(command).await? {
             Reply::Crons(crons) => {
-                self.send(Command::CronsDue {
+                self.send(Command::Schedule(ScheduleCommand::Due {
                     key,
                     times: crons.into_iter().map(Into::into).collect(),
-                })
+                }))
                 .await
             }
             reply => Some(reply),

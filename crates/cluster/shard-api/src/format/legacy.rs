@@ -2,7 +2,7 @@
 
 use base::Format;
 use streams::KeyType;
-use streams::command::{Command, Step};
+use streams::command::{Command, SettlementCommand, Step};
 use streams::delivery::Action;
 use streams::query::Query;
 
@@ -30,7 +30,7 @@ pub fn fit_command(command: &mut Command, format: Format) {
                 }
             }
         }
-        Command::Settle { settlements, .. } => {
+        Command::Settlement(SettlementCommand::Settle { settlements, .. }) => {
             for (_, action) in settlements {
                 if let Action::Retry { reason, .. } | Action::Release { reason, .. } = action {
                     reason.clear();

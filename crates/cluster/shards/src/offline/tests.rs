@@ -13,7 +13,7 @@ use openraft::EntryPayload;
 use replica::log::to_record;
 use replica::runtime::types::{Entry, Membership, Proposal, log_id};
 use shard_api::NodeError;
-use streams::command::{Add, AddId, Command, Stamp};
+use streams::command::{Add, AddId, Command, ShardCommand, Stamp};
 use streams::limits::SPLIT_END_KEYS_MAX;
 use streams::restore::Piece;
 use streams::split::SplitStep;
@@ -38,6 +38,7 @@ fn add(key: impl Into<Bytes>) -> Command {
         must_exist: false,
         trim: None,
         producer: None,
+        last_id: None,
     })
 }
 
@@ -73,7 +74,10 @@ fn directory(node: u64, commands: Vec<(u64, Command)>, committed: u64) -> TempDi
             restrictions: Vec::new(),
             commands,
         };
-        let is_cut = matches!(run.commands[0], Command::Split { step: SplitStep::End, .. });
+        let is_cut = matches!(
+            run.commands[0],
+            Command::Shard(ShardCommand::Split { step: SplitStep::End, .. })
+        );
         let run = CommandRun { splits: is_cut.into(), ..run };
         (
             term,
@@ -133,7 +137,10 @@ fn a_split_under_way_loses_no_key_silently() {
             SplitStep::Cut,
             SplitStep::End,
         ];
-        let steps = all.into_iter().take(steps).map(|step| Command::Split { number: 1, step });
+        let steps = all
+            .into_iter()
+            .take(steps)
+            .map(|step| Command::Shard(ShardCommand::Split { number: 1, step }));
         let commands: Vec<_> =
             (0..count).map(|key| add(key.to_string())).chain(steps).map(|it| (1, it)).collect();
         let committed = commands.len() as u64;
@@ -183,7 +190,11 @@ fn a_directory_that_lacks_slots_is_not_promoted() {
         SplitStep::Cut,
         SplitStep::End,
     ];
-    let dir = directory(1, steps.map(|step| (1, Command::Split { number: 1, step })).into(), 3);
+    let dir = directory(
+        1,
+        steps.map(|step| (1, Command::Shard(ShardCommand::Split { number: 1, step }))).into(),
+        3,
+    );
     let refusal = promotion(&dir, &TempDir::new().unwrap()).err().unwrap();
     assert!(refusal.to_string().contains("lacks slots"), "{refusal}");
 }

@@ -20,7 +20,7 @@ use replica::state::ranges_of;
 use replication::peers::router::Router;
 use replication::peers::router::call::{IncomingCall, Method};
 use shard_api::{AdminError, Turn, format};
-use streams::command::Command;
+use streams::command::{Command, ShardCommand};
 use streams::lost::LostEntries;
 use streams::reply::Reply;
 use topology::{Meta, MetaCommand, WRITE_OFF_RANGES_MAX, WriteOff};
@@ -125,7 +125,7 @@ impl WriteOffs {
         let after_index = positions.values().filter_map(|it| it.index()).max().unwrap_or(0);
         for blocks in unrepaired.blocks.chunks(WRITE_OFF_RANGES_MAX) {
             if has_majority {
-                let command = Command::WriteOff(blocks.to_vec());
+                let command = Command::Shard(ShardCommand::WriteOff(blocks.to_vec()));
                 match self.intake.write(shard, command, Turn::default()).await {
                     Ok(Reply::Count(_)) => {}
                     Ok(other) => return Err(AdminError::unknown(format!("{other:?}"))),

@@ -6,7 +6,7 @@ use base::ShardId;
 use replica::checkpoint;
 use replication::group::typed::DataGroup;
 use replication::peers::router::Router;
-use streams::command::Command;
+use streams::command::{Command, ShardCommand};
 use streams::split::{SplitProgress, SplitStep};
 use tokio::time::{Instant, sleep};
 use topology::{MetaCommand, Split, SplitChange, SplitStage};
@@ -154,7 +154,7 @@ impl<'a> SplitLeader<'a> {
         if before == SplitProgress::Cut && matches!(step, SplitStep::Cut | SplitStep::Cancel) {
             return;
         }
-        let command = Command::Split { number: split.number, step };
+        let command = Command::Shard(ShardCommand::Split { number: split.number, step });
         let advanced = async {
             while progress(group, &split) == before {
                 sleep(BUSY).await;

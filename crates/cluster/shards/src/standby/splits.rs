@@ -13,7 +13,7 @@ use replica::runtime::types::Entry;
 use replication::group::sessions::AppendGuard;
 use replication::peers::router::Router;
 use streams::Batch;
-use streams::command::Command;
+use streams::command::{Command, ShardCommand};
 use streams::split::SplitStep;
 use tokio::time::sleep;
 use topology::ShardMap;
@@ -117,7 +117,7 @@ fn split_steps(entry: &Entry) -> Vec<SplitStep> {
     let EntryPayload::Normal(proposal) = &entry.payload else { return Vec::new() };
     let runs = Batch::decode(&proposal.0).map(|batch| batch.runs).unwrap_or_default();
     let step_of = |command| match command {
-        Command::Split { step, .. } => Some(step),
+        Command::Shard(ShardCommand::Split { step, .. }) => Some(step),
         _ => None,
     };
     runs.into_iter().flat_map(|run| run.commands).filter_map(step_of).collect()

@@ -1,7 +1,7 @@
 //! What the commands on hashes, sets, sorted sets and lists share. Each has its key as the first argument.
 
 use streams::collection::{Change, CollectionType, ElementAttribute, Reading, Shown};
-use streams::command::Command;
+use streams::command::{CollectionCommand, Command};
 use streams::query::Query;
 
 use super::scan::{ScanOptions, cursor, next_position};
@@ -9,7 +9,7 @@ use crate::protocol::arguments::{Args, integer, is_word};
 use crate::protocol::error::SyntaxError;
 
 pub fn command(args: Args<'_>, change: Change) -> Command {
-    Command::Collection { key: args[1].clone(), change }
+    Command::Collection(CollectionCommand::Change { key: args[1].clone(), change })
 }
 
 pub fn query(args: Args<'_>, of_type: CollectionType, reading: Reading) -> Query {

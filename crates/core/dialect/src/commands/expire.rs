@@ -2,7 +2,7 @@
 //! of this node.
 
 use bytes::Bytes;
-use streams::command::{Command, ExpireCondition, ExpireTime};
+use streams::command::{Command, ExpireCondition, ExpireTime, KeyCommand};
 use streams::query::Query;
 
 use crate::protocol::arguments::{Args, integer, is_word};
@@ -108,7 +108,7 @@ fn set(
 ) -> Result<Command, SyntaxError> {
     let condition = condition(&args[3..])?;
     let time = time(integer(&args[2])?).ok_or(SyntaxError::ExpireTime(name))?;
-    Ok(Command::Expire { key: args[1].clone(), time, condition })
+    Ok(Command::Key(KeyCommand::Expire { key: args[1].clone(), time, condition }))
 }
 
 fn condition(options: &[Bytes]) -> Result<ExpireCondition, SyntaxError> {
@@ -139,7 +139,7 @@ fn condition(options: &[Bytes]) -> Result<ExpireCondition, SyntaxError> {
 }
 
 pub fn persist(args: Args<'_>) -> Result<Command, SyntaxError> {
-    Ok(Command::Persist { key: args[1].clone() })
+    Ok(Command::Key(KeyCommand::Persist { key: args[1].clone() }))
 }
 
 pub(crate) fn ttl(args: Args<'_>) -> Result<Query, SyntaxError> {
@@ -169,7 +169,9 @@ mod tests {
 
     #[test]
     fn times_are_relative_or_unix_times_in_milliseconds() {
-        let set = |time, condition| Ok(Command::Expire { key: "k".into(), time, condition });
+        let set = |time, condition| {
+            Ok(Command::Key(KeyCommand::Expire { key: "k".into(), time, condition }))
+        };
         assert_eq!(
             expire(&args("EXPIRE k 10")),
             set(ExpireTime::InMs(10_000), ExpireCondition::Always)
@@ -185,7 +187,10 @@ mod tests {
         assert_eq!(ttl_ms(&args("PTTL k")), query(false, true));
         assert_eq!(time(&args("EXPIRETIME k")), query(true, false));
         assert_eq!(time_ms(&args("PEXPIRETIME k")), query(true, true));
-        assert_eq!(persist(&args("PERSIST k")), Ok(Command::Persist { key: "k".into() }));
+        assert_eq!(
+            persist(&args("PERSIST k")),
+            Ok(Command::Key(KeyCommand::Persist { key: "k".into() }))
+        );
     }
 
     #[test]

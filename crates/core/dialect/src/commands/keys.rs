@@ -1,7 +1,7 @@
 //! DEL, UNLINK, EXISTS, TOUCH, TYPE, DBSIZE. One request may name keys of several shards; their
 //! counts are added up.
 
-use streams::command::Command;
+use streams::command::{Command, KeyCommand};
 use streams::query::Query;
 
 use crate::protocol::arguments::Args;
@@ -53,7 +53,7 @@ pub(crate) static DBSIZE: Doc = Doc {
 };
 
 pub fn remove(args: Args<'_>) -> Result<Command, SyntaxError> {
-    Ok(Command::DeleteKeys { keys: args[1..].to_vec() })
+    Ok(Command::Key(KeyCommand::Delete { keys: args[1..].to_vec() }))
 }
 
 pub fn exists(args: Args<'_>) -> Result<Query, SyntaxError> {
@@ -76,7 +76,10 @@ mod tests {
     #[test]
     fn a_request_names_every_key() {
         let keys = args("a b a");
-        assert_eq!(remove(&args("DEL a b a")), Ok(Command::DeleteKeys { keys: keys.clone() }));
+        assert_eq!(
+            remove(&args("DEL a b a")),
+            Ok(Command::Key(KeyCommand::Delete { keys: keys.clone() }))
+        );
         assert_eq!(exists(&args("EXISTS a b a")), Ok(Query::Exists { keys }));
         assert_eq!(type_of(&args("TYPE a")), Ok(Query::Type { key: "a".into() }));
         assert_eq!(count(&args("DBSIZE")), Ok(Query::KeysCount));

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use streams::collection::CollectionType::List;
 use streams::collection::{Change, End, Reading};
-use streams::command::Command;
+use streams::command::{CollectionCommand, Command};
 use streams::list::{ListChange, MoveItem};
 use streams::query::Query;
 
@@ -165,7 +165,12 @@ pub(crate) fn move_last(args: Args<'_>) -> Result<Command, SyntaxError> {
 fn move_between(args: Args<'_>, source_end: End, target_end: End) -> Command {
     let source = args[1].clone();
     let target = args[2].clone();
-    Command::MoveItem(MoveItem { source, source_end, target, target_end })
+    Command::Collection(CollectionCommand::MoveItem(MoveItem {
+        source,
+        source_end,
+        target,
+        target_end,
+    }))
 }
 
 fn end_of(word: &Bytes) -> Result<End, SyntaxError> {

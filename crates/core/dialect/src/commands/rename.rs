@@ -1,7 +1,7 @@
 //! RENAME, RENAMENX, COPY, FLUSHALL, FLUSHDB. `connection/route.rs` checks that both names of a
 //! request are in one shard.
 
-use streams::command::Command;
+use streams::command::{Command, KeyCommand, ShardCommand};
 
 use crate::protocol::arguments::{Args, integer, is_word};
 use crate::protocol::error::SyntaxError;
@@ -53,7 +53,7 @@ pub(crate) fn rename_nx(args: Args<'_>) -> Result<Command, SyntaxError> {
 }
 
 fn parse_rename(args: Args<'_>, only_new: bool) -> Result<Command, SyntaxError> {
-    Ok(Command::Rename { key: args[1].clone(), to: args[2].clone(), only_new })
+    Ok(Command::Key(KeyCommand::Rename { key: args[1].clone(), to: args[2].clone(), only_new }))
 }
 
 pub(crate) fn copy(args: Args<'_>) -> Result<Command, SyntaxError> {
@@ -80,13 +80,15 @@ pub(crate) fn copy(args: Args<'_>) -> Result<Command, SyntaxError> {
     if key == to {
         return Err(SyntaxError::SameKey);
     }
-    Ok(Command::Copy { key, to, replace })
+    Ok(Command::Key(KeyCommand::Copy { key, to, replace }))
 }
 
 pub(crate) fn flush(args: Args<'_>) -> Result<Command, SyntaxError> {
     match &args[1..] {
-        [] => Ok(Command::Flush),
-        [option] if is_word(option, "ASYNC") || is_word(option, "SYNC") => Ok(Command::Flush),
+        [] => Ok(Command::Shard(ShardCommand::Flush)),
+        [option] if is_word(option, "ASYNC") || is_word(option, "SYNC") => {
+            Ok(Command::Shard(ShardCommand::Flush))
+        }
         _ => Err(SyntaxError::Syntax),
     }
 }
@@ -100,15 +102,17 @@ mod tests {
     fn rename_may_require_a_free_name() {
         let key = || "{a}1".into();
         let to = || "{a}2".into();
-        let expected = Command::Rename { key: key(), to: to(), only_new: false };
+        let expected = Command::Key(KeyCommand::Rename { key: key(), to: to(), only_new: false });
         assert_eq!(rename(&args("RENAME {a}1 {a}2")), Ok(expected));
-        let expected = Command::Rename { key: key(), to: to(), only_new: true };
+        let expected = Command::Key(KeyCommand::Rename { key: key(), to: to(), only_new: true });
         assert_eq!(rename_nx(&args("RENAMENX {a}1 {a}2")), Ok(expected));
     }
 
     #[test]
     fn copy_accepts_only_database_0() {
-        let copied = |replace| Ok(Command::Copy { key: "{a}1".into(), to: "a".into(), replace });
+        let copied = |replace| {
+            Ok(Command::Key(KeyCommand::Copy { key: "{a}1".into(), to: "a".into(), replace }))
+        };
         for (line, expected) in [
             ("COPY {a}1 a", copied(false)),
             ("COPY {a}1 a replace DB 0", copied(true)),
@@ -124,7 +128,7 @@ mod tests {
     #[test]
     fn flush_accepts_async_and_sync() {
         for line in ["FLUSHALL", "FLUSHDB async", "FLUSHALL SYNC"] {
-            assert_eq!(flush(&args(line)), Ok(Command::Flush), "{line}");
+            assert_eq!(flush(&args(line)), Ok(Command::Shard(ShardCommand::Flush)), "{line}");
         }
         assert_eq!(flush(&args("FLUSHALL NOW")), Err(SyntaxError::Syntax));
         assert_eq!(flush(&args("FLUSHALL SYNC ASYNC")), Err(SyntaxError::Syntax));

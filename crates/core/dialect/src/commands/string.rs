@@ -1,7 +1,7 @@
 //! Parsers for the commands that read, extend, increment and delete strings. `set.rs` has the commands
 //! that replace them.
 
-use streams::command::Command;
+use streams::command::{Command, KeyCommand};
 use streams::query::Query;
 use streams::string::{Expiry, StringAttribute, StringCommand};
 
@@ -140,7 +140,7 @@ fn amount(args: Args<'_>) -> Result<i64, SyntaxError> {
 
 pub(crate) fn delete_if(args: Args<'_>) -> Result<Command, SyntaxError> {
     match &args[1..] {
-        [key] => Ok(Command::DeleteKeys { keys: vec![key.clone()] }),
+        [key] => Ok(Command::Key(KeyCommand::Delete { keys: vec![key.clone()] })),
         [key, option, value] => {
             let name = COMPARISONS.iter().find(|name| is_word(option, name));
             let condition = condition_of(name.ok_or(SyntaxError::DeleteCondition)?, value.clone())?;

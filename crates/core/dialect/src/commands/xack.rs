@@ -1,6 +1,6 @@
 //! XACK: acknowledges entries.
 
-use streams::command::Command;
+use streams::command::{Command, SettlementCommand};
 
 use crate::protocol::arguments::{Args, ids};
 use crate::protocol::error::SyntaxError;
@@ -16,7 +16,7 @@ pub(crate) static DOC: Doc = Doc {
 pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     let key = args[1].clone();
     let group = args[2].clone();
-    Ok(Command::Ack { key, group, ids: ids(&args[3..])? })
+    Ok(Command::Settlement(SettlementCommand::Ack { key, group, ids: ids(&args[3..])? }))
 }
 
 #[cfg(test)]
@@ -31,7 +31,10 @@ mod tests {
         let key = "s".into();
         let group = "g".into();
         let ids = vec![EntryId::new(5, 1), EntryId::new(9, 9)];
-        assert_eq!(parse(&args("XACK s g 5-1 9-9")), Ok(Command::Ack { key, group, ids }));
+        assert_eq!(
+            parse(&args("XACK s g 5-1 9-9")),
+            Ok(Command::Settlement(SettlementCommand::Ack { key, group, ids }))
+        );
         assert_eq!(parse(&args("XACK s g 5-1 abc")), Err(SyntaxError::InvalidId));
     }
 }

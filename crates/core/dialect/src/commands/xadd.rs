@@ -40,11 +40,7 @@ pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     let Head { id, must_exist, trim, producer, last_id, fields_at } = parse_head(args)?;
     let key = args[1].clone();
     let fields = Texts::of(&args[fields_at..]);
-    let add = Add { key, id, fields, must_exist, trim, producer };
-    Ok(match last_id {
-        Some(last_id) => Command::AddIfLast { last_id, add },
-        None => Command::Add(add),
-    })
+    Ok(Command::Add(Add { key, id, fields, must_exist, last_id, trim, producer }))
 }
 
 fn parse_head(args: Args<'_>) -> Result<Head, SyntaxError> {
@@ -163,7 +159,7 @@ mod tests {
         let expected = expected.map(|(id, fields, must_exist, trim)| {
             let key = Bytes::from("s");
             let fields = Texts::of(args(fields));
-            Command::Add(Add { key, id, fields, must_exist, trim, producer: None })
+            Command::Add(Add { key, id, fields, must_exist, trim, producer: None, last_id: None })
         });
         assert_eq!(parse(&args(line)), expected, "{line}");
     }

@@ -1,6 +1,6 @@
 //! XAUTOCLAIM: transfers idle pending entries to another consumer.
 
-use streams::command::{AutoClaim, Command};
+use streams::command::{AutoClaim, Command, DeliveryCommand};
 
 use crate::protocol::arguments::{Args, interval_start, is_word};
 use crate::protocol::error::SyntaxError;
@@ -42,7 +42,7 @@ pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
             _ => return Err(SyntaxError::Syntax),
         };
     }
-    Ok(Command::AutoClaim(AutoClaim {
+    Ok(Command::Delivery(DeliveryCommand::AutoClaim(AutoClaim {
         key: args[1].clone(),
         group: args[2].clone(),
         consumer: args[3].clone(),
@@ -50,7 +50,7 @@ pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
         start,
         count,
         just_id,
-    }))
+    })))
 }
 
 #[cfg(test)]
@@ -65,7 +65,7 @@ mod tests {
             let key = "s".into();
             let group = "g".into();
             let consumer = "c".into();
-            Command::AutoClaim(AutoClaim {
+            Command::Delivery(DeliveryCommand::AutoClaim(AutoClaim {
                 key,
                 group,
                 consumer,
@@ -73,7 +73,7 @@ mod tests {
                 start,
                 count,
                 just_id,
-            })
+            }))
         });
         assert_eq!(parse(&args(line)), expected, "{line}");
     }

@@ -2,7 +2,7 @@
 //! limits.
 
 use bytes::Bytes;
-use streams::command::Command;
+use streams::command::{Command, StreamCommand};
 use streams::policy::Retention;
 
 use crate::protocol::arguments::{Args, integer, is_word};
@@ -51,8 +51,18 @@ pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     let duration_ms = duration.map(|seconds| seconds * 1000);
     match (changes == Retention::default(), duration_ms.or(ids_max)) {
         (true, None) => Err(SyntaxError::ParameterMissing),
-        (true, Some(_)) => Ok(Command::ConfigureProducers { key, duration_ms, ids_max }),
-        (false, _) => Ok(Command::SetRetention { key, changes, duration_ms, ids_max }),
+        (true, Some(_)) => Ok(Command::Stream(StreamCommand::Configure {
+            key,
+            duration_ms,
+            ids_max,
+            retention: None,
+        })),
+        (false, _) => Ok(Command::Stream(StreamCommand::Configure {
+            key,
+            retention: Some(changes),
+            duration_ms,
+            ids_max,
+        })),
     }
 }
 
@@ -78,7 +88,12 @@ mod tests {
     fn each_setting_is_given_once_and_has_a_range() {
         use SyntaxError as E;
         let set = |duration_ms, ids_max| {
-            Ok(Command::ConfigureProducers { key: "s".into(), duration_ms, ids_max })
+            Ok(Command::Stream(StreamCommand::Configure {
+                key: "s".into(),
+                duration_ms,
+                ids_max,
+                retention: None,
+            }))
         };
         for (rest, expected) in [
             ("idmp-duration 86400", set(Some(86_400_000), None)),
@@ -109,8 +124,12 @@ mod tests {
             ("keep-bytes 7 KEEP-LEN 0", changes(None, Some(7), Some(0)), None),
             ("KEEP-LEN 1 IDMP-DURATION 1", changes(None, None, Some(1)), Some(1000)),
         ] {
-            let expected =
-                Command::SetRetention { key: "s".into(), changes, duration_ms, ids_max: None };
+            let expected = Command::Stream(StreamCommand::Configure {
+                key: "s".into(),
+                retention: Some(changes),
+                duration_ms,
+                ids_max: None,
+            });
             assert_eq!(parse(&args(&format!("XCFGSET s {rest}"))), Ok(expected), "{rest}");
         }
     }

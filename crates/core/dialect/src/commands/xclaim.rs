@@ -1,6 +1,6 @@
 //! XCLAIM: transfers the given pending entries to another consumer.
 
-use streams::command::{Claim, Command, Delivered};
+use streams::command::{Claim, Command, Delivered, DeliveryCommand};
 
 use crate::protocol::arguments::{Args, id, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
@@ -32,7 +32,7 @@ pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     while let [option, behind @ ..] = options {
         options = &behind[take(&mut claim, option, behind)?..];
     }
-    Ok(Command::Claim(claim))
+    Ok(Command::Delivery(DeliveryCommand::Claim(claim)))
 }
 
 /// Parses one option into `claim`. Returns how many arguments it consumed after the option's name.
@@ -86,7 +86,7 @@ mod tests {
             last_id: None,
         };
         change(&mut claim);
-        Ok(Command::Claim(claim))
+        Ok(Command::Delivery(DeliveryCommand::Claim(claim)))
     }
 
     fn check(line: &str, expected: &Result<Command, SyntaxError>) {

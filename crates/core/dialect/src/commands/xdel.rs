@@ -1,6 +1,6 @@
 //! XDEL: deletes entries.
 
-use streams::command::Command;
+use streams::command::{Command, StreamCommand};
 
 use crate::protocol::arguments::{Args, ids};
 use crate::protocol::error::SyntaxError;
@@ -14,7 +14,11 @@ pub static DOC: Doc = Doc {
 };
 
 pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
-    Ok(Command::DeleteEntries { key: args[1].clone(), ids: ids(&args[2..])? })
+    Ok(Command::Stream(StreamCommand::DeleteEntries {
+        key: args[1].clone(),
+        ids: ids(&args[2..])?,
+        references: None,
+    }))
 }
 
 #[cfg(test)]
@@ -29,7 +33,11 @@ mod tests {
         let ids = vec![EntryId::new(5, 1), EntryId::new(6, 0)];
         assert_eq!(
             parse(&args("XDEL s 5-1 6")),
-            Ok(Command::DeleteEntries { key: "s".into(), ids })
+            Ok(Command::Stream(StreamCommand::DeleteEntries {
+                key: "s".into(),
+                ids,
+                references: None
+            }))
         );
         assert_eq!(parse(&args("XDEL s 5-1 abc")), Err(SyntaxError::InvalidId));
     }

@@ -2,7 +2,7 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use streams::command::{Command, References};
+use streams::command::{Command, References, SettlementCommand, StreamCommand};
 
 use crate::protocol::arguments::{Args, ids, is_word};
 use crate::protocol::error::SyntaxError;
@@ -25,14 +25,18 @@ pub(crate) static XACKDEL: Doc = Doc {
 
 pub(crate) fn delete(args: Args<'_>) -> Result<Command, SyntaxError> {
     let (references, ids) = options(&args[2..])?;
-    Ok(Command::DeleteEntriesWith { key: args[1].clone(), ids, references })
+    Ok(Command::Stream(StreamCommand::DeleteEntries {
+        key: args[1].clone(),
+        ids,
+        references: Some(references),
+    }))
 }
 
 pub(crate) fn ack_delete(args: Args<'_>) -> Result<Command, SyntaxError> {
     let (references, ids) = options(&args[3..])?;
     let key = args[1].clone();
     let group = args[2].clone();
-    Ok(Command::AckDelete { key, group, ids, references })
+    Ok(Command::Settlement(SettlementCommand::AckDelete { key, group, ids, references }))
 }
 
 /// Parses KEEPREF, DELREF or ACKED.
@@ -92,8 +96,20 @@ mod tests {
             let key = "s".into();
             let group = "g".into();
             let ids = list.clone();
-            let deleted = Command::DeleteEntriesWith { key, ids: ids.clone(), references };
-            (deleted, Command::AckDelete { key: "s".into(), group, ids, references })
+            let deleted = Command::Stream(StreamCommand::DeleteEntries {
+                key,
+                ids: ids.clone(),
+                references: Some(references),
+            });
+            (
+                deleted,
+                Command::Settlement(SettlementCommand::AckDelete {
+                    key: "s".into(),
+                    group,
+                    ids,
+                    references,
+                }),
+            )
         };
         let (deleted, acked) = all(References::Keep);
         assert_eq!(delete(&args("XDELEX s IDS 2 5-1 6")), Ok(deleted.clone()));

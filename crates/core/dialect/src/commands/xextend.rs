@@ -1,6 +1,6 @@
 //! XEXTEND: a consumer gets more time for pending entries. Redis doesn't have it.
 
-use streams::command::Command;
+use streams::command::{Command, SettlementCommand};
 
 use super::xdelex::counted;
 use crate::protocol::arguments::{Args, ids, is_word};
@@ -26,5 +26,5 @@ pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     let key = args[1].clone();
     let group = args[2].clone();
     let consumer = args[3].clone();
-    Ok(Command::Extend { key, group, consumer, ids: ids(found)? })
+    Ok(Command::Settlement(SettlementCommand::Extend { key, group, consumer, ids: ids(found)? }))
 }

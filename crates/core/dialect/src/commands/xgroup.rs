@@ -1,7 +1,7 @@
 //! XGROUP: creates, moves and deletes groups and their consumers.
 
 use bytes::Bytes;
-use streams::command::{Command, GroupStart};
+use streams::command::{Command, GroupCommand, GroupStart};
 
 use crate::protocol::arguments::{Args, id, id_or_end, integer, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
@@ -84,29 +84,29 @@ pub fn create(args: Args<'_>) -> Result<Command, SyntaxError> {
     let (make_stream, entries_read) = options(args, true)?;
     let start = start(&args[4], id)?;
     let (key, group) = key_and_group(args);
-    Ok(Command::GroupCreate { key, group, start, make_stream, entries_read })
+    Ok(Command::Group(GroupCommand::Create { key, group, start, make_stream, entries_read }))
 }
 
 pub(crate) fn set_id(args: Args<'_>) -> Result<Command, SyntaxError> {
     let (_, entries_read) = options(args, false)?;
     let start = start(&args[4], |arg| id_or_end(arg, 0))?;
     let (key, group) = key_and_group(args);
-    Ok(Command::GroupSetId { key, group, start, entries_read })
+    Ok(Command::Group(GroupCommand::SetId { key, group, start, entries_read }))
 }
 
 pub fn destroy(args: Args<'_>) -> Result<Command, SyntaxError> {
     let (key, group) = key_and_group(args);
-    Ok(Command::GroupDestroy { key, group })
+    Ok(Command::Group(GroupCommand::Destroy { key, group }))
 }
 
 pub(crate) fn create_consumer(args: Args<'_>) -> Result<Command, SyntaxError> {
     let (key, group) = key_and_group(args);
-    Ok(Command::ConsumerCreate { key, group, consumer: args[4].clone() })
+    Ok(Command::Group(GroupCommand::CreateConsumer { key, group, consumer: args[4].clone() }))
 }
 
 pub(crate) fn delete_consumer(args: Args<'_>) -> Result<Command, SyntaxError> {
     let (key, group) = key_and_group(args);
-    Ok(Command::ConsumerDelete { key, group, consumer: args[4].clone() })
+    Ok(Command::Group(GroupCommand::DeleteConsumer { key, group, consumer: args[4].clone() }))
 }
 
 fn key_and_group(args: Args<'_>) -> (Bytes, Bytes) {
@@ -159,7 +159,7 @@ mod tests {
     fn create_of(start: GroupStart, make_stream: bool, entries_read: Option<u64>) -> Command {
         let key = "s".into();
         let group = "g".into();
-        Command::GroupCreate { key, group, start, make_stream, entries_read }
+        Command::Group(GroupCommand::Create { key, group, start, make_stream, entries_read })
     }
 
     #[test]
@@ -176,12 +176,12 @@ mod tests {
         // SETID accepts `-` and `+`, CREATE does not, as in Redis.
         assert_eq!(
             set_id(&args("XGROUP SETID s g -")),
-            Ok(Command::GroupSetId {
+            Ok(Command::Group(GroupCommand::SetId {
                 key: "s".into(),
                 group: "g".into(),
                 start: at(0),
                 entries_read: None
-            })
+            }))
         );
     }
 
@@ -215,16 +215,19 @@ mod tests {
         let group = Bytes::from("g");
         let consumer = Bytes::from("c");
         let named = (key.clone(), group.clone(), consumer.clone());
-        assert_eq!(destroy(&args("XGROUP DESTROY s g")), Ok(Command::GroupDestroy { key, group }));
+        assert_eq!(
+            destroy(&args("XGROUP DESTROY s g")),
+            Ok(Command::Group(GroupCommand::Destroy { key, group }))
+        );
         let (key, group, consumer) = named.clone();
         assert_eq!(
             create_consumer(&args("XGROUP CREATECONSUMER s g c")),
-            Ok(Command::ConsumerCreate { key, group, consumer })
+            Ok(Command::Group(GroupCommand::CreateConsumer { key, group, consumer }))
         );
         let (key, group, consumer) = named;
         assert_eq!(
             delete_consumer(&args("XGROUP DELCONSUMER s g c")),
-            Ok(Command::ConsumerDelete { key, group, consumer })
+            Ok(Command::Group(GroupCommand::DeleteConsumer { key, group, consumer }))
         );
     }
 }

@@ -1,7 +1,7 @@
 //! XGROUP PAUSE, RESUME and HOLDS: stopping the deliveries of a group, and showing what holds them
 //! back. Redis has none of them.
 
-use streams::command::Command;
+use streams::command::{Command, GroupCommand};
 use streams::controls::Pause;
 use streams::limits::HOLDS_KEYS_MAX;
 use streams::query::Query;
@@ -44,11 +44,15 @@ pub(crate) fn pause(args: Args<'_>) -> Result<Command, SyntaxError> {
         [option, ms] if is_word(option, "FOR") => Pause::ForMs(milliseconds("FOR", 1, ms)?),
         _ => return Err(SyntaxError::Syntax),
     };
-    Ok(Command::Pause { key: args[2].clone(), group: args[3].clone(), pause })
+    Ok(Command::Group(GroupCommand::Pause { key: args[2].clone(), group: args[3].clone(), pause }))
 }
 
 pub(crate) fn resume(args: Args<'_>) -> Result<Command, SyntaxError> {
-    Ok(Command::Pause { key: args[2].clone(), group: args[3].clone(), pause: Pause::None })
+    Ok(Command::Group(GroupCommand::Pause {
+        key: args[2].clone(),
+        group: args[3].clone(),
+        pause: Pause::None,
+    }))
 }
 
 pub(crate) fn holds(args: Args<'_>) -> Result<Query, SyntaxError> {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use base::Feature;
 use bytes::Bytes;
-use streams::command::Command;
+use streams::command::{Command, GroupCommand, SettlementCommand};
 use streams::limits::POLICY_MS_MAX;
 use streams::policy::{OutOfRange, Policy, PolicyOption, Range, RedriveRange, Value};
 use streams::query::Query;
@@ -61,7 +61,11 @@ pub fn set(args: Args<'_>) -> Result<Command, SyntaxError> {
 /// Parses XGROUP SETPOLICY with the syntax that this edition (version) of scripts has.
 pub(crate) fn set_in(edition: Edition, args: Args<'_>) -> Result<Command, SyntaxError> {
     let policy = policy(edition, &args[4..])?.map(Box::new);
-    Ok(Command::SetPolicy { key: args[2].clone(), group: args[3].clone(), policy })
+    Ok(Command::Group(GroupCommand::SetPolicy {
+        key: args[2].clone(),
+        group: args[3].clone(),
+        policy,
+    }))
 }
 
 pub fn get(args: Args<'_>) -> Result<Query, SyntaxError> {
@@ -79,20 +83,24 @@ pub fn redrive(args: Args<'_>) -> Result<Command, SyntaxError> {
         let key = args[2].clone();
         let start = interval_start(start)?;
         let end = interval_end(end)?;
-        return Ok(Command::RedriveRange(RedriveRange {
+        return Ok(Command::Settlement(SettlementCommand::RedriveRange(RedriveRange {
             key,
             start,
             end,
             origin: None,
             add_missing,
-        }));
+        })));
     }
     let [option, count, list @ ..] = rest else { return Err(SyntaxError::Syntax) };
     let (found, behind) = counted(count, list)?;
     if !is_word(option, "IDS") || !behind.is_empty() {
         return Err(SyntaxError::Syntax);
     }
-    Ok(Command::Redrive { key: args[2].clone(), ids: ids(found)?, add_missing })
+    Ok(Command::Settlement(SettlementCommand::Redrive {
+        key: args[2].clone(),
+        ids: ids(found)?,
+        add_missing,
+    }))
 }
 
 /// Parses the options; `None` if there are none.
@@ -223,7 +231,9 @@ mod tests {
 
     fn parse(options: &str) -> Result<Option<Policy>, SyntaxError> {
         match set(&args(&format!("XGROUP SETPOLICY s g {options}")))? {
-            Command::SetPolicy { policy, .. } => Ok(policy.map(|policy| *policy)),
+            Command::Group(GroupCommand::SetPolicy { policy, .. }) => {
+                Ok(policy.map(|policy| *policy))
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -291,8 +301,13 @@ mod tests {
     #[test]
     fn dead_letters_are_named_by_id() {
         let ids = vec![base::EntryId::new(5, 1), base::EntryId::new(6, 0)];
-        let command =
-            |add_missing| Ok(Command::Redrive { key: "d".into(), ids: ids.clone(), add_missing });
+        let command = |add_missing| {
+            Ok(Command::Settlement(SettlementCommand::Redrive {
+                key: "d".into(),
+                ids: ids.clone(),
+                add_missing,
+            }))
+        };
         assert_eq!(redrive(&args("XGROUP REDRIVE d IDS 2 5-1 6")), command(false));
         assert_eq!(redrive(&args("XGROUP REDRIVE d ADDMISSING IDS 2 5-1 6")), command(true));
         assert_eq!(redrive(&args("XGROUP REDRIVE d IDS 1 5-1 6")), Err(SyntaxError::Syntax));

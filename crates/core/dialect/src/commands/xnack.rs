@@ -2,7 +2,7 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use streams::command::{Command, Nack, NackMode};
+use streams::command::{Command, Nack, NackMode, SettlementCommand};
 use streams::delivery::cut_reason;
 use streams::query::Query;
 use streams::scripting::Edition;
@@ -91,7 +91,16 @@ pub(crate) fn parse_in(edition: Edition, args: Args<'_>) -> Result<Command, Synt
     let ids = ids.ok_or(SyntaxError::NackIdsMissing)?;
     let key = args[1].clone();
     let group = args[2].clone();
-    Ok(Nack { key, group, mode, ids, deliveries, force, reason }.with_delay(delay_ms))
+    Ok(Command::Settlement(SettlementCommand::Nack(Nack {
+        key,
+        group,
+        mode,
+        ids,
+        deliveries,
+        force,
+        delay_ms,
+        reason,
+    })))
 }
 
 fn mode(arg: &[u8]) -> Result<NackMode, SyntaxError> {
@@ -127,7 +136,16 @@ mod tests {
         let ids = vec![EntryId::new(5, 1), EntryId::new(6, 0)];
         let key = "s".into();
         let group = "g".into();
-        Ok(Command::Nack(Nack { key, group, mode, ids, deliveries, force, reason: Bytes::new() }))
+        Ok(Command::Settlement(SettlementCommand::Nack(Nack {
+            key,
+            group,
+            mode,
+            ids,
+            deliveries,
+            force,
+            reason: Bytes::new(),
+            delay_ms: None,
+        })))
     }
 
     #[test]
@@ -138,8 +156,13 @@ mod tests {
         let counted = nack(NackMode::Fatal, Some(3), true);
         assert_eq!(parsed("XNACK s g FATAL RETRYCOUNT 3 FORCE IDS 2 5-1 6"), counted);
         assert_eq!(parsed("XNACK s g FATAL force IDS 2 5-1 6 retrycount 3"), counted);
-        let Ok(Command::Nack(nack)) = nack(NackMode::Fail, None, false) else { panic!() };
-        let later = Ok(Command::NackFor { nack, delay_ms: 500 });
+        let Ok(Command::Settlement(SettlementCommand::Nack(nack))) =
+            nack(NackMode::Fail, None, false)
+        else {
+            panic!()
+        };
+        let later =
+            Ok(Command::Settlement(SettlementCommand::Nack(Nack { delay_ms: Some(500), ..nack })));
         assert_eq!(parsed("XNACK s g FAIL DELAY 500 IDS 2 5-1 6"), later);
     }
 

@@ -42,7 +42,14 @@ fn parse(args: Args<'_>, start: &Bytes, end: &Bytes, reverse: bool) -> Result<Qu
         options = rest;
     }
     match options {
-        [] => Ok(Query::Range { key: args[1].clone(), start, end, count, reverse }),
+        [] => Ok(Query::Range {
+            key: args[1].clone(),
+            start,
+            end,
+            count,
+            reverse,
+            trimmed_up_to: None,
+        }),
         _ => Err(SyntaxError::Syntax),
     }
 }
@@ -63,6 +70,7 @@ mod tests {
             end,
             count,
             reverse,
+            trimmed_up_to: None,
         });
         assert_eq!(parsed, expected, "{line}");
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use streams::Texts;
-use streams::command::Command;
+use streams::command::{Command, ScheduleCommand};
 use streams::limits::{ITEMS_MAX, REPEAT_MS_MIN, SCHEDULED_AHEAD_MS_MAX};
 use streams::query::Query;
 use streams::schedule::{Naming, Repeat, Schedule, When};
@@ -126,11 +126,11 @@ fn entry(
     let entry =
         Schedule { key: args[1].clone(), when, naming, no_overlap, fields: Texts::of(fields) };
     entry.when.check()?;
-    Ok(Command::Schedule(entry))
+    Ok(Command::Schedule(ScheduleCommand::Add(entry)))
 }
 
 pub(crate) fn unschedule(args: Args<'_>) -> Result<Command, SyntaxError> {
-    Ok(Command::Unschedule { key: args[1].clone(), name: args[2].clone() })
+    Ok(Command::Schedule(ScheduleCommand::Remove { key: args[1].clone(), name: args[2].clone() }))
 }
 
 pub(crate) fn list(args: Args<'_>) -> Result<Query, SyntaxError> {
@@ -211,7 +211,11 @@ mod tests {
             no_overlap: false,
             fields: Texts::of(args(fields)),
         };
-        assert_eq!(schedule(&args(line)), Ok(Command::Schedule(expected)), "{line}");
+        assert_eq!(
+            schedule(&args(line)),
+            Ok(Command::Schedule(ScheduleCommand::Add(expected))),
+            "{line}"
+        );
     }
 
     const SOON: When = When::InMs(5);
@@ -259,7 +263,9 @@ mod tests {
     #[test]
     fn a_script_of_the_first_edition_still_takes_an_option_of_xadd_for_a_field() {
         let parsed = schedule_in(Edition::First, &args("XSCHEDULE s IN 5 IFLAST 0-0"));
-        let Ok(Command::Schedule(entry)) = parsed else { panic!("{parsed:?}") };
+        let Ok(Command::Schedule(ScheduleCommand::Add(entry))) = parsed else {
+            panic!("{parsed:?}")
+        };
         assert_eq!(entry.fields, Texts::of(["IFLAST", "0-0"]));
         check("xschedule s in 5 maxlen 7", When::InMs(5), Naming::Made, "maxlen 7");
     }

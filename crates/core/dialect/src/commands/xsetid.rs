@@ -1,6 +1,6 @@
 //! XSETID: sets the last id of a stream.
 
-use streams::command::Command;
+use streams::command::{Command, StreamCommand};
 
 use crate::protocol::arguments::{Args, id, integer, is_word};
 use crate::protocol::error::SyntaxError;
@@ -37,7 +37,12 @@ pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     match options {
         [] => {
             let key = args[1].clone();
-            Ok(Command::SetId { key, last_id, entries_added, max_deleted_id })
+            Ok(Command::Stream(StreamCommand::SetId {
+                key,
+                last_id,
+                entries_added,
+                max_deleted_id,
+            }))
         }
         _ => Err(SyntaxError::Syntax),
     }
@@ -52,11 +57,13 @@ mod tests {
 
     #[test]
     fn counters_are_optional() {
-        let set_id = |entries_added, max_deleted_id| Command::SetId {
-            key: "s".into(),
-            last_id: EntryId::new(9, 9),
-            entries_added,
-            max_deleted_id,
+        let set_id = |entries_added, max_deleted_id| {
+            Command::Stream(StreamCommand::SetId {
+                key: "s".into(),
+                last_id: EntryId::new(9, 9),
+                entries_added,
+                max_deleted_id,
+            })
         };
         assert_eq!(parse(&args("XSETID s 9-9")), Ok(set_id(None, None)));
         let both = "XSETID s 9-9 maxdeletedid 5-1 ENTRIESADDED 9";

@@ -1,7 +1,7 @@
 //! XTRIM, and the trimming options that XADD also has.
 
 use bytes::Bytes;
-use streams::command::{Command, Keep, References, Trim};
+use streams::command::{Command, Keep, References, StreamCommand, Trim};
 
 use super::xdelex::references;
 use crate::protocol::arguments::{Args, id, integer, is_word};
@@ -22,7 +22,7 @@ pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
         at += options.take(&args[at..])?.ok_or(SyntaxError::Syntax)?;
     }
     let trim = options.finish(Some(SyntaxError::TrimMissing))?.ok_or(SyntaxError::TrimMissing)?;
-    Ok(Command::Trim { key: args[1].clone(), trim })
+    Ok(Command::Stream(StreamCommand::Trim { key: args[1].clone(), trim }))
 }
 
 /// The options MAXLEN, MINID and LIMIT, and one of KEEPREF, DELREF and ACKED.
@@ -99,7 +99,8 @@ mod tests {
     use crate::protocol::arguments::args;
 
     fn check(line: &str, expected: Result<Trim, SyntaxError>) {
-        let expected = expected.map(|trim| Command::Trim { key: "s".into(), trim });
+        let expected =
+            expected.map(|trim| Command::Stream(StreamCommand::Trim { key: "s".into(), trim }));
         assert_eq!(parse(&args(line)), expected, "{line}");
     }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use streams::collection::CollectionType::SortedSet;
 use streams::collection::{Change, Edge, End, MemberRange, Reading, Score, Shown, StoreRange};
-use streams::command::Command;
+use streams::command::{CollectionCommand, Command};
 use streams::query::Query;
 
 use super::collection::{command, query};
@@ -116,7 +116,14 @@ pub(crate) fn store(args: Args<'_>) -> Result<Command, SyntaxError> {
         return Err(SyntaxError::Syntax);
     };
     let target = args[1].clone();
-    Ok(Command::StoreRange(Box::new(StoreRange { source, target, range, from, skipped, count })))
+    Ok(Command::Collection(CollectionCommand::StoreRange(Box::new(StoreRange {
+        source,
+        target,
+        range,
+        from,
+        skipped,
+        count,
+    }))))
 }
 
 pub(crate) fn by_score(args: Args<'_>) -> Result<Query, SyntaxError> {

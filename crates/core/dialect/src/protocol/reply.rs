@@ -7,7 +7,7 @@ use bytes::Bytes;
 use resp::Writer;
 use streams::Texts;
 use streams::collection::Change;
-use streams::command::Command;
+use streams::command::{CollectionCommand, Command, DeliveryCommand};
 use streams::list::ListChange;
 use streams::policy::Redriven;
 use streams::reply::{
@@ -36,10 +36,11 @@ impl ReplyForm {
     /// The form of the reply to a command.
     pub fn of(command: &Command) -> Self {
         match command {
-            Command::ReadGroup(_)
-            | Command::Collection { change: Change::List(ListChange::Pop { .. }), .. } => {
-                Self::NullArray
-            }
+            Command::Delivery(DeliveryCommand::Read(_))
+            | Command::Collection(CollectionCommand::Change {
+                change: Change::List(ListChange::Pop { .. }),
+                ..
+            }) => Self::NullArray,
             _ => Self::NullString,
         }
     }

@@ -77,8 +77,9 @@ impl AddOptions {
 impl Add {
     /// See [`AddOptions::for_joining`].
     pub fn options_for_joining(&self) -> Option<AddOptions> {
-        let Self { key: _, fields: _, id, must_exist, trim, producer } = self;
+        let Self { key: _, fields: _, id, must_exist, last_id, trim, producer } = self;
         AddOptions::for_joining(*id, *must_exist, *trim, producer.clone())
+            .filter(|_| last_id.is_none())
     }
 }
 

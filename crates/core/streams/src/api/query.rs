@@ -17,16 +17,14 @@ pub enum Query {
     /// XLEN.
     Length { key: Bytes },
     /// XRANGE, XREVRANGE. Both ends are included; the range is empty if `start > end`.
-    Range { key: Bytes, start: EntryId, end: EntryId, count: Option<u64>, reverse: bool },
-    /// Reads a range of entries, like `Range`. If an id above `trimmed_up_to` was trimmed, the reply is instead
-    /// `Reply::Ids` with the greatest trimmed id.
-    RangeUnlessTrimmed {
+    Range {
         key: Bytes,
         start: EntryId,
         end: EntryId,
         count: Option<u64>,
         reverse: bool,
-        trimmed_up_to: EntryId,
+        /// If a greater id was trimmed, the reply is instead `Reply::Ids` with the greatest trimmed id.
+        trimmed_up_to: Option<EntryId>,
     },
     /// The next entries of a [long range](super::reply::Reply::LongRange); none if they are gone.
     RangeRest(RangeRest),

@@ -135,6 +135,8 @@ pub enum Behaviour {
     /// The grace period after an outage aborts no transaction that watches the stream. Under earlier rules, that
     /// depends on the next command.
     OutageKeepsWatches,
+    /// XADD with IFLAST has the same costs as without. Under earlier rules a script doesn't pay for its trim.
+    UniformAppendCosts,
 }
 
 impl Behaviour {
@@ -187,7 +189,8 @@ impl Behaviour {
             | Self::SparseAckedTrims
             | Self::SeekSkipsBlocked
             | Self::SharedSingleIds
-            | Self::OutageKeepsWatches => Rules::V16,
+            | Self::OutageKeepsWatches
+            | Self::UniformAppendCosts => Rules::V16,
         }
     }
 }

@@ -12,10 +12,10 @@ use super::add_all::other_form;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    /// XADD with IFLAST: adds the entry only if the stream's last id is `expected`; that of a missing
-    /// stream is 0-0. An entry that its producer added before gets its id again, whatever the last id
-    /// is.
-    pub(super) fn add_if_last(&mut self, expected: EntryId, add: &Add) -> Outcome {
+    /// XADD. With IFLAST, an entry that its producer added before gets its id again, whatever the last id is.
+    pub(super) fn add_if_last(&mut self, add: &Add) -> Outcome {
+        let Some(expected) = add.last_id else { return self.add(add) };
+        self.state.load_key(self.blocks, &add.key)?;
         let last_id = self.last_id(&add.key);
         if last_id == expected {
             return self.add(add);

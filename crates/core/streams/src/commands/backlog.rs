@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::command::{Command, Stamp};
+use crate::api::command::{Command, ScheduleCommand, SettlementCommand, Stamp};
 use crate::api::error::Refusal;
 use crate::api::schedule::{Naming, Schedule};
 use crate::api::scripting::Effect;
@@ -63,8 +63,10 @@ impl State {
     pub(crate) fn acknowledged_by<'a>(&self, command: &'a Command) -> Acknowledged<'a> {
         let mut all = Acknowledged::new();
         for step in command.with_steps() {
-            if let Command::Ack { key, group: name, ids }
-            | Command::AckDelete { key, group: name, ids, .. } = step
+            if let Command::Settlement(SettlementCommand::Ack { key, group: name, ids })
+            | Command::Settlement(SettlementCommand::AckDelete {
+                key, group: name, ids, ..
+            }) = step
                 && let Some(group) = self.loaded(key).and_then(|stream| stream.groups.get(name))
             {
                 let counts =
@@ -77,13 +79,14 @@ impl State {
 
     pub(super) fn is_repeated(&self, stream: &Stream, append: &Command, now_ms: u64) -> bool {
         let producer = match append {
-            Command::Add(add) | Command::AddIfLast { add, .. } => add.producer.clone(),
+            Command::Add(add) => add.producer.clone(),
             Command::AddAll(all) => {
                 all.producer.as_ref().map(|it| for_count(it, all.entries.len()))
             }
-            Command::Schedule(Schedule { naming: Naming::Request(name), .. }) => {
-                Some(request(name))
-            }
+            Command::Schedule(ScheduleCommand::Add(Schedule {
+                naming: Naming::Request(name),
+                ..
+            })) => Some(request(name)),
             _ => None,
         };
         let window = stream.idempotence.window(&self.settings);

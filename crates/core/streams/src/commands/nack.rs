@@ -12,9 +12,7 @@ use super::context::{ApplyContext, Outcome};
 use super::dead_letter::{Cause, GivenUp};
 
 impl ApplyContext<'_> {
-    /// Applies XNACK. `delay_ms` is how long a group with a policy waits before it delivers the entries
-    /// again, instead of the delay that the policy names.
-    pub(super) fn nack(&mut self, nack: &Nack, delay_ms: Option<u64>) -> Outcome {
+    pub(super) fn nack(&mut self, nack: &Nack) -> Outcome {
         let blocks = self.blocks;
         let now_ms = self.now_ms;
         let rules = self.state.rules;
@@ -22,7 +20,7 @@ impl ApplyContext<'_> {
         let stream = self.state.stream_mut(&nack.key)?.ok_or_else(refusal)?;
         let group = stream.groups.get(&nack.group).ok_or_else(refusal)?;
         let policy = group.meta.policy.clone();
-        if policy.is_none() && delay_ms.is_some() {
+        if policy.is_none() && nack.delay_ms.is_some() {
             return Err(Refusal::NoPolicy.into());
         }
         let gives_up = group.dead_letter_key().is_some();
@@ -52,7 +50,7 @@ impl ApplyContext<'_> {
                         NackMode::Fail => policy.delay_ms(*id, deliveries),
                         NackMode::Silent | NackMode::Fatal => 0,
                     };
-                    let due_ms = now_ms.saturating_add(delay_ms.unwrap_or(step_ms));
+                    let due_ms = now_ms.saturating_add(nack.delay_ms.unwrap_or(step_ms));
                     if nack.mode == NackMode::Silent || deliveries < before {
                         group.release_uncounted(rules, now_ms, due_ms, *id, deliveries);
                     } else {

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use crate::api::command::demands::{Demand, Member};
-use crate::api::command::{Command, ReadFrom, ReadGroup, Stamp};
+use crate::api::command::{Command, DeliveryCommand, ReadFrom, ReadGroup, ScheduleCommand, Stamp};
 use crate::api::error::{Fault, Refusal};
 use crate::api::restriction::{Intake, Restriction};
 use crate::data::blocks::block::Blocks;
@@ -85,8 +85,12 @@ impl State {
     pub(crate) fn check_intake(&self, stamp: Stamp, command: &Command) -> Option<Refusal> {
         let restriction = self.running.restriction.as_ref()?;
         let is_starved = match command {
-            Command::ReadGroup(read) => is_starved(self.as_of(stamp), read, restriction),
-            Command::Fetch(fetch) => is_starved(self.as_of(stamp), &fetch.as_read(), restriction),
+            Command::Delivery(DeliveryCommand::Read(read)) => {
+                is_starved(self.as_of(stamp), read, restriction)
+            }
+            Command::Delivery(DeliveryCommand::Fetch(fetch)) => {
+                is_starved(self.as_of(stamp), &fetch.as_read(), restriction)
+            }
             _ => false,
         };
         is_starved.then_some(Refusal::OutOfMemory(restriction.node))
@@ -108,7 +112,7 @@ impl State {
         key: &Bytes,
     ) -> Result<bool, Fault> {
         let Some(stream) = view.find_stream(key) else { return Ok(false) };
-        if let Command::Schedule(schedule) = command
+        if let Command::Schedule(ScheduleCommand::Add(schedule)) = command
             && let Some((timetable, name)) = stream.timetable.as_ref().zip(schedule.naming.name())
             && timetable.has_given_name(blocks, name)?
         {

@@ -19,13 +19,16 @@ use super::context::{ApplyContext, Outcome};
 use super::trim::Trimming;
 
 impl ApplyContext<'_> {
-    pub(super) fn set_retention(
+    pub(super) fn configure(
         &mut self,
         key: &Bytes,
-        changes: Retention,
+        changes: Option<Retention>,
         duration_ms: Option<u64>,
         ids_max: Option<u64>,
     ) -> Outcome {
+        let Some(changes) = changes else {
+            return self.configure_producers(key, duration_ms, ids_max);
+        };
         let now_ms = self.now_ms;
         let stream = self.state.stream_mut(key)?.ok_or(Refusal::NoKey)?;
         let times = times_around(now_ms);

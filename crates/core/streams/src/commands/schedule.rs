@@ -240,6 +240,7 @@ impl ApplyContext<'_> {
                 .as_ref()
                 .filter(|_| record.guard == Guard::Request)
                 .map(request),
+            last_id: None,
         };
         // Bounds the bytes that the steps of many streams append in one log entry.
         self.state.running.copied_bytes += record.fields_bytes() as u64;

@@ -120,6 +120,7 @@ fn read_producer(from: &mut Decoder, form: u8) -> Result<Producer, Fault> {
     Producer::new(from.bytes()?, from.bytes()?).read_rest(from, form)
 }
 
+/// IFLAST is not included: it precedes the tag of the command.
 impl Encoded for Add {
     fn put(&self, to: &mut impl Put) {
         to.put_bytes(&self.key);
@@ -158,7 +159,7 @@ impl Encoded for Add {
         let fields = read_fields(from)?;
         let must_exist = from.bool()?;
         let trim = Encoded::read(from)?;
-        Ok(Add { key, id, fields, must_exist, trim, producer })
+        Ok(Add { key, id, fields, must_exist, trim, producer, last_id: None })
     }
 }
 
@@ -248,11 +249,11 @@ impl Encoded for Trim {
     }
 }
 
-pub(super) fn put_nack(to: &mut impl Put, nack: &Nack, delay_ms: Option<u64>) {
+pub(super) fn put_nack(to: &mut impl Put, nack: &Nack) {
     if !nack.reason.is_empty() {
         to.put_tagged(Tag::NackWithReason, &[&nack.reason]);
-        to.put_option(delay_ms, Put::put_number);
-    } else if let Some(delay_ms) = delay_ms {
+        to.put_option(nack.delay_ms, Put::put_number);
+    } else if let Some(delay_ms) = nack.delay_ms {
         to.put_tag(Tag::NackFor);
         to.put_number(delay_ms);
     }
@@ -272,6 +273,7 @@ pub(super) fn read_nack(from: &mut Decoder) -> Result<Nack, Fault> {
         deliveries: from.option(Decoder::number)?,
         force: from.bool()?,
         reason: Bytes::new(),
+        delay_ms: None,
     })
 }
 

@@ -2,7 +2,10 @@
 
 use bytes::Bytes;
 
-use crate::api::command::{Add, Command, Nack, Receiver, Step, Transaction};
+use crate::api::command::{
+    Add, CollectionCommand, Command, DeliveryCommand, GroupCommand, KeyCommand, Nack, Receiver,
+    ScheduleCommand, SettlementCommand, ShardCommand, Step, StreamCommand, Transaction,
+};
 use crate::api::error::Fault;
 use crate::api::policy::{Policy, PolicyPatch, ReleasedPatch};
 use crate::api::query::Query;
@@ -46,114 +49,160 @@ impl Command {
 
 tagged! {
     Command by Tag {
-        Ack { key, group, ids },
-        AckDelete { key, group, ids, references },
-        Add(add),
         AddAll(add),
-        AutoClaim(claim),
-        Claim(claim),
-        ClampTimes,
-        Collection { key, change },
-        ConfigureProducers { key, duration_ms, ids_max },
-        ConsumerCreate { key, group, consumer },
-        ConsumerDelete { key, group, consumer },
-        Copy { key, to, replace },
-        CronsDue { key, times },
         Damaged,
-        DeleteEntries { key, ids },
-        DeleteEntriesWith { key, ids, references },
-        DeleteIdle { key },
-        DeleteKeys { keys },
-        Expire { key, time, condition },
-        ExpireDue,
-        ExpireIds { key },
-        Extend { key, group, consumer, ids },
-        Flush,
-        GroupCreate { key, group, start, make_stream, entries_read },
-        GroupDestroy { key, group },
-        GroupDue { key, group, ids },
-        GroupEnsure { key, group, start, policy },
-        GroupSetId { key, group, start, entries_read },
-        LowerClock,
         Misplaced,
-        MoveItem(request),
-        StoreRange(request),
-        Pause { key, group, pause },
-        Persist { key },
-        Redrive { key, ids, add_missing },
-        RedriveRange(range),
-        Rename { key, to, only_new },
-        Restore { attempt, piece },
-        Retain { key, retention, from },
-        Schedule(schedule),
-        ScheduleDue { key },
-        SetDefaults(defaults),
-        SetId { key, last_id, entries_added, max_deleted_id },
-        SetPolicy { key, group, policy },
-        SetRetention { key, changes, duration_ms, ids_max },
-        Settle { key, group, settlements },
-        Split { number, step },
         String(command),
         Transaction(transaction),
-        Trim { key, trim },
-        Unschedule { key, name },
         Void,
-        Watch { keys },
-        WriteOff(lost),
+    }
+    in Schedule(ScheduleCommand) {
+        Schedule => Add(schedule),
+        Unschedule => Remove { key, name },
+    }
+    in Stream(StreamCommand) {
+        DeleteIdle => DeleteIdle { key },
+        ExpireIds => ExpireIds { key },
+        Retain => Retain { key, retention, from },
+        SetId => SetId { key, last_id, entries_added, max_deleted_id },
+        Trim => Trim { key, trim },
+    }
+    in Group(GroupCommand) {
+        ConsumerCreate => CreateConsumer { key, group, consumer },
+        ConsumerDelete => DeleteConsumer { key, group, consumer },
+        GroupCreate => Create { key, group, start, make_stream, entries_read },
+        GroupDestroy => Destroy { key, group },
+        GroupDue => Due { key, group, ids },
+        GroupEnsure => Ensure { key, group, start, policy },
+        GroupSetId => SetId { key, group, start, entries_read },
+        Pause => Pause { key, group, pause },
+        SetPolicy => SetPolicy { key, group, policy },
+    }
+    in Delivery(DeliveryCommand) {
+        AutoClaim => AutoClaim(claim),
+        Claim => Claim(claim),
+    }
+    in Settlement(SettlementCommand) {
+        Ack => Ack { key, group, ids },
+        AckDelete => AckDelete { key, group, ids, references },
+        Extend => Extend { key, group, consumer, ids },
+        Redrive => Redrive { key, ids, add_missing },
+        RedriveRange => RedriveRange(range),
+        Settle => Settle { key, group, settlements },
+    }
+    in Collection(CollectionCommand) {
+        Collection => Change { key, change },
+        MoveItem => MoveItem(request),
+        StoreRange => StoreRange(request),
+    }
+    in Key(KeyCommand) {
+        Copy => Copy { key, to, replace },
+        DeleteKeys => Delete { keys },
+        Expire => Expire { key, time, condition },
+        Persist => Persist { key },
+        Rename => Rename { key, to, only_new },
+        Restore => Restore { attempt, piece },
+        Watch => Watch { keys },
+    }
+    in Shard(ShardCommand) {
+        ClampTimes => ClampTimes,
+        ExpireDue => ExpireDue,
+        Flush => Flush,
+        LowerClock => LowerClock,
+        SetDefaults => SetDefaults(defaults),
+        Split => Split { number, step },
+        WriteOff => WriteOff(lost),
     }
     put(to) {
         Self::AddEach(appends) => put_appends(to, appends),
-        Self::AddIfLast { last_id, add } => {
-            to.put_tag(Tag::AddIfLast);
-            to.put_id(*last_id);
+        Self::Add(add) => {
+            if let Some(last_id) = add.last_id {
+                to.put_tag(Tag::AddIfLast);
+                to.put_id(last_id);
+            }
             to.put_tag(Tag::Add);
             add.put(to);
         },
-        Self::Fetch(fetch) => put_fetch(to, fetch),
-        Self::Nack(nack) => put_nack(to, nack, None),
-        Self::NackFor { nack, delay_ms } => put_nack(to, nack, Some(*delay_ms)),
-        Self::ReadGroup(read) => put_tagged_read(to, read, READ_TAGS),
+        Self::Schedule(ScheduleCommand::Due { key, times }) => {
+            to.put_tagged(if times.is_empty() { Tag::ScheduleDue } else { Tag::CronsDue }, &[key]);
+            if !times.is_empty() {
+                times.put(to);
+            }
+        },
+        Self::Stream(StreamCommand::Configure { key, retention, duration_ms, ids_max }) => {
+            to.put_tagged(retention.map_or(Tag::ConfigureProducers, |_| Tag::SetRetention), &[key]);
+            retention.iter().for_each(|retention| retention.put(to));
+            duration_ms.put(to);
+            ids_max.put(to);
+        },
+        Self::Stream(StreamCommand::DeleteEntries { key, ids, references }) => {
+            to.put_tagged(references.map_or(Tag::DeleteEntries, |_| Tag::DeleteEntriesWith), &[key]);
+            ids.put(to);
+            references.iter().for_each(|references| references.put(to));
+        },
+        Self::Delivery(DeliveryCommand::Fetch(fetch)) => put_fetch(to, fetch),
+        Self::Settlement(SettlementCommand::Nack(nack)) => put_nack(to, nack),
+        Self::Delivery(DeliveryCommand::Read(read)) => put_tagged_read(to, read, READ_TAGS),
         Self::Script(script) => put_script(to, script),
-        Self::SetSettings(settings) => {
+        Self::Shard(ShardCommand::SetSettings(settings)) => {
             let limits = settings.value_limits;
             to.put_tag(if limits.is_some() { Tag::SetSettingsWithLimits } else { Tag::SetSettings });
             settings.put(to);
             limits.iter().for_each(|limits| limits.put(to));
         },
-        Self::UpdatePolicy { key, group, patch } => put_policy_update(to, key, group, patch),
+        Self::Group(GroupCommand::UpdatePolicy { key, group, patch }) => {
+            put_policy_update(to, key, group, patch)
+        },
     }
     read(from) {
+        Tag::Add => Self::Add(Add::read(from)?),
+        Tag::ScheduleDue => read_due(from, false)?,
+        Tag::CronsDue => read_due(from, true)?,
+        Tag::ConfigureProducers => read_configuration(from, false)?,
+        Tag::SetRetention => read_configuration(from, true)?,
+        Tag::DeleteEntries => read_deletion(from, false)?,
+        Tag::DeleteEntriesWith => read_deletion(from, true)?,
         Tag::AddEach => Self::AddEach(read_appends(from)?),
         Tag::AddEachWithOptions => Self::AddEach(read_appends_with_options(from)?),
         Tag::AddIfLast => {
             let last_id = from.id()?;
             from.expect_tag(Tag::Add)?;
-            Self::AddIfLast { last_id, add: Add::read(from)? }
+            Self::Add(Add { last_id: Some(last_id), ..Add::read(from)? })
         },
-        Tag::Fetch => Self::Fetch(read_fetch(from, |_| Ok(Receiver::OwnReply))?),
-        Tag::FetchDeferring => Self::Fetch(read_fetch(from, |_| Ok(Receiver::SharedReply))?),
-        Tag::FetchInCall => Self::Fetch(read_fetch(from, read_call)?),
-        Tag::SetSettings => Self::SetSettings(Encoded::read(from)?),
+        Tag::Fetch => {
+            Self::Delivery(DeliveryCommand::Fetch(read_fetch(from, |_| Ok(Receiver::OwnReply))?))
+        },
+        Tag::FetchDeferring => {
+            Self::Delivery(DeliveryCommand::Fetch(read_fetch(from, |_| Ok(Receiver::SharedReply))?))
+        },
+        Tag::FetchInCall => Self::Delivery(DeliveryCommand::Fetch(read_fetch(from, read_call)?)),
+        Tag::SetSettings => Self::Shard(ShardCommand::SetSettings(Encoded::read(from)?)),
         Tag::SetSettingsWithLimits => {
             let settings = ShardSettings::read(from)?;
-            Self::SetSettings(ShardSettings { value_limits: Some(Encoded::read(from)?), ..settings })
+            Self::Shard(ShardCommand::SetSettings(ShardSettings { value_limits: Some(Encoded::read(from)?), ..settings }))
         },
-        Tag::Nack => Self::Nack(read_nack(from)?),
+        Tag::Nack => Self::Settlement(SettlementCommand::Nack(read_nack(from)?)),
         Tag::NackFor => {
             let delay_ms = from.number()?;
             from.expect_tag(Tag::Nack)?;
-            Self::NackFor { nack: read_nack(from)?, delay_ms }
+            Self::Settlement(SettlementCommand::Nack(Nack { delay_ms: Some(delay_ms), ..read_nack(from)? }))
         },
         Tag::NackWithReason => {
             let reason = from.bytes()?;
             let delay_ms = from.option(Decoder::number)?;
             from.expect_tag(Tag::Nack)?;
-            Nack { reason, ..read_nack(from)? }.with_delay(delay_ms)
+            Self::Settlement(SettlementCommand::Nack(Nack { reason, delay_ms, ..read_nack(from)? }))
         },
-        Tag::ReadGroup => Self::ReadGroup(read_group_read(from)?),
-        Tag::ReadGroupLimited => Self::ReadGroup(read_limited_group_read(from)?),
-        Tag::ReadGroupDeferring => Self::ReadGroup(read_deferring_group_read(from)?),
-        Tag::ReadGroupInCall => Self::ReadGroup(read_group_read_in_call(from)?),
+        Tag::ReadGroup => Self::Delivery(DeliveryCommand::Read(read_group_read(from)?)),
+        Tag::ReadGroupLimited => {
+            Self::Delivery(DeliveryCommand::Read(read_limited_group_read(from)?))
+        },
+        Tag::ReadGroupDeferring => {
+            Self::Delivery(DeliveryCommand::Read(read_deferring_group_read(from)?))
+        },
+        Tag::ReadGroupInCall => {
+            Self::Delivery(DeliveryCommand::Read(read_group_read_in_call(from)?))
+        },
         Tag::Script => Self::Script(read_script(from, Edition::First)?),
         Tag::ScriptSecondEdition => Self::Script(read_script(from, Edition::Second)?),
         Tag::ScriptThirdEdition => Self::Script(read_script(from, Edition::Third)?),
@@ -163,11 +212,11 @@ tagged! {
         Tag::UpdatePolicy => read_released_update(from, ReleasedPatch::Basic)?,
         Tag::UpdatePolicyWithControls => read_released_update(from, ReleasedPatch::WithControls)?,
         Tag::UpdatePolicyWithQuotas => read_released_update(from, ReleasedPatch::WithQuotas)?,
-        Tag::PatchPolicy => Self::UpdatePolicy {
+        Tag::PatchPolicy => Self::Group(GroupCommand::UpdatePolicy {
             key: from.bytes()?,
             group: from.bytes()?,
             patch: Box::new(read_patch(from)?),
-        },
+        }),
     }
 }
 
@@ -222,5 +271,28 @@ fn read_released_update(from: &mut Decoder, form: ReleasedPatch) -> Result<Comma
     if *patch.values() != values {
         return Err(from.damaged("a value for an option that is kept"));
     }
-    Ok(Command::UpdatePolicy { key, group, patch })
+    Ok(Command::Group(GroupCommand::UpdatePolicy { key, group, patch }))
+}
+
+fn read_due(from: &mut Decoder, has_times: bool) -> Result<Command, Fault> {
+    let key = from.bytes()?;
+    let times: Vec<_> = if has_times { Encoded::read(from)? } else { Vec::new() };
+    Ok(Command::Schedule(ScheduleCommand::Due { key, times }))
+}
+
+fn read_configuration(from: &mut Decoder, has_retention: bool) -> Result<Command, Fault> {
+    Ok(Command::Stream(StreamCommand::Configure {
+        key: from.bytes()?,
+        retention: has_retention.then(|| Encoded::read(from)).transpose()?,
+        duration_ms: Encoded::read(from)?,
+        ids_max: Encoded::read(from)?,
+    }))
+}
+
+fn read_deletion(from: &mut Decoder, has_references: bool) -> Result<Command, Fault> {
+    Ok(Command::Stream(StreamCommand::DeleteEntries {
+        key: from.bytes()?,
+        ids: Encoded::read(from)?,
+        references: has_references.then(|| Encoded::read(from)).transpose()?,
+    }))
 }

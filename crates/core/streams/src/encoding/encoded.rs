@@ -64,7 +64,7 @@ macro_rules! numbered {
 }
 
 /// Encodes an enum as the tag that has the name of the variant, followed by the variant's fields in
-/// the listed order.
+/// the listed order. The variants of an inner enum are listed under `in`, each with its tag.
 ///
 /// Variants that have several forms are not listed. They have match arms under `put`, which write the
 /// tag themselves, and their tags have arms under `read`. A missing variant or tag doesn't compile.
@@ -73,6 +73,9 @@ macro_rules! tagged {
         $name:ident $(<$item:ident>)? by $tags:ident {
             $($variant:ident $(($inner:ident))? $({ $($field:ident),* })?,)*
         }
+        $(in $family:ident($of:ident) {
+            $($member_tag:ident => $member:ident $(($content:ident))? $({ $($part:ident),* })?,)*
+        })*
         $(
             put($to:ident) { $($value:pat => $put:expr,)* }
             read($from:ident) { $($tag:pat => $read:expr,)* }
@@ -86,6 +89,11 @@ macro_rules! tagged {
                         $($inner.put(to);)?
                         $($($field.put(to);)*)?
                     })*
+                    $($(Self::$family($of::$member $(($content))? $({ $($part),* })?) => {
+                        to.put_tag($tags::$member_tag);
+                        $($content.put(to);)?
+                        $($($part.put(to);)*)?
+                    })*)*
                     $($($value => {
                         let $to = to;
                         $put
@@ -100,6 +108,11 @@ macro_rules! tagged {
                         $($(let $field = Encoded::read(from)?;)*)?
                         Self::$variant $(($inner))? $({ $($field),* })?
                     })*
+                    $($($tags::$member_tag => {
+                        $(let $content = Encoded::read(from)?;)?
+                        $($(let $part = Encoded::read(from)?;)*)?
+                        Self::$family($of::$member $(($content))? $({ $($part),* })?)
+                    })*)*
                     $($($tag => {
                         let $from = from;
                         $read

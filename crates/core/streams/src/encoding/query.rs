@@ -62,9 +62,7 @@ tagged! {
         PendingRange { key, group, min_idle_ms, start, end, count, consumer },
         PendingSummary { key, group },
         Policy { key, group },
-        Range { key, start, end, count, reverse },
         RangeRest(rest),
-        RangeUnlessTrimmed { key, start, end, count, reverse, trimmed_up_to },
         Reasons { key, group, start, end },
         Scheduled { key, after, count },
         Stream { key },
@@ -79,6 +77,14 @@ tagged! {
             let tag = if *lists_largest { Tag::HoldsWithLargest } else { Tag::Holds };
             to.put_tagged(tag, &[key, group]);
             to.put_number(*keys_max);
+        },
+        Self::Range { key, start, end, count, reverse, trimmed_up_to } => {
+            to.put_tagged(trimmed_up_to.map_or(Tag::Range, |_| Tag::RangeUnlessTrimmed), &[key]);
+            to.put_id(*start);
+            to.put_id(*end);
+            count.put(to);
+            to.put_bool(*reverse);
+            trimmed_up_to.iter().for_each(|id| to.put_id(*id));
         },
         Self::Read { count, limits, streams } => {
             let is_plain = *limits == ReadLimits::default();
@@ -100,6 +106,8 @@ tagged! {
     read(from) {
         Tag::Holds => read_holds(from, false)?,
         Tag::HoldsWithLargest => read_holds(from, true)?,
+        Tag::Range => read_range(from, false)?,
+        Tag::RangeUnlessTrimmed => read_range(from, true)?,
         Tag::Read => Self::Read {
             count: from.number()?,
             streams: Encoded::read(from)?,
@@ -137,6 +145,17 @@ numbered! {
         4 => Frequency,
         5 => Bytes,
     }
+}
+
+fn read_range(from: &mut Decoder, has_condition: bool) -> Result<Query, Fault> {
+    Ok(Query::Range {
+        key: from.bytes()?,
+        start: from.id()?,
+        end: from.id()?,
+        count: Encoded::read(from)?,
+        reverse: from.bool()?,
+        trimmed_up_to: has_condition.then(|| from.id()).transpose()?,
+    })
 }
 
 fn read_holds(from: &mut Decoder, lists_largest: bool) -> Result<Query, Fault> {

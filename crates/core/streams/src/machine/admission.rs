@@ -11,8 +11,9 @@ use base::NodeId;
 use bytes::Bytes;
 
 use super::growth::{GROUP_BYTES, ITEM_BYTES, KEY_BYTES};
-use crate::api::command::Command;
+use crate::api::command::costs::Adds;
 use crate::api::command::demands::{Demand, Member};
+use crate::api::command::{Command, GroupCommand, KeyCommand};
 use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX, READ_ENTRIES_MAX, REQUEST_ID_BYTES};
 use crate::api::memory::MemoryLevel::{self, Full, HalfReserve, Overdrawn, Short};
 use crate::api::memory::{MemoryKind, NodeMemory};
@@ -72,7 +73,7 @@ impl State {
     /// The memory of the evicted streams that a command loads. This memory never causes a refusal, since a
     /// refused command loads the streams too.
     fn loaded_bytes(&self, command: &Command) -> u64 {
-        if self.evicted_count() == 0 || matches!(command, Command::DeleteKeys { .. }) {
+        if self.evicted_count() == 0 || matches!(command, Command::Key(KeyCommand::Delete { .. })) {
             return 0;
         }
         let unloaded = command.keys().filter(|key| self.loaded_number(key).is_none());
@@ -126,10 +127,7 @@ impl<'a> Judge<'a> {
 
     fn step(&mut self, step: &Command) {
         let state = self.state;
-        let bytes_per_key = LazyCell::new(|| match step {
-            Command::String(_) => state.added_bytes(step).div_ceil(step.keys().count() as u64),
-            _ => state.added_bytes(step),
-        });
+        let bytes_per_key = LazyCell::new(|| state.added_bytes(step));
         step.visit_demands(|demand| match demand {
             Demand::Data(key) => self.data(key, *bytes_per_key, self.ceiling_of_command(step, key)),
             Demand::Group { key, group } => {
@@ -170,19 +168,25 @@ impl<'a> Judge<'a> {
 
     /// The level from which a command is refused; `None` if that depends on whether its key is new or large.
     fn ceiling_of_command(&self, command: &Command, key: &[u8]) -> Option<MemoryLevel> {
-        match command {
+        match command.costs().adds {
             // The backup may be that of a cluster which had reached the first threshold.
-            Command::Restore { .. } => Some(HalfReserve),
-            // These add to other keys than their own.
-            Command::Redrive { .. } | Command::RedriveRange(_) => Some(Short),
-            Command::SetPolicy { .. } | Command::UpdatePolicy { .. } | Command::Pause { .. } => {
-                Some(self.ceiling_for_workers(key))
-            }
-            Command::SetRetention { .. } => Some(Overdrawn),
-            Command::ScheduleDue { .. } | Command::CronsDue { .. } => {
+            Adds::Piece(_) => Some(HalfReserve),
+            // A redrive adds to other keys than its own.
+            Adds::Redriven => Some(Short),
+            Adds::Policy(_) => Some(self.ceiling_for_workers(key)),
+            Adds::Retention(_) => Some(Overdrawn),
+            Adds::DueEntries => {
                 (self.large_kind(key) == Some(MemoryKind::Schedules)).then_some(Full)
             }
-            _ => None,
+            Adds::Nothing
+            | Adds::Arguments
+            | Adds::Group { .. }
+            | Adds::Consumer(_)
+            | Adds::Delivered(_)
+            | Adds::Strings(_)
+            | Adds::Elements(..)
+            | Adds::MovedElements(_)
+            | Adds::Copy { .. } => None,
         }
     }
 
@@ -259,7 +263,9 @@ impl<'a> Judge<'a> {
             return;
         }
         let ceiling = match (self.large_kind(key), command) {
-            (Some(MemoryKind::Consumers), Command::ConsumerCreate { .. }) => Short,
+            (Some(MemoryKind::Consumers), Command::Group(GroupCommand::CreateConsumer { .. })) => {
+                Short
+            }
             (Some(MemoryKind::Consumers), _) => HalfReserve,
             _ => self.ceiling_for_workers(key),
         };

@@ -1,6 +1,6 @@
 //! Applying commands, answering queries, and the state's other entry points for the node.
 
-use crate::api::command::{Command, ReadGroup, Stamp};
+use crate::api::command::{Command, ReadGroup, ShardCommand, Stamp};
 use crate::api::dialect::Dialect;
 use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
@@ -129,7 +129,7 @@ impl State {
         } else if let Command::Script(script) = command {
             applied = Compound::new(self, dialect, blocks, stamp, command, applied.events)
                 .run_alone(script)?;
-        } else if let Command::Split { number, step } = command {
+        } else if let Command::Shard(ShardCommand::Split { number, step }) = command {
             self.split(blocks, *number, *step)?;
         }
         self.check_loaded()?;

@@ -3,28 +3,23 @@
 
 use base::EntryId;
 
-use crate::api::collection::{Change, CollectionType, End};
-use crate::api::command::{Add, Command, ReadGroup, References, Step, Trim};
+use crate::api::command::costs::CallSteps;
+use crate::api::command::{DeliveryCommand, ReadGroup, References, Step, Trim};
 use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX};
-use crate::api::list::ListChange;
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::reply_size::ITEM_BYTES;
 use crate::api::string::StringCommand;
+use crate::data::groups::group::Group;
 use crate::data::reading::range::entries_max;
 use crate::data::stream::Stream;
 use crate::data::values::collection::size;
 use crate::queries::info::NODES_BLOCKS_PAGED_MAX;
 use crate::shard::state::State;
 
-/// The steps charged for putting an element into a collection, which moves its neighbours in three indexes.
-const PUT_STEPS: usize = 100;
 /// The steps charged for removing an element, or for delivering, claiming, acknowledging or deleting an entry.
 pub(super) const CHANGE_STEPS: usize = 60;
-/// The steps charged for finding an element by name in a collection too large for the processor's caches.
-/// Undoing the element's change takes as long again.
-const UNCACHED_STEPS: usize = 250;
-const CACHED_ELEMENTS_MAX: usize = 32_768;
+
 /// The steps charged for each name or value that a read of a collection returns. Each is copied twice on its
 /// way into the script.
 const RETURN_STEPS: usize = 8;
@@ -47,137 +42,106 @@ impl State {
     /// The extra steps charged to a script for a call, as far as they are known before the call runs. A
     /// call that is too costly then doesn't even begin.
     pub(super) fn steps_before(&self, step: &Step) -> usize {
-        let of_key = |key, steps: &dyn Fn(&Stream) -> usize| self.loaded(key).map_or(0, steps);
-        match step {
-            Step::Command(Command::Collection { key, change }) => self.steps_of_change(key, change),
-            Step::Command(Command::MoveItem(_)) => PUT_STEPS + CHANGE_STEPS,
-            Step::Command(Command::StoreRange(request)) => {
-                PUT_STEPS * self.stored_size(request).count
+        let command = match step {
+            Step::Command(command) => command,
+            Step::Query(query) => return self.steps_before_query(query),
+        };
+        match command.costs_under(self.rules).steps {
+            CallSteps::Changes(count) => steps_of_changes(count),
+            CallSteps::Timetable => SCHEDULE_STEPS,
+            CallSteps::Blocked { key, group } => {
+                let group = self.loaded(key).and_then(|it| it.groups.get(group));
+                BLOCK_STEPS * size(group.map_or(0, Group::blocked_count))
             }
-            Step::Query(Query::CombinedSets { keys, .. }) => {
-                let sets = keys.iter().filter_map(|key| self.loaded_collection(key));
-                sets.map(|set| RETURN_STEPS * set.len()).sum()
+            CallSteps::Delivered(DeliveryCommand::Read(read)) => {
+                let streams = read.streams.iter().filter_map(|(key, _)| self.loaded(key));
+                streams.map(|it| steps_of_looking_ahead(it, read)).sum()
             }
-            Step::Command(Command::Schedule(_) | Command::Unschedule { .. }) => SCHEDULE_STEPS,
-            Step::Command(Command::ReadGroup(read)) => read
-                .streams
-                .iter()
-                .map(|(key, _)| of_key(key, &|it| steps_of_looking_ahead(it, read)))
-                .sum(),
-            Step::Command(
-                Command::GroupSetId { key, group, .. } | Command::SetPolicy { key, group, .. },
-            ) => of_key(key, &|it| {
-                it.groups.get(group).map_or(0, |group| BLOCK_STEPS * size(group.blocked_count()))
-            }),
-            Step::Command(
-                Command::Ack { ids, .. }
-                | Command::AckDelete { ids, .. }
-                | Command::DeleteEntries { ids, .. }
-                | Command::DeleteEntriesWith { ids, .. }
-                | Command::Extend { ids, .. },
-            ) => steps_of_changes(ids.len()),
-            Step::Command(Command::Nack(nack) | Command::NackFor { nack, .. }) => {
-                steps_of_changes(nack.ids.len())
+            CallSteps::Elements(command) => command.steps(self),
+            CallSteps::Strings(StringCommand::Append { key, .. }) => {
+                size(self.string_bytes(key)) / STRING_BYTES_PER_STEP
             }
-            Step::Command(Command::String(StringCommand::Append { key, .. }))
-            | Step::Query(Query::String { key, .. }) => {
-                self.string_bytes(key) as usize / STRING_BYTES_PER_STEP
-            }
-            Step::Query(Query::Stream { key } | Query::StreamFull { key, .. }) => {
-                of_key(key, &|it| INDEX_STEPS * size(it.blocks_count()).min(NODES_BLOCKS_PAGED_MAX))
-            }
-            Step::Query(Query::Range { .. } | Query::Read { .. }) => SEEK_STEPS,
-            _ => 0,
+            CallSteps::Nothing
+            | CallSteps::Trim(..)
+            | CallSteps::Delivered(_)
+            | CallSteps::Strings(_) => 0,
         }
     }
 
-    pub(super) fn steps_of_change(&self, key: &[u8], change: &Change) -> usize {
-        let collection = self.loaded_collection(key);
-        let is_cached = collection.is_none_or(|it| it.len() <= CACHED_ELEMENTS_MAX);
-        let find_steps = if is_cached { 0 } else { UNCACHED_STEPS };
-        let put_steps = PUT_STEPS + find_steps;
-        // Neighbours by score may lie far apart in the other indexes.
-        let range_steps = |count| steps_of_changes(count) * if is_cached { 1 } else { 2 };
-        match change {
-            Change::SetFields { fields, .. } => put_steps * fields.len(),
-            Change::AddMembers { members } => put_steps * members.len(),
-            Change::SetScores { members, .. } => put_steps * members.len(),
-            Change::List(ListChange::Push { items, .. }) => put_steps * items.len(),
-            Change::IncrementField { .. }
-            | Change::IncrementScore { .. }
-            | Change::List(ListChange::Set { .. }) => put_steps,
-            Change::IncrementDecimal { field, .. } => {
-                let stored = collection.and_then(|it| it.get(field)?.text());
-                put_steps + stored.map_or(0, |digits| digits.len())
+    fn steps_before_query(&self, query: &Query) -> usize {
+        match query {
+            Query::CombinedSets { keys, .. } => {
+                let sets = keys.iter().filter_map(|key| self.loaded_collection(key));
+                sets.map(|set| RETURN_STEPS * set.len()).sum()
             }
-            Change::List(ListChange::Remove { item, count }) => {
-                // A key of another type is refused, so nothing would pay for a search through it.
-                let list = collection.filter(|it| it.of_type == CollectionType::List);
-                range_steps(list.map_or(0, |it| it.items_equal_to(item, *count).count()))
+            Query::String { key, .. } => size(self.string_bytes(key)) / STRING_BYTES_PER_STEP,
+            Query::Stream { key } | Query::StreamFull { key, .. } => {
+                INDEX_STEPS
+                    * size(self.loaded(key).map_or(0, Stream::blocks_count))
+                        .min(NODES_BLOCKS_PAGED_MAX)
             }
-            Change::List(ListChange::Trim { first, last }) => range_steps(
-                collection.map_or(0, |it| it.len() - it.ranks_between(*first, *last).len()),
-            ),
-            Change::Remove { names, .. } => {
-                steps_of_changes(names.len()).max(find_steps * names.len())
-            }
-            Change::RemoveRange(range) => {
-                range_steps(collection.map_or(0, |it| it.ranks_of(End::Lowest, range).len()))
-            }
-            Change::Pop { count, .. }
-            | Change::PopAny { count }
-            | Change::List(ListChange::Pop { count, .. }) => {
-                range_steps(collection.map_or(0, |it| it.len().min(size(count.unwrap_or(1)))))
-            }
+            Query::Range { .. } | Query::Read { .. } => SEEK_STEPS,
+            _ => 0,
         }
     }
 
     /// The extra steps charged to a script after a call has run, for work that only its reply reveals.
     pub(super) fn steps_after(&self, step: &Step, reply: &Reply<EntryRef>) -> usize {
-        let pending_between = |key, group, first, last| {
-            let group = self.loaded(key).and_then(|stream| stream.groups.get::<[u8]>(group));
-            group.map_or(0, |it| it.pending.from(first).take_while(|(id, _)| **id <= last).count())
+        let command = match step {
+            Step::Command(command) => command,
+            Step::Query(query) => return self.steps_after_query(query, reply),
         };
         let listed_steps = || steps_of_changes(reply.kept_bytes() / ITEM_BYTES);
-        match (step, reply) {
-            (Step::Command(Command::ReadGroup(_) | Command::Claim(_)), _) => listed_steps(),
-            (Step::Query(Query::Collection { .. }), Reply::Listing(listing)) => {
+        match command.costs_under(self.rules).steps {
+            CallSteps::Delivered(DeliveryCommand::Read(_) | DeliveryCommand::Claim(_)) => {
+                listed_steps()
+            }
+            CallSteps::Delivered(DeliveryCommand::AutoClaim(claim)) => {
+                let Reply::AutoClaimed { next, .. } = reply else { return 0 };
+                let last = next.previous().unwrap_or(EntryId::MAX);
+                listed_steps() + self.steps_of_visiting(&claim.key, &claim.group, claim.start, last)
+            }
+            CallSteps::Trim(key, trim) => {
+                self.loaded(key).map_or(0, |stream| steps_of_trim(stream, trim))
+            }
+            // No script can call a fetch.
+            CallSteps::Delivered(DeliveryCommand::Fetch(_)) => 0,
+            CallSteps::Nothing
+            | CallSteps::Changes(_)
+            | CallSteps::Timetable
+            | CallSteps::Blocked { .. }
+            | CallSteps::Elements(_)
+            | CallSteps::Strings(_) => 0,
+        }
+    }
+
+    fn steps_after_query(&self, query: &Query, reply: &Reply<EntryRef>) -> usize {
+        match (query, reply) {
+            (Query::Collection { .. }, Reply::Listing(listing)) => {
                 RETURN_STEPS * listing.values.len()
             }
-            (Step::Command(Command::AutoClaim(claim)), Reply::AutoClaimed { next, .. }) => {
-                let last = next.previous().unwrap_or(EntryId::MAX);
-                listed_steps()
-                    + VISIT_STEPS * pending_between(&claim.key, &claim.group, claim.start, last)
-            }
             (
-                Step::Query(Query::PendingRange {
-                    key,
-                    group,
-                    min_idle_ms: 1..,
-                    start,
-                    end,
-                    count,
-                    ..
-                }),
+                Query::PendingRange { key, group, min_idle_ms: 1.., start, end, count, .. },
                 Reply::Pending(lines),
             ) => {
                 let last =
                     lines.last().filter(|_| lines.len() as u64 == *count).map_or(*end, |it| it.id);
-                VISIT_STEPS * pending_between(key, group, *start, last)
+                self.steps_of_visiting(key, group, *start, last)
             }
-            (
-                Step::Command(
-                    Command::Trim { key, trim } | Command::Add(Add { key, trim: Some(trim), .. }),
-                ),
-                _,
-            ) => self.loaded(key).map_or(0, |stream| steps_of_trim(stream, trim)),
             _ => 0,
         }
+    }
+
+    fn steps_of_visiting(&self, key: &[u8], group: &[u8], first: EntryId, last: EntryId) -> usize {
+        let group = self.loaded(key).and_then(|stream| stream.groups.get(group));
+        VISIT_STEPS
+            * group
+                .map_or(0, |it| it.pending.from(first).take_while(|(id, _)| **id <= last).count())
     }
 }
 
 /// The extra steps charged for `count` changes. The cost of an ordinary call already includes the first change.
-fn steps_of_changes(count: usize) -> usize {
+pub(super) fn steps_of_changes(count: usize) -> usize {
     CHANGE_STEPS * count.saturating_sub(1)
 }
 

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use base::EntryId;
 use bytes::Bytes;
 
+use crate::api::command::costs::Reads;
 use crate::api::command::{
-    Add, AutoClaim, Command, GroupStart, Keep, ReadFrom, ReadGroup, References, Stamp, Step, Trim,
+    AutoClaim, Command, DeliveryCommand, Keep, ReadFrom, ReadGroup, References, Stamp, Step, Trim,
 };
 use crate::api::delivery::Action;
 use crate::api::error::Fault;
@@ -56,33 +57,7 @@ impl Command {
     /// Whether [`FetchForecast::add_command`] may add anything for this command, or for one of its joined
     /// appends. The check needs no state.
     pub fn may_read_blocks(&self) -> bool {
-        match self {
-            Self::Add(add) | Self::AddIfLast { add, .. } => add.trim.is_some(),
-            Self::AddEach(appends) => appends.trims().next().is_some(),
-            Self::Trim { .. }
-            | Self::Retain { .. }
-            | Self::DeleteEntries { .. }
-            | Self::DeleteEntriesWith { .. }
-            | Self::AckDelete { .. }
-            | Self::ReadGroup(_)
-            | Self::Fetch(_)
-            | Self::Claim(_)
-            | Self::AutoClaim(_)
-            | Self::Nack(_)
-            | Self::NackFor { .. }
-            | Self::Settle { .. }
-            | Self::GroupDue { .. }
-            | Self::Redrive { .. }
-            | Self::RedriveRange(_)
-            | Self::GroupEnsure { .. }
-            | Self::GroupSetId { .. }
-            | Self::SetPolicy { .. }
-            | Self::UpdatePolicy { .. }
-            | Self::Copy { .. }
-            | Self::Transaction(_)
-            | Self::Script(_) => true,
-            _ => false,
-        }
+        !matches!(self.costs().reads, Reads::Nothing)
     }
 
     /// Limits the command's scripts to their declared keys. Another key might have lost blocks.
@@ -143,66 +118,79 @@ impl FetchForecast<'_> {
     /// Adds the stored parts that a command will read from streams that are in memory. Adds nothing
     /// for a script, whose reads are unknown.
     pub fn add_command(&mut self, ahead: &mut CommandOutlook<'_>, command: &Command) {
-        if let Command::Transaction(transaction) = command {
-            return transaction.steps.iter().for_each(|step| match step {
+        let stream = command.keys().next().and_then(|key| ahead.stored_stream(key));
+        let is_damaged = stream.is_some_and(|it| (ahead.is_damaged)(it.number));
+        match (command.costs().reads, stream) {
+            (Reads::Steps(steps), _) => steps.iter().for_each(|step| match step {
                 Step::Command(command) => self.add_command(ahead, command),
                 Step::Query(query) => self.add_query(ahead.state, query),
-            });
-        }
-        if let Command::ReadGroup(read) = command {
-            return self.add_group_read(ahead, read);
-        }
-        if let Command::Redrive { key, ids, .. } = command {
-            return self.add_redriven(ahead, key, |_| ids.clone());
-        }
-        if let Command::RedriveRange(it) = command {
-            let blocks = self.blocks;
-            let range = RangeRead::range(it.start, it.end, false, REDRIVE_ENTRIES_MAX);
-            let ids = |dead: &Stream| range.ids(dead, blocks, &mut ReadBudget::unbounded());
-            return self.add_redriven(ahead, &it.key, |dead| ids(dead).unwrap_or_default());
-        }
-        let stream = command.keys().next().and_then(|key| ahead.stored_stream(key));
-        let Some(stream) = stream else { return };
-        let is_damaged = (ahead.is_damaged)(stream.number);
-        self.add_entries(stream, recounted_after(stream, command).into_iter());
-        match command {
-            Command::Add(Add { trim: Some(trim), .. })
-            | Command::AddIfLast { add: Add { trim: Some(trim), .. }, .. } => {
+            }),
+            (Reads::Delivered(command), _) => self.add_delivered(ahead, command),
+            (Reads::Redriven(key, ids), _) => self.add_redriven(ahead, key, |_| ids.to_vec()),
+            (Reads::RedrivenRange(it), _) => {
+                let blocks = self.blocks;
+                let range = RangeRead::range(it.start, it.end, false, REDRIVE_ENTRIES_MAX);
+                let ids = |dead: &Stream| range.ids(dead, blocks, &mut ReadBudget::unbounded());
+                self.add_redriven(ahead, &it.key, |dead| ids(dead).unwrap_or_default());
+            }
+            (Reads::Nothing | Reads::Unknown, _) | (_, None) => {}
+            (Reads::Entries(ids), Some(stream)) => self.add_entries(stream, ids.iter().copied()),
+            (Reads::TrimAfterAppend(trim), Some(stream)) => {
                 let added = ahead.count_added(stream);
                 self.add_trim(ahead, stream, trim, added);
             }
-            Command::Trim { trim, .. } => {
-                self.add_trim(ahead, stream, trim, ahead.added(stream));
+            (Reads::Trim(trim), Some(stream)) => {
+                self.add_trim(ahead, stream, trim, ahead.added(stream))
             }
-            Command::Retain { retention, from, .. } => {
+            (Reads::Retained(retention, from), Some(stream)) => {
                 self.add_counted(stream, *from);
                 if retention.age_ms.is_some() {
                     self.add_cut(stream, *from);
                 }
             }
-            Command::DeleteEntries { ids, .. }
-            | Command::DeleteEntriesWith { ids, .. }
-            | Command::AckDelete { ids, .. } => self.add_entries(stream, ids.iter().copied()),
-            Command::Fetch(fetch) => self.add_group_read(ahead, &fetch.as_read()),
-            Command::Claim(claim) => self.add_entries(stream, claim.ids.iter().copied()),
-            Command::AutoClaim(claim) => self.add_auto_claim(ahead, stream, claim),
-            Command::GroupDue { group, ids, .. } => {
+            (Reads::Due { group, ids }, Some(stream)) => {
                 self.add_entries(stream, ids.iter().copied());
                 stream.groups.get(group).into_iter().for_each(|it| self.add_unknown(stream, it));
             }
-            // These read an entry only to make a dead letter of it.
-            Command::Nack(nack) | Command::NackFor { nack, .. } if is_damaged => {
-                self.add_entries(stream, nack.ids.iter().copied());
-            }
-            Command::Settle { settlements, .. } if is_damaged => {
+            // Few of these become dead letters.
+            (Reads::Released(_) | Reads::Settled(_), _) if !is_damaged => {}
+            (Reads::Released(ids), Some(stream)) => self.add_entries(stream, ids.iter().copied()),
+            (Reads::Settled(settlements), Some(stream)) => {
                 let unacknowledged = settlements.iter().filter(|(_, it)| *it != Action::Ack);
                 self.add_entries(stream, unacknowledged.map(|(token, _)| token.id));
             }
-            Command::Copy { .. } if stream.blocks_bytes() <= COPY_BYTES_MAX => {
-                self.add_blocks_from(ahead.state, stream.number, EntryId::MIN, u64::MAX);
+            (Reads::Position(group), Some(stream)) => self.add_entries(
+                stream,
+                stream.groups.get(group).map(|it| it.meta.last_id).into_iter(),
+            ),
+            (Reads::Seek(group, id), Some(stream)) => self.add_seek(stream, group, Some(*id)),
+            (Reads::AllBlocks, Some(stream)) => {
+                if stream.blocks_bytes() <= COPY_BYTES_MAX {
+                    self.add_blocks_from(ahead.state, stream.number, EntryId::MIN, u64::MAX);
+                }
             }
-            _ => {}
         }
+    }
+
+    fn add_delivered(&mut self, ahead: &mut CommandOutlook<'_>, command: &DeliveryCommand) {
+        match command {
+            DeliveryCommand::Read(read) => self.add_group_read(ahead, read),
+            DeliveryCommand::Fetch(fetch) => self.add_group_read(ahead, &fetch.as_read()),
+            DeliveryCommand::Claim(claim) => {
+                let Some(stream) = ahead.stored_stream(&claim.key) else { return };
+                self.add_seek(stream, &claim.group, claim.last_id);
+                self.add_entries(stream, claim.ids.iter().copied());
+            }
+            DeliveryCommand::AutoClaim(claim) => self.add_auto_claim(ahead, claim),
+        }
+    }
+
+    /// A group with MAXBACKLOG counts the entries after its new position.
+    fn add_seek(&mut self, stream: &Stream, group: &[u8], to: Option<EntryId>) {
+        self.add_entries(
+            stream,
+            stream.groups.get(group).and_then(Group::backlog_max).and(to).into_iter(),
+        );
     }
 
     fn add_entries(&mut self, stream: &Stream, ids: impl Iterator<Item = EntryId>) {
@@ -389,7 +377,8 @@ impl FetchForecast<'_> {
         self.add_entries(stream, unknown.take(ORDER_SCAN_MAX as usize));
     }
 
-    fn add_auto_claim(&mut self, ahead: &CommandOutlook<'_>, stream: &Stream, claim: &AutoClaim) {
+    fn add_auto_claim(&mut self, ahead: &CommandOutlook<'_>, claim: &AutoClaim) {
+        let Some(stream) = ahead.stored_stream(&claim.key) else { return };
         let Some(group) = stream.groups.get(&claim.group) else { return };
         let count = usize::try_from(claim.count).unwrap_or(usize::MAX);
         let scanned_max = count.saturating_mul(AUTO_CLAIM_SCAN_FACTOR as usize);
@@ -427,28 +416,5 @@ impl<'a> CommandOutlook<'a> {
         let own = self.own.read.entry(key).or_default();
         *own += count;
         *own + self.earlier.read.get(&key).copied().unwrap_or(0)
-    }
-}
-
-/// If a command recounts the backlog of a group with MAXBACKLOG, returns the id after which it counts the
-/// entries.
-fn recounted_after(stream: &Stream, command: &Command) -> Option<EntryId> {
-    let bound_of = |name: &Bytes| stream.groups.get(name)?.backlog_max();
-    let position_of = |name: &Bytes| stream.groups.get(name).map(|group| group.meta.last_id);
-    match command {
-        Command::GroupSetId { group, start: GroupStart::After(id), .. } => {
-            bound_of(group).and(Some(*id))
-        }
-        Command::Claim(claim) => bound_of(&claim.group).and(claim.last_id),
-        Command::GroupEnsure { start: GroupStart::After(id), policy, .. } => {
-            policy.backlog_max.and(Some(*id))
-        }
-        Command::SetPolicy { group, policy: Some(policy), .. } => {
-            policy.backlog_max.and(position_of(group))
-        }
-        Command::UpdatePolicy { group, patch, .. } => {
-            patch.values().backlog_max.and(position_of(group))
-        }
-        _ => None,
     }
 }

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::command::{Command, Stamp, Step};
+use crate::api::command::{Command, DeliveryCommand, SettlementCommand, Stamp, Step};
 use crate::api::dialect::Dialect;
 use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
@@ -169,11 +169,11 @@ impl<'a> Compound<'a> {
         }
         self.is_worker |= matches!(
             command,
-            Command::Ack { .. }
-                | Command::AckDelete { .. }
-                | Command::ReadGroup(_)
-                | Command::Claim(_)
-                | Command::AutoClaim(_)
+            Command::Settlement(SettlementCommand::Ack { .. })
+                | Command::Settlement(SettlementCommand::AckDelete { .. })
+                | Command::Delivery(DeliveryCommand::Read(_))
+                | Command::Delivery(DeliveryCommand::Claim(_))
+                | Command::Delivery(DeliveryCommand::AutoClaim(_))
         );
         self.save(if has_closed_keys && !self.is_worker {
             SAVED_ITEMS_MAX

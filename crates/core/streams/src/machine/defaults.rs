@@ -4,7 +4,7 @@
 
 use base::EntryId;
 
-use crate::api::command::{Command, Stamp};
+use crate::api::command::{Command, Stamp, StreamCommand};
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::policy::Retention;
@@ -117,7 +117,10 @@ impl Search<'_> {
         };
         let Some(stream) = state.loaded_as(number) else { return Ok(None) };
         if idle_ms.is_some_and(|idle_ms| idle_ms <= self.now_ms) {
-            return Ok(Some(self.propose(Command::DeleteIdle { key: stream.key.clone() }, 1)));
+            return Ok(Some(self.propose(
+                Command::Stream(StreamCommand::DeleteIdle { key: stream.key.clone() }),
+                1,
+            )));
         }
         // The search for upkeep serves a stream with a retention of its own.
         let retained_ms = if stream.meta.retention.is_set() {
@@ -144,7 +147,8 @@ impl Search<'_> {
         let Some(from) = cut.max(aged.and_then(|aged| aged.end().next())) else {
             return Ok(overdue_ms);
         };
-        let command = Command::Retain { key: stream.key.clone(), retention, from };
+        let command =
+            Command::Stream(StreamCommand::Retain { key: stream.key.clone(), retention, from });
         Ok(Some(self.propose(command, work_of_retaining(stream, from))))
     }
 

@@ -94,8 +94,7 @@ impl<'a> FetchForecast<'a> {
         let whole = |reverse, count| RangeRead::range(EntryId::MIN, EntryId::MAX, reverse, count);
         match query {
             Query::Range { count: Some(0), .. } => {}
-            Query::Range { start, end, count, reverse, .. }
-            | Query::RangeUnlessTrimmed { start, end, count, reverse, .. } => {
+            Query::Range { start, end, count, reverse, .. } => {
                 let range = RangeRead::range(*start, *end, *reverse, count.unwrap_or(0));
                 self.add_range(stream, range);
             }

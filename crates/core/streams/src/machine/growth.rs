@@ -4,7 +4,8 @@
 use bytes::Bytes;
 
 use crate::api::command::Command;
-use crate::api::limits::{ELEMENT_OVERHEAD_BYTES, REQUEST_ID_BYTES};
+use crate::api::command::costs::Adds;
+use crate::api::limits::REQUEST_ID_BYTES;
 use crate::api::number::read_number;
 use crate::api::restore::Piece;
 use crate::api::string::StringCommand;
@@ -23,32 +24,27 @@ pub(super) const ITEM_BYTES: u64 = 200;
 const CHUNK_ITEMS_MAX: u64 = 128;
 
 impl State {
-    /// The estimated bytes of memory that a command which stores data adds; 0 if it only replaces existing
+    /// The estimated bytes of memory that a command which stores data adds to each of its keys; 0 if it only replaces existing
     /// data.
     pub(super) fn added_bytes(&self, command: &Command) -> u64 {
-        match command {
-            Command::String(command) => self.added_to_strings(command),
-            Command::Collection { change, .. } => change
-                .texts()
-                .into_iter()
-                .map(|text| (ELEMENT_OVERHEAD_BYTES + text.len()) as u64)
-                .sum(),
-            Command::StoreRange(request) => self.stored_charges(request).total() as u64,
-            Command::Copy { key, .. } => {
+        match command.costs().adds {
+            Adds::Nothing | Adds::MovedElements(_) | Adds::Group { .. } | Adds::Consumer(_) => 0,
+            Adds::Arguments | Adds::DueEntries | Adds::Redriven | Adds::Delivered(_) => {
+                (command.approximate_bytes() + REQUEST_ID_BYTES) as u64
+            }
+            Adds::Strings(strings) => {
+                self.added_to_strings(strings).div_ceil(command.keys().count() as u64)
+            }
+            Adds::Elements(_, command) => command.added_bytes(self) as u64,
+            Adds::Copy { key, .. } => {
                 self.listed(key).map_or(0, |it| it.outline().memory_bytes as u64)
             }
-            Command::SetPolicy { key, .. }
-            | Command::UpdatePolicy { key, .. }
-            | Command::Pause { key, .. }
-            | Command::SetRetention { key, .. } => {
-                if self.loaded_key(key).is_some_and(|it| !is_evictable(it, self.rules)) {
-                    0
-                } else {
-                    GROUP_BYTES
-                }
+            Adds::Policy(key) | Adds::Retention(key) => {
+                let stays_anyway =
+                    self.loaded_key(key).is_some_and(|it| !is_evictable(it, self.rules));
+                if stays_anyway { 0 } else { GROUP_BYTES }
             }
-            Command::Restore { piece, .. } => self.restored_bytes(piece),
-            _ => (command.approximate_bytes() + REQUEST_ID_BYTES) as u64,
+            Adds::Piece(piece) => self.restored_bytes(piece),
         }
     }
 

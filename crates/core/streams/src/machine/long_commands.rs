@@ -7,10 +7,10 @@ use base::EntryId;
 use bytes::Bytes;
 use script::{CallSite, Program};
 
-use crate::api::command::{Add, Appends, Command, Keep, Stamp, Trim};
+use crate::api::command::costs::Visits;
+use crate::api::command::{Appends, Command, Keep, Stamp, Trim};
 use crate::api::memory::{Footprint, MemoryKind};
 use crate::api::scripting::{Edition, Script};
-use crate::api::string::StringCommand;
 use crate::shard::state::State;
 
 /// A lower bound of the memory of one pending entry, blocked entry, consumer or group.
@@ -32,82 +32,20 @@ impl State {
     }
 
     /// A transaction itself visits nothing: the caller adds up its steps.
-    #[expect(clippy::too_many_lines, reason = "a table with one row for each command")]
     fn visited_by_step(&self, now_ms: u64, step: &Command) -> u64 {
-        match step {
-            Command::Flush | Command::WriteOff(_) => self.group_items(),
-            Command::Trim { key, trim }
-            | Command::Add(Add { key, trim: Some(trim), .. })
-            | Command::AddIfLast { add: Add { key, trim: Some(trim), .. }, .. } => {
-                self.trimmed_items(key, trim)
-            }
-            Command::AddEach(appends) => self.trimmed_by_all(appends),
-            Command::SetPolicy { .. }
-            | Command::UpdatePolicy { .. }
-            | Command::GroupSetId { .. }
-            | Command::GroupDestroy { .. }
-            | Command::ConsumerDelete { .. }
-            | Command::SetId { .. }
-            | Command::Copy { .. }
-            | Command::DeleteKeys { .. }
-            | Command::String(StringCommand::Set { .. })
-            | Command::StoreRange(_) => self.items_of_keys(step),
-            Command::Rename { to, .. } => self.items_of(to),
-            Command::Expire { time, .. } if time.unix_ms(now_ms) <= now_ms => {
-                self.items_of_keys(step)
-            }
-            Command::ExpireDue => self.next_expired(now_ms).map(|key| self.items_of(&key)).sum(),
-            Command::Script(script) => {
+        match step.costs().visits {
+            Visits::Nothing => 0,
+            Visits::OwnKeysIfPast(time) if time.unix_ms(now_ms) > now_ms => 0,
+            Visits::OwnKeys | Visits::OwnKeysIfPast(_) => self.items_of_keys(step),
+            Visits::Key(key) => self.items_of(key),
+            Visits::ExpiredKeys => self.next_expired(now_ms).map(|key| self.items_of(&key)).sum(),
+            Visits::AllKeys => self.group_items(),
+            Visits::Trim(key, trim) => self.trimmed_items(key, trim),
+            Visits::JoinedTrims(appends) => self.trimmed_by_all(appends),
+            Visits::Script(script) => {
                 let items = self.items_of_keys(step);
                 if items > 0 && has_rare_call(script) { items } else { 0 }
             }
-            Command::Add(_)
-            | Command::AddIfLast { .. }
-            | Command::AddAll(_)
-            | Command::Schedule(_)
-            | Command::Unschedule { .. }
-            | Command::ConfigureProducers { .. }
-            | Command::SetRetention { .. }
-            | Command::DeleteEntriesWith { .. }
-            | Command::AckDelete { .. }
-            | Command::DeleteEntries { .. }
-            | Command::GroupCreate { .. }
-            | Command::ConsumerCreate { .. }
-            | Command::ReadGroup(_)
-            | Command::Ack { .. }
-            | Command::Nack(_)
-            | Command::NackFor { .. }
-            | Command::Pause { .. }
-            | Command::Extend { .. }
-            | Command::Redrive { .. }
-            | Command::RedriveRange(_)
-            | Command::Restore { .. }
-            | Command::GroupEnsure { .. }
-            | Command::Fetch(_)
-            | Command::Settle { .. }
-            | Command::Claim(_)
-            | Command::AutoClaim(_)
-            | Command::String(_)
-            | Command::Collection { .. }
-            | Command::MoveItem(_)
-            | Command::Expire { .. }
-            | Command::Persist { .. }
-            | Command::GroupDue { .. }
-            | Command::Retain { .. }
-            | Command::ScheduleDue { .. }
-            | Command::CronsDue { .. }
-            | Command::Watch { .. }
-            | Command::SetSettings(_)
-            | Command::SetDefaults(_)
-            | Command::DeleteIdle { .. }
-            | Command::ExpireIds { .. }
-            | Command::LowerClock
-            | Command::ClampTimes
-            | Command::Split { .. }
-            | Command::Transaction(_)
-            | Command::Void
-            | Command::Misplaced
-            | Command::Damaged => 0,
         }
     }
 

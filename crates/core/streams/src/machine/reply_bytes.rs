@@ -1,7 +1,7 @@
 //! The memory that a reply takes, with the blocks that its entries are in, and what a step is charged.
 
 use crate::api::collection::{Change, CollectionRefusal, Reading};
-use crate::api::command::{Command, Step};
+use crate::api::command::{CollectionCommand, Command, Step};
 use crate::api::error::{Fault, Refusal};
 use crate::api::id::StreamNumber;
 use crate::api::limits::{ELEMENT_SCAN_BYTES, LISTING_BYTES_MAX};
@@ -66,10 +66,10 @@ impl State {
                 keys.iter().map(|key| self.searched_bytes(key)).sum()
             }
             (
-                Step::Command(Command::Collection {
+                Step::Command(Command::Collection(CollectionCommand::Change {
                     key,
                     change: Change::List(ListChange::Remove { .. }),
-                }),
+                })),
                 Reply::Count(_),
             ) => self.searched_bytes(key),
             _ => 0,

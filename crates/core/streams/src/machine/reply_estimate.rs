@@ -4,7 +4,10 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::command::{AutoClaim, Command, ReadFrom, ReadGroup, Step};
+use crate::api::command::costs::Returns;
+use crate::api::command::{
+    AutoClaim, CollectionCommand, Command, DeliveryCommand, ReadFrom, ReadGroup, Step,
+};
 use crate::api::limits::READ_BYTES_MAX;
 use crate::api::query::{After, Query};
 use crate::api::reply_size::{FIELD_BYTES, ITEM_BYTES};
@@ -30,7 +33,7 @@ impl Command {
 
     /// Makes a group read end at about `bytes_max`. Its client asks for the rest with the next read.
     pub fn limit_delivery(&mut self, bytes_max: u64) {
-        if let Self::ReadGroup(read) = self {
+        if let Self::Delivery(DeliveryCommand::Read(read)) = self {
             read.limits.bytes = Some(read.limits.bytes.map_or(bytes_max, |it| it.min(bytes_max)));
         }
     }
@@ -39,7 +42,7 @@ impl Command {
     pub fn has_indivisible_reply(&self) -> bool {
         match self {
             Self::Transaction(_) => true,
-            Self::Claim(claim) => claim.ids.len() > 1,
+            Self::Delivery(DeliveryCommand::Claim(claim)) => claim.ids.len() > 1,
             _ => false,
         }
     }
@@ -53,13 +56,11 @@ impl State {
         let newest = RangeRead::range(EntryId::MIN, EntryId::MAX, true, 1);
         match query {
             Query::Range { count: Some(0), .. } => 0,
-            Query::Range { key, start, end, count, reverse }
-            | Query::RangeUnlessTrimmed { key, start, end, count, reverse, .. } => self
-                .entries_bytes(
-                    key,
-                    RangeRead::range(*start, *end, *reverse, count.unwrap_or(0)),
-                    bytes_max,
-                ),
+            Query::Range { key, start, end, count, reverse, .. } => self.entries_bytes(
+                key,
+                RangeRead::range(*start, *end, *reverse, count.unwrap_or(0)),
+                bytes_max,
+            ),
             Query::StreamFull { key, count } => self.entries_bytes(
                 key,
                 RangeRead::range(EntryId::MIN, EntryId::MAX, false, *count),
@@ -82,30 +83,32 @@ impl State {
 
     /// About the size of the reply to a command; 0 for a script, whose calls are unknown.
     pub fn expected_command_bytes(&self, command: &Command) -> u64 {
-        match command {
-            Command::ReadGroup(read) => self.delivered_bytes(read),
-            Command::Fetch(fetch) => self.delivered_bytes(&fetch.as_read()),
-            Command::Claim(claim) if !claim.just_id => {
+        match command.costs().returns {
+            Returns::Delivered(DeliveryCommand::Read(read)) => self.delivered_bytes(read),
+            Returns::Delivered(DeliveryCommand::Fetch(fetch)) => {
+                self.delivered_bytes(&fetch.as_read())
+            }
+            Returns::Delivered(DeliveryCommand::Claim(claim)) => {
                 let of_id = |id: &EntryId| {
                     self.entries_bytes(&claim.key, RangeRead::range(*id, *id, false, 1), 1)
                 };
-                claim.ids.iter().map(of_id).sum()
+                if claim.just_id { 0 } else { claim.ids.iter().map(of_id).sum() }
             }
-            Command::AutoClaim(claim) => self.claimed_bytes(claim),
-            Command::Transaction(transaction) => transaction
-                .steps
-                .iter()
-                .map(|step| self.expected_step_bytes(step))
-                .sum::<u64>()
-                .min(2 * READ_BYTES_MAX),
-            Command::String(_) | Command::MoveItem(_) => self.command_bytes(command),
-            _ => 0,
+            Returns::Delivered(DeliveryCommand::AutoClaim(claim)) => self.claimed_bytes(claim),
+            Returns::Steps(steps) => {
+                let each = steps.iter().map(|step| self.expected_step_bytes(step));
+                each.sum::<u64>().min(2 * READ_BYTES_MAX)
+            }
+            Returns::Strings | Returns::Elements(CollectionCommand::MoveItem(_)) => {
+                self.command_bytes(command)
+            }
+            Returns::Little | Returns::Elements(_) | Returns::WholeKey(_) | Returns::Script(_) => 0,
         }
     }
 
     /// Lowers the COUNT of an XAUTOCLAIM whose reply would exceed `bytes_max`. Its cursor leads the client to the rest.
     pub fn limit_claims(&self, command: &mut Command, bytes_max: u64) {
-        let Command::AutoClaim(claim) = command else { return };
+        let Command::Delivery(DeliveryCommand::AutoClaim(claim)) = command else { return };
         while claim.count > 1 && self.claimed_bytes(claim) > bytes_max {
             claim.count /= 2;
         }

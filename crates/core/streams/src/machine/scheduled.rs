@@ -4,7 +4,7 @@
 
 use base::EntryId;
 
-use crate::api::command::{Command, Stamp};
+use crate::api::command::{Command, ScheduleCommand, Stamp};
 use crate::api::id::StreamNumber;
 use crate::api::limits::{SCHEDULED_LIST_ENTRIES_MAX, SCHEDULED_STEP_ENTRIES_MAX};
 use crate::commands::schedule::reached_ms;
@@ -73,7 +73,8 @@ impl State {
         let mut commands = Vec::new();
         let mut work = 0;
         for listed in due.filter_map(|number| self.listed_as(number)).take(WORK_MAX) {
-            let command = Command::ScheduleDue { key: listed.to_key() };
+            let command =
+                Command::Schedule(ScheduleCommand::Due { key: listed.to_key(), times: Vec::new() });
             if !has_room(&command) {
                 continue;
             }

@@ -8,7 +8,7 @@ use base::{SlotId, slot_of};
 use bytes::Bytes;
 use script::{CallSite, Cost, Ending, Host, Program, Run, Value};
 
-use crate::api::command::{Command, Step};
+use crate::api::command::{Command, GroupCommand, Step};
 use crate::api::dialect::{Call, Dialect};
 use crate::api::error::{Fault, Refusal};
 use crate::api::glob::{self, Case};
@@ -145,7 +145,7 @@ impl Compound<'_> {
         if let Step::Command(command) = step {
             self.note_handled(self.state.command_bytes(command));
         }
-        if removes_elements(step) {
+        if matches!(step, Step::Command(Command::Collection(it)) if it.removes_elements()) {
             self.save(SAVED_ITEMS_FEW);
         }
         self.charge(steps_left, |state| state.steps_before(step))?;
@@ -327,21 +327,12 @@ impl Host for RunningScript<'_, '_> {
 /// The keys that a step names, with the dead-letter stream of a policy.
 fn keys_of(step: &Step) -> impl Iterator<Item = &Bytes> {
     let dead_letter_key = match step {
-        Step::Command(Command::SetPolicy { policy: Some(policy), .. }) => {
+        Step::Command(Command::Group(GroupCommand::SetPolicy { policy: Some(policy), .. })) => {
             policy.dead_letter_stream.as_ref()
         }
         _ => None,
     };
     step.keys().into_iter().chain(dead_letter_key)
-}
-
-/// Whether a step may take elements out of a collection.
-fn removes_elements(step: &Step) -> bool {
-    match step {
-        Step::Command(Command::Collection { change, .. }) => !change.adds(),
-        Step::Command(command) => matches!(command, Command::MoveItem(_) | Command::StoreRange(_)),
-        Step::Query(_) => false,
-    }
 }
 
 fn refused<E>(refusal: ScriptRefusal) -> Reply<E> {

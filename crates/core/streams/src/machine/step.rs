@@ -30,7 +30,8 @@ impl State {
         command: &Command,
     ) -> Result<Done, Fault> {
         self.clock = self.clock.max(stamp);
-        self.running.handled_items += self.items_before(command);
+        let work = command.costs_under(self.rules).work;
+        self.running.handled_items += self.items_before(work);
         let now_ms = self.clock.now_ms;
         let mut context = ApplyContext { state: self, blocks, now_ms, stamp, events: Vec::new() };
         context.expire_named(command);
@@ -40,7 +41,7 @@ impl State {
             Err(Stop::Fault(fault)) => return Err(fault),
         };
         let applied = Done { reply, events: context.events };
-        self.running.handled_items += items_after(command, &applied);
+        self.running.handled_items += items_after(work, &applied);
         self.touch_changed(&applied.events);
         self.restore_watched(&applied);
         self.count_freed(&applied.events);

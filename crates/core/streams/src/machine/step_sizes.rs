@@ -5,13 +5,13 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::collection::{Change, Reading, StoreRange};
-use crate::api::command::{Command, ReadFrom, ReadGroup, Step};
+use crate::api::collection::Reading;
+use crate::api::command::costs::{Adds, Returns};
+use crate::api::command::{CollectionCommand, Command, DeliveryCommand, ReadFrom, ReadGroup, Step};
 use crate::api::error::Fault;
 use crate::api::limits::{
     ELEMENT_BYTES_MAX, ELEMENT_OVERHEAD_BYTES, ELEMENT_SCAN_BYTES, NAME_BYTES_MAX, STRING_BYTES_MAX,
 };
-use crate::api::list::ListChange;
 use crate::api::query::{After, Query};
 use crate::api::reply_size::ITEM_BYTES;
 use crate::api::scripting::Script;
@@ -21,7 +21,7 @@ use crate::data::key::Key;
 use crate::data::reading::range::{RangeRead, entries_max};
 use crate::data::stream::Stream;
 use crate::data::values::charges::Charges;
-use crate::data::values::collection::{Collection, Size};
+use crate::data::values::collection::Collection;
 use crate::shard::state::State;
 
 const ITEM: u64 = ITEM_BYTES as u64;
@@ -56,7 +56,7 @@ impl State {
                 pairs.iter().any(|(_, value)| value.len() > STRING_BYTES_MAX)
             }
             // An element has up to two texts.
-            Command::Collection { change, .. } => {
+            Command::Collection(CollectionCommand::Change { change, .. }) => {
                 change.texts().into_iter().any(|text| text.len() > ELEMENT_BYTES_MAX / 2)
             }
             _ => false,
@@ -68,86 +68,59 @@ impl State {
     /// An approximate upper bound of the memory that a step adds to the shard's strings and collections;
     /// nothing for a script.
     pub(super) fn growth(&self, step: &Step) -> Charges {
-        match step {
-            Step::Command(Command::String(command)) if command.needs_disk_space() => {
+        let Step::Command(command) = step else { return Charges::default() };
+        match command.costs().adds {
+            Adds::Strings(command) => {
                 let keys = command.keys().into_iter().map(|key| Charges::of_string(key, 0).strings);
                 let values = command.values().into_iter().map(Bytes::len);
                 Charges { strings: keys.chain(values).sum(), collections: 0 }
             }
-            Step::Command(Command::Collection { key, change }) if change.adds() => {
-                let texts = change.texts();
-                let added =
-                    Size { count: texts.len(), bytes: texts.into_iter().map(Bytes::len).sum() };
-                Charges::of_added(key, added, self.rules)
-            }
-            // The item's charge passes from the source to the target, so only a new target key adds memory.
-            Step::Command(Command::MoveItem(request)) => {
-                Charges::of_added(&request.target, Size::default(), self.rules)
-            }
-            Step::Command(Command::StoreRange(request)) => self.stored_charges(request),
-            Step::Command(Command::Copy { key, to, .. }) => self
+            Adds::Elements(_, command) | Adds::MovedElements(command) => command.charges(self),
+            Adds::Copy { key, to } => self
                 .loaded_key(key)
                 .map(|source| source.charges_as(to, self.rules))
                 .unwrap_or_default(),
-            Step::Command(_) | Step::Query(_) => Charges::default(),
+            Adds::Nothing
+            | Adds::Arguments
+            | Adds::DueEntries
+            | Adds::Redriven
+            | Adds::Group { .. }
+            | Adds::Consumer(_)
+            | Adds::Delivered(_)
+            | Adds::Policy(_)
+            | Adds::Retention(_)
+            | Adds::Piece(_) => Charges::default(),
         }
     }
 
     /// An estimate of the bytes that a command returns or copies.
     pub(super) fn command_bytes(&self, command: &Command) -> u64 {
-        match command {
-            Command::ReadGroup(read) => {
+        match command.costs().returns {
+            Returns::Delivered(DeliveryCommand::Read(read)) => {
                 let each =
                     read.streams.iter().map(|(key, from)| self.group_read_bytes(read, key, *from));
                 each.fold(0, u64::saturating_add)
             }
             // Each entry may be in another block.
-            Command::Claim(claim) => self.of_key(&claim.key, |it| {
+            Returns::Delivered(DeliveryCommand::Claim(claim)) => self.of_key(&claim.key, |it| {
                 times_mean(claim.ids.len() as u64, it.blocks_bytes(), it.blocks_count())
             }),
-            Command::AutoClaim(claim) => self.of_key(&claim.key, |it| {
-                entries_bytes(it, claim.count.min(pending_count(it, &claim.group)))
+            Returns::Delivered(DeliveryCommand::AutoClaim(claim)) => self
+                .of_key(&claim.key, |it| {
+                    entries_bytes(it, claim.count.min(pending_count(it, &claim.group)))
+                }),
+            Returns::Elements(command) => command.handled_bytes(self),
+            Returns::Strings => command.keys().map(|key| self.string_bytes(key)).sum(),
+            Returns::WholeKey(key) => self.loaded_key(key).map_or(0, |it| {
+                it.stream().map_or(it.charges(self.rules).total() as u64, Stream::blocks_bytes)
             }),
-            Command::Collection {
-                key,
-                change:
-                    Change::Pop { count, .. }
-                    | Change::PopAny { count }
-                    | Change::List(ListChange::Pop { count, .. }),
-            } => self.elements_bytes(key, |it| count.unwrap_or(1).min(it.len() as u64)),
-            Command::Collection { key, change: Change::List(ListChange::Remove { .. }) } => {
-                self.searched_bytes(key)
-            }
-            Command::MoveItem(request) => self.elements_bytes(&request.source, |_| 1),
-            Command::StoreRange(request) => self.stored_charges(request).total() as u64,
-            Command::String(command) if command.returns_value() => {
-                command.keys().into_iter().map(|key| self.string_bytes(key)).sum()
-            }
-            // A later step may read all of it under the new key.
-            Command::Copy { key, .. } | Command::Rename { key, .. } => {
-                self.loaded_key(key).map_or(0, |it| {
-                    it.stream().map_or(it.charges(self.rules).total() as u64, Stream::blocks_bytes)
-                })
-            }
             // Its calls are unknown.
-            Command::Script(script) => SCRIPT_BYTES + script.input_bytes(),
-            _ => 0,
+            Returns::Script(script) => SCRIPT_BYTES + script.input_bytes(),
+            // No client can make a step of a fetch or a transaction.
+            Returns::Little | Returns::Delivered(DeliveryCommand::Fetch(_)) | Returns::Steps(_) => {
+                0
+            }
         }
-    }
-
-    /// The number of members that ZRANGESTORE copies, and their bytes, estimated from the source's mean member
-    /// size.
-    pub(super) fn stored_size(&self, request: &StoreRange) -> Size {
-        let StoreRange { source, range, from, skipped, count, .. } = request;
-        let Some(set) = self.loaded_collection(source) else {
-            return Size::default();
-        };
-        let count = set.page_of(*from, range, *skipped, *count).len();
-        Size { count, bytes: count * set.size().bytes.div_ceil(set.len().max(1)) }
-    }
-
-    pub(super) fn stored_charges(&self, request: &StoreRange) -> Charges {
-        Charges::of_collection(&request.target, self.stored_size(request), self.rules)
     }
 
     fn group_read_bytes(&self, read: &ReadGroup, key: &[u8], from: ReadFrom) -> u64 {
@@ -167,13 +140,11 @@ impl State {
     pub(super) fn query_bytes(&self, blocks: &dyn Blocks, query: &Query) -> Result<u64, Fault> {
         Ok(match query {
             Query::Range { count: Some(0), .. } => 0,
-            Query::Range { key, start, end, count, reverse }
-            | Query::RangeUnlessTrimmed { key, start, end, count, reverse, .. } => self
-                .range_bytes(
-                    blocks,
-                    key,
-                    RangeRead::range(*start, *end, *reverse, count.unwrap_or(0)),
-                )?,
+            Query::Range { key, start, end, count, reverse, .. } => self.range_bytes(
+                blocks,
+                key,
+                RangeRead::range(*start, *end, *reverse, count.unwrap_or(0)),
+            )?,
             Query::Read { count, streams, .. } => {
                 let ranges = streams.iter().filter_map(|(key, after)| match after {
                     After::Id(id) => Some((key, RangeRead::after(*id, *count, streams.len())?)),
@@ -244,7 +215,7 @@ impl State {
     }
 
     /// The size of `count` elements in a reply, estimated from the collection's mean element size.
-    fn elements_bytes(&self, key: &[u8], count: impl FnOnce(&Collection) -> u64) -> u64 {
+    pub(super) fn elements_bytes(&self, key: &[u8], count: impl FnOnce(&Collection) -> u64) -> u64 {
         let Some(collection) = self.loaded_collection(key) else { return 0 };
         let all_bytes = collection.size().bytes + collection.len() * ITEM_BYTES;
         times_mean(count(collection), all_bytes as u64, collection.len() as u64)

@@ -5,8 +5,9 @@ use bytes::Bytes;
 
 use crate::api::collection::{Change, CollectionType, End, MemberRange, Score, ScoreCondition};
 use crate::api::command::{
-    Add, AddId, AutoClaim, Claim, Command, GroupStart, Keep, Nack, NackMode, ReadFrom, ReadGroup,
-    References, Stamp, Step, Transaction, Trim,
+    Add, AddId, AutoClaim, Claim, CollectionCommand, Command, DeliveryCommand, GroupCommand,
+    GroupStart, Keep, KeyCommand, Nack, NackMode, ReadFrom, ReadGroup, References,
+    SettlementCommand, Stamp, Step, StreamCommand, Transaction, Trim,
 };
 use crate::api::id::StreamNumber;
 use crate::api::query::Query;
@@ -33,20 +34,40 @@ fn group(number: u64) -> Bytes {
 
 fn add(id: AddId) -> Command {
     let fields = Texts::of(["f", "v"]);
-    Command::Add(Add { key: KEY, id, fields, must_exist: false, trim: None, producer: None })
+    Command::Add(Add {
+        key: KEY,
+        id,
+        fields,
+        must_exist: false,
+        trim: None,
+        producer: None,
+        last_id: None,
+    })
 }
 
 fn create(number: u64) -> Command {
     let group = group(number);
     let start = GroupStart::After(EntryId::MIN);
-    Command::GroupCreate { key: KEY, group, start, make_stream: true, entries_read: None }
+    Command::Group(GroupCommand::Create {
+        key: KEY,
+        group,
+        start,
+        make_stream: true,
+        entries_read: None,
+    })
 }
 
 fn read(number: u64, count: u64) -> Command {
     let streams = vec![(KEY, ReadFrom::New)];
     let group = group(number);
     let consumer = Bytes::from("c");
-    Command::ReadGroup(ReadGroup { group, consumer, count, streams, ..ReadGroup::default() })
+    Command::Delivery(DeliveryCommand::Read(ReadGroup {
+        group,
+        consumer,
+        count,
+        streams,
+        ..ReadGroup::default()
+    }))
 }
 
 /// A stream of `entries` entries, all of them pending in each of `groups` groups.
@@ -75,7 +96,7 @@ fn cost(mut state: State, command: &Command) -> u64 {
 }
 
 fn claim(ids: Vec<EntryId>) -> Command {
-    Command::Claim(Claim {
+    Command::Delivery(DeliveryCommand::Claim(Claim {
         key: KEY,
         group: group(0),
         consumer: Bytes::from("other"),
@@ -86,7 +107,7 @@ fn claim(ids: Vec<EntryId>) -> Command {
         force: false,
         just_id: false,
         last_id: None,
-    })
+    }))
 }
 
 fn auto_claim(count: u64) -> Command {
@@ -95,13 +116,21 @@ fn auto_claim(count: u64) -> Command {
     let min_idle_ms = 0;
     let just_id = false;
     let group = group(0);
-    Command::AutoClaim(AutoClaim { key: KEY, group, consumer, min_idle_ms, start, count, just_id })
+    Command::Delivery(DeliveryCommand::AutoClaim(AutoClaim {
+        key: KEY,
+        group,
+        consumer,
+        min_idle_ms,
+        start,
+        count,
+        just_id,
+    }))
 }
 
 fn nack(ids: Vec<EntryId>) -> Command {
     let group = group(0);
     let mode = NackMode::Fail;
-    Command::Nack(Nack {
+    Command::Settlement(SettlementCommand::Nack(Nack {
         key: KEY,
         group,
         mode,
@@ -109,33 +138,49 @@ fn nack(ids: Vec<EntryId>) -> Command {
         deliveries: None,
         force: false,
         reason: Bytes::new(),
-    })
+        delay_ms: None,
+    }))
 }
 
 fn trim(newest: u64, references: References) -> Command {
     let keep = Keep::Newest(newest);
     let trim = Trim { keep, approximate: false, limit: None, references };
-    Command::Trim { key: KEY, trim }
+    Command::Stream(StreamCommand::Trim { key: KEY, trim })
 }
 
 fn set_id(last_id: EntryId) -> Command {
-    Command::SetId { key: KEY, last_id, entries_added: None, max_deleted_id: None }
+    Command::Stream(StreamCommand::SetId {
+        key: KEY,
+        last_id,
+        entries_added: None,
+        max_deleted_id: None,
+    })
 }
 
 /// Commands that affect `count` entries.
 fn commands_on(count: u64) -> Vec<Command> {
-    let delete = |references| Command::DeleteEntriesWith { key: KEY, ids: ids(count), references };
+    let delete = |references| {
+        Command::Stream(StreamCommand::DeleteEntries {
+            key: KEY,
+            ids: ids(count),
+            references: Some(references),
+        })
+    };
     let ack_delete = |references| {
         let group = group(0);
         let ids = ids(count);
-        Command::AckDelete { key: KEY, group, ids, references }
+        Command::Settlement(SettlementCommand::AckDelete { key: KEY, group, ids, references })
     };
     vec![
-        Command::Ack { key: KEY, group: group(0), ids: ids(count) },
+        Command::Settlement(SettlementCommand::Ack { key: KEY, group: group(0), ids: ids(count) }),
         nack(ids(count)),
         claim(ids(count)),
         auto_claim(count),
-        Command::DeleteEntries { key: KEY, ids: ids(count) },
+        Command::Stream(StreamCommand::DeleteEntries {
+            key: KEY,
+            ids: ids(count),
+            references: None,
+        }),
         delete(References::Keep),
         delete(References::Delete),
         delete(References::Acked),
@@ -145,10 +190,14 @@ fn commands_on(count: u64) -> Vec<Command> {
         trim(0, References::Keep),
         trim(0, References::Delete),
         trim(0, References::Acked),
-        Command::ConsumerDelete { key: KEY, group: group(0), consumer: Bytes::from("c") },
-        Command::GroupDestroy { key: KEY, group: group(0) },
-        Command::Copy { key: KEY, to: Bytes::from("copy"), replace: true },
-        Command::DeleteKeys { keys: vec![KEY] },
+        Command::Group(GroupCommand::DeleteConsumer {
+            key: KEY,
+            group: group(0),
+            consumer: Bytes::from("c"),
+        }),
+        Command::Group(GroupCommand::Destroy { key: KEY, group: group(0) }),
+        Command::Key(KeyCommand::Copy { key: KEY, to: Bytes::from("copy"), replace: true }),
+        Command::Key(KeyCommand::Delete { keys: vec![KEY] }),
         create(1_000),
     ]
 }
@@ -185,16 +234,20 @@ fn the_cost_of_a_command_is_linear_in_the_groups_it_affects() {
 fn the_cost_of_a_command_does_not_depend_on_other_entries() {
     let commands = [
         add(AddId::Auto),
-        Command::Ack { key: KEY, group: group(0), ids: ids(1) },
+        Command::Settlement(SettlementCommand::Ack { key: KEY, group: group(0), ids: ids(1) }),
         nack(ids(1)),
         claim(ids(1)),
         auto_claim(1),
-        Command::DeleteEntries { key: KEY, ids: ids(1) },
-        Command::DeleteEntriesWith { key: KEY, ids: ids(1), references: References::Delete },
+        Command::Stream(StreamCommand::DeleteEntries { key: KEY, ids: ids(1), references: None }),
+        Command::Stream(StreamCommand::DeleteEntries {
+            key: KEY,
+            ids: ids(1),
+            references: Some(References::Delete),
+        }),
         trim(u64::MAX, References::Keep),
         create(1_000),
         read(0, 1),
-        Command::GroupDestroy { key: KEY, group: group(0) },
+        Command::Group(GroupCommand::Destroy { key: KEY, group: group(0) }),
         set_id(id(1_000_000)),
     ];
     for command in commands {
@@ -222,6 +275,7 @@ fn the_cost_of_a_transaction_is_linear_in_its_steps() {
         end: EntryId::MAX,
         count: Some(1),
         reverse: false,
+        trimmed_up_to: None,
     };
     let many = |count| {
         let steps = vec![Step::Query(range.clone()); count];
@@ -236,8 +290,14 @@ fn a_range_decodes_each_entry_once() {
     // Sealed blocks, and an open one at the end.
     let state = state(250, 0);
     for reverse in [false, true] {
-        let query =
-            Query::Range { key: KEY, start: EntryId::MIN, end: EntryId::MAX, count: None, reverse };
+        let query = Query::Range {
+            key: KEY,
+            start: EntryId::MIN,
+            end: EntryId::MAX,
+            count: None,
+            reverse,
+            trimmed_up_to: None,
+        };
         let taken = steps::of(|| {
             let reply = state.answer(&NoBlocks, Stamp::default(), &query).unwrap();
             let reply = state.resolve(&NoBlocks, reply).unwrap();
@@ -284,7 +344,9 @@ fn a_change_of_one_member_visits_as_many_in_a_large_sorted_set_as_in_a_small_one
     };
     let visits_in = |members_count| {
         let mut state = State::new();
-        let mut change = |change| apply(&mut state, &Command::Collection { key: KEY, change });
+        let mut change = |change| {
+            apply(&mut state, &Command::Collection(CollectionCommand::Change { key: KEY, change }))
+        };
         change(set_scores(0..members_count));
         steps::of(|| {
             change(set_scores(members_count..members_count + 1));

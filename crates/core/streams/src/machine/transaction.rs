@@ -7,7 +7,7 @@ use crate::api::command::{Command, Step, Transaction};
 use crate::api::error::{Fault, Refusal};
 use crate::api::limits::SAVED_ITEMS_MAX;
 use crate::api::reply::{EntryRef, Reply};
-use crate::api::rules::Behaviour;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::steps;
 use crate::data::values::charges::Charges;
 use crate::shard::state::State;
@@ -57,7 +57,7 @@ impl Compound<'_> {
     }
 
     fn run_steps(&mut self, steps: &[Step]) -> Result<(), Halt> {
-        let last_removal = steps.iter().rposition(removes_entries);
+        let last_removal = steps.iter().rposition(|step| removes_entries(step, self.state.rules));
         let mut replies_bytes = 0;
         self.replies.reserve_exact(steps.len());
         for (at, step) in steps.iter().enumerate() {
@@ -151,27 +151,7 @@ fn reads(step: &Step) -> bool {
 }
 
 /// Whether a step may remove entries that an earlier reply names.
-fn removes_entries(step: &Step) -> bool {
+fn removes_entries(step: &Step, rules: Rules) -> bool {
     steps::count();
-    match step {
-        Step::Query(_) => false,
-        Step::Command(Command::Add(add)) => add.trim.is_some(),
-        Step::Command(command) => !matches!(
-            command,
-            Command::GroupCreate { .. }
-                | Command::GroupSetId { .. }
-                | Command::GroupDestroy { .. }
-                | Command::ConsumerCreate { .. }
-                | Command::ConsumerDelete { .. }
-                | Command::ReadGroup(_)
-                | Command::Ack { .. }
-                | Command::Claim(_)
-                | Command::AutoClaim(_)
-                | Command::Persist { .. }
-                | Command::String(_)
-                | Command::Collection { .. }
-                | Command::MoveItem(_)
-                | Command::StoreRange(_)
-        ),
-    }
+    matches!(step, Step::Command(command) if !command.costs_under(rules).keeps_entries)
 }

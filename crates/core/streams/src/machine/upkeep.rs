@@ -8,7 +8,7 @@ use std::ops::Bound;
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::command::{Command, Stamp};
+use crate::api::command::{Command, GroupCommand, Stamp, StreamCommand};
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::limits::UPKEEP_ENTRIES_MAX;
@@ -160,7 +160,7 @@ impl State {
     }
 }
 
-/// The work of a [`Command::Retain`] in the units of [`WORK_MAX`]: one for the command, and one for each
+/// The work of a [`StreamCommand::Retain`] in the units of [`WORK_MAX`]: one for the command, and one for each
 /// block that it may remove.
 pub(super) fn work_of_retaining(stream: &Stream, from: EntryId) -> usize {
     let sections = stream.walk_from(EntryId::MIN).take_while(|section| section.first() < from);
@@ -197,7 +197,7 @@ impl Search<'_> {
         let Some(from) = cut.max(self.age_cut(stream, limits)?) else { return Ok(()) };
         self.work += work_of_retaining(stream, from);
         let key = stream.key.clone();
-        self.commands.push(Command::Retain { key, retention, from });
+        self.commands.push(Command::Stream(StreamCommand::Retain { key, retention, from }));
         Ok(())
     }
 
@@ -275,6 +275,6 @@ impl Search<'_> {
         self.work += 1 + ids.len();
         let key = stream.key.clone();
         let group = group.clone();
-        self.commands.push(Command::GroupDue { key, group, ids });
+        self.commands.push(Command::Group(GroupCommand::Due { key, group, ids }));
     }
 }

@@ -2,9 +2,9 @@
 //! or an element that is delivered, settled, changed or removed. Every replica counts the same, whatever it
 //! has evicted.
 
-use super::call_steps::CHANGE_STEPS;
 use super::step::Done;
 use crate::api::command::Command;
+use crate::api::command::costs::Work;
 use crate::api::limits::EVICTED_ITEMS_MAX;
 use crate::api::reply::Reply;
 use crate::data::groups::group::Group;
@@ -23,31 +23,19 @@ pub(super) fn base_items(command: &Command) -> u64 {
 
 impl State {
     /// The part of a command's work that is known before it runs, in items.
-    pub(super) fn items_before(&self, command: &Command) -> u64 {
+    pub(super) fn items_before(&self, work: Work<'_>) -> u64 {
         let groups_of =
             |key| self.loaded(key).into_iter().flat_map(|stream| stream.groups.values());
-        let count = match command {
-            Command::Ack { ids, .. }
-            | Command::AckDelete { ids, .. }
-            | Command::DeleteEntries { ids, .. }
-            | Command::DeleteEntriesWith { ids, .. }
-            | Command::Extend { ids, .. }
-            | Command::Redrive { ids, .. } => ids.len(),
-            Command::Nack(nack) | Command::NackFor { nack, .. } => nack.ids.len(),
-            Command::Claim(claim) => claim.ids.len(),
-            Command::StoreRange(request) => self.stored_size(request).count,
-            Command::Settle { settlements, .. } => settlements.len(),
-            Command::Collection { key, change } => self.steps_of_change(key, change) / CHANGE_STEPS,
-            Command::SetPolicy { key, group, .. }
-            | Command::UpdatePolicy { key, group, .. }
-            | Command::GroupSetId { key, group, .. }
-            | Command::GroupDestroy { key, group } => {
+        let count = match work {
+            Work::Constant | Work::Append | Work::InReply => 0,
+            Work::Named(count) => count,
+            Work::Elements(command) => command.items(self),
+            Work::Group { key, group } => {
                 self.loaded(key).and_then(|it| it.groups.get(group)).map_or(0, items_of)
             }
-            Command::DeleteKeys { keys } => {
+            Work::Keys(keys) => {
                 keys.len() + keys.iter().flat_map(|key| groups_of(key)).map(items_of).sum::<usize>()
             }
-            _ => 0,
         };
         count as u64
     }
@@ -55,15 +43,16 @@ impl State {
 
 /// The part of a command's work that only its result reveals, in items. Reads, claims and trims count their
 /// work while they run.
-pub(super) fn items_after(command: &Command, applied: &Done) -> u64 {
-    match (command, &applied.reply) {
-        (
-            Command::ConsumerDelete { .. } | Command::GroupDue { .. } | Command::ExpireIds { .. },
-            Reply::Count(count),
-        ) => *count,
-        // Whether one of several joined appends comes here depends on what the replica has evicted.
-        (Command::Add(_), _) => 0,
-        _ => applied.events.len() as u64,
+pub(super) fn items_after(work: Work<'_>, done: &Done) -> u64 {
+    match work {
+        Work::InReply if let Reply::Count(count) = done.reply => count,
+        Work::Append => 0,
+        Work::InReply
+        | Work::Constant
+        | Work::Named(_)
+        | Work::Group { .. }
+        | Work::Keys(_)
+        | Work::Elements(_) => done.events.len() as u64,
     }
 }
 

@@ -36,22 +36,19 @@ fn trimmed_id(view: View<'_>, key: &[u8]) -> Option<EntryId> {
 fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outcome {
     Ok(match query {
         Query::Length { key } => Reply::Count(view.listed(key).map_or(0, |it| it.outline().length)),
-        Query::RangeUnlessTrimmed { key, trimmed_up_to, .. }
+        Query::Range { key, trimmed_up_to: Some(trimmed_up_to), .. }
             if trimmed_id(view, key) > Some(*trimmed_up_to) =>
         {
             Reply::Ids(Vec::from_iter(trimmed_id(view, key)))
         }
-        Query::Range { key, start, end, count, reverse }
-        | Query::RangeUnlessTrimmed { key, start, end, count, reverse, .. } => {
-            match (view.stream(key)?, count) {
-                (None, _) => Reply::Entries(Vec::new()),
-                (Some(_), Some(0)) => Reply::Nil,
-                (Some(stream), count) => {
-                    let read = RangeRead::range(*start, *end, *reverse, count.unwrap_or(0));
-                    E::reply(Range { view, blocks, stream, read, count: *count }.reply()?)
-                }
+        Query::Range { key, start, end, count, reverse, .. } => match (view.stream(key)?, count) {
+            (None, _) => Reply::Entries(Vec::new()),
+            (Some(_), Some(0)) => Reply::Nil,
+            (Some(stream), count) => {
+                let read = RangeRead::range(*start, *end, *reverse, count.unwrap_or(0));
+                E::reply(Range { view, blocks, stream, read, count: *count }.reply()?)
             }
-        }
+        },
         Query::RangeRest(rest) => E::reply(Reply::Entries(range::more(view, blocks, rest)?)),
         Query::Read { count, limits, streams } => {
             E::reply(read(view, blocks, *count, *limits, streams)?)

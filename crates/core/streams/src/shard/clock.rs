@@ -14,7 +14,7 @@ impl State {
         (ahead_ms > CLOCK_AHEAD_MS_MAX).then_some(ahead_ms)
     }
 
-    /// Whether [`Command::ClampTimes`](crate::command::Command::ClampTimes) has work to do.
+    /// Whether [`ShardCommand::ClampTimes`](crate::command::ShardCommand::ClampTimes) has work to do.
     pub fn is_clamping(&self) -> bool {
         self.lowering.is_some_and(|lowering| lowering.unclamped.is_some())
     }

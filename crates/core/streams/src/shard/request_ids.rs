@@ -3,7 +3,7 @@
 
 use super::early_drops::EarlyDrop;
 use super::state::State;
-use crate::api::command::{Command, Stamp};
+use crate::api::command::{Command, Stamp, StreamCommand};
 use crate::api::id::StreamNumber;
 use crate::api::limits::{EXPIRED_IDS_MAX, REQUEST_ID_BYTES};
 use crate::api::rules::Behaviour;
@@ -63,7 +63,7 @@ impl State {
             self.indexes.id_timers.due(Window::of(&self.settings), self.clock.max(stamp).now_ms);
         let mut bytes = 0;
         for stream in due.filter_map(|number| self.listed_as(number)) {
-            commands.push(Command::ExpireIds { key: stream.to_key() });
+            commands.push(Command::Stream(StreamCommand::ExpireIds { key: stream.to_key() }));
             bytes += stream.outline().memory_bytes;
             if bytes >= SEARCH_BYTES_MAX {
                 break;

@@ -32,7 +32,7 @@ use super::slots::{Departed, Ownership};
 /// * The same calls of [`State::apply`], [`State::admit`] and [`State::keep`] give the same
 ///   replies, events and [`State::hash`] on every replica, whatever was saved, loaded or evicted in
 ///   between.
-/// * The clock goes back only by [`Command::LowerClock`](crate::command::Command::LowerClock), and the
+/// * The clock goes back only by [`ShardCommand::LowerClock`](crate::command::ShardCommand::LowerClock), and the
 ///   last id of a stream only by XSETID.
 /// * The fields that commands and queries can see are equal on all replicas. The others are private to this folder.
 #[derive(Clone, Debug, Default)]
@@ -160,7 +160,7 @@ impl State {
     }
 
     /// Whether any key has expired at the greater of the shard clock and `stamp`, so that
-    /// [`Command::ExpireDue`](crate::command::Command::ExpireDue) would remove it. None has while the
+    /// [`ShardCommand::ExpireDue`](crate::command::ShardCommand::ExpireDue) would remove it. None has while the
     /// shard clock is far ahead.
     pub fn is_due(&self, stamp: Stamp) -> bool {
         if self.clock_ahead_ms(stamp).is_some() {
@@ -187,7 +187,7 @@ impl State {
         passed.filter_map(|(_, number)| self.listed_as(*number))
     }
 
-    /// The expired keys that the next `Command::ExpireDue` removes.
+    /// The expired keys that the next `ShardCommand::ExpireDue` removes.
     pub(crate) fn next_expired(&self, now_ms: u64) -> impl Iterator<Item = Bytes> {
         self.due(now_ms).take(EXPIRE_KEYS_MAX).map(Listed::to_key)
     }

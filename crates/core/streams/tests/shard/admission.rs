@@ -2,7 +2,7 @@
 
 use base::NodeId;
 use streams::Headroom;
-use streams::command::{Command, Stamp};
+use streams::command::{Command, GroupCommand, Stamp};
 use streams::error::Refusal;
 use streams::memory::MemoryLevel::{self, Full, HalfReserve, Low, Overdrawn, Short};
 use streams::memory::NodeMemory;
@@ -165,7 +165,11 @@ fn a_restarted_worker_drains_a_queue_of_any_policy_while_the_node_stays_full() {
         let mut shard = shard(policy);
         run(&mut shard, Full, "xgroup delconsumer s g hoarder");
         run(&mut shard, Full, "xgroup createconsumer s g ann");
-        let give_back = Command::GroupDue { key: "s".into(), group: "g".into(), ids: Vec::new() };
+        let give_back = Command::Group(GroupCommand::Due {
+            key: "s".into(),
+            group: "g".into(),
+            ids: Vec::new(),
+        });
         while shard.apply(NOW, &give_back) != Reply::Count(0) {}
         let mut done_count = 0;
         for _ in 0..300 {

@@ -223,13 +223,13 @@ impl Shard<'_> {
                 self.ask(&Query::StreamPage { prefix: "".into(), from: "".into(), count: 10 });
                 let id = EntryId::new(700, 0);
                 self.ask(&Query::Blocker { key: "s".into(), group: "g".into(), id });
-                self.ask(&Query::RangeUnlessTrimmed {
+                self.ask(&Query::Range {
                     key: "s".into(),
                     start: id,
                     end: EntryId::MAX,
                     count: Some(10),
                     reverse: false,
-                    trimmed_up_to: id,
+                    trimmed_up_to: Some(id),
                 });
             }
             Work::Request(request) => match *request {

@@ -1,7 +1,7 @@
 //! Lowering a shard clock that has run ahead. `scripts/clock_ahead.txt` has what becomes of each time.
 
 use streams::Rules;
-use streams::command::{Command, Stamp};
+use streams::command::{Command, KeyCommand, ShardCommand, Stamp};
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
 
@@ -34,7 +34,8 @@ fn idle_count(shard: &mut Stored, key: &str) -> usize {
 }
 
 fn restore(shard: &mut Stored, from: &mut Stored) -> Reply<Entry> {
-    let restore = |piece| shard.apply(NOW, &Command::Restore { attempt: 1, piece });
+    let restore =
+        |piece| shard.apply(NOW, &Command::Key(KeyCommand::Restore { attempt: 1, piece }));
     from.export().into_iter().map(restore).reduce(|_, last| last).unwrap()
 }
 
@@ -45,12 +46,12 @@ fn clamping_takes_bounded_steps_that_miss_no_stream_whatever_is_evicted_renamed_
     for shard in &mut shards {
         deliver(shard, "large", 5000);
         keys.iter().for_each(|key| deliver(shard, key, 1));
-        shard.apply(NOW, &Command::LowerClock);
+        shard.apply(NOW, &Command::Shard(ShardCommand::LowerClock));
     }
     let [in_memory, evicted] = &mut shards;
     let mut steps = 0;
     while in_memory.state.is_clamping() {
-        let mut commands = vec![Command::ClampTimes];
+        let mut commands = vec![Command::Shard(ShardCommand::ClampTimes)];
         if steps == 3 {
             commands.extend(["rename s149 a", "copy s148 b"].map(command));
         }
@@ -85,9 +86,9 @@ fn a_shard_that_is_ahead_restores_no_key_that_it_would_expire_too_early() {
         right.apply(NOW, &command(line));
     }
     let mut ahead = whole_shard();
-    ahead.apply(AHEAD, &Command::ExpireDue);
+    ahead.apply(AHEAD, &Command::Shard(ShardCommand::ExpireDue));
     assert_eq!(restore(&mut ahead, &mut right), Reply::Refused(Refusal::ClockAhead));
-    ahead.apply(NOW, &Command::LowerClock);
+    ahead.apply(NOW, &Command::Shard(ShardCommand::LowerClock));
     assert_eq!(restore(&mut ahead, &mut right), Reply::Count(1));
 }
 

@@ -10,7 +10,7 @@ use streams::collection::{
     Change, CollectionRefusal, End, FieldMode, Listing, Reading, ScoreCondition, Shape, Shown,
     Value,
 };
-use streams::command::{Command, Stamp, Step, Transaction};
+use streams::command::{CollectionCommand, Command, KeyCommand, Stamp, Step, Transaction};
 use streams::error::Refusal;
 use streams::limits::{
     COLLECTION_OVERHEAD_BYTES, COLLECTIONS_BYTES_MAX, ELEMENT_BYTES_MAX, ELEMENT_OVERHEAD_BYTES,
@@ -29,7 +29,7 @@ const NOW: Stamp = Stamp { now_ms: 1000 };
 const FULL: Reply<Entry> = Reply::Refused(Refusal::Collection(CollectionRefusal::Full));
 
 pub(crate) fn on(key: &'static str, change: Change) -> Command {
-    Command::Collection { key: key.into(), change }
+    Command::Collection(CollectionCommand::Change { key: key.into(), change })
 }
 
 fn read(key: &'static str, of_type: CollectionType, reading: Reading) -> Query {
@@ -57,12 +57,12 @@ pub(crate) fn push(end: End, items: impl Iterator<Item = Bytes>) -> Change {
 pub(crate) fn move_item(source: &'static str, target: &'static str) -> Command {
     let source = source.into();
     let target = target.into();
-    Command::MoveItem(MoveItem {
+    Command::Collection(CollectionCommand::MoveItem(MoveItem {
         source,
         source_end: End::Highest,
         target,
         target_end: End::Lowest,
-    })
+    }))
 }
 
 fn changes() -> Vec<Change> {
@@ -179,7 +179,7 @@ fn under_older_rules_a_restore_refuses_a_collection_as_older_programs_do() {
     let mut shard = Stored::default();
     shard.apply(NOW, &on("h", set_field(0, 1)));
     let mut copy = Stored::under(Rules::V11);
-    let restore = Command::Restore { attempt: 1, piece: shard.export().remove(0) };
+    let restore = Command::Key(KeyCommand::Restore { attempt: 1, piece: shard.export().remove(0) });
     assert_eq!(copy.apply(NOW, &restore), Reply::Refused(Refusal::NotRestorable));
 }
 
@@ -205,7 +205,7 @@ fn restore_of_member(number: u64, bytes: usize) -> Reply<Entry> {
         .into();
     *name = [kind_of_part, &(2 * number + 1).to_be_bytes()].concat().into();
     let mut copy = Stored::default();
-    copy.apply(NOW, &Command::Restore { attempt: 1, piece })
+    copy.apply(NOW, &Command::Key(KeyCommand::Restore { attempt: 1, piece }))
 }
 
 #[test]
@@ -298,7 +298,10 @@ fn random_commands_survive_saving_loading_and_backups_and_leak_no_room() {
 fn restored(shard: &mut Stored) -> Stored {
     let mut copy = Stored::default();
     for piece in shard.export() {
-        assert_eq!(copy.apply(NOW, &Command::Restore { attempt: 1, piece }), Reply::Count(1));
+        assert_eq!(
+            copy.apply(NOW, &Command::Key(KeyCommand::Restore { attempt: 1, piece })),
+            Reply::Count(1)
+        );
     }
     copy.reload();
     copy
@@ -311,7 +314,10 @@ fn every_piece_of_a_large_collection_waits_for_the_format_with_collections() {
     let pieces = shard.export();
     assert!(pieces.len() > 1);
     for piece in pieces {
-        assert_eq!(Command::Restore { attempt: 1, piece }.feature(), Feature::Collections);
+        assert_eq!(
+            Command::Key(KeyCommand::Restore { attempt: 1, piece }).feature(),
+            Feature::Collections
+        );
     }
     assert_eq!(contents(&mut restored(&mut shard)), contents(&mut shard));
 }
@@ -320,7 +326,7 @@ fn every_piece_of_a_large_collection_waits_for_the_format_with_collections() {
 fn the_restore_of_a_list_waits_for_the_format_with_lists() {
     let mut shard = Stored::default();
     shard.apply(NOW, &on("a", push(End::Lowest, (0..3).map(name))));
-    let restore = Command::Restore { attempt: 1, piece: shard.export().remove(0) };
+    let restore = Command::Key(KeyCommand::Restore { attempt: 1, piece: shard.export().remove(0) });
     assert_eq!(restore.feature(), Feature::Lists);
 }
 
@@ -491,10 +497,10 @@ fn two_hundred_thousand_small_hashes_fit_and_take_about_what_they_are_charged() 
         let fields = vec![("e".into(), "1798788000".into()), ("s".into(), "12".into())];
         shard.apply(
             NOW,
-            &Command::Collection {
+            &Command::Collection(CollectionCommand::Change {
                 key,
                 change: Change::SetFields { fields, mode: FieldMode::Counted },
-            },
+            }),
         );
     }
     shard.evict();

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base::{EntryId, Feature, SlotId};
-use streams::command::{Command, Stamp};
+use streams::command::{
+    Command, DeliveryCommand, GroupCommand, KeyCommand, SettlementCommand, ShardCommand, Stamp,
+};
 use streams::controls::Holds;
 use streams::delivery::{Action, Settled, Token};
 use streams::limits::{HOLDS_VALUE_BYTES_MAX, ORDER_BLOCKED_MAX, ORDER_SCAN_MAX};
@@ -45,7 +47,7 @@ fn read_ids(shard: &mut Stored, now_ms: u64, line: &str) -> BTreeSet<EntryId> {
 }
 
 pub(crate) fn has_work(shard: &Stored) -> bool {
-    let Command::ReadGroup(read) = command(READ) else { unreachable!() };
+    let Command::Delivery(DeliveryCommand::Read(read)) = command(READ) else { unreachable!() };
     shard.state.is_ready(&Query::WouldDeliver(read))
 }
 
@@ -202,7 +204,11 @@ fn settle_during_a_pause(shard: &mut Stored, action: Action) -> Reply<Entry> {
     let token = Token { id: entries[0].entry.id, number: entries[0].number };
     run(shard, 1, "xgroup pause s g");
     let settlements = vec![(token, action)];
-    let settle = Command::Settle { key: "s".into(), group: "g".into(), settlements };
+    let settle = Command::Settlement(SettlementCommand::Settle {
+        key: "s".into(),
+        group: "g".into(),
+        settlements,
+    });
     shard.apply(Stamp { now_ms: 1 }, &settle)
 }
 
@@ -226,7 +232,7 @@ fn upkeep_that_was_proposed_before_a_pause_gives_nothing_up_during_it() {
     let mut shard = shard_with("ackwait 100 maxdeliver 1 deadletter {s}:dead");
     fill(&mut shard, 1, "f v");
     let ids = read_ids(&mut shard, 1, READ).into_iter().collect();
-    let due = Command::GroupDue { key: "s".into(), group: "g".into(), ids };
+    let due = Command::Group(GroupCommand::Due { key: "s".into(), group: "g".into(), ids });
     run(&mut shard, 200, "xgroup pause s g");
     assert_eq!(shard.apply(Stamp { now_ms: 200 }, &due), Reply::Count(0));
     run(&mut shard, 200, "xgroup resume s g");
@@ -235,7 +241,8 @@ fn upkeep_that_was_proposed_before_a_pause_gives_nothing_up_during_it() {
 
 #[test]
 fn a_backup_with_controls_a_pause_or_blocked_entries_waits_for_their_format() {
-    let feature_of = |piece: Piece| Command::Restore { attempt: 1, piece }.feature();
+    let feature_of =
+        |piece: Piece| Command::Key(KeyCommand::Restore { attempt: 1, piece }).feature();
     let cases: [(&str, &[&str], Feature); 6] = [
         ("ackwait 100", &[READ], Feature::Restore),
         ("orderby k", &[], Feature::Controls),
@@ -259,7 +266,7 @@ fn a_backup_with_controls_a_pause_or_blocked_entries_waits_for_their_format() {
 pub(crate) fn split_off(old: &mut Stored) -> Stored {
     let cut = base::slot_of(b"s");
     for step in [SplitStep::Begin { first: SlotId(0), cut, last: SlotId(16_383) }, SplitStep::Cut] {
-        old.apply(Stamp::default(), &Command::Split { number: 1, step });
+        old.apply(Stamp::default(), &Command::Shard(ShardCommand::Split { number: 1, step }));
     }
     old.reload();
     let mut parts = old.parts.clone();
@@ -293,7 +300,10 @@ fn blocked_entries_and_a_pause_move_with_their_stream_at_a_split() {
     }
     assert_eq!(holds(&new), Holds::default());
 
-    old.apply(Stamp::default(), &Command::Split { number: 1, step: SplitStep::End });
+    old.apply(
+        Stamp::default(),
+        &Command::Shard(ShardCommand::Split { number: 1, step: SplitStep::End }),
+    );
     old.evict();
     assert_eq!(old.parts_count(), 0);
 }

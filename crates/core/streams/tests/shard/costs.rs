@@ -7,8 +7,9 @@ use base::EntryId;
 use bytes::Bytes;
 use streams::Rules;
 use streams::command::{
-    Add, AddId, AutoClaim, Claim, Command, GroupStart, Keep, ReadFrom, ReadGroup, ReadLimits,
-    References, Stamp, Step, Transaction, Trim,
+    Add, AddId, AutoClaim, Claim, Command, DeliveryCommand, GroupCommand, GroupStart, Keep,
+    KeyCommand, ReadFrom, ReadGroup, ReadLimits, References, SettlementCommand, ShardCommand,
+    Stamp, Step, StreamCommand, Transaction, Trim,
 };
 use streams::error::Refusal;
 use streams::limits::{NAME_BYTES_MAX, READ_BYTES_ALL_MAX, READ_TEXTS_MAX};
@@ -35,6 +36,7 @@ fn add(value: Bytes) -> Command {
         must_exist: false,
         trim: None,
         producer: None,
+        last_id: None,
     })
 }
 
@@ -78,7 +80,8 @@ fn filled(mut shard: Stored, entries: u64) -> Stored {
     let group = group();
     let make_stream = false;
     let entries_read = None;
-    let create = Command::GroupCreate { key, group, start, make_stream, entries_read };
+    let create =
+        Command::Group(GroupCommand::Create { key, group, start, make_stream, entries_read });
     shard.apply(STAMP, &create);
     shard.evict();
     shard
@@ -87,19 +90,27 @@ fn filled(mut shard: Stored, entries: u64) -> Stored {
 #[test]
 fn a_command_that_needs_no_entry_reads_no_block() {
     let mut shard = shard(1000);
-    shard.apply(STAMP, &Command::ReadGroup(read_group(500, ReadFrom::New)));
+    shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read_group(500, ReadFrom::New))));
     shard.evict();
     let none = |command: Command| assert_eq!(shard.blocks_read(STAMP, &command), 0, "{command:?}");
     none(add(Bytes::new()));
-    none(Command::Ack { key: key(), group: group(), ids: vec![id(1), id(499)] });
-    none(Command::Trim { key: key(), trim: trim(250, true) });
-    none(Command::Trim { key: key(), trim: trim(300, false) });
-    none(Command::Trim { key: key(), trim: trim(0, false) });
-    none(Command::DeleteKeys { keys: vec![key()] });
-    none(Command::DeleteEntries { key: key(), ids: vec![EntryId::new(9, 0), EntryId::new(11, 0)] });
+    none(Command::Settlement(SettlementCommand::Ack {
+        key: key(),
+        group: group(),
+        ids: vec![id(1), id(499)],
+    }));
+    none(Command::Stream(StreamCommand::Trim { key: key(), trim: trim(250, true) }));
+    none(Command::Stream(StreamCommand::Trim { key: key(), trim: trim(300, false) }));
+    none(Command::Stream(StreamCommand::Trim { key: key(), trim: trim(0, false) }));
+    none(Command::Key(KeyCommand::Delete { keys: vec![key()] }));
+    none(Command::Stream(StreamCommand::DeleteEntries {
+        key: key(),
+        ids: vec![EntryId::new(9, 0), EntryId::new(11, 0)],
+        references: None,
+    }));
     // A pending id in a block without deletions still exists.
-    none(Command::ReadGroup(read_group(0, ReadFrom::History(EntryId::MIN))));
-    none(Command::AutoClaim(AutoClaim {
+    none(Command::Delivery(DeliveryCommand::Read(read_group(0, ReadFrom::History(EntryId::MIN)))));
+    none(Command::Delivery(DeliveryCommand::AutoClaim(AutoClaim {
         key: key(),
         group: group(),
         consumer: Bytes::from_static(b"d"),
@@ -107,7 +118,7 @@ fn a_command_that_needs_no_entry_reads_no_block() {
         start: EntryId::MIN,
         count: 100,
         just_id: false,
-    }));
+    })));
     let none = |query: Query| assert_eq!(shard.blocks_read_by_query(STAMP, &query), 0, "{query:?}");
     let whole = |consumer| Query::PendingRange {
         key: key(),
@@ -133,18 +144,22 @@ fn a_trim_reads_only_blocks_with_referenced_entries() {
     let trim_all = |references| Trim { references, ..trim(0, false) };
     let blocks_read = |shard: &Stored, references| {
         let trim = trim_all(references);
-        shard.blocks_read(STAMP, &Command::Trim { key: key(), trim })
+        shard.blocks_read(STAMP, &Command::Stream(StreamCommand::Trim { key: key(), trim }))
     };
     // The group has read nothing, so it refers to every entry and the trim ends at once.
     assert_eq!(blocks_read(&shard, References::Acked), 0);
-    shard.apply(STAMP, &Command::ReadGroup(read_group(0, ReadFrom::New)));
+    shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read_group(0, ReadFrom::New))));
     assert_eq!(blocks_read(&shard, References::Delete), 0);
     let ids = (0..1000).filter(|seq| *seq != 450).map(id).collect();
-    shard.apply(STAMP, &Command::Ack { key: key(), group: group(), ids });
+    shard.apply(
+        STAMP,
+        &Command::Settlement(SettlementCommand::Ack { key: key(), group: group(), ids }),
+    );
     shard.evict();
     // Only the block with the referenced entry is read.
     assert_eq!(blocks_read(&shard, References::Acked), 1);
-    let command = Command::Trim { key: key(), trim: trim_all(References::Acked) };
+    let command =
+        Command::Stream(StreamCommand::Trim { key: key(), trim: trim_all(References::Acked) });
     assert_eq!(shard.apply(STAMP, &command), Reply::Count(999));
 }
 
@@ -152,12 +167,12 @@ fn a_trim_reads_only_blocks_with_referenced_entries() {
 #[test]
 fn a_trim_by_id_that_removes_nothing_reads_nothing() {
     let mut shard = shard(1000);
-    shard.apply(STAMP, &Command::ReadGroup(read_group(0, ReadFrom::New)));
+    shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read_group(0, ReadFrom::New))));
     shard.evict();
     for references in [References::Keep, References::Delete, References::Acked] {
         let trim = Trim { keep: Keep::From(id(0)), references, ..trim(0, false) };
         assert_eq!(
-            shard.blocks_read(STAMP, &Command::Trim { key: key(), trim }),
+            shard.blocks_read(STAMP, &Command::Stream(StreamCommand::Trim { key: key(), trim })),
             0,
             "{references:?}"
         );
@@ -168,16 +183,39 @@ fn a_trim_by_id_that_removes_nothing_reads_nothing() {
 fn a_command_reads_only_the_blocks_of_the_entries_it_needs() {
     let shard = shard(1000);
     let blocks_read = |command: Command| shard.blocks_read(STAMP, &command);
-    assert_eq!(blocks_read(Command::DeleteEntries { key: key(), ids: vec![id(150), id(151)] }), 1);
     assert_eq!(
-        blocks_read(Command::DeleteEntries { key: key(), ids: vec![id(150), id(250), id(950)] }),
+        blocks_read(Command::Stream(StreamCommand::DeleteEntries {
+            key: key(),
+            ids: vec![id(150), id(151)],
+            references: None
+        })),
+        1
+    );
+    assert_eq!(
+        blocks_read(Command::Stream(StreamCommand::DeleteEntries {
+            key: key(),
+            ids: vec![id(150), id(250), id(950)],
+            references: None
+        })),
         2
     );
-    assert_eq!(blocks_read(Command::Trim { key: key(), trim: trim(250, false) }), 1);
-    assert_eq!(blocks_read(Command::ReadGroup(read_group(10, ReadFrom::New))), 1);
-    assert_eq!(blocks_read(Command::ReadGroup(read_group(150, ReadFrom::New))), 2);
+    assert_eq!(
+        blocks_read(Command::Stream(StreamCommand::Trim { key: key(), trim: trim(250, false) })),
+        1
+    );
+    assert_eq!(
+        blocks_read(Command::Delivery(DeliveryCommand::Read(read_group(10, ReadFrom::New)))),
+        1
+    );
+    assert_eq!(
+        blocks_read(Command::Delivery(DeliveryCommand::Read(read_group(150, ReadFrom::New)))),
+        2
+    );
     let range = |start, end, count, reverse| {
-        shard.blocks_read_by_query(STAMP, &Query::Range { key: key(), start, end, count, reverse })
+        shard.blocks_read_by_query(
+            STAMP,
+            &Query::Range { key: key(), start, end, count, reverse, trimmed_up_to: None },
+        )
     };
     assert_eq!(range(id(120), id(130), None, false), 1);
     assert_eq!(range(id(199), id(200), None, true), 2);
@@ -189,7 +227,7 @@ fn a_command_reads_only_the_blocks_of_the_entries_it_needs() {
 #[test]
 fn a_checkpoint_writes_what_changed() {
     let mut shard = shard(20_000);
-    shard.apply(STAMP, &Command::ReadGroup(read_group(0, ReadFrom::New)));
+    shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read_group(0, ReadFrom::New))));
     shard.evict();
     let mut parts = |command: Command| {
         shard.apply(STAMP, &command);
@@ -207,11 +245,28 @@ fn a_checkpoint_writes_what_changed() {
     );
     assert_eq!(parts(add(Bytes::new())), (2, 0));
     // One chunk of pending entries.
-    assert_eq!(parts(Command::Ack { key: key(), group: group(), ids: vec![id(7_000)] }), (1, 0));
+    assert_eq!(
+        parts(Command::Settlement(SettlementCommand::Ack {
+            key: key(),
+            group: group(),
+            ids: vec![id(7_000)]
+        })),
+        (1, 0)
+    );
     // The stream and one chunk of the index.
-    assert_eq!(parts(Command::DeleteEntries { key: key(), ids: vec![id(7_000)] }), (2, 0));
+    assert_eq!(
+        parts(Command::Stream(StreamCommand::DeleteEntries {
+            key: key(),
+            ids: vec![id(7_000)],
+            references: None
+        })),
+        (2, 0)
+    );
     // The stream and two chunks of the index; ten blocks are obsolete.
-    assert_eq!(parts(Command::Trim { key: key(), trim: trim(19_001, true) }), (2, 10));
+    assert_eq!(
+        parts(Command::Stream(StreamCommand::Trim { key: key(), trim: trim(19_001, true) })),
+        (2, 10)
+    );
     assert_eq!(shard.state.checkpoint().put, []);
 }
 
@@ -219,7 +274,7 @@ fn a_checkpoint_writes_what_changed() {
 fn a_removed_stream_is_one_prefix() {
     let mut shard = shard(5_000);
     assert!(shard.parts.len() > 50);
-    shard.apply(STAMP, &Command::DeleteKeys { keys: vec![key()] });
+    shard.apply(STAMP, &Command::Key(KeyCommand::Delete { keys: vec![key()] }));
     let checkpoint = shard.state.checkpoint();
     assert_eq!((checkpoint.put.len(), checkpoint.removed.len()), (0, 0));
     assert_eq!(checkpoint.dropped_prefixes.len(), 1);
@@ -231,7 +286,7 @@ fn a_removed_stream_is_one_prefix() {
 fn a_stream_that_no_checkpoint_contains_leaves_nothing_behind() {
     let mut shard = Stored::default();
     shard.apply(STAMP, &add(Bytes::new()));
-    shard.apply(STAMP, &Command::DeleteKeys { keys: vec![key()] });
+    shard.apply(STAMP, &Command::Key(KeyCommand::Delete { keys: vec![key()] }));
     let checkpoint = shard.state.checkpoint();
     assert_eq!((checkpoint.put.len(), checkpoint.dropped_prefixes.len()), (0, 0));
 }
@@ -244,19 +299,19 @@ fn names_keep_no_batch_in_memory() {
     let Command::Add(mut command) = add(batch.slice(10..20)) else { unreachable!() };
     command.key = batch.slice(0..3);
     shard.apply(STAMP, &Command::Add(command));
-    let create = Command::GroupCreate {
+    let create = Command::Group(GroupCommand::Create {
         key: batch.slice(0..3),
         group: batch.slice(3..5),
         start: GroupStart::Last,
         make_stream: false,
         entries_read: None,
-    };
+    });
     shard.apply(STAMP, &create);
     drop(create);
     let key = batch.slice(0..3);
     let group = batch.slice(3..5);
     let consumer = batch.slice(5..6);
-    shard.apply(STAMP, &Command::ConsumerCreate { key, group, consumer });
+    shard.apply(STAMP, &Command::Group(GroupCommand::CreateConsumer { key, group, consumer }));
     assert!(batch.is_unique());
 }
 
@@ -269,8 +324,14 @@ fn one_read_is_limited_in_bytes_and_can_be_continued() {
         shard.apply(STAMP, &add(value.clone()));
     }
     shard.evict();
-    let range =
-        |start| Query::Range { key: key(), start, end: EntryId::MAX, count: None, reverse: false };
+    let range = |start| Query::Range {
+        key: key(),
+        start,
+        end: EntryId::MAX,
+        count: None,
+        reverse: false,
+        trimmed_up_to: None,
+    };
     assert_eq!(shard.blocks_read_by_query(STAMP, &range(EntryId::MIN)), 64);
     assert!(shard.upgraded().blocks_read_by_query(STAMP, &range(EntryId::MIN)) <= 64 + 2);
     let Reply::Entries(first) = shard.answer(STAMP, &range(EntryId::MIN)) else { unreachable!() };
@@ -282,18 +343,26 @@ fn one_read_is_limited_in_bytes_and_can_be_continued() {
     let start = GroupStart::After(EntryId::MIN);
     let make_stream = false;
     let entries_read = None;
-    let create =
-        Command::GroupCreate { key: key(), group: group(), start, make_stream, entries_read };
+    let create = Command::Group(GroupCommand::Create {
+        key: key(),
+        group: group(),
+        start,
+        make_stream,
+        entries_read,
+    });
     shard.apply(STAMP, &create);
     let mut read = read_group(0, ReadFrom::New);
     // The same stream three times shares the bytes of one read.
     read.streams = vec![(key(), ReadFrom::New); 3];
-    let Reply::Streams(streams) = shard.apply(STAMP, &Command::ReadGroup(read)) else {
+    let Reply::Streams(streams) =
+        shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read)))
+    else {
         unreachable!()
     };
     let delivered: usize = streams.iter().map(|(_, entries)| entries.len()).sum();
     assert_eq!(delivered, 66, "each may exceed its share by one block");
-    let history = Command::ReadGroup(read_group(0, ReadFrom::History(EntryId::MIN)));
+    let history =
+        Command::Delivery(DeliveryCommand::Read(read_group(0, ReadFrom::History(EntryId::MIN))));
     let Reply::Streams(streams) = shard.apply(STAMP, &history) else { unreachable!() };
     assert_eq!(streams[0].1.len(), 64);
 }
@@ -301,13 +370,13 @@ fn one_read_is_limited_in_bytes_and_can_be_continued() {
 #[test]
 fn a_claim_skips_each_deleted_pending_entry_only_once() {
     let mut shard = shard(2500);
-    shard.apply(STAMP, &Command::ReadGroup(read_group(0, ReadFrom::New)));
-    shard.apply(STAMP, &Command::Trim { key: key(), trim: trim(10, false) });
+    shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read_group(0, ReadFrom::New))));
+    shard.apply(STAMP, &Command::Stream(StreamCommand::Trim { key: key(), trim: trim(10, false) }));
     shard.evict();
     let claim = ReadGroup { claim_idle_ms: Some(5), ..read_group(1, ReadFrom::New) };
     assert_eq!(shard.state.claimable_ms(&claim, 0), Some(15));
     let later = Stamp { now_ms: 15 };
-    let command = Command::ReadGroup(claim.clone());
+    let command = Command::Delivery(DeliveryCommand::Read(claim.clone()));
     // Each read skips 1,001 deleted entries, also after the state was loaded.
     assert_eq!(shard.apply(later, &command), Reply::Nil);
     shard.reload();
@@ -321,7 +390,7 @@ fn a_claim_skips_each_deleted_pending_entry_only_once() {
     // The first entry in the claim order exists now.
     assert_eq!(shard.state.claimable_ms(&claim, 0), Some(15));
     let rest = ReadGroup { count: 0, ..claim };
-    shard.apply(later, &Command::ReadGroup(rest.clone()));
+    shard.apply(later, &Command::Delivery(DeliveryCommand::Read(rest.clone())));
     assert_eq!(shard.state.claimable_ms(&rest, 0), Some(20));
 }
 
@@ -333,20 +402,23 @@ fn a_read_limited_in_bytes_reads_few_blocks() {
     // An entry takes about 40 bytes in the reply, and at least 5 in its block.
     assert!(shard.blocks_read_by_query(STAMP, &read) <= 3);
     let read = ReadGroup { limits, ..read_group(0, ReadFrom::New) };
-    assert!(shard.blocks_read(STAMP, &Command::ReadGroup(read)) <= 3);
-    shard.apply(STAMP, &Command::ReadGroup(read_group(0, ReadFrom::New)));
+    assert!(shard.blocks_read(STAMP, &Command::Delivery(DeliveryCommand::Read(read))) <= 3);
+    shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read_group(0, ReadFrom::New))));
     shard.evict();
     let claim = ReadGroup { limits, claim_idle_ms: Some(0), ..read_group(0, ReadFrom::New) };
-    assert_eq!(shard.blocks_read(STAMP, &Command::ReadGroup(claim.clone())), 1);
+    assert_eq!(
+        shard.blocks_read(STAMP, &Command::Delivery(DeliveryCommand::Read(claim.clone()))),
+        1
+    );
     // No entry has been idle for that long, so no block is read.
     let claim = ReadGroup { claim_idle_ms: Some(1), ..claim };
-    assert_eq!(shard.blocks_read(STAMP, &Command::ReadGroup(claim)), 0);
+    assert_eq!(shard.blocks_read(STAMP, &Command::Delivery(DeliveryCommand::Read(claim))), 0);
 }
 
 #[test]
 fn a_noted_read_is_in_no_hash_and_no_checkpoint() {
     let mut shard = shard(10);
-    shard.apply(STAMP, &Command::ReadGroup(read_group(0, ReadFrom::New)));
+    shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read_group(0, ReadFrom::New))));
     shard.evict();
     let hash = shard.state.hash();
     let later = Stamp { now_ms: 500 };
@@ -369,7 +441,7 @@ fn a_noted_read_is_in_no_hash_and_no_checkpoint() {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn xinfo_lists_at_most_a_million_pending_entries() {
     let mut shard = cutting_shard(600_000);
-    shard.apply(STAMP, &Command::ReadGroup(read_group(0, ReadFrom::New)));
+    shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read_group(0, ReadFrom::New))));
     let query = Query::StreamFull { key: key(), count: 0 };
     assert_eq!(shard.upgraded().answer(STAMP, &query), Reply::Refused(Refusal::ReadTooLarge));
     let Reply::StreamFull(info) = shard.answer(STAMP, &query) else { panic!() };
@@ -385,7 +457,7 @@ fn counting_a_lag_reads_no_more_than_one_read_may() {
     let mut shard = Stored::default();
     let block_bytes_max = 0;
     let settings = ShardSettings { revision: 1, block_bytes_max, ..ShardSettings::default() };
-    shard.apply(STAMP, &Command::SetSettings(settings));
+    shard.apply(STAMP, &Command::Shard(ShardCommand::SetSettings(settings)));
     let value = Bytes::from(vec![b'x'; 400 << 10]);
     for entry in 0..200 {
         shard.apply(STAMP, &add(value.clone()));
@@ -396,13 +468,25 @@ fn counting_a_lag_reads_no_more_than_one_read_may() {
             let key = key();
             let make_stream = false;
             let entries_read = None;
-            let create =
-                Command::GroupCreate { key, group: name, start, make_stream, entries_read };
+            let create = Command::Group(GroupCommand::Create {
+                key,
+                group: name,
+                start,
+                make_stream,
+                entries_read,
+            });
             shard.apply(STAMP, &create);
         }
         shard.evict();
     }
-    shard.apply(STAMP, &Command::DeleteEntries { key: key(), ids: vec![id(199)] });
+    shard.apply(
+        STAMP,
+        &Command::Stream(StreamCommand::DeleteEntries {
+            key: key(),
+            ids: vec![id(199)],
+            references: None,
+        }),
+    );
     let blocks_read = shard.blocks_read_by_query(STAMP, &Query::Groups { key: key() });
     let bytes = blocks_read * 2 * (400 << 10);
     assert!((64 << 20..66 << 20).contains(&bytes), "{blocks_read} blocks");
@@ -423,7 +507,11 @@ fn counting_a_lag_reads_no_more_than_one_read_may() {
 #[test]
 fn a_missing_block_is_a_fault_and_not_a_reply() {
     let mut shard = shard(1000);
-    let delete = Command::DeleteEntries { key: key(), ids: vec![id(5)] };
+    let delete = Command::Stream(StreamCommand::DeleteEntries {
+        key: key(),
+        ids: vec![id(5)],
+        references: None,
+    });
     let fault = shard.state.apply(&streams::NoBlocks, STAMP, &delete).unwrap_err();
     assert!(matches!(fault, streams::error::Fault::BlockMissing(_)), "{fault:?}");
 }
@@ -432,12 +520,13 @@ fn a_missing_block_is_a_fault_and_not_a_reply() {
 fn a_copy_that_is_too_large_is_refused() {
     let mut shard = Stored::default();
     let mib = Bytes::from(vec![b'v'; 1 << 20]);
-    let copy = Command::Copy { key: key(), to: Bytes::from_static(b"t"), replace: false };
+    let copy =
+        Command::Key(KeyCommand::Copy { key: key(), to: Bytes::from_static(b"t"), replace: false });
     for _ in 0..63 {
         shard.apply(STAMP, &add(mib.clone()));
     }
     assert_eq!(shard.apply(STAMP, &copy), Reply::Count(1));
-    shard.apply(STAMP, &Command::DeleteKeys { keys: vec![Bytes::from_static(b"t")] });
+    shard.apply(STAMP, &Command::Key(KeyCommand::Delete { keys: vec![Bytes::from_static(b"t")] }));
     shard.apply(STAMP, &add(mib));
     shard.evict();
     assert_eq!(shard.blocks_read(STAMP, &copy), 0);
@@ -452,7 +541,9 @@ fn the_copies_of_a_transaction_count_together() {
     for _ in 0..20 {
         shard.apply(STAMP, &add(Bytes::from(vec![b'v'; 1 << 20])));
     }
-    let copy = |to: u8| Command::Copy { key: key(), to: Bytes::from(vec![to]), replace: false };
+    let copy = |to: u8| {
+        Command::Key(KeyCommand::Copy { key: key(), to: Bytes::from(vec![to]), replace: false })
+    };
     let steps = (b'a'..=b'e').map(|to| Step::Command(copy(to))).collect();
     let transaction = Command::Transaction(Transaction { watched: Vec::new(), steps });
     assert_refused_whole(&shard, &transaction);
@@ -472,9 +563,10 @@ fn the_copies_of_a_transaction_count_together() {
 #[test]
 fn pending_entries_count_as_copied_bytes() {
     let mut shard = shard(1000);
-    shard.apply(STAMP, &Command::ReadGroup(read_group(0, ReadFrom::New)));
-    shard.apply(STAMP, &Command::Trim { key: key(), trim: trim(0, false) });
-    let copy = Command::Copy { key: key(), to: Bytes::from_static(b"t"), replace: false };
+    shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read_group(0, ReadFrom::New))));
+    shard.apply(STAMP, &Command::Stream(StreamCommand::Trim { key: key(), trim: trim(0, false) }));
+    let copy =
+        Command::Key(KeyCommand::Copy { key: key(), to: Bytes::from_static(b"t"), replace: false });
     assert_eq!(shard.apply(STAMP, &copy), Reply::Count(1));
     assert!(shard.cost_bytes > 100_000);
 }
@@ -493,6 +585,7 @@ fn a_read_is_limited_in_field_names_and_values() {
             must_exist: false,
             trim: None,
             producer: None,
+            last_id: None,
         };
         shard.apply(STAMP, &Command::Add(add));
     }
@@ -502,6 +595,7 @@ fn a_read_is_limited_in_field_names_and_values() {
         end: EntryId::MAX,
         count: None,
         reverse: false,
+        trimmed_up_to: None,
     };
     assert!(matches!(shard.upgraded().answer(STAMP, &range), Reply::LongRange { .. }));
     let Reply::Entries(entries) = shard.answer(STAMP, &range) else { panic!("a range") };
@@ -524,9 +618,12 @@ fn a_transaction_reads_no_more_than_a_read_does() {
     let start = EntryId::MIN;
     let end = EntryId::MAX;
     let reverse = false;
-    let all = Query::Range { key: key(), start, end, count: None, reverse };
+    let all = Query::Range { key: key(), start, end, count: None, reverse, trimmed_up_to: None };
     let mut steps = vec![Step::Query(all); READS];
-    steps.push(Step::Command(Command::ReadGroup(read_group(0, ReadFrom::New))));
+    steps.push(Step::Command(Command::Delivery(DeliveryCommand::Read(read_group(
+        0,
+        ReadFrom::New,
+    )))));
     steps.push(Step::Command(add(Bytes::from_static(b"last"))));
     steps.push(Step::Query(Query::Length { key: key() }));
     let transaction = Command::Transaction(Transaction { watched: Vec::new(), steps });
@@ -575,7 +672,7 @@ fn an_entry_that_is_named_repeatedly_counts_each_time() {
     let min_idle_ms = 0;
     let force = true;
     let just_id = false;
-    let claim = Command::Claim(Claim {
+    let claim = Command::Delivery(DeliveryCommand::Claim(Claim {
         key,
         group,
         consumer,
@@ -586,8 +683,8 @@ fn an_entry_that_is_named_repeatedly_counts_each_time() {
         force,
         just_id,
         last_id,
-    });
-    let remove = Step::Command(Command::DeleteKeys { keys: vec![self::key()] });
+    }));
+    let remove = Step::Command(Command::Key(KeyCommand::Delete { keys: vec![self::key()] }));
     let mut entries_delivered = |first: Step| {
         let steps = vec![first, read.clone(), remove.clone()];
         let transaction = Command::Transaction(Transaction { watched: Vec::new(), steps });
@@ -622,12 +719,16 @@ fn a_history_read_over_several_streams_shares_one_limit() {
         let key = key.clone();
         let make_stream = true;
         let entries_read = None;
-        let create = Command::GroupCreate { key, group, start, make_stream, entries_read };
+        let create =
+            Command::Group(GroupCommand::Create { key, group, start, make_stream, entries_read });
         assert_eq!(shard.apply(STAMP, &create), Reply::Ok);
     }
     let read = |from| {
         let streams = keys.iter().map(|key| (key.clone(), from)).collect();
-        Command::ReadGroup(ReadGroup { streams, ..read_group(0, ReadFrom::New) })
+        Command::Delivery(DeliveryCommand::Read(ReadGroup {
+            streams,
+            ..read_group(0, ReadFrom::New)
+        }))
     };
     let given = |shard: &mut Stored, from| {
         let Reply::Streams(streams) = shard.apply(STAMP, &read(from)) else { unreachable!() };
@@ -654,7 +755,9 @@ fn a_history_read_over_several_streams_shares_one_limit() {
 fn the_cost_of_saving_a_consumer_does_not_depend_on_the_others() {
     let mut shard = shard(1);
     let name = |number: u64| Bytes::from(format!("consumer-{number}"));
-    let create = |consumer| Command::ConsumerCreate { key: key(), group: group(), consumer };
+    let create = |consumer| {
+        Command::Group(GroupCommand::CreateConsumer { key: key(), group: group(), consumer })
+    };
     for number in 0..10_000 {
         assert_eq!(shard.apply(STAMP, &create(name(number))), Reply::Count(1));
     }
@@ -662,8 +765,15 @@ fn the_cost_of_saving_a_consumer_does_not_depend_on_the_others() {
     assert!(parts.put.iter().all(|(_, value)| value.len() < 4 << 10));
     shard.store(parts);
     let read = ReadGroup { consumer: name(5_000), ..read_group(1, ReadFrom::New) };
-    assert!(matches!(shard.apply(STAMP, &Command::ReadGroup(read)), Reply::Streams(_)));
-    let ack = Command::Ack { key: key(), group: group(), ids: vec![id(0)] };
+    assert!(matches!(
+        shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read))),
+        Reply::Streams(_)
+    ));
+    let ack = Command::Settlement(SettlementCommand::Ack {
+        key: key(),
+        group: group(),
+        ids: vec![id(0)],
+    });
     assert_eq!(shard.apply(STAMP, &ack), Reply::Count(1));
     let parts = shard.state.checkpoint();
     let written: usize = parts.put.iter().map(|(_, value)| value.len()).sum();
@@ -679,13 +789,18 @@ fn names_are_limited_in_length() {
     let mut shard = shard(1);
     let long = Bytes::from(vec![b'n'; NAME_BYTES_MAX + 1]);
     let fitting = long.slice(1..);
-    let create = |consumer| Command::ConsumerCreate { key: key(), group: group(), consumer };
+    let create = |consumer| {
+        Command::Group(GroupCommand::CreateConsumer { key: key(), group: group(), consumer })
+    };
     assert_eq!(shard.apply(STAMP, &create(fitting)), Reply::Count(1));
     let to = long.clone();
     for command in [
         create(long.clone()),
-        Command::Rename { key: key(), to, only_new: false },
-        Command::ReadGroup(ReadGroup { consumer: long, ..read_group(1, ReadFrom::New) }),
+        Command::Key(KeyCommand::Rename { key: key(), to, only_new: false }),
+        Command::Delivery(DeliveryCommand::Read(ReadGroup {
+            consumer: long,
+            ..read_group(1, ReadFrom::New)
+        })),
     ] {
         assert_eq!(shard.apply(STAMP, &command), Reply::Refused(Refusal::NameTooLong));
     }
@@ -697,7 +812,7 @@ fn names_in_replies_count_against_the_limit_of_a_transaction() {
     let mut shard = cutting_shard(1);
     let consumer = Bytes::from(vec![b'n'; NAME_BYTES_MAX]);
     let read = ReadGroup { consumer, ..read_group(1, ReadFrom::New) };
-    shard.apply(STAMP, &Command::ReadGroup(read));
+    shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read)));
     let ask = Query::Consumers { key: key(), group: group() };
     let steps = vec![Step::Query(ask); 100];
     let transaction = Command::Transaction(Transaction { watched: Vec::new(), steps });
@@ -740,7 +855,11 @@ fn deleting_the_last_entry_of_a_block_does_not_read_it() {
         shard.apply(STAMP, &add(large.clone()));
     }
     shard.evict();
-    let delete = Command::DeleteEntries { key: key(), ids: (0..100).map(id).collect() };
+    let delete = Command::Stream(StreamCommand::DeleteEntries {
+        key: key(),
+        ids: (0..100).map(id).collect(),
+        references: None,
+    });
     assert_eq!(shard.blocks_read(STAMP, &delete), 0);
     assert_eq!(shard.apply(STAMP, &delete), Reply::Count(100));
 }
@@ -750,16 +869,26 @@ fn deleting_the_last_entry_of_a_block_does_not_read_it() {
 #[test]
 fn a_command_can_read_every_block_it_needs() {
     let mut shard = shard(1000);
-    shard.apply(STAMP, &Command::DeleteEntries { key: key(), ids: vec![id(5), id(105)] });
+    shard.apply(
+        STAMP,
+        &Command::Stream(StreamCommand::DeleteEntries {
+            key: key(),
+            ids: vec![id(5), id(105)],
+            references: None,
+        }),
+    );
     shard.evict();
     let limits = ReadLimits { entries: None, bytes: Some(0) };
-    let read = Command::ReadGroup(ReadGroup { limits, ..read_group(0, ReadFrom::New) });
+    let read = Command::Delivery(DeliveryCommand::Read(ReadGroup {
+        limits,
+        ..read_group(0, ReadFrom::New)
+    }));
     let Reply::Streams(streams) = shard.apply(STAMP, &read) else { unreachable!() };
     assert_eq!(streams[0].1.len(), 1, "the first entry is delivered whatever its size");
-    shard.apply(STAMP, &Command::ReadGroup(read_group(0, ReadFrom::New)));
+    shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read_group(0, ReadFrom::New))));
     shard.evict();
     let ids: Vec<EntryId> = [1, 2].into_iter().cycle().take(50_000).chain([150]).map(id).collect();
-    let claim = Command::Claim(Claim {
+    let claim = Command::Delivery(DeliveryCommand::Claim(Claim {
         key: key(),
         group: group(),
         consumer: Bytes::from_static(b"d"),
@@ -770,7 +899,7 @@ fn a_command_can_read_every_block_it_needs() {
         force: false,
         just_id: false,
         last_id: None,
-    });
+    }));
     let Reply::Entries(claimed) = shard.apply(STAMP, &claim) else { unreachable!() };
     assert_eq!(claimed.last().unwrap().id, id(150));
 }
@@ -779,7 +908,7 @@ fn a_command_can_read_every_block_it_needs() {
 #[test]
 fn a_transaction_describes_consumers_equally_on_every_replica() {
     let mut shard = shard(10);
-    shard.apply(STAMP, &Command::ReadGroup(read_group(0, ReadFrom::New)));
+    shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read_group(0, ReadFrom::New))));
     let mut leader =
         Stored { state: shard.state.clone(), parts: shard.parts.clone(), cost_bytes: 0 };
     leader.state.note_seen(&read_group(0, ReadFrom::New), Stamp { now_ms: 500 });
@@ -802,16 +931,16 @@ fn a_state_of_very_many_groups_is_loaded() {
         let start = GroupStart::After(EntryId::MIN);
         let make_stream = false;
         let entries_read = None;
-        let create = Command::GroupCreate {
+        let create = Command::Group(GroupCommand::Create {
             key: key(),
             group: group.clone(),
             start,
             make_stream,
             entries_read,
-        };
+        });
         shard.apply(STAMP, &create);
         let read = ReadGroup { group, ..read_group(1, ReadFrom::New) };
-        shard.apply(STAMP, &Command::ReadGroup(read));
+        shard.apply(STAMP, &Command::Delivery(DeliveryCommand::Read(read)));
     }
     let hash = shard.state.hash();
     shard.reload();

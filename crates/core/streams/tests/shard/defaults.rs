@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use base::{Entropy, SeededEntropy, SlotId};
 use bytes::Bytes;
-use streams::command::{Command, Stamp};
+use streams::command::{Command, KeyCommand, ShardCommand, Stamp, StreamCommand};
 use streams::defaults::PrefixDefaults;
 use streams::event::Event;
 use streams::query::Query;
@@ -133,7 +133,7 @@ impl RandomUse {
             }
         }
         let set = command(&line);
-        let Command::SetDefaults(defaults) = &set else { unreachable!() };
+        let Command::Shard(ShardCommand::SetDefaults(defaults)) = &set else { unreachable!() };
         for key in KEYS {
             if self.idle_ms(key.as_bytes()).is_none() {
                 self.active_ms.insert(key.into(), self.now_ms);
@@ -175,7 +175,9 @@ impl RandomUse {
                     assert!(self.active_ms[&key] + idle_ms <= self.now_ms, "{key:?} went early");
                     self.deleted_count += 1;
                 }
-                Event::Trimmed { .. } if matches!(command, Command::Retain { .. }) => {
+                Event::Trimmed { .. }
+                    if matches!(command, Command::Stream(StreamCommand::Retain { .. })) =>
+                {
                     self.trimmed_count += 1;
                 }
                 _ => {}
@@ -242,7 +244,7 @@ fn both_sides_of_a_split_keep_the_defaults_and_the_idle_times() {
     }
     let begin = SplitStep::Begin { first: SlotId(0), cut: SlotId(8192), last: SlotId(16_383) };
     for step in [begin, SplitStep::Cut] {
-        old.apply(at(60), &Command::Split { number: 1, step });
+        old.apply(at(60), &Command::Shard(ShardCommand::Split { number: 1, step }));
     }
     old.apply(at(60), &command("defaults 2 { idle 200"));
     old.evict_streams();
@@ -264,7 +266,7 @@ fn the_idle_time_of_a_restored_stream_begins_with_its_restore() {
     let pieces = shard_after(&[defaults, "xadd chat:1 * f v", "xadd chat:2 1-1 f v"]).export();
     let mut shard = shard_after(&[defaults]);
     for piece in pieces {
-        shard.apply(at(5000), &Command::Restore { attempt: 1, piece });
+        shard.apply(at(5000), &Command::Key(KeyCommand::Restore { attempt: 1, piece }));
     }
     shard.reload();
     settle(&mut shard, at(5099));

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use base::{Entropy, SeededEntropy};
 use bytes::Bytes;
-use streams::command::{Command, Stamp};
+use streams::command::{Command, GroupCommand, Stamp};
 use streams::error::Fault;
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
@@ -212,7 +212,11 @@ fn a_group_of_version_1_is_saved_in_version_2_when_it_changes() {
     let mut shard = Stored { state, parts: parts.into_iter().collect(), cost_bytes: 0 };
     let key = Bytes::from_static(b"orders");
     let group = Bytes::from_static(b"workers");
-    let create = Command::ConsumerCreate { key, group, consumer: Bytes::from_static(b"new") };
+    let create = Command::Group(GroupCommand::CreateConsumer {
+        key,
+        group,
+        consumer: Bytes::from_static(b"new"),
+    });
     assert_eq!(shard.apply(Stamp { now_ms: 5_000 }, &create), Reply::Count(1));
     for _ in 0..2 {
         let hash = shard.state.hash();

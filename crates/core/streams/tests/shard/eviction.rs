@@ -2,7 +2,7 @@
 //! in memory. That eviction changes no reply is shown by `sequences` and `scripts`.
 
 use bytes::Bytes;
-use streams::command::{Command, ReadGroup, Stamp};
+use streams::command::{Command, DeliveryCommand, ReadGroup, Stamp};
 use streams::error::Fault;
 use streams::id::StreamNumber;
 use streams::query::Query;
@@ -36,7 +36,7 @@ fn evicted(lines: &[&str]) -> Stored {
 }
 
 fn group_read() -> ReadGroup {
-    let Command::ReadGroup(read) = command(GROUP_READ) else { panic!() };
+    let Command::Delivery(DeliveryCommand::Read(read)) = command(GROUP_READ) else { panic!() };
     read
 }
 

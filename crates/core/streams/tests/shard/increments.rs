@@ -6,7 +6,7 @@ use std::ops::Bound;
 
 use base::{Entropy, SeededEntropy};
 use bytes::Bytes;
-use streams::command::{Command, Stamp};
+use streams::command::{Command, KeyCommand, Stamp};
 use streams::error::Fault;
 use streams::limits::{PAGE_BLOCKS, SHORT_SPAN_BLOCKS};
 use streams::reply::Reply;
@@ -100,7 +100,10 @@ fn append(shard: &mut Stored, key: &str, count: u64, value: &str) {
 fn restored(from: &mut Stored, rules: Rules) -> Stored {
     let mut copy = shard(rules);
     for piece in from.export() {
-        assert_eq!(copy.apply(NOW, &Command::Restore { attempt: 1, piece }), Reply::Count(1));
+        assert_eq!(
+            copy.apply(NOW, &Command::Key(KeyCommand::Restore { attempt: 1, piece })),
+            Reply::Count(1)
+        );
     }
     copy
 }

@@ -14,7 +14,7 @@ use crate::stored::Stored;
 const NOW: Stamp = Stamp { now_ms: 1 };
 
 fn range(start: EntryId, end: EntryId, count: Option<u64>, reverse: bool) -> Query {
-    Query::Range { key: "s".into(), start, end, count, reverse }
+    Query::Range { key: "s".into(), start, end, count, reverse, trimmed_up_to: None }
 }
 
 fn with_short_reads(mut shard: Stored) -> Stored {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use base::{Entropy, SeededEntropy};
-use streams::command::{Command, Stamp};
+use streams::command::{Command, ShardCommand, Stamp};
 use streams::id::BlockKey;
 use streams::lost::LostBlocks;
 use streams::reply::Reply;
@@ -140,7 +140,8 @@ fn a_write_off_reads_no_block_and_leaves_what_xdel_would() {
         let ids = first as u64 * 4 + 1..=last as u64 * 4 + 4;
         ids.clone().for_each(|id| drop(run(&mut deleted, &format!("xdel s {id}"))));
 
-        let write_off = Command::WriteOff(vec![lost_blocks(&shard, first, last)]);
+        let write_off =
+            Command::Shard(ShardCommand::WriteOff(vec![lost_blocks(&shard, first, last)]));
         assert_eq!(shard.blocks_read(NOW, &write_off), 0);
         assert_eq!(shard.apply(NOW, &write_off), Reply::Count(ids.count() as u64));
         assert_eq!(shard.apply(NOW, &write_off), Reply::Count(0), "a repetition changes nothing");
@@ -171,7 +172,8 @@ fn a_lost_page_of_the_index_is_written_off_with_its_blocks() {
     let length_before = length(&mut shard);
     // A read of the page would fail to decode this.
     shard.parts.insert(page.clone(), "damaged".into());
-    let write_off = Command::WriteOff(vec![streams::lost_with_part(&page).unwrap()]);
+    let write_off =
+        Command::Shard(ShardCommand::WriteOff(vec![streams::lost_with_part(&page).unwrap()]));
     let Reply::Count(count @ 1..) = shard.apply(NOW, &write_off) else { panic!("nothing lost") };
     shard.reload();
     assert!(!shard.parts.contains_key(&page));

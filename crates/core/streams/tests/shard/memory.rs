@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use base::{Entropy, EntryId, SeededEntropy};
 use bytes::Bytes;
 use streams::collection::{Change, CollectionType, End, FieldMode, Score, ScoreCondition};
-use streams::command::{Command, Stamp};
+use streams::command::{CollectionCommand, Command, ShardCommand, Stamp};
 use streams::limits::IDEMPOTENCE_MS_MAX;
 use streams::list::ListChange;
 use streams::memory::MemoryKind;
@@ -217,7 +217,10 @@ impl Test {
                 names,
             },
         };
-        self.apply(&Command::Collection { key: self.key().into(), change });
+        self.apply(&Command::Collection(CollectionCommand::Change {
+            key: self.key().into(),
+            change,
+        }));
     }
 
     fn churn(&mut self) {
@@ -238,7 +241,7 @@ impl Test {
         let mut commands =
             state.search_upkeep(&self.shard, stamp, &mut UpkeepPosition::default()).unwrap();
         commands.extend(state.search_scheduled(stamp));
-        commands.push(Command::ExpireDue);
+        commands.push(Command::Shard(ShardCommand::ExpireDue));
         commands.iter().for_each(|command| drop(self.apply(command)));
         self.shard.expire_ids(stamp);
     }
@@ -259,7 +262,7 @@ impl Test {
         }
         self.run("del {s}:dead".to_owned());
         self.now_ms += 2;
-        while self.apply(&Command::ExpireDue) != Reply::Count(0) {}
+        while self.apply(&Command::Shard(ShardCommand::ExpireDue)) != Reply::Count(0) {}
         self.shard.evict();
     }
 }

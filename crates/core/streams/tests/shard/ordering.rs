@@ -6,7 +6,7 @@ mod model;
 use std::fmt::Display;
 
 use base::{Entropy, EntryId, SeededEntropy};
-use streams::command::{Command, Stamp};
+use streams::command::{Command, KeyCommand, Stamp};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Claimed, Entry, Reply};
@@ -339,7 +339,10 @@ impl Test {
         let pieces = self.replicas[1].export();
         self.replicas = [self.rules; 2].map(empty_shard);
         for piece in pieces {
-            assert_eq!(self.apply(&Command::Restore { attempt: 1, piece }), Reply::Count(1));
+            assert_eq!(
+                self.apply(&Command::Key(KeyCommand::Restore { attempt: 1, piece })),
+                Reply::Count(1)
+            );
         }
     }
 

@@ -3,7 +3,7 @@
 
 use base::SlotId;
 use bytes::Bytes;
-use streams::command::{Command, Stamp};
+use streams::command::{Command, ShardCommand, Stamp, StreamCommand};
 use streams::error::Fault;
 use streams::id::{PageNumber, StreamNumber};
 use streams::limits::PAGE_BLOCKS;
@@ -239,7 +239,7 @@ fn departed_streams_keep_their_rules_and_their_parts() {
         append(&mut shard, "{a}short", 5);
         append(&mut shard, "{a}long", 3 * PAGE_BLOCKS);
         for step in [begin, SplitStep::Cut] {
-            shard.apply(NOW, &Command::Split { number: 1, step });
+            shard.apply(NOW, &Command::Shard(ShardCommand::Split { number: 1, step }));
         }
         shard.state.adopt_rules(Rules::V11);
         let (started, _) = start(&mut shard);
@@ -261,7 +261,9 @@ fn a_stream_that_cannot_be_read_stops_the_upkeep_of_no_other() {
     let found = shard.state.search_upkeep(&NoBlocks, NOW, &mut UpkeepPosition::default());
     let partly = found.unwrap_err();
     assert!(matches!(partly.fault, Fault::PageMissing(_)), "{partly}");
-    assert!(matches!(&partly.commands[..], [.., Command::Retain { key, .. }] if key == "u"));
+    assert!(
+        matches!(&partly.commands[..], [.., Command::Stream(StreamCommand::Retain { key, .. })] if key == "u")
+    );
 }
 
 /// Each block that it reads counts against a limit, at which the trim would end early.

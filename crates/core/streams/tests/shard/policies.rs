@@ -6,7 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base::{Entropy, EntryId, SeededEntropy};
 use bytes::Bytes;
-use streams::command::{Add, Command, GroupStart, Nack, NackMode, ReadFrom, ReadGroup, Stamp};
+use streams::command::{
+    Add, Command, DeliveryCommand, GroupCommand, GroupStart, Nack, NackMode, ReadFrom, ReadGroup,
+    SettlementCommand, Stamp, StreamCommand,
+};
 use streams::policy::Policy;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -74,15 +77,15 @@ impl Test {
         };
         let start = GroupStart::Last;
         let entries_read = None;
-        test.apply(Command::GroupCreate {
+        test.apply(Command::Group(GroupCommand::Create {
             key: b("s"),
             group: b("g"),
             start,
             make_stream: true,
             entries_read,
-        });
+        }));
         let policy = Some(Box::new(policy));
-        test.apply(Command::SetPolicy { key: b("s"), group: b("g"), policy });
+        test.apply(Command::Group(GroupCommand::SetPolicy { key: b("s"), group: b("g"), policy }));
         test
     }
 
@@ -127,7 +130,7 @@ impl Test {
             streams: vec![(b("s"), ReadFrom::New)],
             ..ReadGroup::default()
         };
-        let entries = match self.apply(Command::ReadGroup(read)) {
+        let entries = match self.apply(Command::Delivery(DeliveryCommand::Read(read))) {
             Reply::Nil => Vec::new(),
             Reply::Streams(mut streams) => streams.remove(0).1,
             other => panic!("{other:?}"),
@@ -199,7 +202,11 @@ impl Test {
     fn ack(&mut self) {
         let Some(id) = self.any_pending() else { return };
         self.pending.remove(&id);
-        let ack = Command::Ack { key: b("s"), group: b("g"), ids: vec![id] };
+        let ack = Command::Settlement(SettlementCommand::Ack {
+            key: b("s"),
+            group: b("g"),
+            ids: vec![id],
+        });
         // It may have left the list already if it was deleted.
         let count = self.apply(ack);
         assert!(count == Reply::Count(1) || self.deleted.contains(&id), "{id}: {count:?}");
@@ -225,8 +232,9 @@ impl Test {
             deliveries: None,
             force: false,
             reason: Bytes::new(),
+            delay_ms: None,
         };
-        self.apply(Command::Nack(nack));
+        self.apply(Command::Settlement(SettlementCommand::Nack(nack)));
         if mode == NackMode::Fatal || self.is_given_up_at_once(deliveries) {
             self.pending.remove(&id);
             assert!(self.dead.insert(id));
@@ -238,7 +246,11 @@ impl Test {
     fn delete(&mut self) {
         let Some(id) = self.any_pending() else { return };
         self.deleted.insert(id);
-        self.apply(Command::DeleteEntries { key: b("s"), ids: vec![id] });
+        self.apply(Command::Stream(StreamCommand::DeleteEntries {
+            key: b("s"),
+            ids: vec![id],
+            references: None,
+        }));
     }
 
     fn delete_consumer(&mut self) {
@@ -253,7 +265,11 @@ impl Test {
             consumer: Some(consumer.clone()),
         };
         let Reply::Pending(lines) = self.shard.answer(Stamp::default(), &query) else { panic!() };
-        self.apply(Command::ConsumerDelete { key: b("s"), group: b("g"), consumer });
+        self.apply(Command::Group(GroupCommand::DeleteConsumer {
+            key: b("s"),
+            group: b("g"),
+            consumer,
+        }));
         for line in lines {
             self.pending.get_mut(&line.id).unwrap().due_ms = self.now_ms;
         }
@@ -285,7 +301,8 @@ impl Test {
         let key = b("{s}:dead");
         let start = EntryId::MIN;
         let end = EntryId::MAX;
-        let range = Query::Range { key, start, end, count: None, reverse: false };
+        let range =
+            Query::Range { key, start, end, count: None, reverse: false, trimmed_up_to: None };
         let Reply::Entries(dead) = self.shard.answer(stamp, &range) else { panic!() };
         let origins: Vec<String> = dead
             .iter()

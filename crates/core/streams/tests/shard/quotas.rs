@@ -2,7 +2,7 @@
 
 use base::{EntryId, Feature};
 use streams::Rules;
-use streams::command::{Command, Stamp};
+use streams::command::{Command, KeyCommand, Stamp};
 use streams::error::Refusal;
 use streams::limits::{GROUP_REASONS_BYTES_MAX, ORDER_BLOCKED_MAX, REASON_BYTES_MAX};
 use streams::query::Query;
@@ -127,7 +127,7 @@ fn a_backup_with_quotas_reasons_or_repeats_needs_format_13_and_its_rules() {
         read(&mut shard, 1, 1);
         run(&mut shard, 1, line);
         let [piece] = shard.export().try_into().unwrap();
-        let restore = Command::Restore { attempt: 1, piece };
+        let restore = Command::Key(KeyCommand::Restore { attempt: 1, piece });
         assert_eq!(restore.feature().since(), Feature::Quotas.since(), "{line}");
         for (rules, reply) in
             [(Rules::V12, Reply::Refused(Refusal::NotRestorable)), (Rules::V13, Reply::Count(1))]

@@ -5,9 +5,10 @@ use bytes::Bytes;
 use streams::ShardSettings;
 use streams::Texts;
 use streams::command::{
-    Add, AddId, AutoClaim, Claim, Command, Delivered, ExpireCondition, ExpireTime, GroupStart,
-    Keep, Nack, NackMode, Producer, ReadFrom, ReadGroup, ReadLimits, Receiver, References,
-    Step as Taken, Transaction, Trim,
+    Add, AddId, AutoClaim, Claim, Command, Delivered, DeliveryCommand, ExpireCondition, ExpireTime,
+    GroupCommand, GroupStart, Keep, KeyCommand, Nack, NackMode, Producer, ReadFrom, ReadGroup,
+    ReadLimits, Receiver, References, SettlementCommand, ShardCommand, Step as Taken,
+    StreamCommand, Transaction, Trim,
 };
 use streams::query::{After, KeyAttribute, Query};
 
@@ -131,6 +132,7 @@ impl Script {
             fields: self.fields(),
             must_exist: self.below(20) == 0,
             trim: self.maybe(8, || self.trim()),
+            last_id: None,
         }
     }
 
@@ -146,6 +148,7 @@ impl Script {
                 must_exist: false,
                 trim: None,
                 producer: None,
+                last_id: None,
             };
             steps.push(Step::Command(self.now, Command::Add(add)));
         }
@@ -227,29 +230,29 @@ impl Script {
             1 => ExpireTime::InMs(1 << 40),
             _ => ExpireTime::InMs(ms),
         };
-        Command::Expire { key: self.key(), time, condition }
+        Command::Key(KeyCommand::Expire { key: self.key(), time, condition })
     }
 
     /// COPY to another key; the RESP server refuses copying a key to itself.
     fn copy(&self, key: Bytes) -> Command {
         let to = self.key();
         let to = if to == key { Bytes::from_static(b"copied") } else { to };
-        Command::Copy { key, to, replace: self.coin() }
+        Command::Key(KeyCommand::Copy { key, to, replace: self.coin() })
     }
 
     fn of_all_keys(&self) -> Command {
         if self.below(3) == 0 {
-            return Command::Flush;
+            return Command::Shard(ShardCommand::Flush);
         }
         let any = |of: &[u64]| of[self.below(of.len() as u64) as usize];
-        Command::SetSettings(ShardSettings {
+        Command::Shard(ShardCommand::SetSettings(ShardSettings {
             revision: self.below(6),
             block_entries_max: any(&[0, 1, 3, 10, 100, 128, 1000]),
             block_bytes_max: any(&[0, 1, 300, 4096, 10_000]),
             value_limits: None,
             idempotence_ms: any(&[5, 50, 86_400_000]),
             idempotence_ids_max: any(&[1, 3, 10_000]),
-        })
+        }))
     }
 
     /// A transaction that watches no key: the model doesn't know the numbers of WATCH.
@@ -276,43 +279,51 @@ impl Script {
         let consumer = self.consumer();
         match self.below(48) {
             0..=8 => Command::Add(self.add()),
-            9 | 10 => Command::Trim { key, trim: self.trim() },
-            11 | 12 => Command::DeleteEntries { key, ids: self.ids() },
-            13 => {
-                Command::DeleteEntriesWith { key, ids: self.ids(), references: self.references() }
-            }
+            9 | 10 => Command::Stream(StreamCommand::Trim { key, trim: self.trim() }),
+            11 | 12 => Command::Stream(StreamCommand::DeleteEntries {
+                key,
+                ids: self.ids(),
+                references: None,
+            }),
+            13 => Command::Stream(StreamCommand::DeleteEntries {
+                key,
+                ids: self.ids(),
+                references: Some(self.references()),
+            }),
             14 => {
                 let ids = self.ids();
                 let references = self.references();
-                Command::AckDelete { key, group, ids, references }
+                Command::Settlement(SettlementCommand::AckDelete { key, group, ids, references })
             }
-            15 => Command::SetId {
+            15 => Command::Stream(StreamCommand::SetId {
                 key,
                 last_id: self.id(),
                 entries_added: self.maybe(2, || self.below(300)),
                 max_deleted_id: self.maybe(2, || self.id()),
-            },
-            16..=18 => Command::GroupCreate {
+            }),
+            16..=18 => Command::Group(GroupCommand::Create {
                 key,
                 group,
                 start: self.start(),
                 make_stream: self.coin(),
                 entries_read: self.maybe(3, || self.below(20)),
-            },
-            19 => Command::GroupSetId {
+            }),
+            19 => Command::Group(GroupCommand::SetId {
                 key,
                 group,
                 start: self.start(),
                 entries_read: self.maybe(3, || self.below(20)),
-            },
-            20 => self.seldom(Command::GroupDestroy { key, group }),
-            21 => Command::ConsumerCreate { key, group, consumer },
-            22 => self.seldom(Command::ConsumerDelete { key, group, consumer }),
-            23..=29 => Command::ReadGroup(self.read_group()),
-            30..=32 => Command::Ack { key, group, ids: self.ids() },
-            33 => Command::Nack(self.nack(key, group)),
-            34 => Command::Claim(self.claim()),
-            35 | 36 => Command::AutoClaim(AutoClaim {
+            }),
+            20 => self.seldom(Command::Group(GroupCommand::Destroy { key, group })),
+            21 => Command::Group(GroupCommand::CreateConsumer { key, group, consumer }),
+            22 => {
+                self.seldom(Command::Group(GroupCommand::DeleteConsumer { key, group, consumer }))
+            }
+            23..=29 => Command::Delivery(DeliveryCommand::Read(self.read_group())),
+            30..=32 => Command::Settlement(SettlementCommand::Ack { key, group, ids: self.ids() }),
+            33 => Command::Settlement(SettlementCommand::Nack(self.nack(key, group))),
+            34 => Command::Delivery(DeliveryCommand::Claim(self.claim())),
+            35 | 36 => Command::Delivery(DeliveryCommand::AutoClaim(AutoClaim {
                 key,
                 group,
                 consumer,
@@ -320,21 +331,24 @@ impl Script {
                 start: if self.coin() { EntryId::MIN } else { self.id() },
                 count: 1 + self.below(20),
                 just_id: self.below(3) == 0,
-            }),
-            37 => self.seldom(Command::DeleteKeys { keys: vec![self.key(), self.key()] }),
+            })),
+            37 => {
+                self.seldom(Command::Key(KeyCommand::Delete { keys: vec![self.key(), self.key()] }))
+            }
             39 => self.expire(),
-            40 => Command::Persist { key },
-            41 => Command::ExpireDue,
-            42 => Command::Rename { key, to: self.key(), only_new: self.coin() },
+            40 => Command::Key(KeyCommand::Persist { key }),
+            41 => Command::Shard(ShardCommand::ExpireDue),
+            42 => Command::Key(KeyCommand::Rename { key, to: self.key(), only_new: self.coin() }),
             43 => self.copy(key),
             44 => self.of_all_keys(),
             45 | 46 => self.transaction(),
             38 if self.coin() => Command::Misplaced,
-            38 => Command::ConfigureProducers {
+            38 => Command::Stream(StreamCommand::Configure {
                 key,
                 duration_ms: self.maybe(2, || self.below(40)),
                 ids_max: self.maybe(2, || self.below(5)),
-            },
+                retention: None,
+            }),
             _ => Command::Void,
         }
     }
@@ -348,6 +362,7 @@ impl Script {
             deliveries: self.maybe(6, || self.below(5)),
             force: self.below(4) == 0,
             reason: Bytes::new(),
+            delay_ms: None,
         }
     }
 
@@ -382,6 +397,7 @@ impl Script {
                 end: if self.coin() { EntryId::MAX } else { self.id() },
                 count: self.maybe(2, || self.below(150)),
                 reverse: self.coin(),
+                trimmed_up_to: None,
             },
             4 => Query::Read {
                 count: self.count(),

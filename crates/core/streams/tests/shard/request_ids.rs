@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use streams::command::{Add, Command, Producer, Stamp};
+use streams::command::{Add, Command, KeyCommand, Producer, Stamp};
 use streams::error::Refusal;
 use streams::limits::{
     GUARANTEED_IDS_MAX, IDEMPOTENCE_BYTES_MAX, IDEMPOTENCE_IDS_MAX, IDEMPOTENCE_MS_MAX,
@@ -131,7 +131,7 @@ fn upkeep_replaces_the_ids_of_older_rules_and_backups_by_fingerprints() {
     assert_eq!(old.expire_ids(at(2 * DAY_MS)), 0);
     let mut restored = Stored::default();
     for piece in old.export() {
-        restored.apply(at(1000), &Command::Restore { attempt: 1, piece });
+        restored.apply(at(1000), &Command::Key(KeyCommand::Restore { attempt: 1, piece }));
     }
     for mut shard in [old.upgraded(), restored] {
         assert_eq!(shard.expire_ids(at(2000)), 2);
@@ -154,7 +154,7 @@ fn older_rules_keep_ids_within_16_mib_and_always_the_newest() {
 fn the_expiry_of_ids_aborts_no_transaction() {
     let mut shard = Stored::default();
     append(&mut shard, 1000, "s", "p", 0..1);
-    let watch = Command::Watch { keys: vec!["s".into()] };
+    let watch = Command::Key(KeyCommand::Watch { keys: vec!["s".into()] });
     let watched = shard.apply(at(1000), &watch);
     assert_eq!(shard.expire_ids(at(2 * DAY_MS)), 1);
     assert_eq!(shard.apply(at(2 * DAY_MS), &watch), watched);

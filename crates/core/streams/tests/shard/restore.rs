@@ -1,8 +1,8 @@
 //! Keys that go through a backup into another shard.
 
 use base::{Entropy, SeededEntropy};
-use streams::command::Command;
 use streams::command::Stamp;
+use streams::command::{Command, KeyCommand, ShardCommand};
 use streams::error::Refusal;
 use streams::limits::RESTORE_KEPT_MS;
 use streams::reply::{Entry, Reply};
@@ -19,7 +19,7 @@ const NOW: Stamp = Stamp { now_ms: 1000 };
 const REFUSED: Reply<Entry> = Reply::Refused(Refusal::NotRestorable);
 
 fn restore(shard: &mut Stored, attempt: u64, piece: &Piece) -> Reply<Entry> {
-    let command = Command::Restore { attempt, piece: piece.clone() };
+    let command = Command::Key(KeyCommand::Restore { attempt, piece: piece.clone() });
     assert_eq!(Command::decode(&command.encode()).unwrap(), command);
     shard.apply(Stamp::default(), &command)
 }
@@ -74,12 +74,10 @@ fn a_restored_shard_goes_on_as_the_original_does() {
         }
         let mut copies = [in_memory, evicted, loaded];
         copies.iter_mut().for_each(|copy| {
-            drop(
-                copy.apply(
-                    original.state.clock(),
-                    &Command::SetSettings(original.state.settings()),
-                ),
-            )
+            drop(copy.apply(
+                original.state.clock(),
+                &Command::Shard(ShardCommand::SetSettings(original.state.settings())),
+            ))
         });
         for step in after {
             let reply = run(&mut original, step);
@@ -112,10 +110,10 @@ fn queue() -> [Vec<Piece>; 2] {
 fn an_unfinished_restore_shows_no_key_and_leaves_nothing_behind() {
     let [pieces, _] = queue();
     for (rules, now_ms, end) in [
-        (Rules::V1, 0, Command::Flush),
-        (Rules::V1, RESTORE_KEPT_MS + 1, Command::ExpireDue),
-        (Rules::NEWEST, 0, Command::Flush),
-        (Rules::NEWEST, RESTORE_KEPT_MS + 1, Command::ExpireDue),
+        (Rules::V1, 0, Command::Shard(ShardCommand::Flush)),
+        (Rules::V1, RESTORE_KEPT_MS + 1, Command::Shard(ShardCommand::ExpireDue)),
+        (Rules::NEWEST, 0, Command::Shard(ShardCommand::Flush)),
+        (Rules::NEWEST, RESTORE_KEPT_MS + 1, Command::Shard(ShardCommand::ExpireDue)),
     ] {
         let mut shard = Stored::under(rules);
         for attempt in [1, 2] {
@@ -293,7 +291,7 @@ fn a_piece_is_logged_as_in_format_7() {
     let piece =
         Piece { key: "k".into(), number: 2, is_last: true, parts: vec![("n".into(), "v".into())] };
     assert_eq!(
-        Command::Restore { attempt: 7, piece }.encode()[..],
+        Command::Key(KeyCommand::Restore { attempt: 7, piece }).encode()[..],
         *b"\x01\x7e\x07\x01k\x02\x01\x01\x01n\x01v"
     );
 }

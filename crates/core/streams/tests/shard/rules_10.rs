@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base::{Entropy, EntryId, SeededEntropy};
-use streams::command::{Command, Stamp};
+use streams::command::{Command, KeyCommand, Stamp, StreamCommand};
 use streams::query::Query;
 use streams::reply::{Claimed, Entry, GroupStatus, Reply};
 use streams::{Rules, UpkeepPosition};
@@ -202,14 +202,14 @@ fn entries_that_wait_for_a_reader_do_not_delay_the_retention_of_other_streams() 
         shard.apply(Stamp { now_ms: 1_000 }, &command(line));
     }
     let found = search(&shard, Stamp { now_ms: 2_000 });
-    assert!(matches!(found[..], [Command::Retain { .. }]), "{found:?}");
+    assert!(matches!(found[..], [Command::Stream(StreamCommand::Retain { .. })]), "{found:?}");
 }
 
 #[test]
 fn a_shard_with_the_lenient_rules_restores_no_group_that_older_programs_refuse() {
     let mut source = Stored { state: super::samples::rules_10::state(), ..Stored::default() };
     let [piece] = &source.export()[..] else { panic!("one key, one piece") };
-    let restore = Command::Restore { attempt: 1, piece: piece.clone() };
+    let restore = Command::Key(KeyCommand::Restore { attempt: 1, piece: piece.clone() });
     let mut shard = Stored::under(Rules::V1);
     assert!(matches!(shard.apply(Stamp::default(), &restore), Reply::Refused(_)));
     shard.state.adopt_rules(Rules::V10);

@@ -4,7 +4,7 @@
 
 use base::{Entropy, SeededEntropy};
 use streams::clock::Outage;
-use streams::command::{Command, ReadGroup, Stamp};
+use streams::command::{Command, DeliveryCommand, ReadGroup, Stamp};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::{Undelivered, UpkeepPosition};
@@ -140,8 +140,8 @@ impl Test {
             }
         });
         let read = match &command {
-            Command::Fetch(fetch) => fetch.as_read(),
-            Command::ReadGroup(read) => read.clone(),
+            Command::Delivery(DeliveryCommand::Fetch(fetch)) => fetch.as_read(),
+            Command::Delivery(DeliveryCommand::Read(read)) => read.clone(),
             other => panic!("{other:?}"),
         };
         // Sets the shard's clock, and creates the consumer.

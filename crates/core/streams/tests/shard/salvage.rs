@@ -2,7 +2,7 @@
 
 use base::{Entropy, EntryId, SeededEntropy};
 use streams::Salvage;
-use streams::command::{Command, Stamp};
+use streams::command::{Command, KeyCommand, Stamp};
 use streams::limits::PAGE_BLOCKS;
 use streams::reply::Reply;
 use streams::restore::{Item, Piece};
@@ -62,7 +62,7 @@ fn whatever_spans_are_lost_the_rest_is_restored_and_the_loss_is_counted() {
         pieces.iter().for_each(|piece| salvage.survey(piece));
         let mut target = shard();
         for piece in pieces.into_iter().filter_map(|piece| salvage.mend(piece)) {
-            let reply = target.apply(NOW, &Command::Restore { attempt: 1, piece });
+            let reply = target.apply(NOW, &Command::Key(KeyCommand::Restore { attempt: 1, piece }));
             assert_eq!(reply, Reply::Count(1), "seed {seed}");
         }
         target.reload();

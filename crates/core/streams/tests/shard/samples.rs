@@ -25,8 +25,9 @@ use base::{EntryId, Incarnation, NodeId};
 use bytes::Bytes;
 use streams::clock::Outage;
 use streams::command::{
-    Add, AddId, AutoClaim, Claim, Command, Delivered, GroupStart, Keep, Nack, NackMode, Producer,
-    ReadFrom, ReadGroup, ReadLimits, Receiver, References, Stamp, Trim,
+    Add, AddId, AutoClaim, Claim, Command, Delivered, DeliveryCommand, GroupCommand, GroupStart,
+    Keep, KeyCommand, Nack, NackMode, Producer, ReadFrom, ReadGroup, ReadLimits, Receiver,
+    References, SettlementCommand, Stamp, StreamCommand, Trim,
 };
 use streams::error::Refusal;
 use streams::id::StreamNumber;
@@ -55,6 +56,7 @@ fn add(id: AddId, trim: Option<Trim>) -> Command {
         must_exist: trim.is_some(),
         trim,
         producer: None,
+        last_id: None,
     })
 }
 
@@ -97,40 +99,52 @@ fn commands_of_batches() -> Vec<Command> {
         add(AddId::Auto, None),
         add(AddId::Ms(1_700_000_000_000), Some(newest)),
         add(AddId::Exact(EntryId::MAX), Some(from)),
-        Command::Trim { key: key.clone(), trim: newest },
-        Command::DeleteEntries { key: key.clone(), ids: vec![id(1, 2), EntryId::MIN] },
-        Command::SetId {
+        Command::Stream(StreamCommand::Trim { key: key.clone(), trim: newest }),
+        Command::Stream(StreamCommand::DeleteEntries {
+            key: key.clone(),
+            ids: vec![id(1, 2), EntryId::MIN],
+            references: None,
+        }),
+        Command::Stream(StreamCommand::SetId {
             key: key.clone(),
             last_id: id(7, 8),
             entries_added: Some(9),
             max_deleted_id: None,
-        },
-        Command::GroupCreate {
+        }),
+        Command::Group(GroupCommand::Create {
             key: key.clone(),
             group: group.clone(),
             start: GroupStart::Last,
             make_stream: true,
             entries_read: Some(4),
-        },
-        Command::GroupSetId {
+        }),
+        Command::Group(GroupCommand::SetId {
             key: key.clone(),
             group: group.clone(),
             start: GroupStart::After(id(3, 3)),
             entries_read: None,
-        },
-        Command::GroupDestroy { key: key.clone(), group: group.clone() },
-        Command::ConsumerCreate {
+        }),
+        Command::Group(GroupCommand::Destroy { key: key.clone(), group: group.clone() }),
+        Command::Group(GroupCommand::CreateConsumer {
             key: key.clone(),
             group: group.clone(),
             consumer: consumer.clone(),
-        },
-        Command::ConsumerDelete { key: key.clone(), group: group.clone(), consumer },
-        Command::ReadGroup(read_group()),
-        Command::Ack { key: key.clone(), group: group.clone(), ids: vec![id(1, 0)] },
+        }),
+        Command::Group(GroupCommand::DeleteConsumer {
+            key: key.clone(),
+            group: group.clone(),
+            consumer,
+        }),
+        Command::Delivery(DeliveryCommand::Read(read_group())),
+        Command::Settlement(SettlementCommand::Ack {
+            key: key.clone(),
+            group: group.clone(),
+            ids: vec![id(1, 0)],
+        }),
         claim(None, None),
         claim(Some(Delivered::IdleMs(5)), Some(3)),
         claim(Some(Delivered::AtMs(6)), None),
-        Command::AutoClaim(AutoClaim {
+        Command::Delivery(DeliveryCommand::AutoClaim(AutoClaim {
             key,
             group,
             consumer: b("eve"),
@@ -138,8 +152,8 @@ fn commands_of_batches() -> Vec<Command> {
             start: id(2, 0),
             count: 100,
             just_id: true,
-        }),
-        Command::DeleteKeys { keys: vec![b("a"), b("")] },
+        })),
+        Command::Key(KeyCommand::Delete { keys: vec![b("a"), b("")] }),
         Command::Void,
         Command::Misplaced,
     ];
@@ -147,7 +161,7 @@ fn commands_of_batches() -> Vec<Command> {
 }
 
 fn claim(delivered: Option<Delivered>, deliveries: Option<u64>) -> Command {
-    Command::Claim(Claim {
+    Command::Delivery(DeliveryCommand::Claim(Claim {
         key: b("orders"),
         group: b("workers"),
         consumer: b("bob"),
@@ -158,7 +172,7 @@ fn claim(delivered: Option<Delivered>, deliveries: Option<u64>) -> Command {
         force: deliveries.is_some(),
         just_id: deliveries.is_none(),
         last_id: deliveries.map(|_| id(9, 9)),
-    })
+    }))
 }
 
 /// Commands added after the first release, in the order of the golden file.
@@ -168,22 +182,23 @@ fn newer_commands() -> Vec<Command> {
     let ids = vec![id(1, 2), id(300, 4)];
     let trim =
         |references| Trim { keep: Keep::Newest(9), approximate: true, limit: None, references };
-    let mut commands = reads_within().map(Command::ReadGroup).to_vec();
+    let mut commands =
+        reads_within().map(|it| Command::Delivery(DeliveryCommand::Read(it))).to_vec();
     commands.extend([
-        Command::Trim { key: key.clone(), trim: trim(References::Acked) },
+        Command::Stream(StreamCommand::Trim { key: key.clone(), trim: trim(References::Acked) }),
         add(AddId::Auto, Some(trim(References::Delete))),
-        Command::DeleteEntriesWith {
+        Command::Stream(StreamCommand::DeleteEntries {
             key: key.clone(),
             ids: ids.clone(),
-            references: References::Keep,
-        },
-        Command::AckDelete {
+            references: Some(References::Keep),
+        }),
+        Command::Settlement(SettlementCommand::AckDelete {
             key: key.clone(),
             group: group.clone(),
             ids: ids.clone(),
             references: References::Acked,
-        },
-        Command::Nack(Nack {
+        }),
+        Command::Settlement(SettlementCommand::Nack(Nack {
             key: key.clone(),
             group,
             mode: NackMode::Fatal,
@@ -191,8 +206,14 @@ fn newer_commands() -> Vec<Command> {
             deliveries: Some(3),
             force: true,
             reason: Bytes::new(),
+            delay_ms: None,
+        })),
+        Command::Stream(StreamCommand::Configure {
+            key,
+            duration_ms: Some(60_000),
+            ids_max: None,
+            retention: None,
         }),
-        Command::ConfigureProducers { key, duration_ms: Some(60_000), ids_max: None },
         add_once(b("payments"), b("42")),
     ]);
     commands
@@ -239,6 +260,7 @@ pub(crate) fn queries() -> Vec<Query> {
             end: EntryId::MAX,
             count: Some(0),
             reverse: true,
+            trimmed_up_to: None,
         },
         Query::Read {
             count: 5,
@@ -551,35 +573,48 @@ pub(crate) fn state() -> State {
     }
     let key = b("orders");
     let group = b("workers");
-    let create = |group: Bytes, start| Command::GroupCreate {
-        key: b("orders"),
-        group,
-        start,
-        make_stream: false,
-        entries_read: None,
+    let create = |group: Bytes, start| {
+        Command::Group(GroupCommand::Create {
+            key: b("orders"),
+            group,
+            start,
+            make_stream: false,
+            entries_read: None,
+        })
     };
     apply(2_000, create(group.clone(), GroupStart::After(EntryId::MIN)));
     apply(2_000, create(b("idle"), GroupStart::Last));
     let read = |consumer, count| {
         let streams = vec![(b("orders"), ReadFrom::New)];
         let group = b("workers");
-        Command::ReadGroup(ReadGroup {
+        Command::Delivery(DeliveryCommand::Read(ReadGroup {
             group,
             consumer,
             count,
             streams,
             no_ack: false,
             ..read_group()
-        })
+        }))
     };
     apply(2_100, read(b("alice"), 4));
     apply(2_200, read(b("bob"), 3));
-    apply(2_300, Command::ConsumerCreate { key: key.clone(), group, consumer: b("eve") });
+    apply(
+        2_300,
+        Command::Group(GroupCommand::CreateConsumer {
+            key: key.clone(),
+            group,
+            consumer: b("eve"),
+        }),
+    );
     apply(
         2_400,
-        Command::DeleteEntries { key, ids: vec![id(1_000, 0), id(1_001, 3), id(1_016, 6)] },
+        Command::Stream(StreamCommand::DeleteEntries {
+            key,
+            ids: vec![id(1_000, 0), id(1_001, 3), id(1_016, 6)],
+            references: None,
+        }),
     );
-    apply(2_500, Command::DeleteKeys { keys: vec![b("none")] });
+    apply(2_500, Command::Key(KeyCommand::Delete { keys: vec![b("none")] }));
     apply(2_600, read(b("alice"), 2));
     state
 }
@@ -599,18 +634,32 @@ pub(crate) fn state_marked() -> State {
     apply(103, add_once(b("refunds"), b("42")));
     apply(
         104,
-        Command::ConfigureProducers { key: key.clone(), duration_ms: Some(5000), ids_max: Some(1) },
+        Command::Stream(StreamCommand::Configure {
+            key: key.clone(),
+            duration_ms: Some(5000),
+            ids_max: Some(1),
+            retention: None,
+        }),
     );
     let start = GroupStart::After(EntryId::MIN);
     let make_stream = false;
     let entries_read = None;
     let of = key.clone();
     let name = group.clone();
-    apply(105, Command::GroupCreate { key: of, group: name, start, make_stream, entries_read });
+    apply(
+        105,
+        Command::Group(GroupCommand::Create {
+            key: of,
+            group: name,
+            start,
+            make_stream,
+            entries_read,
+        }),
+    );
     let streams = vec![(key.clone(), ReadFrom::New)];
     let consumer = b("alice");
     let read = ReadGroup { group: group.clone(), consumer, streams, ..ReadGroup::default() };
-    apply(106, Command::ReadGroup(read.clone()));
+    apply(106, Command::Delivery(DeliveryCommand::Read(read.clone())));
     let nack = |ids| Nack {
         key: b("orders"),
         group: b("workers"),
@@ -619,10 +668,25 @@ pub(crate) fn state_marked() -> State {
         deliveries: None,
         force: false,
         reason: Bytes::new(),
+        delay_ms: None,
     };
-    apply(107, Command::Nack(nack(vec![id(102, 0)])));
-    apply(108, Command::DeleteEntries { key, ids: vec![id(100, 0)] });
-    apply(200, Command::ReadGroup(ReadGroup { claim_idle_ms: Some(90), count: 2, ..read }));
-    apply(201, Command::Nack(nack(vec![id(102, 0)])));
+    apply(107, Command::Settlement(SettlementCommand::Nack(nack(vec![id(102, 0)]))));
+    apply(
+        108,
+        Command::Stream(StreamCommand::DeleteEntries {
+            key,
+            ids: vec![id(100, 0)],
+            references: None,
+        }),
+    );
+    apply(
+        200,
+        Command::Delivery(DeliveryCommand::Read(ReadGroup {
+            claim_idle_ms: Some(90),
+            count: 2,
+            ..read
+        })),
+    );
+    apply(201, Command::Settlement(SettlementCommand::Nack(nack(vec![id(102, 0)]))));
     state
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::{Entropy, SeededEntropy};
 use bytes::Bytes;
 use streams::Texts;
-use streams::command::{Add, AddId, Command, Stamp};
+use streams::command::{Add, AddId, Command, KeyCommand, Stamp};
 use streams::query::Query;
 use streams::reply::Reply;
 
@@ -17,7 +17,15 @@ fn add(shard: &mut Stored, key: &Bytes) {
     let fields = Texts::of(["f", "v"]);
     let key = key.clone();
     let id = AddId::Auto;
-    let add = Command::Add(Add { key, id, fields, must_exist: false, trim: None, producer: None });
+    let add = Command::Add(Add {
+        key,
+        id,
+        fields,
+        must_exist: false,
+        trim: None,
+        producer: None,
+        last_id: None,
+    });
     assert!(matches!(shard.apply(NOW, &add), Reply::Added(_)));
 }
 
@@ -52,7 +60,7 @@ fn a_scan_returns_every_key_that_exists_all_the_time_exactly_once() {
             assert!(next > position, "the position advances");
             position = next;
             let removed = key(random.below(300));
-            shard.apply(NOW, &Command::DeleteKeys { keys: vec![removed.clone()] });
+            shard.apply(NOW, &Command::Key(KeyCommand::Delete { keys: vec![removed.clone()] }));
             stayed.remove(&removed);
             add(&mut shard, &key(1000 + random.below(1000)));
             if calls % 7 == 0 {

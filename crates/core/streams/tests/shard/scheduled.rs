@@ -5,7 +5,9 @@ mod sequences;
 
 use base::{Entropy, Feature, SeededEntropy, SlotId};
 use bytes::Bytes;
-use streams::command::{Command, Stamp, Step, Transaction};
+use streams::command::{
+    Command, KeyCommand, ScheduleCommand, ShardCommand, Stamp, Step, Transaction,
+};
 use streams::error::Refusal;
 use streams::limits::{
     SCHEDULED_NAME_BYTES_MAX, SCHEDULED_PAGE_BYTES_MAX, SCHEDULED_STEP_BYTES,
@@ -34,7 +36,13 @@ fn new_shard() -> Stored {
 fn schedule(key: &str, due_ms: u64, naming: Naming, value_bytes: usize) -> Command {
     let fields = Texts::of(["f", &"v".repeat(value_bytes)]);
     let key = Bytes::from(key.to_owned());
-    Command::Schedule(Schedule { key, when: When::AtMs(due_ms), naming, no_overlap: false, fields })
+    Command::Schedule(ScheduleCommand::Add(Schedule {
+        key,
+        when: When::AtMs(due_ms),
+        naming,
+        no_overlap: false,
+        fields,
+    }))
 }
 
 fn named(number: u64) -> Naming {
@@ -131,7 +139,7 @@ fn pages_stay_well_filled_in_any_order_and_leave_the_store_with_their_entries() 
         shard.evict();
         assert!(fetched_count(&shard) <= 2 * PAGES_FULL + 1, "{} pages", fetched_count(&shard));
         for (_, name) in names.into_iter().enumerate().filter(|(at, _)| at % 50 != 0) {
-            shard.apply(NOW, &Command::Unschedule { key: "s".into(), name });
+            shard.apply(NOW, &Command::Schedule(ScheduleCommand::Remove { key: "s".into(), name }));
         }
         shard.evict();
         assert_eq!(fetched_count(&shard), 1);
@@ -286,7 +294,7 @@ fn watch_sees_a_change_of_the_scheduled_entries_and_nothing_else() {
     ] {
         let mut shard = new_shard();
         shard.apply(NOW, &command("xschedule s in 9 name n f v"));
-        let watch = Command::Watch { keys: vec!["s".into()] };
+        let watch = Command::Key(KeyCommand::Watch { keys: vec!["s".into()] });
         let Reply::Watched(numbers) = shard.apply(NOW, &watch) else { panic!() };
         shard.apply(NOW, &command(line));
         let steps = vec![Step::Command(command("xunschedule s n")), Step::Query(list("s", 9))];
@@ -306,9 +314,9 @@ fn after_a_split_exactly_one_shard_appends_each_entry() {
         fill(&mut old, "b", 70, 300);
         fill(&mut old, "a", 200, 300);
         old.evict_streams();
-        old.apply(NOW, &Command::Split { number: 1, step: begin });
+        old.apply(NOW, &Command::Shard(ShardCommand::Split { number: 1, step: begin }));
         fill(&mut old, "a", 30, 300);
-        old.apply(NOW, &Command::Split { number: 1, step: SplitStep::Cut });
+        old.apply(NOW, &Command::Shard(ShardCommand::Split { number: 1, step: SplitStep::Cut }));
         assert_eq!(old.state.scheduled_count(), 70);
         old.evict();
         if reloads {
@@ -318,14 +326,14 @@ fn after_a_split_exactly_one_shard_appends_each_entry() {
         parts.retain(|key, _| old.state.part_departs(key));
         let mut new = Stored { state: old.state.fork().unwrap(), parts, cost_bytes: 0 };
         assert_eq!((drain(&mut old), drain(&mut new)), (70, 230));
-        old.apply(END, &Command::Split { number: 1, step: SplitStep::End });
+        old.apply(END, &Command::Shard(ShardCommand::Split { number: 1, step: SplitStep::End }));
         old.evict();
         assert_eq!(fetched_count(&old), 0);
     }
 }
 
 fn restore(shard: &mut Stored, piece: Piece) -> Reply<Entry> {
-    shard.apply(NOW, &Command::Restore { attempt: 1, piece })
+    shard.apply(NOW, &Command::Key(KeyCommand::Restore { attempt: 1, piece }))
 }
 
 /// The only piece of a stream with several pages of entries and of names, and with long fields.
@@ -340,9 +348,12 @@ fn backup() -> Piece {
 #[test]
 fn a_backup_with_scheduled_entries_waits_for_their_format() {
     let mut piece = backup();
-    assert_eq!(Command::Restore { attempt: 1, piece: piece.clone() }.feature(), Feature::Schedules);
+    assert_eq!(
+        Command::Key(KeyCommand::Restore { attempt: 1, piece: piece.clone() }).feature(),
+        Feature::Schedules
+    );
     piece.parts.truncate(1);
-    assert_eq!(Command::Restore { attempt: 1, piece }.feature(), Feature::Restore);
+    assert_eq!(Command::Key(KeyCommand::Restore { attempt: 1, piece }).feature(), Feature::Restore);
 }
 
 #[test]

@@ -14,9 +14,10 @@ use bytes::Bytes;
 use streams::ShardSettings;
 use streams::ValueLimits;
 use streams::command::{
-    Add, AddId, AutoClaim, CallId, Claim, Command, Delivered, ExpireCondition, ExpireTime,
-    GroupStart, Keep, Nack, NackMode, Producer, ReadFrom, ReadGroup, ReadLimits, Receiver,
-    References, Step, Transaction, Trim,
+    Add, AddId, AutoClaim, CallId, Claim, Command, Delivered, DeliveryCommand, ExpireCondition,
+    ExpireTime, GroupCommand, GroupStart, Keep, KeyCommand, Nack, NackMode, Producer, ReadFrom,
+    ReadGroup, ReadLimits, Receiver, References, ScheduleCommand, SettlementCommand, ShardCommand,
+    Step, StreamCommand, Transaction, Trim,
 };
 use streams::error::Refusal;
 use streams::query::{After, KeyAttribute, Query};
@@ -155,16 +156,20 @@ impl Words {
     fn command(&mut self, name: &str) -> Command {
         match name {
             "xgroup" => self.xgroup(),
-            "xreadgroup" => Command::ReadGroup(self.read_group()),
-            "flush" => Command::Flush,
-            "watch" => Command::Watch { keys: self.0.drain(..).map(Bytes::from).collect() },
+            "xreadgroup" => Command::Delivery(DeliveryCommand::Read(self.read_group())),
+            "flush" => Command::Shard(ShardCommand::Flush),
+            "watch" => Command::Key(KeyCommand::Watch {
+                keys: self.0.drain(..).map(Bytes::from).collect(),
+            }),
             "multi" => Command::Transaction(self.transaction()),
             "defaults" => self.defaults(),
-            "lowerclock" => Command::LowerClock,
-            "clamp" => Command::ClampTimes,
-            "tick" => Command::ExpireDue,
-            "set" => Command::SetSettings(self.settings()),
-            "del" => Command::DeleteKeys { keys: self.0.drain(..).map(Bytes::from).collect() },
+            "lowerclock" => Command::Shard(ShardCommand::LowerClock),
+            "clamp" => Command::Shard(ShardCommand::ClampTimes),
+            "tick" => Command::Shard(ShardCommand::ExpireDue),
+            "set" => Command::Shard(ShardCommand::SetSettings(self.settings())),
+            "del" => Command::Key(KeyCommand::Delete {
+                keys: self.0.drain(..).map(Bytes::from).collect(),
+            }),
             _ => self.stream_command(name),
         }
     }
@@ -172,10 +177,7 @@ impl Words {
     fn stream_command(&mut self, name: &str) -> Command {
         let key = self.bytes();
         match name {
-            "xadd" => match self.after("iflast", Self::id) {
-                Some(last_id) => Command::AddIfLast { last_id, add: self.add(key) },
-                None => Command::Add(self.add(key)),
-            },
+            "xadd" => Command::Add(self.add(key)),
             "fetch" | "settle" | "ensure" | "redrive" => self.delivery_command(name, key),
             "incr" => Command::String(StringCommand::Increment { key, by: 1 }),
             "mset" => Command::String(StringCommand::Set {
@@ -185,42 +187,69 @@ impl Words {
                 reply: SetReply::Ok,
             }),
             "xschedule" => self.schedule(key),
-            "xunschedule" => Command::Unschedule { key, name: self.bytes() },
-            "xscheduledue" => Command::ScheduleDue { key },
-            "xcronsdue" => Command::CronsDue { key, times: vec![self.cron_time()] },
+            "xunschedule" => Command::Schedule(ScheduleCommand::Remove { key, name: self.bytes() }),
+            "xscheduledue" => Command::Schedule(ScheduleCommand::Due { key, times: Vec::new() }),
+            "xcronsdue" => {
+                Command::Schedule(ScheduleCommand::Due { key, times: vec![self.cron_time()] })
+            }
             "xaddall" => self.add_all(key),
             "xextend" => self.extend(key),
             "xretain" => self.retention(key),
             "xredrive" => {
                 let add_missing = self.take("addmissing");
-                Command::Redrive { key, ids: self.ids(), add_missing }
+                Command::Settlement(SettlementCommand::Redrive {
+                    key,
+                    ids: self.ids(),
+                    add_missing,
+                })
             }
-            "xtrim" => Command::Trim { key, trim: self.trim().expect("maxlen or minid") },
-            "xdel" => Command::DeleteEntries { key, ids: self.ids() },
-            "xcfgset" => Command::ConfigureProducers {
+            "xtrim" => Command::Stream(StreamCommand::Trim {
+                key,
+                trim: self.trim().expect("maxlen or minid"),
+            }),
+            "xdel" => Command::Stream(StreamCommand::DeleteEntries {
+                key,
+                ids: self.ids(),
+                references: None,
+            }),
+            "xcfgset" => Command::Stream(StreamCommand::Configure {
                 key,
                 duration_ms: self.after("duration", Self::number),
                 ids_max: self.after("maxsize", Self::number),
-            },
+                retention: None,
+            }),
             "xdelex" => {
                 let references = self.references();
-                Command::DeleteEntriesWith { key, ids: self.ids(), references }
+                Command::Stream(StreamCommand::DeleteEntries {
+                    key,
+                    ids: self.ids(),
+                    references: Some(references),
+                })
             }
             "xackdel" => {
                 let group = self.bytes();
                 let references = self.references();
-                Command::AckDelete { key, group, ids: self.ids(), references }
+                Command::Settlement(SettlementCommand::AckDelete {
+                    key,
+                    group,
+                    ids: self.ids(),
+                    references,
+                })
             }
-            "xsetid" => Command::SetId {
+            "xsetid" => Command::Stream(StreamCommand::SetId {
                 key,
                 last_id: self.id(),
                 entries_added: self.after("entriesadded", Self::number),
                 max_deleted_id: self.after("maxdeletedid", Self::id),
-            },
-            "xack" => Command::Ack { key, group: self.bytes(), ids: self.ids() },
+            }),
+            "xack" => Command::Settlement(SettlementCommand::Ack {
+                key,
+                group: self.bytes(),
+                ids: self.ids(),
+            }),
             "xnack" => self.nack(key),
-            "xclaim" => Command::Claim(self.claim(key)),
-            "xautoclaim" => Command::AutoClaim(AutoClaim {
+            "xclaim" => Command::Delivery(DeliveryCommand::Claim(self.claim(key))),
+            "xautoclaim" => Command::Delivery(DeliveryCommand::AutoClaim(AutoClaim {
                 key,
                 group: self.bytes(),
                 consumer: self.bytes(),
@@ -228,7 +257,7 @@ impl Words {
                 start: self.id(),
                 count: self.after("count", Self::number).unwrap_or(100),
                 just_id: self.take("justid"),
-            }),
+            })),
             _ => self.key_command(name, key),
         }
     }
@@ -253,6 +282,7 @@ impl Words {
     }
 
     fn add(&mut self, key: Bytes) -> Add {
+        let last_id = self.after("iflast", Self::id);
         let must_exist = self.take("nomkstream");
         let producer = self.after("idmp", |words| Producer::new(words.bytes(), words.bytes()));
         let trim = self.trim();
@@ -268,6 +298,7 @@ impl Words {
             id,
             fields: streams::Texts::of(std::mem::take(&mut self.0)),
             must_exist,
+            last_id,
             trim,
             producer,
         }
@@ -289,8 +320,9 @@ impl Words {
             deliveries: self.after("retrycount", Self::number),
             force: self.take("force"),
             reason: self.reason(),
+            delay_ms: self.after("delay", Self::number),
         };
-        nack.with_delay(self.after("delay", Self::number))
+        Command::Settlement(SettlementCommand::Nack(nack))
     }
 
     fn reason(&mut self) -> Bytes {
@@ -322,23 +354,29 @@ impl Words {
         let key = self.bytes();
         let group = self.bytes();
         match what.as_str() {
-            "create" => Command::GroupCreate {
+            "create" => Command::Group(GroupCommand::Create {
                 key,
                 group,
                 start: self.start(),
                 make_stream: self.take("mkstream"),
                 entries_read: self.after("entriesread", Self::number),
-            },
-            "setid" => Command::GroupSetId {
+            }),
+            "setid" => Command::Group(GroupCommand::SetId {
                 key,
                 group,
                 start: self.start(),
                 entries_read: self.after("entriesread", Self::number),
-            },
-            "destroy" => Command::GroupDestroy { key, group },
-            "setpolicy" => Command::SetPolicy { key, group, policy: self.policy() },
-            "createconsumer" => Command::ConsumerCreate { key, group, consumer: self.bytes() },
-            "delconsumer" => Command::ConsumerDelete { key, group, consumer: self.bytes() },
+            }),
+            "destroy" => Command::Group(GroupCommand::Destroy { key, group }),
+            "setpolicy" => {
+                Command::Group(GroupCommand::SetPolicy { key, group, policy: self.policy() })
+            }
+            "createconsumer" => {
+                Command::Group(GroupCommand::CreateConsumer { key, group, consumer: self.bytes() })
+            }
+            "delconsumer" => {
+                Command::Group(GroupCommand::DeleteConsumer { key, group, consumer: self.bytes() })
+            }
             _ => self.control_command(&what, key, group),
         }
     }
@@ -432,7 +470,14 @@ impl Words {
                 } else {
                     (self.id(), self.end_id())
                 };
-                Query::Range { key, start, end, count: self.after("count", Self::number), reverse }
+                Query::Range {
+                    key,
+                    start,
+                    end,
+                    count: self.after("count", Self::number),
+                    reverse,
+                    trimmed_up_to: None,
+                }
             }
             _ => panic!("no such query: {name}"),
         }
@@ -458,18 +503,24 @@ impl Words {
         match name {
             "pexpire" => {
                 let time = ExpireTime::InMs(self.signed());
-                Command::Expire { key, time, condition: self.condition() }
+                Command::Key(KeyCommand::Expire { key, time, condition: self.condition() })
             }
             "pexpireat" => {
                 let time = ExpireTime::AtMs(self.signed());
-                Command::Expire { key, time, condition: self.condition() }
+                Command::Key(KeyCommand::Expire { key, time, condition: self.condition() })
             }
-            "persist" => Command::Persist { key },
-            "removeidle" => Command::DeleteIdle { key },
-            "rename" | "renamenx" => {
-                Command::Rename { key, to: self.bytes(), only_new: name == "renamenx" }
-            }
-            "copy" => Command::Copy { key, to: self.bytes(), replace: self.take("replace") },
+            "persist" => Command::Key(KeyCommand::Persist { key }),
+            "removeidle" => Command::Stream(StreamCommand::DeleteIdle { key }),
+            "rename" | "renamenx" => Command::Key(KeyCommand::Rename {
+                key,
+                to: self.bytes(),
+                only_new: name == "renamenx",
+            }),
+            "copy" => Command::Key(KeyCommand::Copy {
+                key,
+                to: self.bytes(),
+                replace: self.take("replace"),
+            }),
             _ => panic!("no such command: {name}"),
         }
     }

@@ -188,11 +188,8 @@ fn an_undeclared_key_does_not_grow_while_memory_is_short() {
     let mut shard = Stored::under(Rules::V15);
     let restriction = Some(Restriction { admits_groups: false, ..Restriction::none(NodeId(2)) });
     let script = Command::Script(undeclared(&["xadd a * f v"]));
-    let reply = shard
-        .state
-        .apply_with(Some(&Lines), restriction, &streams::NoBlocks, NOW, &script)
-        .unwrap()
-        .reply;
+    let reply =
+        shard.state.apply_with(Some(&Lines), restriction, &NoBlocks, NOW, &script).unwrap().reply;
     assert_eq!(reply, Reply::Refused(Refusal::OutOfMemory(NodeId(2))));
     assert_eq!((shard.state.keys_count(), shard.state.counters().cross_slot_uses), (0, 1));
 }

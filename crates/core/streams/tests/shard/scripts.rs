@@ -133,6 +133,7 @@ impl Runner {
                 must_exist: false,
                 trim: None,
                 producer: None,
+                last_id: None,
             });
             self.shard.apply(Stamp { now_ms: self.now_ms }, &add);
         }

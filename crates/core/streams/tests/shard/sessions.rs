@@ -5,7 +5,8 @@ use super::stored::{Stored, new_state};
 use base::{EntryId, Incarnation, NodeId};
 use bytes::Bytes;
 use streams::command::{
-    Add, AddId, Command, GroupStart, Keep, ReadFrom, ReadGroup, References, Stamp, Trim,
+    Add, AddId, Command, DeliveryCommand, GroupCommand, GroupStart, Keep, ReadFrom, ReadGroup,
+    References, Stamp, StreamCommand, Trim,
 };
 use streams::limits::{KEPT_REPLIES_MAX, KEPT_REPLY_BYTES_MAX};
 use streams::reply::{Entry, Reply};
@@ -30,6 +31,7 @@ fn add() -> Command {
         must_exist: false,
         trim: None,
         producer: None,
+        last_id: None,
     })
 }
 
@@ -138,26 +140,26 @@ fn a_command_refused_for_too_many_kept_replies_can_be_repeated() {
 #[test]
 fn too_many_bytes_of_replies_are_refused() {
     let mut state = new_state();
-    let create = Command::GroupCreate {
+    let create = Command::Group(GroupCommand::Create {
         key: key(),
         group: Bytes::from_static(b"g"),
         start: GroupStart::After(EntryId::MIN),
         make_stream: true,
         entries_read: None,
-    };
+    });
     send(&mut state, incarnation(1, 1), 1, 1, &create);
     for sequence in 2..=1001 {
         send(&mut state, incarnation(1, 1), sequence, sequence, &add());
     }
     let read = |from| {
-        Command::ReadGroup(ReadGroup {
+        Command::Delivery(DeliveryCommand::Read(ReadGroup {
             group: Bytes::from_static(b"g"),
             consumer: Bytes::from_static(b"c"),
             count: 0,
             no_ack: false,
             streams: vec![(key(), from)],
             ..ReadGroup::default()
-        })
+        }))
     };
     send(&mut state, incarnation(1, 1), 1002, 1002, &read(ReadFrom::New));
     let history = read(ReadFrom::History(EntryId::MIN));
@@ -207,16 +209,22 @@ fn a_kept_reply_lists_entries_trimmed_since_without_fields() {
     let start = GroupStart::After(EntryId::MIN);
     let make_stream = false;
     let entries_read = None;
-    let create = Command::GroupCreate { key: key(), group, start, make_stream, entries_read };
+    let create = Command::Group(GroupCommand::Create {
+        key: key(),
+        group,
+        start,
+        make_stream,
+        entries_read,
+    });
     send(&mut state, incarnation(1, 1), 3, 1, &create);
-    let read = Command::ReadGroup(ReadGroup {
+    let read = Command::Delivery(DeliveryCommand::Read(ReadGroup {
         group: Bytes::from_static(b"g"),
         consumer: Bytes::from_static(b"c"),
         count: 0,
         no_ack: false,
         streams: vec![(key(), ReadFrom::New)],
         ..ReadGroup::default()
-    });
+    }));
     send(&mut state, incarnation(1, 1), 4, 1, &read);
     let trim = Trim {
         keep: Keep::Newest(1),
@@ -224,7 +232,13 @@ fn a_kept_reply_lists_entries_trimmed_since_without_fields() {
         limit: None,
         references: References::Keep,
     };
-    send(&mut state, incarnation(1, 1), 5, 1, &Command::Trim { key: key(), trim });
+    send(
+        &mut state,
+        incarnation(1, 1),
+        5,
+        1,
+        &Command::Stream(StreamCommand::Trim { key: key(), trim }),
+    );
     let Admit::Duplicate(reply) = send(&mut state, incarnation(1, 1), 4, 1, &read) else {
         panic!("it was kept");
     };

@@ -2,7 +2,10 @@
 
 use base::{EntryId, NodeId, SlotId};
 use bytes::Bytes;
-use streams::command::{Add, Command, GroupStart, ReadFrom, ReadGroup, Stamp};
+use streams::command::{
+    Add, Command, DeliveryCommand, GroupCommand, GroupStart, KeyCommand, ReadFrom, ReadGroup,
+    ShardCommand, Stamp,
+};
 use streams::error::Refusal;
 use streams::limits::{SPLIT_END_KEYS_MAX, SPLIT_KEPT_BYTES_MAX};
 use streams::query::Query;
@@ -26,7 +29,9 @@ fn apply(state: &mut State, command: Command) -> Reply<EntryRef> {
 }
 
 fn split(state: &mut State, number: u64, steps: &[SplitStep]) -> SplitProgress {
-    steps.iter().for_each(|step| drop(apply(state, Command::Split { number, step: *step })));
+    steps.iter().for_each(|step| {
+        drop(apply(state, Command::Shard(ShardCommand::Split { number, step: *step })))
+    });
     state.split_progress(number)
 }
 
@@ -40,7 +45,10 @@ fn from_the_cut_on_a_shard_refuses_the_keys_that_it_no_longer_owns() {
     split(&mut state, 1, &[BEGIN]);
     assert!(matches!(apply(&mut state, add(DEPARTS)), Reply::Added(_)));
     assert_eq!(
-        apply(&mut state, Command::Rename { key: DEPARTS, to: STAYS, only_new: false }),
+        apply(
+            &mut state,
+            Command::Key(KeyCommand::Rename { key: DEPARTS, to: STAYS, only_new: false })
+        ),
         MISPLACED
     );
     for step in [SplitStep::Cut, SplitStep::End] {
@@ -48,7 +56,7 @@ fn from_the_cut_on_a_shard_refuses_the_keys_that_it_no_longer_owns() {
         assert!(matches!(apply(&mut state, add(STAYS)), Reply::Added(_)));
         assert_eq!(apply(&mut state, add(DEPARTS)), MISPLACED);
         assert_eq!(
-            apply(&mut state, Command::DeleteKeys { keys: vec![STAYS, DEPARTS] }),
+            apply(&mut state, Command::Key(KeyCommand::Delete { keys: vec![STAYS, DEPARTS] })),
             MISPLACED
         );
         let length = state.answer(&NoBlocks, Stamp::default(), &Query::Length { key: DEPARTS });
@@ -63,18 +71,24 @@ fn a_reply_that_the_old_shard_keeps_has_its_entries_after_they_have_departed() {
     let group = Bytes::from("g");
     let start = GroupStart::After(EntryId::MIN);
     apply(&mut state, add(DEPARTS));
-    let create = Command::GroupCreate {
+    let create = Command::Group(GroupCommand::Create {
         key: DEPARTS,
         group: group.clone(),
         start,
         make_stream: false,
         entries_read: None,
-    };
+    });
     apply(&mut state, create);
     let streams = vec![(DEPARTS, ReadFrom::New)];
     assert_eq!(state.admit(&origin, 1, 1), Admit::Apply);
-    let reply =
-        apply(&mut state, Command::ReadGroup(ReadGroup { group, streams, ..ReadGroup::default() }));
+    let reply = apply(
+        &mut state,
+        Command::Delivery(DeliveryCommand::Read(ReadGroup {
+            group,
+            streams,
+            ..ReadGroup::default()
+        })),
+    );
     state.keep(&origin, 1, &reply);
     let expected = state.resolve(&NoBlocks, reply).unwrap();
     assert!(expected.has_entries());
@@ -141,7 +155,7 @@ fn departed_keys_are_deleted_in_bounded_steps() {
 #[test]
 fn a_split_has_these_bytes_in_the_log_and_in_a_checkpoint() {
     let steps = [BEGIN, SplitStep::Cut, SplitStep::Cancel, SplitStep::End];
-    let commands = steps.map(|step| Command::Split { number: 7, step }).into();
+    let commands = steps.map(|step| Command::Shard(ShardCommand::Split { number: 7, step })).into();
     let run = CommandRun { first: 1, splits: 2, commands, ..CommandRun::default() };
     let batch = Batch { stamp: Stamp { now_ms: 5 }, runs: vec![run], ..Batch::default() };
     let head = [3, 5, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 2, 4];

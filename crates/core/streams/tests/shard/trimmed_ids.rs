@@ -12,13 +12,13 @@ use crate::script::command;
 use crate::stored::Stored;
 
 pub(crate) fn range_after(trimmed_up_to: EntryId) -> Query {
-    Query::RangeUnlessTrimmed {
+    Query::Range {
         key: "s".into(),
         start: EntryId::MIN,
         end: EntryId::MAX,
         count: None,
         reverse: false,
-        trimmed_up_to,
+        trimmed_up_to: Some(trimmed_up_to),
     }
 }
 

@@ -4,7 +4,7 @@
 use base::{Entropy, SeededEntropy};
 use bytes::Bytes;
 use streams::clock::Outage;
-use streams::command::{Command, Stamp, Step, Transaction};
+use streams::command::{Command, KeyCommand, ShardCommand, Stamp, Step, Transaction};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 
@@ -42,15 +42,16 @@ fn a_transaction_runs_only_if_the_keys_it_watches_are_unchanged() {
         for step in Script::new(seed).steps() {
             let Done::Command(now_ms, command) = step else { continue };
             let stamp = Stamp { now_ms };
-            let names = command.keys().any(|named| *named == key()) || command == Command::Flush;
+            let names = command.keys().any(|named| *named == key())
+                || command == Command::Shard(ShardCommand::Flush);
             let flushes = matches!(&command, Command::Transaction(it)
-                if it.steps.contains(&Step::Command(Command::Flush)));
+                if it.steps.contains(&Step::Command(Command::Shard(ShardCommand::Flush))));
             shard.apply(stamp, &command);
             if random.below(4) == 0 {
                 shard.reload();
             }
             let Some((number, before, mut touched)) = watched.take() else {
-                let watch = Command::Watch { keys: vec![key()] };
+                let watch = Command::Key(KeyCommand::Watch { keys: vec![key()] });
                 let Reply::Watched(numbers) = shard.apply(stamp, &watch) else { panic!() };
                 watched = Some((numbers[0], contents(&shard, stamp), false));
                 continue;

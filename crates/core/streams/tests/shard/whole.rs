@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use ::script::Cost;
 use streams::ValueLimits;
-use streams::command::{Command, Stamp, Step, Transaction};
+use streams::command::{Command, ShardCommand, Stamp, Step, Transaction};
 use streams::error::Refusal;
 use streams::event::Event;
 use streams::query::Query;
@@ -64,7 +64,7 @@ fn apply(shard: &mut Stored, stamp: Stamp, command: &Command) -> (Reply<Entry>, 
 /// The hash without expired keys, which even a refused command may remove.
 fn visible_hash(shard: &Stored, stamp: Stamp) -> u64 {
     let mut copy = shard.clone();
-    copy.apply(stamp, &Command::ExpireDue);
+    copy.apply(stamp, &Command::Shard(ShardCommand::ExpireDue));
     copy.state.hash()
 }
 
@@ -111,7 +111,7 @@ impl Comparison<'_> {
                 self.seen.insert(format!("{limit:?}"));
             }
             reply if is_interrupted(&reply) => {
-                let flushes = steps.contains(&Step::Command(Command::Flush));
+                let flushes = steps.contains(&Step::Command(Command::Shard(ShardCommand::Flush)));
                 assert!(self.budgets.large_script_bytes > 0 || flushes, "{command:?}: {reply:?}");
                 self.assert_first_steps_stay(&free, stamp, steps);
                 self.seen.insert("Interrupted".to_owned());
@@ -196,7 +196,7 @@ fn under_any_limit_a_request_is_whole_or_changes_nothing() {
 fn with_scattered_pending_entries() -> Stored {
     let mut shard = with(Budgets { read_bytes: 1000, ..Budgets::default() }, &Stored::default());
     let settings = ShardSettings { revision: 1, block_entries_max: 10, ..ShardSettings::default() };
-    shard.apply(NOW, &Command::SetSettings(settings));
+    shard.apply(NOW, &Command::Shard(ShardCommand::SetSettings(settings)));
     for number in 1..=200 {
         shard.apply(NOW, &command(&format!("xadd s {number}-0 f twenty-bytes-of-text")));
     }

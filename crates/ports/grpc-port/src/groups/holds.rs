@@ -6,7 +6,7 @@ use port_common::checks;
 use port_common::failure::{CallFailure, Code};
 use port_common::group::GroupCall;
 use port_common::group::workers::has_no_worker;
-use streams::command::Command;
+use streams::command::{Command, GroupCommand};
 use streams::controls::{BlockingKey, Holds, KeyBacklog, Pause};
 use streams::query::Query;
 use streams::quotas::QuotaUsage;
@@ -43,7 +43,10 @@ pub(super) async fn resume(call: GroupCall) -> Result<v1::ResumeGroupResponse, C
 
 async fn set_pause(call: GroupCall, pause: Pause) -> Result<(), CallFailure> {
     let GroupCall { backend, key, group, deadline } = call;
-    backend.write(Command::Pause { key, group, pause }, deadline).await.map(drop)
+    backend
+        .write(Command::Group(GroupCommand::Pause { key, group, pause }), deadline)
+        .await
+        .map(drop)
 }
 
 pub(super) async fn holds(

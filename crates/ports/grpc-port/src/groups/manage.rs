@@ -4,7 +4,7 @@ use base::EntryId;
 use port_common::failure::CallFailure;
 use port_common::group::GroupCall;
 use port_common::group::declare::{Declaration, Declared};
-use streams::command::{Command, GroupStart};
+use streams::command::{Command, GroupCommand, GroupStart};
 use streams::policy::PolicyPatch;
 use weir_proto::v1;
 use weir_proto::v1::update_group_request::Change;
@@ -81,12 +81,18 @@ pub(super) async fn seek(
 ) -> Result<v1::SeekGroupResponse, CallFailure> {
     let GroupCall { backend, key, group, deadline } = call;
     let start = messages::start(request.position.unwrap_or_default())?;
-    backend.write(Command::GroupSetId { key, group, start, entries_read: None }, deadline).await?;
+    backend
+        .write(
+            Command::Group(GroupCommand::SetId { key, group, start, entries_read: None }),
+            deadline,
+        )
+        .await?;
     Ok(v1::SeekGroupResponse {})
 }
 
 pub(super) async fn delete(call: GroupCall) -> Result<v1::DeleteGroupResponse, CallFailure> {
     let GroupCall { backend, key, group, deadline } = call;
-    let removed = backend.count(Command::GroupDestroy { key, group }, deadline).await?;
+    let removed =
+        backend.count(Command::Group(GroupCommand::Destroy { key, group }), deadline).await?;
     Ok(v1::DeleteGroupResponse { existed: removed > 0 })
 }

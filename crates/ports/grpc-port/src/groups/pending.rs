@@ -6,7 +6,7 @@ use port_common::backend::Answer;
 use port_common::checks::at_most;
 use port_common::failure::{CallFailure, Code, Outcome};
 use port_common::group::GroupCall;
-use streams::command::{Command, Nack, NackMode};
+use streams::command::{Command, Nack, NackMode, SettlementCommand};
 use streams::limits::{NAME_BYTES_MAX, PAGE_NAMES_BYTES, READ_BYTES_MAX, REDRIVE_ENTRIES_MAX};
 use streams::policy::RedriveRange;
 use streams::query::Query;
@@ -74,9 +74,11 @@ pub(super) async fn requeue(
         ids,
         deliveries: Some(0),
         force: false,
+        delay_ms: Some(0),
         reason: Bytes::new(),
     };
-    let requeued = backend.count(Command::NackFor { nack, delay_ms: 0 }, deadline).await?;
+    let requeued =
+        backend.count(Command::Settlement(SettlementCommand::Nack(nack)), deadline).await?;
     Ok(v1::RequeueResponse { requeued })
 }
 
@@ -109,7 +111,8 @@ pub(super) async fn redrive(
             origin,
             add_missing: request.add_missing,
         };
-        call.backend.write(Command::RedriveRange(range), call.deadline)
+        call.backend
+            .write(Command::Settlement(SettlementCommand::RedriveRange(range)), call.deadline)
     };
     let answers = join_all(ranges.into_iter().map(propose)).await;
     let is_refused = |it: &Answer| it.as_ref().is_err_and(|it| it.outcome() == Outcome::None);

@@ -56,8 +56,14 @@ pub(super) fn fill(shards: &FakeShards, stream: &'static str, entries: Vec<Entry
 
 pub(super) fn entries(shards: &FakeShards, stream: &'static str) -> Vec<Entry> {
     let key = Bytes::from(stream);
-    let all =
-        Query::Range { key, start: EntryId::MIN, end: EntryId::MAX, count: None, reverse: false };
+    let all = Query::Range {
+        key,
+        start: EntryId::MIN,
+        end: EntryId::MAX,
+        count: None,
+        reverse: false,
+        trimmed_up_to: None,
+    };
     match shards.read(SHARD, all).now_or_never() {
         Some(Ok(Reply::Entries(entries))) => entries,
         other => panic!("{other:?}"),

@@ -1,7 +1,7 @@
 //! The controls of a policy in requests that have them or not, and pauses.
 
 use base::Format;
-use streams::command::Command;
+use streams::command::{Command, GroupCommand};
 use streams::error::Refusal;
 use streams::policy::{Policy, PolicyOption, Value};
 use streams::reply::Reply;
@@ -40,7 +40,9 @@ async fn only_an_update_that_names_the_controls_replaces_them() {
     let server = TestServer::start().await;
     server.shards.update_status(|status| status.format = Format::NEWEST);
     for (controls, pending_max) in [(None, Some(5)), (Some(v1::Controls::default()), None)] {
-        let Command::UpdatePolicy { patch, .. } = update(&server, controls).await else {
+        let Command::Group(GroupCommand::UpdatePolicy { patch, .. }) =
+            update(&server, controls).await
+        else {
             panic!("an update without quotas keeps them")
         };
         assert_eq!(patch.applied_to(&limited()).pending_max, pending_max);
@@ -54,7 +56,9 @@ async fn a_patch_changes_only_the_options_that_it_lists() {
     let options = vec!["pending_max".into(), "deliveries_max".into()];
     let policy = Some(v1::Policy { deliveries_max: 6, protect: true, ..Default::default() });
     let command = propose(&server, Change::Patch(v1::PolicyPatch { options, policy })).await;
-    let Command::UpdatePolicy { patch, .. } = command else { panic!("{command:?}") };
+    let Command::Group(GroupCommand::UpdatePolicy { patch, .. }) = command else {
+        panic!("{command:?}")
+    };
     assert_eq!(
         Vec::from_iter(patch.changes()),
         [(PolicyOption::MaxDeliver, Some(Value::Number(6))), (PolicyOption::MaxPending, None)]
@@ -65,9 +69,12 @@ async fn a_patch_changes_only_the_options_that_it_lists() {
 async fn in_an_older_format_an_update_is_the_older_command_unless_the_group_has_controls() {
     let server = TestServer::start().await;
     server.shards.script(Ok(Reply::Policy(None)));
-    assert!(matches!(update(&server, None).await, Command::SetPolicy { .. }));
+    assert!(matches!(update(&server, None).await, Command::Group(GroupCommand::SetPolicy { .. })));
     server.shards.script(Ok(Reply::Policy(Some(limited().into()))));
-    assert!(matches!(update(&server, None).await, Command::UpdatePolicy { .. }));
+    assert!(matches!(
+        update(&server, None).await,
+        Command::Group(GroupCommand::UpdatePolicy { .. })
+    ));
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use base::EntryId;
-use streams::command::{Command, GroupStart};
+use streams::command::{Command, GroupCommand, GroupStart, SettlementCommand};
 use streams::delivery::{Action, Fetched, Token};
 use streams::reply::{Entry, Reply};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -29,13 +29,13 @@ fn fetch() -> v1::FetchRequest {
 
 async fn with_idle_group() -> TestServer {
     let server = TestServer::start().await;
-    let create = Command::GroupCreate {
+    let create = Command::Group(GroupCommand::Create {
         key: "s".into(),
         group: "g".into(),
         start: GroupStart::Last,
         make_stream: true,
         entries_read: None,
-    };
+    });
     assert_eq!(server.shards.apply(&create), Ok(Reply::Ok));
     server
 }
@@ -55,7 +55,11 @@ async fn entries_fetched_for_a_cancelled_call_are_released() {
     }
     server.shards.release();
     in_time(server.shards.wait_for(|counts| counts.writes >= 2)).await;
-    let Command::Settle { settlements, .. } = last_command(&server.shards) else { panic!() };
+    let Command::Settlement(SettlementCommand::Settle { settlements, .. }) =
+        last_command(&server.shards)
+    else {
+        panic!()
+    };
     assert_eq!(settlements, [(token, Action::RELEASE)]);
 }
 

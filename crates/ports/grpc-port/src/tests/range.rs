@@ -69,9 +69,7 @@ async fn pages_are_bounded_in_bytes_and_the_next_query_adapts_to_the_size_of_ent
     let pages = pages(&server, all()).await;
     assert!(pages.iter().all(|page| page.len() == 1), "{pages:?}");
     let count = |request| match request {
-        Request::Read(Query::Range { count, .. } | Query::RangeUnlessTrimmed { count, .. }) => {
-            count
-        }
+        Request::Read(Query::Range { count, .. }) => count,
         _ => None,
     };
     let counts = Vec::from_iter(server.shards.recorded().into_iter().filter_map(count));

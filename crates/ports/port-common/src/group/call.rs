@@ -1,7 +1,7 @@
 //! `GroupCall`: the data and helpers that all API calls on a consumer group share.
 
 use bytes::Bytes;
-use streams::command::{Command, GroupStart};
+use streams::command::{Command, GroupCommand, GroupStart};
 use streams::policy::{Policy, PolicyPatch};
 use streams::reply::GroupStatus;
 
@@ -37,7 +37,7 @@ impl GroupCall {
         let key = self.key.clone();
         let group = self.group.clone();
         let policy = complete(policy)?.into();
-        Ok(Command::GroupEnsure { key, group, start, policy })
+        Ok(Command::Group(GroupCommand::Ensure { key, group, start, policy }))
     }
 
     /// The command that replaces the whole policy, or removes it.
@@ -45,13 +45,13 @@ impl GroupCall {
         let key = self.key.clone();
         let group = self.group.clone();
         let policy = policy.map(complete).transpose()?.map(Box::new);
-        Ok(Command::SetPolicy { key, group, policy })
+        Ok(Command::Group(GroupCommand::SetPolicy { key, group, policy }))
     }
 
     /// The command that changes some options of the policy, and keeps the others.
     pub fn patch_command(&self, patch: PolicyPatch) -> Command {
         let key = self.key.clone();
         let group = self.group.clone();
-        Command::UpdatePolicy { key, group, patch: patch.into() }
+        Command::Group(GroupCommand::UpdatePolicy { key, group, patch: patch.into() })
     }
 }

@@ -5,7 +5,7 @@
 
 use base::Feature;
 use bytes::Bytes;
-use streams::command::{Command, GroupStart};
+use streams::command::{Command, GroupStart, StreamCommand};
 use streams::policy::{Policy, PolicyOption, PolicyPatch, Retention, Value};
 
 use super::call::GroupCall;
@@ -81,7 +81,12 @@ impl GroupCall {
         let set = |age_ms| {
             let changes = Retention { age_ms: Some(age_ms), ..Retention::default() };
             let key = self.key.clone();
-            let command = Command::SetRetention { key, changes, duration_ms: None, ids_max: None };
+            let command = Command::Stream(StreamCommand::Configure {
+                key,
+                retention: Some(changes),
+                duration_ms: None,
+                ids_max: None,
+            });
             self.write_as(Operation::SetRetention, command)
         };
         set(new_ms).await?;

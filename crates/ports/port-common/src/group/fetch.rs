@@ -14,7 +14,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use shard_api::client_memory::Reservation;
 use shard_api::{Subscription, Wait};
-use streams::command::{CallId, Command, Receiver};
+use streams::command::{CallId, Command, DeliveryCommand, Receiver};
 use streams::delivery::{Action, Fetch, Fetched, Token};
 use streams::policy::Policy;
 use streams::query::Query;
@@ -197,7 +197,10 @@ impl GroupCall {
                 subscription = None;
             }
             // Without the deadline: a late reply is needed to release its entries.
-            let reply = self.backend.write(Command::Fetch(fetch.clone()), None).await?;
+            let reply = self
+                .backend
+                .write(Command::Delivery(DeliveryCommand::Fetch(fetch.clone())), None)
+                .await?;
             if reply != Reply::Nil || is_late() {
                 *unsent.lock() = recipient.receive(&fetch, reply)?;
                 return Ok(());
@@ -222,7 +225,11 @@ impl GroupCall {
             if reply != Reply::Nil {
                 *unsent.lock() = recipient.receive(&fetch, reply)?;
                 // The user may have lost a permission during the wait.
-                return self.backend.permit.admit(Step::Write(&Command::Fetch(fetch))).map(drop);
+                return self
+                    .backend
+                    .permit
+                    .admit(Step::Write(&Command::Delivery(DeliveryCommand::Fetch(fetch))))
+                    .map(drop);
             }
             if left.is_cancelled() || recipient.stop.is_cancelled() || is_late() {
                 return Ok(());

@@ -4,7 +4,7 @@ use base::EntryId;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde::Deserialize;
-use streams::command::Command;
+use streams::command::{Command, SettlementCommand};
 use streams::delivery::{Action, Fetched, Settled, Token, cut_reason};
 use streams::limits::POLICY_MS_MAX;
 use streams::reply::{Entry, Reply};
@@ -91,7 +91,10 @@ impl GroupCall {
         }
         let key = self.key.clone();
         let group = self.group.clone();
-        let answer = self.backend.write(Command::Settle { key, group, settlements }, self.deadline);
+        let answer = self.backend.write(
+            Command::Settlement(SettlementCommand::Settle { key, group, settlements }),
+            self.deadline,
+        );
         Box::pin(async move {
             match answer.await? {
                 Reply::Settled(results) => Ok(results),

@@ -12,7 +12,7 @@ use shard_api::{
     Bus, ClientMemory, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, ReplyKind, Shards,
     StopDelays, Subscription, Wait,
 };
-use streams::command::{Command, ReadGroup};
+use streams::command::{Command, DeliveryCommand, ReadGroup};
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
 use tokio::sync::watch;
@@ -38,8 +38,8 @@ impl MeteredShards {
     fn note_write(&self, command: &Command) {
         command.count_appends(|key, count| self.busiest.note(key, count));
         match command {
-            Command::ReadGroup(read) => self.note_read(read),
-            Command::Fetch(fetch) => self.groups.note(&fetch.key),
+            Command::Delivery(DeliveryCommand::Read(read)) => self.note_read(read),
+            Command::Delivery(DeliveryCommand::Fetch(fetch)) => self.groups.note(&fetch.key),
             _ => {}
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use base::{Clock, ShardId, SystemClock};
 use parking_lot::{Mutex, const_mutex};
 use shard_api::{Observer, Outcome, ProposeError};
-use streams::command::Command;
+use streams::command::{Command, SettlementCommand};
 use streams::error::Refusal::{OutOfMemory, TooManyIds};
 use streams::reply::Reply;
 
@@ -141,7 +141,7 @@ pub(super) fn observer_of(command: &Command) -> Observer {
     match command {
         Command::AddAll(_) => atomic_append_done,
         Command::AddEach(_) => appends_done,
-        Command::Extend { .. } => extension_done,
+        Command::Settlement(SettlementCommand::Extend { .. }) => extension_done,
         Command::Script(_) => script_done,
         _ => write_done,
     }

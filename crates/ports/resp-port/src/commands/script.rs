@@ -105,7 +105,7 @@ fn split(args: Args<'_>) -> Result<(Args<'_>, Args<'_>), SyntaxError> {
     args[3..].split_at_checked(count).ok_or(SyntaxError::ScriptKeysMissing)
 }
 
-fn command(
+pub(crate) fn command(
     port: &PortState,
     script: Runnable,
     keys: Args<'_>,

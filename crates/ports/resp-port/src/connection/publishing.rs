@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use dialect::commands::publish;
 use dialect::protocol::error::SyntaxError;
 use dialect::protocol::reply::ReplyForm;
@@ -17,6 +16,7 @@ use super::pending_request::PendingRequest;
 use crate::commands::{pubsub, script};
 use crate::session::transaction::{ExecReply, QueuedRequest, Remainder};
 use crate::shared::port::PortState;
+use crate::shared::scripts::Runnable;
 
 /// Converts a transaction's PUBLISH requests into scripts if they precede a script that publishes. Otherwise
 /// the replicas would send that later script's messages first.
@@ -31,17 +31,9 @@ pub(super) fn keep_order(
             && spec.publishes()
         {
             let reached = pubsub::count_reached(port, &publish::message_of(args, usize::MAX)?);
-            let text =
-                format!("redis.call('{}', ARGV[1], ARGV[2]) return tonumber(ARGV[3])", spec.name);
-            let words: [Bytes; 6] = [
-                "EVAL".into(),
-                text.into(),
-                "0".into(),
-                args[1].clone(),
-                args[2].clone(),
-                reached.to_string().into(),
-            ];
-            let command = script::eval(port, &words)?;
+            let program =
+                ::script::Program::calling(spec.name, u32::try_from(reached).unwrap_or(u32::MAX));
+            let command = script::command(port, Runnable::of_program(&program)?, &[], &args[1..])?;
             let form = ReplyForm::of(&command);
             *request = QueuedRequest::Step(Box::new(Step::Command(command)), form);
         }

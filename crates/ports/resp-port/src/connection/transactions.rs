@@ -9,7 +9,7 @@ use dialect::protocol::reply::ReplyForm;
 use dialect::spec::Spec;
 use port_common::access::audit;
 use resp::Writer;
-use streams::command::{Command, Step};
+use streams::command::{Command, DeliveryCommand, Step};
 use streams::reply::{Entry, Reply};
 
 use super::requests::ShardRequest;
@@ -141,7 +141,9 @@ impl<S: Socket> Connection<S> {
                 parse(args).and_then(|it| check_query(it, &self.port)).map(read)
             }
             Handler::ReadStreams(parse) => parse(args).map(|(query, _)| read(query)),
-            Handler::ReadGroup(parse) => parse(args).map(|(it, _)| write(Command::ReadGroup(it))),
+            Handler::ReadGroup(parse) => {
+                parse(args).map(|(it, _)| write(Command::Delivery(DeliveryCommand::Read(it))))
+            }
             Handler::Write(parse) => {
                 parse(args).and_then(|command| check_command(command, &self.port)).map(write)
             }
@@ -223,7 +225,7 @@ impl<S: Socket> Connection<S> {
                 false,
             ),
             ExecPlan::Single(Step::Query(query)) => (PendingAnswer::read(shards, query), true),
-            ExecPlan::Single(Step::Command(Command::ReadGroup(read))) => {
+            ExecPlan::Single(Step::Command(Command::Delivery(DeliveryCommand::Read(read)))) => {
                 (PendingAnswer::read_group(shards, read), true)
             }
             ExecPlan::Single(Step::Command(command)) => {

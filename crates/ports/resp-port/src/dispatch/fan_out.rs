@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use base::ShardId;
 use bytes::Bytes;
 use shard_api::{Outcome, Pending, ProposeError, ReplyRoom, Shards};
-use streams::command::{Command, ReadGroup, ReadLimits};
+use streams::command::{Command, DeliveryCommand, ReadGroup, ReadLimits};
 use streams::reply::Reply;
 
 use super::merge::Merge;
@@ -132,7 +132,9 @@ pub(super) fn propose_read(shards: &dyn Shards, shard: ShardId, read: ReadGroup)
         ReadLimits { entries: Some(0), .. } | ReadLimits { bytes: Some(0), .. } => {
             ShardAnswer::Done(Ok(Reply::Nil))
         }
-        _ => ShardAnswer::Pending(shards.write(shard, Command::ReadGroup(read))),
+        _ => ShardAnswer::Pending(
+            shards.write(shard, Command::Delivery(DeliveryCommand::Read(read))),
+        ),
     }
 }
 

@@ -4,7 +4,7 @@ use base::{EntryId, Format};
 use fake_shards::{FakeShards, Request};
 use shard_api::{ClusterView, ProposeError};
 use streams::SCAN_POSITION_BITS;
-use streams::command::{GroupReadEffect, ReadFrom, ReadLimits};
+use streams::command::{GroupReadEffect, KeyCommand, ReadFrom, ReadLimits, ShardCommand};
 use streams::error::Refusal;
 use streams::query::After;
 use streams::reply::{Delivery, PreviousDelivery};
@@ -81,7 +81,7 @@ fn keys_of_one_shard_are_one_request() {
     let mut answer = PendingAnswer::write(
         &shards,
         &Pipeline::default(),
-        Command::DeleteKeys { keys: keys("a1 a2 a1") },
+        Command::Key(KeyCommand::Delete { keys: keys("a1 a2 a1") }),
     );
     assert!(poll(&mut answer).is_pending());
     assert!(script.answer("a", Ok(Reply::Count(2))).contains("a2"));
@@ -134,7 +134,7 @@ fn a_write_to_several_shards_that_failed_in_one_is_unknown() {
         let mut answer = PendingAnswer::write(
             &shards,
             &Pipeline::default(),
-            Command::DeleteKeys { keys: keys("a1 b1") },
+            Command::Key(KeyCommand::Delete { keys: keys("a1 b1") }),
         );
         script.answer("a", a);
         assert!(poll(&mut answer).is_pending());
@@ -380,14 +380,16 @@ fn a_random_key_comes_from_any_shard_that_has_one() {
 #[test]
 fn a_flush_succeeds_once_every_shard_has_flushed() {
     let (script, shards) = scripted();
-    let mut answer = PendingAnswer::write(&shards, &Pipeline::default(), Command::Flush);
+    let mut answer =
+        PendingAnswer::write(&shards, &Pipeline::default(), Command::Shard(ShardCommand::Flush));
     for shard in ["b", "c", "a"] {
         assert!(poll(&mut answer).is_pending());
         assert_eq!(script.answer(shard, Ok(Reply::Ok)), "Flush");
     }
     assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Ok)));
 
-    let mut answer = PendingAnswer::write(&shards, &Pipeline::default(), Command::Flush);
+    let mut answer =
+        PendingAnswer::write(&shards, &Pipeline::default(), Command::Shard(ShardCommand::Flush));
     script.answer("a", Ok(Reply::Ok));
     script.answer("b", Err(ProposeError::Expired));
     script.answer("c", Ok(Reply::Ok));

@@ -34,11 +34,14 @@ impl Runnable {
         if let Some(lock_script) = LockScript::of_text(text) {
             return Ok(Self::Lock(lock_script));
         }
-        let program = script::compile(text)?;
-        let Named { commands, since } = callable::named_by(&program)?;
+        Self::of_program(&script::compile(text)?)
+    }
+
+    pub(crate) fn of_program(program: &Program) -> Result<Self, SyntaxError> {
+        let Named { commands, since } = callable::named_by(program)?;
         let effects = match program.access() {
             Access::ReadOnly => Arc::default(),
-            Access::ReadWrite => effects_of(&program, &commands),
+            Access::ReadWrite => effects_of(program, &commands),
         };
         let publishes = program.computes_names() || commands.into_keys().any(callable::publishes);
         Ok(Self::Program { program: program.encode(), effects, since, publishes })

@@ -18,7 +18,7 @@ use fake_shards::check_encoding;
 use fake_shards::sample::{self, NOW};
 use resp::{Protocol, ReplyParser, RequestParser, Value, Writer};
 use shard_api::{Outcome, Shards};
-use streams::command::{self, Step};
+use streams::command::{self, DeliveryCommand, Step};
 
 use super::*;
 use crate::dispatch::PendingAnswer;
@@ -145,7 +145,9 @@ impl<'a> Checker<'a> {
             ),
             Handler::ReadGroup(parse) => {
                 let (read, _) = parse(args)?;
-                in_transaction(Step::Command(Command::ReadGroup(read.clone())));
+                in_transaction(Step::Command(Command::Delivery(DeliveryCommand::Read(
+                    read.clone(),
+                ))));
                 (PendingAnswer::read_group(&self.shards, read), ReplyForm::NullArray)
             }
             Handler::WaitReplicas(parse) => return parse(args).map(|_| ()),

@@ -6,7 +6,7 @@ use dialect::protocol::arguments::{Args, is_word};
 use dialect::protocol::error::{Echo, SyntaxError};
 use dialect::spec::{Keys, Spec};
 use port_common::rights;
-use streams::command::Command;
+use streams::command::{Command, GroupCommand};
 use streams::policy::Policy;
 use streams::reply::Reply;
 
@@ -60,7 +60,7 @@ pub(crate) fn subscriptions<'a>(
 
 fn policy(spec: &Spec, args: Args<'_>) -> Option<Box<Policy>> {
     match (spec.name == "SETPOLICY").then(|| xgroup_policy::set(args))? {
-        Ok(Command::SetPolicy { policy, .. }) => policy,
+        Ok(Command::Group(GroupCommand::SetPolicy { policy, .. })) => policy,
         _ => None,
     }
 }

@@ -169,7 +169,7 @@ fn continues(saved: &Outline, present: &Outline, first_id: Option<EntryId>) -> b
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use streams::command::{Add, Command, Stamp};
+    use streams::command::{Add, Command, Stamp, StreamCommand};
     use streams::{Exporter, NoBlocks, State, Texts};
 
     use super::*;
@@ -183,7 +183,7 @@ mod tests {
             state.apply(&NoBlocks, Stamp { now_ms }, &Command::Add(add)).unwrap();
         }
         let ids = (1..first).map(|ms| EntryId::new(ms, 0)).collect();
-        let delete = Command::DeleteEntries { key, ids };
+        let delete = Command::Stream(StreamCommand::DeleteEntries { key, ids, references: None });
         state.apply(&NoBlocks, Stamp { now_ms: last }, &delete).unwrap();
 
         let mut parts = Vec::from_iter(state.checkpoint().put);

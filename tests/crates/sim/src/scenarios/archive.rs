@@ -6,7 +6,7 @@ use base::{EntryId, NodeId, ShardId};
 use shard_api::problem::ProblemKind;
 use shard_api::{ClusterView, MemberChange, Shards};
 use store::Store;
-use streams::command::{Command, Keep, References, Trim};
+use streams::command::{Command, Keep, References, StreamCommand, Trim};
 use streams::error::Refusal;
 use streams::reply::Reply;
 use tokio::time::sleep;
@@ -57,7 +57,10 @@ impl Cluster {
         let ids = writes.added.iter().filter(|((of, _), _)| *of == stream).map(|(_, id)| *id);
         let keep = Keep::From(ids.min().and_then(EntryId::next).unwrap());
         let trim = Trim { keep, approximate: false, limit: None, references: References::Keep };
-        let trimmed = self.node(node).write(SHARD, Command::Trim { key: key(stream), trim }).await;
+        let trimmed = self
+            .node(node)
+            .write(SHARD, Command::Stream(StreamCommand::Trim { key: key(stream), trim }))
+            .await;
         assert_eq!(trimmed, Ok(Reply::Count(1)));
     }
 

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use shard_api::{ClusterView, Shards};
-use streams::command::{Command, ExpireCondition, ExpireTime, GroupStart, ReadFrom, ReadGroup};
+use streams::command::{
+    Command, DeliveryCommand, ExpireCondition, ExpireTime, GroupCommand, GroupStart, KeyCommand,
+    ReadFrom, ReadGroup, ShardCommand,
+};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -105,7 +108,13 @@ fn shards_that_have_started_a_year_ahead_destroy_nothing_more_and_are_lowered() 
         let key = || "s".into();
         let tomorrow_ms = now_ms(cluster).await + 24 * HOUR_MS;
         let time = ExpireTime::AtMs(tomorrow_ms.cast_signed());
-        let expire = || Command::Expire { key: key(), time, condition: ExpireCondition::Always };
+        let expire = || {
+            Command::Key(KeyCommand::Expire {
+                key: key(),
+                time,
+                condition: ExpireCondition::Always,
+            })
+        };
         cluster.jump_clocks(&cluster.all(), YEAR_MS);
         cluster.crash_and_start_all().await;
         cluster.ready().await;
@@ -118,7 +127,11 @@ fn shards_that_have_started_a_year_ahead_destroy_nothing_more_and_are_lowered() 
         assert_eq!(cluster.write_to_s(expire()).await, Reply::Refused(Refusal::ClockAhead));
 
         for shard in [ShardId(0), ShardId(1)] {
-            cluster.node(NodeId(1)).write(shard, Command::LowerClock).await.unwrap();
+            cluster
+                .node(NodeId(1))
+                .write(shard, Command::Shard(ShardCommand::LowerClock))
+                .await
+                .unwrap();
         }
         cluster.crash_and_start_all().await;
         cluster.ready().await;
@@ -137,19 +150,19 @@ fn shards_that_have_started_a_year_ahead_destroy_nothing_more_and_are_lowered() 
 
 /// Creates the group `g` of the stream `s`, and returns a read of its entries.
 async fn deliver_to_new_group(cluster: &Cluster) -> Command {
-    let create = Command::GroupCreate {
+    let create = Command::Group(GroupCommand::Create {
         key: "s".into(),
         group: "g".into(),
         start: GroupStart::After(base::EntryId::MIN),
         make_stream: false,
         entries_read: None,
-    };
+    });
     assert_eq!(cluster.write_to_s(create).await, Reply::Ok);
-    Command::ReadGroup(ReadGroup {
+    Command::Delivery(DeliveryCommand::Read(ReadGroup {
         group: "g".into(),
         consumer: "ann".into(),
         count: 1,
         streams: vec![("s".into(), ReadFrom::New)],
         ..ReadGroup::default()
-    })
+    }))
 }

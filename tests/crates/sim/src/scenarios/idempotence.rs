@@ -33,6 +33,7 @@ async fn produce(cluster: &Cluster, on: NodeId) -> Vec<EntryId> {
             must_exist: false,
             trim: None,
             producer: Some(Producer::new(Bytes::from_static(b"p"), id)),
+            last_id: None,
         };
         match node.write(node.shard_of(&STREAM), Command::Add(add)).await {
             Ok(Reply::Added(id)) => entries.push(id),

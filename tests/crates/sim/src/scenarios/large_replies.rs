@@ -6,7 +6,9 @@ use base::{EntryId, NodeId, ShardId};
 use bytes::Bytes;
 use shard_api::{ClusterView, Shards};
 use shards::ShardService;
-use streams::command::{AutoClaim, Command, GroupStart, ReadFrom, ReadGroup};
+use streams::command::{
+    AutoClaim, Command, DeliveryCommand, GroupCommand, GroupStart, KeyCommand, ReadFrom, ReadGroup,
+};
 use streams::reply::{Claimed, Entry, Reply};
 
 use super::{append, scenario};
@@ -29,16 +31,16 @@ fn group(number: u64) -> Bytes {
 }
 
 fn read(key: &Bytes, number: u64) -> Command {
-    Command::ReadGroup(ReadGroup {
+    Command::Delivery(DeliveryCommand::Read(ReadGroup {
         group: group(number),
         consumer: Bytes::from_static(b"c"),
         streams: vec![(key.clone(), ReadFrom::New)],
         ..ReadGroup::default()
-    })
+    }))
 }
 
 fn claim(number: u64) -> Command {
-    Command::AutoClaim(AutoClaim {
+    Command::Delivery(DeliveryCommand::AutoClaim(AutoClaim {
         key: STREAM,
         group: group(number),
         consumer: Bytes::from_static(b"d"),
@@ -46,17 +48,17 @@ fn claim(number: u64) -> Command {
         start: EntryId::MIN,
         count: 1,
         just_id: false,
-    })
+    }))
 }
 
 async fn add_group(node: &ShardService, key: &Bytes, number: u64) {
-    let create = Command::GroupCreate {
+    let create = Command::Group(GroupCommand::Create {
         key: key.clone(),
         group: group(number),
         start: GroupStart::After(EntryId::MIN),
         make_stream: false,
         entries_read: None,
-    };
+    });
     assert_eq!(node.write(node.shard_of(key), create).await, Ok(Reply::Ok));
 }
 
@@ -109,7 +111,7 @@ fn a_reply_in_parts_shows_the_state_when_its_command_was_applied() {
         let id = append(&node, small.clone(), word.clone()).await;
         add_group(&node, &STREAM, 0).await;
         add_group(&node, &small, 0).await;
-        let remove = Command::DeleteKeys { keys: vec![small.clone()] };
+        let remove = Command::Key(KeyCommand::Delete { keys: vec![small.clone()] });
         let (large, given, removed) = futures::join!(
             node.write(shard, read(&STREAM, 0)),
             node.write(shard, read(&small, 0)),

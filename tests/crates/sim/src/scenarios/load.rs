@@ -69,7 +69,7 @@ pub(super) fn key(number: u64) -> Bytes {
 pub(super) fn whole(key: Bytes) -> Query {
     let start = EntryId::MIN;
     let end = EntryId::MAX;
-    Query::Range { key, start, end, count: None, reverse: false }
+    Query::Range { key, start, end, count: None, reverse: false, trimmed_up_to: None }
 }
 
 /// Writes a value to its stream, which is the one with the number `value % KEYS`.

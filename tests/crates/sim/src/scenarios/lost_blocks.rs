@@ -6,7 +6,7 @@ use base::{EntryId, Feature, NodeId};
 use bytes::Bytes;
 use shard_api::problem::ProblemKind;
 use shard_api::{AdminError, ClusterView, Management, Shards};
-use streams::command::{Command, Keep, References, Trim};
+use streams::command::{Command, Keep, KeyCommand, References, StreamCommand, Trim};
 use streams::error::Refusal;
 use streams::lost::LostEntries;
 use streams::query::Query;
@@ -27,7 +27,7 @@ fn cut_first_block(writes: &Writes, stream: u64) -> Command {
     let ids = writes.added.iter().filter(|((of, _), _)| *of == stream).map(|(_, id)| *id);
     let keep = Keep::From(ids.min().and_then(EntryId::next).unwrap());
     let trim = Trim { keep, approximate: false, limit: None, references: References::Keep };
-    Command::Trim { key: key(stream), trim }
+    Command::Stream(StreamCommand::Trim { key: key(stream), trim })
 }
 
 impl Cluster {
@@ -138,7 +138,8 @@ fn a_write_that_needs_a_lost_block_is_refused_and_the_shard_goes_on() {
             problems.iter().any(|it| it.cause.contains("entries of the stream \"key-"))
         };
         cluster.until("named", WITHIN, names_stream).await;
-        let removed = node.write(SHARD, Command::DeleteKeys { keys: vec![key(0)] }).await;
+        let removed =
+            node.write(SHARD, Command::Key(KeyCommand::Delete { keys: vec![key(0)] })).await;
         assert_eq!(removed, Ok(Reply::Count(1)));
         assert_eq!(node.read(SHARD, Query::Length { key: key(0) }).await, Ok(Reply::Count(0)));
         cluster.agree().await;

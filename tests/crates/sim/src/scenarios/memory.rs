@@ -5,7 +5,7 @@ use std::time::Duration;
 use base::{NodeId, ShardId};
 use bytes::Bytes;
 use shard_api::Shards;
-use streams::command::{Command, GroupStart};
+use streams::command::{Command, GroupCommand, GroupStart, ShardCommand};
 use streams::controls::Pause;
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
@@ -36,14 +36,17 @@ impl Cluster {
     async fn create_queues(&self) -> Option<Refusal> {
         for number in 0..QUEUES {
             let key = Bytes::from(number.to_string());
-            let pause =
-                Command::Pause { key: key.clone(), group: "g".into(), pause: Pause::UntilResumed };
-            let create = Command::GroupEnsure {
+            let pause = Command::Group(GroupCommand::Pause {
+                key: key.clone(),
+                group: "g".into(),
+                pause: Pause::UntilResumed,
+            });
+            let create = Command::Group(GroupCommand::Ensure {
                 key,
                 group: "g".into(),
                 start: GroupStart::Last,
                 policy: Box::default(),
-            };
+            });
             if let Reply::Refused(refusal) = self.write_at_first_node(create).await {
                 return Some(refusal);
             }
@@ -86,7 +89,7 @@ fn a_move_waits_until_its_target_has_room() {
         let is_named = |it: &Cluster| it.problems(new).contains(&format!("move_stuck {new}"));
         cluster.until("named", Duration::from_secs(90), is_named).await;
         assert!(!votes(cluster));
-        cluster.write_at_first_node(Command::Flush).await;
+        cluster.write_at_first_node(Command::Shard(ShardCommand::Flush)).await;
         cluster.until("moved", Duration::from_secs(60), votes).await;
     });
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use base::{EntryId, Feature, NodeId, ShardId};
 use bytes::Bytes;
 use shard_api::{ClusterView, Shards};
-use streams::command::{Command, GroupStart, ReadFrom, ReadGroup};
+use streams::command::{Command, DeliveryCommand, GroupCommand, GroupStart, ReadFrom, ReadGroup};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio::time::{Instant, sleep, timeout};
@@ -22,13 +22,13 @@ fn add_number(value: u64) -> Command {
 }
 
 fn read(consumer: &'static str) -> Command {
-    Command::ReadGroup(ReadGroup {
+    Command::Delivery(DeliveryCommand::Read(ReadGroup {
         group: GROUP,
         consumer: Bytes::from_static(consumer.as_bytes()),
         count: 1,
         streams: vec![(STREAM, ReadFrom::New)],
         ..ReadGroup::default()
-    })
+    }))
 }
 
 /// Creates a group with a consumer for each node, and waits until all nodes use a format in which
@@ -38,8 +38,13 @@ async fn with_group(cluster: &Cluster) -> ShardId {
     let shard = node.shard_of(&STREAM);
     let start = GroupStart::Last;
     let entries_read = None;
-    let create =
-        Command::GroupCreate { key: STREAM, group: GROUP, start, make_stream: true, entries_read };
+    let create = Command::Group(GroupCommand::Create {
+        key: STREAM,
+        group: GROUP,
+        start,
+        make_stream: true,
+        entries_read,
+    });
     assert_eq!(node.write(shard, create).await, Ok(Reply::Ok));
     for consumer in ["1", "2", "3"] {
         assert_eq!(node.write(shard, read(consumer)).await, Ok(Reply::Nil));
@@ -85,13 +90,16 @@ fn a_group_read_that_finds_nothing_writes_nothing_to_the_log() {
         // A read of the history of a consumer with nothing pending, and a read for an unknown
         // group.
         let node = cluster.node(NodeId(2));
-        let Command::ReadGroup(of_new) = read("2") else { unreachable!() };
+        let Command::Delivery(DeliveryCommand::Read(of_new)) = read("2") else { unreachable!() };
         let history = vec![(STREAM, ReadFrom::History(EntryId::default()))];
         let history = ReadGroup { streams: history, ..of_new.clone() };
         let named = Reply::Streams(vec![(STREAM, Vec::new())]);
-        assert_eq!(node.write(shard, Command::ReadGroup(history)).await, Ok(named));
+        assert_eq!(
+            node.write(shard, Command::Delivery(DeliveryCommand::Read(history))).await,
+            Ok(named)
+        );
         let unknown = ReadGroup { group: Bytes::from_static(b"nobody"), ..of_new };
-        let refused = node.write(shard, Command::ReadGroup(unknown)).await;
+        let refused = node.write(shard, Command::Delivery(DeliveryCommand::Read(unknown))).await;
         assert!(matches!(refused, Ok(Reply::Refused(_))), "{refused:?}");
         assert_eq!(last(cluster), before, "seed {}", cluster.seed());
         // A command after such a read is applied, and the next read sees it, in whatever order the
@@ -213,7 +221,9 @@ fn a_group_read_that_finds_entries_is_proposed_without_confirming_the_leader() {
         let leader = cluster.leader(shard);
         let node = cluster.node(leader);
         assert!(matches!(node.write(shard, add_number(1)).await, Ok(Reply::Added(_))));
-        let Command::ReadGroup(group_read) = read("1") else { unreachable!() };
+        let Command::Delivery(DeliveryCommand::Read(group_read)) = read("1") else {
+            unreachable!()
+        };
         // The followers stay connected, since a leader without a connected majority gets no request at all.
         cluster.all_but(leader).into_iter().for_each(|id| cluster.process(id).gate.close());
         let ask = |query| timeout(Duration::from_millis(100), node.read(shard, query));

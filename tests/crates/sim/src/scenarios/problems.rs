@@ -5,7 +5,10 @@ use std::time::Duration;
 use base::{EntryId, NodeId, ShardId, SlotId};
 use shard_api::problem::{Diagnosis, Problem};
 use shard_api::{ClusterView, MemberChange, Shards};
-use streams::command::{Command, GroupStart, ReadFrom, ReadGroup};
+use streams::command::{
+    Command, DeliveryCommand, GroupCommand, GroupStart, ReadFrom, ReadGroup, SettlementCommand,
+    StreamCommand,
+};
 use streams::policy::{Policy, Retention};
 use tokio::time::sleep;
 
@@ -168,23 +171,39 @@ fn an_entry_that_holds_back_retention_is_listed_until_it_is_acknowledged() {
         let changes = Retention { age_ms: Some(1000), ..Retention::default() };
         let streams = vec![("s".into(), ReadFrom::New)];
         for command in [
-            Command::GroupEnsure {
+            Command::Group(GroupCommand::Ensure {
                 key: "s".into(),
                 group: "g".into(),
                 start: GroupStart::After(EntryId::MIN),
                 policy,
-            },
-            Command::SetRetention { key: "s".into(), changes, duration_ms: None, ids_max: None },
-            Command::ReadGroup(ReadGroup { group: "g".into(), streams, ..ReadGroup::default() }),
+            }),
+            Command::Stream(StreamCommand::Configure {
+                key: "s".into(),
+                retention: Some(changes),
+                duration_ms: None,
+                ids_max: None,
+            }),
+            Command::Delivery(DeliveryCommand::Read(ReadGroup {
+                group: "g".into(),
+                streams,
+                ..ReadGroup::default()
+            })),
         ] {
             node.write(SHARD, command).await.unwrap();
         }
         cluster.lists(&cluster.all(), &["retention_held"]).await;
         let Problem { cause, next_step, .. } = &cluster.diagnosis(NodeId(2)).problems[0];
         assert!(cause.contains(&id.to_string()) && next_step.contains("MAXDELIVER"), "{cause}");
-        node.write(SHARD, Command::Ack { key: "s".into(), group: "g".into(), ids: vec![id] })
-            .await
-            .unwrap();
+        node.write(
+            SHARD,
+            Command::Settlement(SettlementCommand::Ack {
+                key: "s".into(),
+                group: "g".into(),
+                ids: vec![id],
+            }),
+        )
+        .await
+        .unwrap();
         cluster.lists(&cluster.all(), &[]).await;
     });
 }

@@ -8,7 +8,7 @@ use journal::{Committer, Journal};
 use openraft::EntryPayload;
 use parking_lot::Mutex;
 use store::Memory;
-use streams::command::{Add, AddId, Command, Stamp};
+use streams::command::{Add, AddId, Command, ShardCommand, Stamp};
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::{Batch, CommandRun, Origin, Rules, ShardSettings, Texts};
@@ -67,6 +67,7 @@ pub(super) fn range(first: u64, count: u64) -> Query {
         end: EntryId::MAX,
         count: Some(count),
         reverse: false,
+        trimmed_up_to: None,
     }
 }
 
@@ -131,7 +132,7 @@ impl History {
 
         let block_entries_max = BLOCK_ENTRIES;
         let settings = ShardSettings { revision: 1, block_entries_max, ..ShardSettings::default() };
-        history.apply(Command::SetSettings(settings));
+        history.apply(Command::Shard(ShardCommand::SetSettings(settings)));
         history.append(blocks * BLOCK_ENTRIES + 1);
         history.restart();
         history

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use base::EntryId;
 use bytes::Bytes;
-use streams::command::{Add, Command, Step};
+use streams::command::{Add, Command, DeliveryCommand, GroupCommand, Step, StreamCommand};
 use streams::id::StreamNumber;
 use streams::query::{After, Query};
 use streams::reply::{Entry, Reply};
@@ -117,30 +117,31 @@ impl Cursors {
     /// the command's reply.
     pub(super) fn note_command(&mut self, command: &Command, bytes: u64) {
         match command {
-            Command::ReadGroup(read) => {
+            Command::Delivery(DeliveryCommand::Read(read)) => {
                 let each = bytes / read.streams.len().max(1) as u64;
                 for (key, _) in &read.streams {
                     self.note_moved(key, Mover::Group(read.group.clone()), each);
                 }
             }
-            Command::Fetch(fetch) => {
+            Command::Delivery(DeliveryCommand::Fetch(fetch)) => {
                 self.note_moved(&fetch.key, Mover::Group(fetch.group.clone()), bytes);
             }
-            Command::GroupCreate { key, group, .. }
-            | Command::GroupEnsure { key, group, .. }
-            | Command::GroupSetId { key, group, .. }
-            | Command::GroupDestroy { key, group } => {
+            Command::Group(GroupCommand::Create { key, group, .. })
+            | Command::Group(GroupCommand::Ensure { key, group, .. })
+            | Command::Group(GroupCommand::SetId { key, group, .. })
+            | Command::Group(GroupCommand::Destroy { key, group }) => {
                 self.note_moved(key, Mover::Group(group.clone()), 0);
             }
             Command::Add(Add { key, trim: Some(trim), .. })
-            | Command::AddIfLast { add: Add { key, trim: Some(trim), .. }, .. }
-            | Command::Trim { key, trim } => self.note_trimmed(key, !trim.approximate),
+            | Command::Stream(StreamCommand::Trim { key, trim }) => {
+                self.note_trimmed(key, !trim.approximate)
+            }
             Command::AddEach(appends) => {
                 appends
                     .trims()
                     .for_each(|(_, key, trim)| self.note_trimmed(key, !trim.approximate));
             }
-            Command::Retain { key, retention, .. } => {
+            Command::Stream(StreamCommand::Retain { key, retention, .. }) => {
                 self.note_trimmed(key, retention.age_ms.is_some());
             }
             Command::Transaction(transaction) => {
@@ -191,11 +192,11 @@ impl Cursors {
         reply: &Reply<Entry>,
     ) {
         let (key, start, entries) = match (query, reply) {
-            (
-                Query::Range { key, start, end, reverse: false, .. }
-                | Query::RangeUnlessTrimmed { key, start, end, reverse: false, .. },
-                Reply::Entries(entries),
-            ) if entries.last().is_some_and(|last| last.id < *end) => (key, Some(*start), entries),
+            (Query::Range { key, start, end, reverse: false, .. }, Reply::Entries(entries))
+                if entries.last().is_some_and(|last| last.id < *end) =>
+            {
+                (key, Some(*start), entries)
+            }
             (Query::RangeRest(rest), Reply::Entries(entries)) if !rest.reverse => {
                 (&rest.key, Some(rest.start), entries)
             }

@@ -164,7 +164,9 @@ impl Data {
 /// condition are excluded, because they may need much less than their forecast names.
 fn asks_for_many(query: &Query) -> bool {
     match query {
-        Query::Range { count, .. } => count.is_none_or(|count| count > FEW_ENTRIES),
+        Query::Range { count, trimmed_up_to: None, .. } => {
+            count.is_none_or(|count| count > FEW_ENTRIES)
+        }
         Query::RangeRest(rest) => rest.count > FEW_ENTRIES,
         Query::Read { count, limits, .. } => {
             *limits == ReadLimits::default() && (*count == 0 || *count > FEW_ENTRIES)

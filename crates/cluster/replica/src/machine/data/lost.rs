@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use streams::command::{Command, Stamp};
+use streams::command::{Command, ShardCommand, Stamp};
 use streams::id::StreamNumber;
 use streams::lost::{LostBlocks, LostEntries};
 use streams::{CommandOutlook, FetchForecast, Unapplied};
@@ -70,7 +70,7 @@ impl Data {
     /// they held. Every replica must do so at the same place in the log.
     pub fn write_off(&mut self, all: &[LostBlocks]) -> Result<Vec<LostEntries>, Broken> {
         let entries = self.lost_entries(all)?;
-        let command = Command::WriteOff(all.to_vec());
+        let command = Command::Shard(ShardCommand::WriteOff(all.to_vec()));
         self.blocks.open(|blocks| self.state.apply(blocks, self.state.clock(), &command))?;
         Ok(entries)
     }

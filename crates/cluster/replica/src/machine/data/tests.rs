@@ -4,7 +4,8 @@
 use base::{Entropy, EntryId, Incarnation, NodeId, SeededEntropy};
 use store::{CheckpointNumber, Memory, PUT_PARTS_MAX, Part, Switch};
 use streams::command::{
-    Add, AddAll, AddId, AutoClaim, Claim, GroupStart, Keep, ReadFrom, References, Trim,
+    Add, AddAll, AddId, AutoClaim, Claim, DeliveryCommand, GroupCommand, GroupStart, Keep,
+    KeyCommand, ReadFrom, References, SettlementCommand, ShardCommand, StreamCommand, Trim,
 };
 use streams::id::{PageNumber, StreamNumber};
 use streams::limits::LOG_ENTRY_COST_BYTES_MAX;
@@ -99,14 +100,14 @@ fn command(by: &dyn Entropy, now_ms: u64) -> Command {
     let consumer = Bytes::from(format!("c{}", by.below(2)));
     let key = key(by);
     match by.below(24) {
-        0 => Command::GroupCreate {
+        0 => Command::Group(GroupCommand::Create {
             key,
             group,
             start: GroupStart::After(EntryId::MIN),
             make_stream: true,
             entries_read: None,
-        },
-        1..=3 => Command::ReadGroup(ReadGroup {
+        }),
+        1..=3 => Command::Delivery(DeliveryCommand::Read(ReadGroup {
             group,
             consumer,
             count: 1 + by.below(5),
@@ -116,9 +117,13 @@ fn command(by: &dyn Entropy, now_ms: u64) -> Command {
                 if by.below(3) == 0 { ReadFrom::History(EntryId::MIN) } else { ReadFrom::New },
             )],
             ..ReadGroup::default()
+        })),
+        4 => Command::Settlement(SettlementCommand::Ack {
+            key,
+            group,
+            ids: vec![id(by, now_ms), id(by, now_ms)],
         }),
-        4 => Command::Ack { key, group, ids: vec![id(by, now_ms), id(by, now_ms)] },
-        5 => Command::Claim(Claim {
+        5 => Command::Delivery(DeliveryCommand::Claim(Claim {
             key,
             group,
             consumer,
@@ -129,8 +134,8 @@ fn command(by: &dyn Entropy, now_ms: u64) -> Command {
             force: by.below(2) == 0,
             just_id: false,
             last_id: None,
-        }),
-        6 => Command::AutoClaim(AutoClaim {
+        })),
+        6 => Command::Delivery(DeliveryCommand::AutoClaim(AutoClaim {
             key,
             group,
             consumer,
@@ -138,15 +143,19 @@ fn command(by: &dyn Entropy, now_ms: u64) -> Command {
             start: EntryId::MIN,
             count: 5,
             just_id: by.below(2) == 0,
+        })),
+        7 | 8 => Command::Stream(StreamCommand::DeleteEntries {
+            key,
+            ids: (0..3).map(|_| id(by, now_ms)).collect(),
+            references: None,
         }),
-        7 | 8 => Command::DeleteEntries { key, ids: (0..3).map(|_| id(by, now_ms)).collect() },
         9 => {
             let keep = Keep::Newest(by.below(100));
             let references = [References::Keep, References::Acked][by.below(2) as usize];
             let trim = Trim { keep, approximate: by.below(2) == 0, limit: None, references };
-            Command::Trim { key, trim }
+            Command::Stream(StreamCommand::Trim { key, trim })
         }
-        10 if by.below(8) == 0 => Command::DeleteKeys { keys: vec![key] },
+        10 if by.below(8) == 0 => Command::Key(KeyCommand::Delete { keys: vec![key] }),
         _ => Command::Add(Add {
             key,
             id: AddId::Auto,
@@ -157,6 +166,7 @@ fn command(by: &dyn Entropy, now_ms: u64) -> Command {
             must_exist: false,
             trim: None,
             producer: None,
+            last_id: None,
         }),
     }
 }
@@ -199,6 +209,7 @@ fn evictions_checkpoints_and_reloads_change_neither_replies_nor_hash() {
                 end: EntryId::MAX,
                 count: Some(20),
                 reverse: by.below(2) == 0,
+                trimmed_up_to: None,
             };
             let stamp = Stamp { now_ms };
             let expected = plain.answer(&everything, stamp).unwrap();
@@ -217,6 +228,7 @@ fn add(value: &str) -> Command {
         must_exist: false,
         trim: None,
         producer: None,
+        last_id: None,
     })
 }
 
@@ -252,8 +264,14 @@ fn read_by_new_group() -> [Command; 2] {
     let streams = vec![(key.clone(), ReadFrom::New)];
     let read = ReadGroup { group: group.clone(), streams, ..ReadGroup::default() };
     let start = GroupStart::After(EntryId::MIN);
-    let create = Command::GroupCreate { key, group, start, make_stream: false, entries_read: None };
-    [create, Command::ReadGroup(read)]
+    let create = Command::Group(GroupCommand::Create {
+        key,
+        group,
+        start,
+        make_stream: false,
+        entries_read: None,
+    });
+    [create, Command::Delivery(DeliveryCommand::Read(read))]
 }
 
 #[test]
@@ -311,6 +329,7 @@ fn a_damaged_or_missing_block_is_an_error() {
             end: EntryId::MAX,
             count: None,
             reverse: false,
+            trimmed_up_to: None,
         };
         let broken = kept.data.answer(&all, Stamp::default()).unwrap_err();
         assert!(crate::repair::damaged_part(SHARD, &broken).is_some(), "{broken}");
@@ -326,7 +345,7 @@ fn an_idle_shard_with_keys_gets_a_log_entry_that_switches_its_rules() {
     let mut kept = StoredData::new();
     assert_eq!(upkeep(&kept.data), []);
     kept.apply(&propose(1, 1, vec![add("a")]));
-    assert_eq!(upkeep(&kept.data), [Command::ExpireDue]);
+    assert_eq!(upkeep(&kept.data), [Command::Shard(ShardCommand::ExpireDue)]);
     kept.apply(&Batch { rules: Rules::V11, ..Batch::default() }.encode());
     kept.checkpoint();
     kept.reload();
@@ -339,7 +358,11 @@ fn paged(pages: u64) -> StoredData {
     let adds = (0..=pages * PAGE_BLOCKS).map(|value| add(&value.to_string()));
     let mut kept = StoredData::new();
     kept.apply(&Batch { rules: Rules::V11, ..Batch::default() }.encode());
-    kept.apply(&propose(1, 1, [Command::SetSettings(settings)].into_iter().chain(adds).collect()));
+    kept.apply(&propose(
+        1,
+        1,
+        [Command::Shard(ShardCommand::SetSettings(settings))].into_iter().chain(adds).collect(),
+    ));
     kept.checkpoint();
     kept
 }
@@ -348,7 +371,14 @@ fn paged(pages: u64) -> StoredData {
 fn first_from(kept: &mut StoredData, seq: u64) -> Result<u64, Broken> {
     let key = Bytes::from_static(b"k");
     let start = EntryId::new(5, seq);
-    let range = Query::Range { key, start, end: EntryId::MAX, count: Some(1), reverse: false };
+    let range = Query::Range {
+        key,
+        start,
+        end: EntryId::MAX,
+        count: Some(1),
+        reverse: false,
+        trimmed_up_to: None,
+    };
     let reply = kept.data.answer(&range, Stamp::default())?;
     let Reply::Entries(entries) = reply else { panic!("{reply:?}") };
     Ok(entries[0].id.seq)
@@ -370,8 +400,11 @@ fn a_page_that_was_folded_again_is_not_read_from_the_cache() {
     kept.data = Data { state: kept.data.state().clone(), ..data(&kept.store, 1 << 20) };
     assert_eq!(first_from(&mut kept, 300).unwrap(), 300);
     let first = kept.data.last_applied(&origin(1)).unwrap() + 1;
-    let delete =
-        Command::DeleteEntries { key: Bytes::from_static(b"k"), ids: vec![EntryId::new(5, 300)] };
+    let delete = Command::Stream(StreamCommand::DeleteEntries {
+        key: Bytes::from_static(b"k"),
+        ids: vec![EntryId::new(5, 300)],
+        references: None,
+    });
     kept.apply(&propose(first, first, vec![delete]));
     kept.checkpoint();
     kept.checkpoint();
@@ -383,7 +416,7 @@ fn a_page_that_was_folded_again_is_not_read_from_the_cache() {
 fn a_costly_log_entry_leaves_its_further_transactions_for_the_next_one() {
     let fields = Texts::of([vec![b'f'], vec![0; LOG_ENTRY_COST_BYTES_MAX as usize]]);
     let add = Command::Add(Add { key: "s".into(), fields, ..Add::default() });
-    let copy = Command::Copy { key: "s".into(), to: "t".into(), replace: true };
+    let copy = Command::Key(KeyCommand::Copy { key: "s".into(), to: "t".into(), replace: true });
     let transaction = Command::Transaction(Default::default());
     let run = |node, commands| CommandRun {
         origin: origin(node),
@@ -406,7 +439,7 @@ fn a_follower_expects_a_long_silence_only_from_a_rare_command_on_a_backlog() {
     const PENDING_COUNT: usize = 20_000;
     let mut kept = StoredData::new();
     let key = Bytes::from_static(b"k");
-    let delete = Command::DeleteKeys { keys: vec![key.clone()] };
+    let delete = Command::Key(KeyCommand::Delete { keys: vec![key.clone()] });
     let expected = |kept: &StoredData, command| {
         let proposals = [vec![add("a")], vec![add("b"), command]].map(|it| propose(1, 1, it));
         kept.data.rare_time(&mut proposals.into_iter())
@@ -423,8 +456,13 @@ fn a_follower_expects_a_long_silence_only_from_a_rare_command_on_a_backlog() {
 
 #[test]
 fn ordinary_commands_use_up_a_log_entry_but_leave_each_node_a_share() {
-    let ack =
-        |count| Command::Ack { key: "s".into(), group: "g".into(), ids: vec![EntryId::MIN; count] };
+    let ack = |count| {
+        Command::Settlement(SettlementCommand::Ack {
+            key: "s".into(),
+            group: "g".into(),
+            ids: vec![EntryId::MIN; count],
+        })
+    };
     let run = |node, commands| CommandRun {
         origin: origin(node),
         first: 1,

@@ -25,6 +25,7 @@ fn write(uncertain_sends: u32, deadline: Instant) -> (PendingWrite, Answer) {
         must_exist: false,
         trim: None,
         producer: None,
+        last_id: None,
     };
     let command = Command::Add(add);
     let bytes = command.approximate_bytes();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base::{Feature, Format, NodeId};
 use bytes::Bytes;
-use streams::command::{Command, ReadGroup, Stamp, Step};
+use streams::command::{Command, DeliveryCommand, ReadGroup, Stamp, Step};
 use streams::event::Event;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -348,8 +348,8 @@ pub(super) fn count_appends<'a>(command: &'a Command, counts: &mut BTreeMap<&'a 
 /// Limits a standing read to `count` entries.
 fn limit_to(read: &mut Command, count: u64) {
     match read {
-        Command::ReadGroup(read) => read.count = count,
-        Command::Fetch(fetch) => fetch.entries_max = count,
+        Command::Delivery(DeliveryCommand::Read(read)) => read.count = count,
+        Command::Delivery(DeliveryCommand::Fetch(fetch)) => fetch.entries_max = count,
         _ => {}
     }
 }

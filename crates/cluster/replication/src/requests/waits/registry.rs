@@ -452,8 +452,8 @@ fn entries_wanted(query: &Query) -> u64 {
 mod tests {
     use base::EntryId;
     use streams::command::{
-        Add, AddId, Command, GroupStart, ReadFrom, ReadGroup, ReadLimits, Receiver, References,
-        Stamp,
+        Add, AddId, Command, DeliveryCommand, GroupCommand, GroupStart, KeyCommand, ReadFrom,
+        ReadGroup, ReadLimits, Receiver, References, SettlementCommand, Stamp, StreamCommand,
     };
     use streams::controls::Pause;
     use streams::delivery::{Action, Fetch, Token};
@@ -480,13 +480,13 @@ mod tests {
 
         fn with_group() -> Self {
             let mut shard = Self::default();
-            shard.apply(&Command::GroupCreate {
+            shard.apply(&Command::Group(GroupCommand::Create {
                 key: key("s"),
                 group: key("g"),
                 start: GroupStart::Last,
                 make_stream: true,
                 entries_read: None,
-            });
+            }));
             shard
         }
 
@@ -494,12 +494,20 @@ mod tests {
             let mut shard = Self::with_group();
             shard.state.adopt_rules(Rules::NEWEST);
             let policy = Some(Box::new(giving_up_after(5, controls)));
-            shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });
+            shard.apply(&Command::Group(GroupCommand::SetPolicy {
+                key: key("s"),
+                group: key("g"),
+                policy,
+            }));
             shard
         }
 
         fn pause(&mut self, pause: Pause) {
-            self.apply(&Command::Pause { key: key("s"), group: key("g"), pause });
+            self.apply(&Command::Group(GroupCommand::Pause {
+                key: key("s"),
+                group: key("g"),
+                pause,
+            }));
         }
 
         fn add_entry(&mut self, stream: &'static str, ms: u64) {
@@ -510,6 +518,7 @@ mod tests {
                 must_exist: false,
                 trim: None,
                 producer: None,
+                last_id: None,
             }));
         }
 
@@ -523,7 +532,7 @@ mod tests {
 
         /// Acts as a woken reader: reads, then ends its wait.
         fn serve(&mut self, id: u64, count: u64) {
-            self.apply(&Command::ReadGroup(read("c", count)));
+            self.apply(&Command::Delivery(DeliveryCommand::Read(read("c", count))));
             self.waits.remove(&self.state, (NodeId(1), id));
         }
     }
@@ -597,13 +606,13 @@ mod tests {
         let mut shard = Shard::default();
         let name = |number: u64| Bytes::from(number.to_string());
         for number in 0..STREAMS {
-            shard.apply(&Command::GroupCreate {
+            shard.apply(&Command::Group(GroupCommand::Create {
                 key: name(number),
                 group: key("g"),
                 start: GroupStart::Last,
                 make_stream: true,
                 entries_read: None,
-            });
+            }));
         }
         let streams = (0..STREAMS).map(|number| (name(number), ReadFrom::New)).collect();
         let claim = ReadGroup { claim_idle_ms: Some(500), streams, ..read("c", 1) };
@@ -718,7 +727,7 @@ mod tests {
         shard.add_entry("s", 1);
         assert_eq!(shard.woken(), [1]);
         // A client that was not blocked was faster.
-        shard.apply(&Command::ReadGroup(read("other", 1)));
+        shard.apply(&Command::Delivery(DeliveryCommand::Read(read("other", 1))));
         shard.waits.resume(&shard.state, (NodeId(1), 1));
         assert_eq!(shard.woken(), []);
         shard.add_entry("s", 2);
@@ -729,7 +738,7 @@ mod tests {
     fn an_entry_that_was_pending_for_long_enough_wakes_one_claiming_reader() {
         let mut shard = Shard::with_group();
         shard.add_entry("s", 1);
-        shard.apply(&Command::ReadGroup(read("c", 1)));
+        shard.apply(&Command::Delivery(DeliveryCommand::Read(read("c", 1))));
         let claim = |consumer, idle_ms| {
             Query::WouldDeliver(ReadGroup { claim_idle_ms: Some(idle_ms), ..read(consumer, 1) })
         };
@@ -749,8 +758,8 @@ mod tests {
     #[test]
     fn removing_a_group_wakes_all_its_readers_and_no_reads_without_a_group() {
         for command in [
-            Command::GroupDestroy { key: key("s"), group: key("g") },
-            Command::DeleteKeys { keys: vec![key("s")] },
+            Command::Group(GroupCommand::Destroy { key: key("s"), group: key("g") }),
+            Command::Key(KeyCommand::Delete { keys: vec![key("s")] }),
         ] {
             let mut shard = Shard::with_group();
             (1..=3).for_each(|id| shard.wait(id, in_group(1)));
@@ -765,9 +774,13 @@ mod tests {
         let mut shard = Shard::with_group();
         let policy = Policy { ack_wait_ms: Some(100), ..Policy::default() };
         let policy = Some(Box::new(policy));
-        shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });
+        shard.apply(&Command::Group(GroupCommand::SetPolicy {
+            key: key("s"),
+            group: key("g"),
+            policy,
+        }));
         shard.add_entry("s", 1);
-        shard.apply(&Command::ReadGroup(read("c", 1)));
+        shard.apply(&Command::Delivery(DeliveryCommand::Read(read("c", 1))));
         shard.wait(1, Query::WouldDeliver(ReadGroup { no_ack: true, ..read("c", 1) }));
         (2..=3).for_each(|id| shard.wait(id, in_group(1)));
         shard.waits.time_passed(&shard.state, 100);
@@ -784,9 +797,13 @@ mod tests {
         shard.state.adopt_rules(Rules::NEWEST);
         let policy = giving_up_after(2, Policy { ack_wait_ms: Some(100), ..Policy::default() });
         let policy = Some(Box::new(policy));
-        shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });
+        shard.apply(&Command::Group(GroupCommand::SetPolicy {
+            key: key("s"),
+            group: key("g"),
+            policy,
+        }));
         (1..=2).for_each(|ms| shard.add_entry("s", ms));
-        shard.apply(&Command::ReadGroup(read("c", 10)));
+        shard.apply(&Command::Delivery(DeliveryCommand::Read(read("c", 10))));
         shard.wait(
             1,
             Query::WouldDeliver(ReadGroup { receiver: Receiver::SharedReply, ..read("c", 10) }),
@@ -806,22 +823,33 @@ mod tests {
     /// The commands that take the entry 1-0, with the shard's first token, off the pending list.
     fn ways_to_finish() -> Vec<Command> {
         let id = EntryId::new(1, 0);
-        let settle = |action| Command::Settle {
-            key: key("s"),
-            group: key("g"),
-            settlements: vec![(Token { id, number: 1 }, action)],
+        let settle = |action| {
+            Command::Settlement(SettlementCommand::Settle {
+                key: key("s"),
+                group: key("g"),
+                settlements: vec![(Token { id, number: 1 }, action)],
+            })
         };
         let references = References::Acked;
         vec![
-            Command::Ack { key: key("s"), group: key("g"), ids: vec![id] },
+            Command::Settlement(SettlementCommand::Ack {
+                key: key("s"),
+                group: key("g"),
+                ids: vec![id],
+            }),
             settle(Action::Ack),
             settle(Action::DeadLetter { reason: key("bad") }),
-            Command::AckDelete { key: key("s"), group: key("g"), ids: vec![id], references },
-            Command::DeleteEntriesWith {
+            Command::Settlement(SettlementCommand::AckDelete {
+                key: key("s"),
+                group: key("g"),
+                ids: vec![id],
+                references,
+            }),
+            Command::Stream(StreamCommand::DeleteEntries {
                 key: key("s"),
                 ids: vec![id],
-                references: References::Delete,
-            },
+                references: Some(References::Delete),
+            }),
         ]
     }
 
@@ -832,14 +860,14 @@ mod tests {
             for finish in ways_to_finish() {
                 let mut shard = Shard::with_controls(controls.clone());
                 (1..=3).for_each(|ms| shard.add_entry("s", ms));
-                shard.apply(&Command::Fetch(Fetch {
+                shard.apply(&Command::Delivery(DeliveryCommand::Fetch(Fetch {
                     key: key("s"),
                     group: key("g"),
                     consumer: key("c"),
                     entries_max: 10,
                     bytes_max: u64::MAX,
                     receiver: Receiver::OwnReply,
-                }));
+                })));
                 (1..=2).for_each(|id| shard.wait(id, in_group(1)));
                 assert_eq!(shard.woken(), [], "{controls:?}");
                 shard.apply(&finish);
@@ -852,12 +880,12 @@ mod tests {
     fn a_reader_whose_read_only_blocked_entries_is_woken_until_none_is_ahead() {
         let mut shard = Shard::with_controls(ordered());
         shard.add_entry("s", 1);
-        shard.apply(&Command::ReadGroup(read("c", 1)));
+        shard.apply(&Command::Delivery(DeliveryCommand::Read(read("c", 1))));
         (0..=streams::limits::ORDER_SCAN_MAX).for_each(|at| shard.add_entry("s", 2 + at));
         shard.wait(1, in_group(1));
         for _ in 0..2 {
             assert_eq!(shard.woken(), [1]);
-            shard.apply(&Command::ReadGroup(read("c", 1)));
+            shard.apply(&Command::Delivery(DeliveryCommand::Read(read("c", 1))));
             shard.waits.resume(&shard.state, (NodeId(1), 1));
         }
         shard.waits.time_passed(&shard.state, 1000);
@@ -869,7 +897,7 @@ mod tests {
         for is_resumed in [true, false] {
             let mut shard = Shard::with_group();
             shard.add_entry("s", 1);
-            shard.apply(&Command::ReadGroup(read("c", 1)));
+            shard.apply(&Command::Delivery(DeliveryCommand::Read(read("c", 1))));
             shard.pause(Pause::ForMs(100));
             shard.wait(1, in_group(1));
             shard
@@ -894,12 +922,16 @@ mod tests {
         let left = |shard: &Shard| shard.state.undelivered(b"s", b"g", 1, 1000);
         assert_eq!(left(&shard), new(250));
         assert_eq!(shard.state.undelivered(b"s", b"g", 1, 7), new(7));
-        shard.apply(&Command::ReadGroup(read("c", 200)));
+        shard.apply(&Command::Delivery(DeliveryCommand::Read(read("c", 200))));
         assert_eq!(left(&shard), new(50));
         let ids = (201..=249).map(|ms| EntryId::new(ms, 0)).collect();
-        shard.apply(&Command::DeleteEntries { key: key("s"), ids });
+        shard.apply(&Command::Stream(StreamCommand::DeleteEntries {
+            key: key("s"),
+            ids,
+            references: None,
+        }));
         assert_eq!(left(&shard), new(1));
-        shard.apply(&Command::ReadGroup(read("c", 1)));
+        shard.apply(&Command::Delivery(DeliveryCommand::Read(read("c", 1))));
         assert_eq!(left(&shard), new(0));
         assert_eq!(shard.state.undelivered(b"s", b"none", 1, 1), Undelivered::Gone);
     }
@@ -910,7 +942,11 @@ mod tests {
         let policy =
             Policy { rate_deliveries: Some(2), rate_window_ms: Some(30), ..Policy::default() };
         let policy = Some(Box::new(policy));
-        shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });
+        shard.apply(&Command::Group(GroupCommand::SetPolicy {
+            key: key("s"),
+            group: key("g"),
+            policy,
+        }));
         (1..=5).for_each(|id| shard.wait(id, in_group(1)));
         (1..=9).for_each(|ms| shard.add_entry("s", ms));
         assert_eq!(shard.woken(), [1, 2]);

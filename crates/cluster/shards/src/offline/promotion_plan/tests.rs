@@ -2,7 +2,7 @@
 
 use base::{Entropy, SeededEntropy, SlotId};
 use bytes::Bytes;
-use streams::command::{Add, Command};
+use streams::command::{Add, Command, ShardCommand};
 use streams::defaults::{Defaults, PrefixDefaults};
 use streams::split::SplitStep;
 use streams::{NoBlocks, State, Texts};
@@ -51,7 +51,7 @@ fn history(entropy: &SeededEntropy) -> (Vec<Meta>, Vec<Vec<State>>) {
         }
         for step in [SplitStep::Begin { first, cut, last }, SplitStep::Cut, SplitStep::End] {
             let mut state = shards[usize::from(shard.0)].last().unwrap().clone();
-            apply(&mut state, &Command::Split { number, step });
+            apply(&mut state, &Command::Shard(ShardCommand::Split { number, step }));
             state.checkpoint();
             state.release();
             shards.extend(state.fork().map(|new| vec![new]));
@@ -70,7 +70,10 @@ fn finish_split(mut meta: Meta, states: &mut Vec<State>) -> ShardMap {
     if let Some(Split { number, shard, .. }) = meta.split() {
         meta.apply(MetaCommand::Split { number, change: SplitChange::Cut });
         states.push(states[usize::from(shard.0)].fork().unwrap());
-        apply(&mut states[usize::from(shard.0)], &Command::Split { number, step: SplitStep::End });
+        apply(
+            &mut states[usize::from(shard.0)],
+            &Command::Shard(ShardCommand::Split { number, step: SplitStep::End }),
+        );
     }
     meta.map().unwrap()
 }

@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 
-use super::{AutoClaim, Claim, Command, ReadFrom, Step};
-use crate::api::delivery::Fetch;
+use super::{Command, Step};
+use crate::api::command::costs::Adds;
 use crate::api::scripting::{Effect, Script};
 
 #[derive(Clone, Copy, Debug)]
@@ -31,58 +31,27 @@ impl Command {
     /// Calls `visit` with each `Demand` of the command. Visits nothing for a transaction, a script or joined
     /// appends: their demands belong to the individual steps, calls and appends.
     pub(crate) fn visit_demands<'a>(&'a self, mut visit: impl FnMut(Demand<'a>)) {
-        match self {
-            Self::GroupCreate { key, group, .. } | Self::GroupEnsure { key, group, .. } => {
-                visit(Demand::Group { key, group })
-            }
-            Self::ConsumerCreate { key, group, consumer } => {
-                visit(Demand::Consumer(Member { key, group, consumer }))
-            }
-            Self::ReadGroup(read) => {
-                for (key, from) in &read.streams {
-                    let to = Member { key, group: &read.group, consumer: &read.consumer };
-                    visit(Demand::Consumer(to));
-                    if *from == ReadFrom::New {
-                        visit(Demand::Deliveries { to, count: read.count });
-                    }
-                }
-            }
-            Self::Fetch(Fetch { key, group, consumer, entries_max, .. }) => {
-                let to = Member { key, group, consumer };
-                visit(Demand::Consumer(to));
-                visit(Demand::Deliveries { to, count: *entries_max });
-            }
-            Self::AutoClaim(AutoClaim { key, group, consumer, .. }) => {
-                visit(Demand::Consumer(Member { key, group, consumer }))
-            }
-            Self::Claim(Claim { key, group, consumer, force, .. }) => {
-                visit(Demand::Consumer(Member { key, group, consumer }));
-                if *force {
-                    visit(Demand::Data(key));
-                }
-            }
-            Self::Nack(nack) | Self::NackFor { nack, .. } if nack.force => {
-                visit(Demand::Data(&nack.key))
-            }
-            // A policy, a pause or a retention can keep a stream in memory.
-            Self::SetPolicy { key, policy: Some(_), .. }
-            | Self::UpdatePolicy { key, .. }
-            | Self::Pause { key, .. }
-            | Self::SetRetention { key, .. } => visit(Demand::Data(key)),
-            Self::Copy { to, .. } => visit(Demand::Data(to)),
-            Self::StoreRange(request) => visit(Demand::Data(&request.target)),
-            // A moved item is in memory already, and a dead letter takes the place of a pending entry.
-            Self::MoveItem(_) | Self::GroupDue { .. } => {}
-            Self::Transaction(_) | Self::Script(_) | Self::AddEach(_) => {}
-            _ if self.needs_disk_space() => self.keys().map(Demand::Data).for_each(visit),
-            _ => {}
+        match self.costs().adds {
+            Adds::Nothing | Adds::MovedElements(_) => {}
+            Adds::Arguments
+            | Adds::DueEntries
+            | Adds::Redriven
+            | Adds::Strings(_)
+            | Adds::Piece(_) => self.keys().map(Demand::Data).for_each(visit),
+            Adds::Policy(key)
+            | Adds::Retention(key)
+            | Adds::Elements(key, _)
+            | Adds::Copy { to: key, .. } => visit(Demand::Data(key)),
+            Adds::Group { key, group } => visit(Demand::Group { key, group }),
+            Adds::Consumer(member) => visit(Demand::Consumer(member)),
+            Adds::Delivered(command) => command.visit_demands(visit),
         }
     }
 
     /// Whether the command appends under a request id that outlasts its answer. A numbered id does not.
     pub(crate) fn has_lasting_id(&self) -> bool {
         let producer = match self {
-            Self::Add(add) | Self::AddIfLast { add, .. } => &add.producer,
+            Self::Add(add) => &add.producer,
             Self::AddAll(all) => &all.producer,
             _ => return false,
         };

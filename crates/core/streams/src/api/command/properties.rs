@@ -1,9 +1,11 @@
-//! The properties of a command: its keys, size, routing, required feature and permissions. `table.rs`
-//! has the values: no other code lists all commands, except to encode and to apply them.
+//! The properties of a command: its keys, size, routing, required feature, permissions and costs. The file of each
+//! family has the values.
 
 use base::{EntryId, Feature};
 use bytes::Bytes;
 
+use crate::api::command::Trim;
+use crate::api::command::costs::{Adds, CallSteps, Costs, Reads, Returns, Visits, Work};
 use crate::api::named_keys::Keys;
 use crate::api::policy::Policy;
 use crate::api::request_size::{ID, List, OVERHEAD, keys_bytes, policy_bytes};
@@ -56,11 +58,12 @@ pub(super) struct Properties<'a> {
     /// The size of the arguments other than `keys` and `list`.
     bytes: usize,
     list: Option<&'a dyn List>,
+    costs: Costs<'a>,
 }
 
 /// A command that is allowed while disk space is low: it frees space, or workers need it to finish
 /// their entries. Unless its row says more, it works on streams of one shard, affects only its keys,
-/// creates nothing, and has a short reply.
+/// creates nothing, reads no block, takes constant time, and has a short reply.
 pub(super) fn changes(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
     Properties {
         feature,
@@ -74,13 +77,14 @@ pub(super) fn changes(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
         new_names: [None, None],
         bytes: 0,
         list: None,
+        costs: Costs::default(),
     }
 }
 
 /// The properties of a command that is refused while disk space is low. The other properties have the defaults
 /// of [`changes`].
 pub(super) fn grows(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
-    changes(feature, keys).growing_if(true)
+    changes(feature, keys).growing_if(true).adding(Adds::Arguments)
 }
 
 impl<'a> Properties<'a> {
@@ -141,6 +145,52 @@ impl<'a> Properties<'a> {
         Self { list: Some(list), ..self }
     }
 
+    pub(super) fn reading(mut self, reads: Reads<'a>) -> Self {
+        self.costs.reads = reads;
+        self
+    }
+
+    pub(super) fn adding(mut self, adds: Adds<'a>) -> Self {
+        self.costs.adds = adds;
+        self
+    }
+
+    pub(super) fn working(mut self, work: Work<'a>) -> Self {
+        self.costs.work = work;
+        self
+    }
+
+    pub(super) fn in_scripts(mut self, steps: CallSteps<'a>) -> Self {
+        self.costs.steps = steps;
+        self
+    }
+
+    pub(super) fn returning(mut self, returns: Returns<'a>) -> Self {
+        self.costs.returns = returns;
+        self
+    }
+
+    pub(super) fn visiting(mut self, visits: Visits<'a>) -> Self {
+        self.costs.visits = visits;
+        self
+    }
+
+    pub(super) fn keeping_entries(mut self) -> Self {
+        self.costs.keeps_entries = true;
+        self
+    }
+
+    /// Marks the command as one that changes each of these entries.
+    pub(super) fn changing(self, ids: &[EntryId]) -> Self {
+        self.with_ids(ids).working(Work::Named(ids.len())).in_scripts(CallSteps::Changes(ids.len()))
+    }
+
+    pub(super) fn trimming(self, key: &'a Bytes, trim: &'a Trim) -> Self {
+        self.reading(Reads::Trim(trim))
+            .in_scripts(CallSteps::Trim(key, trim))
+            .visiting(Visits::Trim(key, trim))
+    }
+
     fn steps(&self) -> &'a [Step] {
         match self.keys {
             Keys::OfTransaction(transaction) => &transaction.steps,
@@ -154,7 +204,7 @@ impl Command {
     /// other command, even a transaction or a script that appends.
     pub(crate) fn appends(&self) -> Option<(&Bytes, u64)> {
         match self {
-            Self::Add(add) | Self::AddIfLast { add, .. } => Some((&add.key, 1)),
+            Self::Add(add) => Some((&add.key, 1)),
             Self::AddAll(add) => Some((&add.key, add.entries.len() as u64)),
             _ => None,
         }
@@ -200,6 +250,10 @@ impl Command {
     /// Whether the reply may contain entries, elements or a whole string, and so may be large.
     pub fn returns_data(&self) -> bool {
         self.properties().returns_data
+    }
+
+    pub(crate) fn costs(&self) -> Costs<'_> {
+        self.properties().costs
     }
 
     pub fn routing(&self) -> Routing {

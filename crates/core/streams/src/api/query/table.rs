@@ -18,9 +18,9 @@ impl Query {
         match self {
             // Entries
             Self::Length { key } => reads(Streams, One(key)).on_followers().in_stub().short(),
-            Self::Range { key, .. } => reads(Streams, One(key)).on_followers(),
-            Self::RangeUnlessTrimmed { key, .. } => {
-                reads(Feature::TrimmedIds, One(key)).on_followers()
+            Self::Range { key, trimmed_up_to, .. } => {
+                reads(trimmed_up_to.map_or(Streams, |_| Feature::TrimmedIds), One(key))
+                    .on_followers()
             }
             Self::RangeRest(rest) => reads(RulesV13, One(&rest.key)).on_followers(),
             Self::Read { streams, .. } => reads(Streams, Keys::OfRead(streams)).on_followers(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use base::EntryId;
 use bytes::Bytes;
-use streams::command::{Add, AddId, Command, Stamp};
+use streams::command::{Add, AddId, Command, ShardCommand, Stamp};
 use streams::id::{BlockKey, PageKey, PageNumber, StreamNumber};
 use streams::reply::Reply;
 use streams::schedule::TimetableKey;
@@ -152,8 +152,12 @@ impl Backlog {
         apply(size, &command(&format!("xgroup setpolicy s g {}", self.policy)));
         for line in self.lines {
             match line.strip_prefix("each ").and_then(|rest| rest.split_once(' ')) {
-                None if *line == "meanwhile" => apply(size + 500, &Command::ExpireDue),
-                None if *line == "later" => apply(size + 1200, &Command::ExpireDue),
+                None if *line == "meanwhile" => {
+                    apply(size + 500, &Command::Shard(ShardCommand::ExpireDue))
+                }
+                None if *line == "later" => {
+                    apply(size + 1200, &Command::Shard(ShardCommand::ExpireDue))
+                }
                 None => apply(size, &command(line)),
                 Some((step, line)) => {
                     let numbers =

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use base::EntryId;
 use bytes::Bytes;
-use streams::command::{AutoClaim, Claim, Command, Delivered, Nack, NackMode, ReadFrom, ReadGroup};
+use streams::command::{
+    AutoClaim, Claim, Command, Delivered, DeliveryCommand, GroupCommand, Nack, NackMode, ReadFrom,
+    ReadGroup, SettlementCommand,
+};
 use streams::error::Refusal;
 use streams::reply::{Claimed, Delivery, Entry, PreviousDelivery, Reply};
 
@@ -106,8 +109,8 @@ impl Model {
     pub(crate) fn run_group(&mut self, command: &Command) -> Answer {
         let now = self.now;
         match command {
-            Command::ReadGroup(read) => self.read_group(read),
-            Command::Ack { key, group, ids } => {
+            Command::Delivery(DeliveryCommand::Read(read)) => self.read_group(read),
+            Command::Settlement(SettlementCommand::Ack { key, group, ids }) => {
                 let stream = self.keys.get_mut(key);
                 let Some(group) = stream.and_then(|stream| stream.groups.get_mut(group)) else {
                     return Ok(Reply::Count(0));
@@ -115,10 +118,16 @@ impl Model {
                 let acked = ids.iter().filter(|id| group.pending.remove(id).is_some());
                 Ok(Reply::Count(acked.count() as u64))
             }
-            Command::Claim(claim) => self.claim(claim),
-            Command::Nack(nack) => self.nack(nack),
-            Command::AutoClaim(claim) => self.auto_claim(claim),
-            Command::GroupCreate { key, group, start, make_stream, entries_read } => {
+            Command::Delivery(DeliveryCommand::Claim(claim)) => self.claim(claim),
+            Command::Settlement(SettlementCommand::Nack(nack)) => self.nack(nack),
+            Command::Delivery(DeliveryCommand::AutoClaim(claim)) => self.auto_claim(claim),
+            Command::Group(GroupCommand::Create {
+                key,
+                group,
+                start,
+                make_stream,
+                entries_read,
+            }) => {
                 if !self.keys.contains_key(key) && !make_stream {
                     return Err(Refusal::GroupNeedsKey);
                 }
@@ -131,7 +140,7 @@ impl Model {
                 stream.groups.insert(group.clone(), Group { last, read, ..Group::default() });
                 Ok(Reply::Ok)
             }
-            Command::GroupSetId { key, group: name, start, entries_read } => {
+            Command::Group(GroupCommand::SetId { key, group: name, start, entries_read }) => {
                 let stream = self.keys.get_mut(key).ok_or(Refusal::GroupNeedsKey)?;
                 let last = stream.start(*start);
                 let added = stream.added;
@@ -140,11 +149,11 @@ impl Model {
                 group.read = entries_read.map(|read| read.min(added));
                 Ok(Reply::Ok)
             }
-            Command::GroupDestroy { key, group } => {
+            Command::Group(GroupCommand::Destroy { key, group }) => {
                 let stream = self.keys.get_mut(key).ok_or(Refusal::GroupNeedsKey)?;
                 Ok(Reply::Count(u64::from(stream.groups.remove(group).is_some())))
             }
-            Command::ConsumerCreate { key, group: name, consumer } => {
+            Command::Group(GroupCommand::CreateConsumer { key, group: name, consumer }) => {
                 let stream = self.keys.get_mut(key).ok_or(Refusal::GroupNeedsKey)?;
                 let group = stream.groups.get_mut(name).ok_or_else(|| missing(key, name))?;
                 let new = !group.consumers.contains_key(consumer);
@@ -152,7 +161,7 @@ impl Model {
                 group.consumers.entry(consumer.clone()).or_insert(made);
                 Ok(Reply::Count(u64::from(new)))
             }
-            Command::ConsumerDelete { key, group: name, consumer } => {
+            Command::Group(GroupCommand::DeleteConsumer { key, group: name, consumer }) => {
                 let stream = self.keys.get_mut(key).ok_or(Refusal::GroupNeedsKey)?;
                 let group = stream.groups.get_mut(name).ok_or_else(|| missing(key, name))?;
                 let before = group.pending.len();

@@ -1,7 +1,7 @@
 //! Keys of any type in the model: expiry, and queries about keys.
 
 use bytes::Bytes;
-use streams::command::{Command, ExpireCondition, ExpireTime};
+use streams::command::{Command, ExpireCondition, ExpireTime, KeyCommand};
 use streams::error::Refusal;
 use streams::query::{KeyAttribute, Query};
 use streams::reply::{Entry, Reply};
@@ -18,8 +18,10 @@ pub(crate) fn is_there(now: u64, stream: Option<&Stream>) -> bool {
 impl Model {
     pub(crate) fn run_expiry(&mut self, command: &Command) -> Reply<Entry> {
         let done = match command {
-            Command::Expire { key, time, condition } => self.expire(key, *time, *condition),
-            Command::Persist { key } => {
+            Command::Key(KeyCommand::Expire { key, time, condition }) => {
+                self.expire(key, *time, *condition)
+            }
+            Command::Key(KeyCommand::Persist { key }) => {
                 self.keys.get_mut(key).is_some_and(|stream| stream.expires.take().is_some())
             }
             _ => return self.tick(),
@@ -62,29 +64,31 @@ impl Model {
 
     pub(crate) fn run_names(&mut self, command: &Command) -> Answer {
         let (key, to) = match command {
-            Command::Rename { key, to, .. } | Command::Copy { key, to, .. } => (key, to),
+            Command::Key(KeyCommand::Rename { key, to, .. })
+            | Command::Key(KeyCommand::Copy { key, to, .. }) => (key, to),
             _ => {
                 self.keys.clear();
                 return Ok(Reply::Ok);
             }
         };
         let Some(stream) = self.keys.get(key).cloned() else {
-            let copies = matches!(command, Command::Copy { .. });
+            let copies = matches!(command, Command::Key(KeyCommand::Copy { .. }));
             return if copies { Ok(Reply::Count(0)) } else { Err(Refusal::NoKey) };
         };
         let taken = self.keys.contains_key(to);
         match command {
-            Command::Rename { only_new: true, .. } | Command::Copy { replace: false, .. }
+            Command::Key(KeyCommand::Rename { only_new: true, .. })
+            | Command::Key(KeyCommand::Copy { replace: false, .. })
                 if taken =>
             {
                 return Ok(Reply::Count(0));
             }
-            Command::Rename { .. } => drop(self.keys.remove(key)),
+            Command::Key(KeyCommand::Rename { .. }) => drop(self.keys.remove(key)),
             _ => {}
         }
         self.keys.insert(to.clone(), stream);
         Ok(match command {
-            Command::Rename { only_new: false, .. } => Reply::Ok,
+            Command::Key(KeyCommand::Rename { only_new: false, .. }) => Reply::Ok,
             _ => Reply::Count(1),
         })
     }

@@ -12,7 +12,8 @@ use base::EntryId;
 use bytes::Bytes;
 use streams::ShardSettings;
 use streams::command::{
-    Add, AddId, Command, GroupStart, Keep, Producer, ReadLimits, References, Step, Trim,
+    Add, AddId, Command, GroupStart, Keep, KeyCommand, Producer, ReadLimits, References,
+    SettlementCommand, ShardCommand, Step, StreamCommand, Trim,
 };
 use streams::error::Refusal;
 use streams::query::{After, Query};
@@ -246,15 +247,20 @@ impl Model {
     fn run(&mut self, command: &Command) -> Answer {
         match command {
             Command::Add(add) => self.add(add),
-            Command::Trim { key, trim } => {
+            Command::Stream(StreamCommand::Trim { key, trim }) => {
                 let stream = self.keys.get_mut(key);
                 Ok(Reply::Count(stream.map_or(0, |stream| stream.trim(trim, &self.settings))))
             }
-            Command::DeleteEntries { key, ids } => {
+            Command::Stream(StreamCommand::DeleteEntries { key, ids, references: None }) => {
                 let Some(stream) = self.keys.get_mut(key) else { return Ok(Reply::Count(0)) };
                 Ok(Reply::Count(ids.iter().filter(|id| stream.delete(**id)).count() as u64))
             }
-            Command::ConfigureProducers { key, duration_ms, ids_max } => {
+            Command::Stream(StreamCommand::Configure {
+                key,
+                duration_ms,
+                ids_max,
+                retention: None,
+            }) => {
                 let stream = self.keys.get_mut(key).ok_or(Refusal::NoKey)?;
                 stream.produced.duration = duration_ms.or(stream.produced.duration);
                 stream.produced.ids_max = ids_max.or(stream.produced.ids_max);
@@ -264,31 +270,38 @@ impl Model {
                 }
                 Ok(Reply::Ok)
             }
-            Command::DeleteEntriesWith { key, ids, references } => {
+            Command::Stream(StreamCommand::DeleteEntries {
+                key,
+                ids,
+                references: Some(references),
+            }) => {
                 let mut missing = Stream::default();
                 let stream = self.keys.get_mut(key).unwrap_or(&mut missing);
                 let done = ids.iter().map(|id| stream.delete_with(*id, *references));
                 Ok(Reply::Deleted(done.collect()))
             }
-            Command::AckDelete { key, group, ids, references } => {
+            Command::Settlement(SettlementCommand::AckDelete { key, group, ids, references }) => {
                 let mut missing = Stream::default();
                 let stream = self.keys.get_mut(key).unwrap_or(&mut missing);
                 let done = ids.iter().map(|id| stream.ack_delete(group, *id, *references));
                 Ok(Reply::Deleted(done.collect()))
             }
-            Command::SetId { key, last_id, entries_added, max_deleted_id } => {
-                self.set_id(key, *last_id, *entries_added, *max_deleted_id)
-            }
-            Command::DeleteKeys { keys } => {
+            Command::Stream(StreamCommand::SetId {
+                key,
+                last_id,
+                entries_added,
+                max_deleted_id,
+            }) => self.set_id(key, *last_id, *entries_added, *max_deleted_id),
+            Command::Key(KeyCommand::Delete { keys }) => {
                 let gone = keys.iter().filter(|key| self.keys.remove(*key).is_some()).count();
                 Ok(Reply::Count(gone as u64))
             }
-            Command::Expire { .. } | Command::Persist { .. } | Command::ExpireDue => {
-                Ok(self.run_expiry(command))
-            }
-            Command::Rename { .. } | Command::Copy { .. } | Command::Flush => {
-                self.run_names(command)
-            }
+            Command::Key(KeyCommand::Expire { .. })
+            | Command::Key(KeyCommand::Persist { .. })
+            | Command::Shard(ShardCommand::ExpireDue) => Ok(self.run_expiry(command)),
+            Command::Key(KeyCommand::Rename { .. })
+            | Command::Key(KeyCommand::Copy { .. })
+            | Command::Shard(ShardCommand::Flush) => self.run_names(command),
             Command::Transaction(transaction) => {
                 let step = |step: &Step| match step {
                     Step::Command(command) => self.run(command).unwrap_or_else(Reply::Refused),
@@ -296,7 +309,7 @@ impl Model {
                 };
                 Ok(Reply::Transaction(transaction.steps.iter().map(step).collect()))
             }
-            Command::SetSettings(settings) => {
+            Command::Shard(ShardCommand::SetSettings(settings)) => {
                 if settings.revision > self.settings.revision {
                     self.settings = *settings;
                 }
@@ -387,7 +400,7 @@ impl Model {
     fn ask(&self, now: u64, query: &Query) -> Answer {
         Ok(match query {
             Query::Length { key } => Reply::Count(self.keys.get(key).map_or(0, Stream::length)),
-            Query::Range { key, start, end, count, reverse } => {
+            Query::Range { key, start, end, count, reverse, .. } => {
                 let Some(stream) = self.keys.get(key) else { return Ok(Reply::Entries(vec![])) };
                 if *count == Some(0) {
                     return Ok(Reply::Nil);

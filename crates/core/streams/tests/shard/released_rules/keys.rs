@@ -3,7 +3,7 @@
 
 use base::{Entropy, Incarnation, NodeId, SeededEntropy};
 use streams::collection::{Change, End, MemberRange, StoreRange};
-use streams::command::{Command, Stamp, Step, Transaction};
+use streams::command::{CollectionCommand, Command, Stamp, Step, Transaction};
 use streams::list::ListChange;
 use streams::restriction::Restriction;
 use streams::{Budgets, Origin, Rules};
@@ -74,7 +74,7 @@ impl Run<'_> {
             on(key, push(End::Lowest, (0..3).map(name))),
             on(key, Change::List(ListChange::Remove { item: name(1), count: 0 })),
             move_item(key, other),
-            Command::StoreRange(stored.into()),
+            Command::Collection(CollectionCommand::StoreRange(stored.into())),
         ])
     }
 

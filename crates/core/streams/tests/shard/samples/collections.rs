@@ -5,7 +5,7 @@ use streams::collection::{
     Change, CollectionRefusal, Edge, ElementAttribute, End, FieldMode, Listing, MemberRange,
     Reading, Score, ScoreCondition, Shape, Shown, Updates, Value,
 };
-use streams::command::{Command, Stamp};
+use streams::command::{CollectionCommand, Command, Stamp};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::Reply;
@@ -75,7 +75,9 @@ pub(crate) fn commands() -> Vec<Command> {
         grants: None,
         channels: Some(vec![b("news:*")]),
     });
-    let changes = changes().into_iter().map(|change| Command::Collection { key: b("c"), change });
+    let changes = changes()
+        .into_iter()
+        .map(|change| Command::Collection(CollectionCommand::Change { key: b("c"), change }));
     changes.chain([publishing]).collect()
 }
 
@@ -134,7 +136,11 @@ pub(crate) fn state() -> State {
     let mut state = State::new();
     for (key, change) in ["hash", "set", "sorted"].map(b).into_iter().zip(changes()) {
         state
-            .apply(&NoBlocks, Stamp { now_ms: 1_000 }, &Command::Collection { key, change })
+            .apply(
+                &NoBlocks,
+                Stamp { now_ms: 1_000 },
+                &Command::Collection(CollectionCommand::Change { key, change }),
+            )
             .unwrap();
     }
     state

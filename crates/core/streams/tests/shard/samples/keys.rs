@@ -1,6 +1,8 @@
 //! Samples of commands, queries and replies about keys of any type.
 
-use streams::command::{AddId, Command, ExpireCondition, ExpireTime, Stamp, Step, Transaction};
+use streams::command::{
+    AddId, Command, ExpireCondition, ExpireTime, KeyCommand, ShardCommand, Stamp, Step, Transaction,
+};
 use streams::query::{KeyAttribute, Query};
 use streams::reply::Reply;
 use streams::{NoBlocks, ShardSettings, State};
@@ -15,22 +17,22 @@ pub(crate) fn commands() -> Vec<Command> {
         expire(ExpireTime::AtMs(i64::MIN), ExpireCondition::Later),
         expire(ExpireTime::InMs(0), ExpireCondition::Earlier),
         expire(ExpireTime::InMs(1), ExpireCondition::WithExpiryEarlier),
-        Command::Persist { key: b("orders") },
-        Command::ExpireDue,
-        Command::Rename { key: b("a"), to: b("b"), only_new: false },
-        Command::Copy { key: b("a"), to: b("b"), replace: true },
-        Command::Flush,
-        Command::Watch { keys: vec![b("a"), b("b")] },
+        Command::Key(KeyCommand::Persist { key: b("orders") }),
+        Command::Shard(ShardCommand::ExpireDue),
+        Command::Key(KeyCommand::Rename { key: b("a"), to: b("b"), only_new: false }),
+        Command::Key(KeyCommand::Copy { key: b("a"), to: b("b"), replace: true }),
+        Command::Shard(ShardCommand::Flush),
+        Command::Key(KeyCommand::Watch { keys: vec![b("a"), b("b")] }),
         Command::Transaction(Transaction::default()),
         Command::Transaction(Transaction {
             watched: vec![(b("a"), Some(300)), (b("b"), None)],
             steps: vec![
                 Step::Command(add(AddId::Auto, None)),
                 Step::Query(Query::Length { key: b("orders") }),
-                Step::Command(Command::Flush),
+                Step::Command(Command::Shard(ShardCommand::Flush)),
             ],
         }),
-        Command::SetSettings(settings()),
+        Command::Shard(ShardCommand::SetSettings(settings())),
     ]
 }
 
@@ -46,7 +48,7 @@ pub(super) fn settings() -> ShardSettings {
 }
 
 fn expire(time: ExpireTime, condition: ExpireCondition) -> Command {
-    Command::Expire { key: b("orders"), time, condition }
+    Command::Key(KeyCommand::Expire { key: b("orders"), time, condition })
 }
 
 pub(crate) fn queries() -> Vec<Query> {
@@ -96,7 +98,7 @@ pub(crate) fn expiring() -> State {
 /// A shard with a key that is watched.
 pub(crate) fn watched() -> State {
     let mut state = expiring();
-    let watch = Command::Watch { keys: vec![b("orders")] };
+    let watch = Command::Key(KeyCommand::Watch { keys: vec![b("orders")] });
     state.apply(&NoBlocks, Stamp::default(), &watch).unwrap();
     state
 }
@@ -104,6 +106,8 @@ pub(crate) fn watched() -> State {
 /// A shard with settings of its own.
 pub(crate) fn configured() -> State {
     let mut state = expiring();
-    state.apply(&NoBlocks, Stamp::default(), &Command::SetSettings(settings())).unwrap();
+    state
+        .apply(&NoBlocks, Stamp::default(), &Command::Shard(ShardCommand::SetSettings(settings())))
+        .unwrap();
     state
 }

@@ -2,7 +2,7 @@
 
 use streams::collection::CollectionType::{Hash, List};
 use streams::collection::{Change, CollectionRefusal, End, Reading};
-use streams::command::{Command, Stamp};
+use streams::command::{CollectionCommand, Command, Stamp};
 use streams::decimal::Decimal;
 use streams::error::Refusal;
 use streams::list::{ListChange, MoveItem};
@@ -34,14 +34,16 @@ pub(crate) fn changes() -> Vec<Change> {
 }
 
 pub(super) fn commands() -> Vec<Command> {
-    let changes = changes().into_iter().map(|change| Command::Collection { key: b("c"), change });
+    let changes = changes()
+        .into_iter()
+        .map(|change| Command::Collection(CollectionCommand::Change { key: b("c"), change }));
     let request = MoveItem {
         source: b("c"),
         source_end: End::Highest,
         target: b("d"),
         target_end: End::Lowest,
     };
-    changes.chain([Command::MoveItem(request)]).collect()
+    changes.chain([Command::Collection(CollectionCommand::MoveItem(request))]).collect()
 }
 
 pub(crate) fn readings() -> [Reading; 2] {
@@ -74,7 +76,7 @@ pub(super) fn replies<E>() -> Vec<Reply<E>> {
 pub(crate) fn state() -> State {
     let mut state = State::new();
     for change in changes().into_iter().take(2) {
-        let command = Command::Collection { key: b("list"), change };
+        let command = Command::Collection(CollectionCommand::Change { key: b("list"), change });
         state.apply(&NoBlocks, Stamp { now_ms: 1_000 }, &command).unwrap();
     }
     state

@@ -1,6 +1,9 @@
 //! Samples of commands, queries and replies about policies and retention.
 
-use streams::command::{AddId, Command, GroupStart, Nack, NackMode, ReadFrom, ReadGroup, Stamp};
+use streams::command::{
+    Add, AddId, Command, DeliveryCommand, GroupCommand, GroupStart, Nack, NackMode, ReadFrom,
+    ReadGroup, SettlementCommand, Stamp, StreamCommand,
+};
 use streams::error::Refusal;
 use streams::policy::{Policy, Retention};
 use streams::query::Query;
@@ -29,10 +32,12 @@ pub(crate) fn commands() -> Vec<Command> {
     let group = b("workers");
     let ids = vec![id(1, 2), id(300, 4)];
     let Command::Add(plain) = add(AddId::Auto, None) else { unreachable!() };
-    let set_policy = |policy: Option<Policy>| Command::SetPolicy {
-        key: b("orders"),
-        group: b("workers"),
-        policy: policy.map(Box::new),
+    let set_policy = |policy: Option<Policy>| {
+        Command::Group(GroupCommand::SetPolicy {
+            key: b("orders"),
+            group: b("workers"),
+            policy: policy.map(Box::new),
+        })
     };
     let nack = Nack {
         key: key.clone(),
@@ -42,22 +47,27 @@ pub(crate) fn commands() -> Vec<Command> {
         deliveries: None,
         force: false,
         reason: "".into(),
+        delay_ms: None,
     };
     vec![
-        Command::AddIfLast { last_id: id(7, 8), add: plain },
-        Command::SetRetention {
+        Command::Add(Add { last_id: Some(id(7, 8)), ..plain }),
+        Command::Stream(StreamCommand::Configure {
             key: key.clone(),
-            changes: retention(),
+            retention: Some(retention()),
             duration_ms: Some(1000),
             ids_max: None,
-        },
-        Command::NackFor { nack, delay_ms: 500 },
+        }),
+        Command::Settlement(SettlementCommand::Nack(Nack { delay_ms: Some(500), ..nack })),
         set_policy(Some(policy())),
         set_policy(Some(Policy::default())),
         set_policy(None),
-        Command::Redrive { key: b("dead"), ids: ids.clone(), add_missing: true },
-        Command::GroupDue { key: key.clone(), group, ids },
-        Command::Retain { key, retention: retention(), from: id(300, 0) },
+        Command::Settlement(SettlementCommand::Redrive {
+            key: b("dead"),
+            ids: ids.clone(),
+            add_missing: true,
+        }),
+        Command::Group(GroupCommand::Due { key: key.clone(), group, ids }),
+        Command::Stream(StreamCommand::Retain { key, retention: retention(), from: id(300, 0) }),
     ]
 }
 
@@ -84,13 +94,13 @@ pub(crate) fn state() -> State {
     let group = b("workers");
     let consumer = b("alice");
     let mut state = State::new();
-    let create = Command::GroupCreate {
+    let create = Command::Group(GroupCommand::Create {
         key: key.clone(),
         group: group.clone(),
         start: GroupStart::Last,
         make_stream: true,
         entries_read: None,
-    };
+    });
     let read = ReadGroup {
         group: group.clone(),
         consumer: consumer.clone(),
@@ -100,19 +110,19 @@ pub(crate) fn state() -> State {
     let mut commands = vec![create];
     commands.extend((0..1_001).map(|_| add(AddId::Auto, None)));
     commands.extend([
-        Command::ReadGroup(read),
-        Command::SetPolicy {
+        Command::Delivery(DeliveryCommand::Read(read)),
+        Command::Group(GroupCommand::SetPolicy {
             key: key.clone(),
             group: group.clone(),
             policy: Some(policy().into()),
-        },
-        Command::SetRetention {
+        }),
+        Command::Stream(StreamCommand::Configure {
             key: key.clone(),
-            changes: retention(),
+            retention: Some(retention()),
             duration_ms: None,
             ids_max: None,
-        },
-        Command::ConsumerDelete { key, group, consumer },
+        }),
+        Command::Group(GroupCommand::DeleteConsumer { key, group, consumer }),
     ]);
     for command in commands {
         let applied = state.apply(&NoBlocks, Stamp { now_ms: 1_700_000_000_000 }, &command);

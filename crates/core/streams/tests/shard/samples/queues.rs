@@ -2,7 +2,10 @@
 
 use base::EntryId;
 use streams::Texts;
-use streams::command::{AddAll, Command, Producer};
+use streams::command::{
+    AddAll, Command, GroupCommand, Producer, ScheduleCommand, SettlementCommand, ShardCommand,
+    StreamCommand,
+};
 use streams::controls::{BlockingKey, Holds, Pause};
 use streams::defaults::{Defaults, PrefixDefaults};
 use streams::policy::{Policy, Retention};
@@ -20,15 +23,15 @@ fn fields() -> Texts {
 
 pub(crate) fn commands() -> Vec<Command> {
     let schedule = |when, naming| {
-        Command::Schedule(Schedule {
+        Command::Schedule(ScheduleCommand::Add(Schedule {
             key: b("s"),
             when,
             naming,
             no_overlap: false,
             fields: fields(),
-        })
+        }))
     };
-    let pause = |pause| Command::Pause { key: b("s"), group: b("g"), pause };
+    let pause = |pause| Command::Group(GroupCommand::Pause { key: b("s"), group: b("g"), pause });
     let policy = Box::new(Policy {
         protect: true,
         order_by: Some(b("user")),
@@ -48,16 +51,25 @@ pub(crate) fn commands() -> Vec<Command> {
         schedule(When::InMs(300), Naming::Made),
         schedule(When::AtMs(9000), Naming::Given(b("n"))),
         schedule(When::InMs(0), Naming::Replacing(b("n"))),
-        Command::Unschedule { key: b("s"), name: b("n") },
-        Command::ScheduleDue { key: b("s") },
-        Command::SetPolicy { key: b("s"), group: b("g"), policy: Some(policy) },
+        Command::Schedule(ScheduleCommand::Remove { key: b("s"), name: b("n") }),
+        Command::Schedule(ScheduleCommand::Due { key: b("s"), times: Vec::new() }),
+        Command::Group(GroupCommand::SetPolicy {
+            key: b("s"),
+            group: b("g"),
+            policy: Some(policy),
+        }),
         crate::script::command("xgroup keepcontrols s g"),
         pause(Pause::None),
         pause(Pause::ForMs(300)),
         pause(Pause::UntilResumed),
-        Command::Extend { key: b("s"), group: b("g"), consumer: b("ann"), ids: vec![ID] },
-        Command::SetDefaults(Defaults { revision: 3, prefixes: vec![chats] }),
-        Command::DeleteIdle { key: b("s") },
+        Command::Settlement(SettlementCommand::Extend {
+            key: b("s"),
+            group: b("g"),
+            consumer: b("ann"),
+            ids: vec![ID],
+        }),
+        Command::Shard(ShardCommand::SetDefaults(Defaults { revision: 3, prefixes: vec![chats] })),
+        Command::Stream(StreamCommand::DeleteIdle { key: b("s") }),
     ]
 }
 

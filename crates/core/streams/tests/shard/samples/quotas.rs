@@ -1,7 +1,7 @@
 //! Samples of quotas, repeats and reasons.
 
 use base::{EntryId, Feature};
-use streams::command::{Command, Stamp};
+use streams::command::{Command, GroupCommand, Stamp};
 use streams::controls::Holds;
 use streams::error::Refusal;
 use streams::policy::{Policy, PolicyOption, PolicyPatch};
@@ -32,7 +32,7 @@ pub(super) fn commands() -> Vec<Command> {
     let keeping = |kept| {
         let is_named = |option: PolicyOption| option.row().feature != kept;
         let patch = PolicyPatch::of(&Policy::default(), is_named).into();
-        Command::UpdatePolicy { key: "s".into(), group: "g".into(), patch }
+        Command::Group(GroupCommand::UpdatePolicy { key: "s".into(), group: "g".into(), patch })
     };
     let script = Script {
         program: "program".into(),

@@ -1,6 +1,6 @@
 //! Samples of what only a shard with rules V10 writes.
 
-use streams::command::{Command, Stamp};
+use streams::command::{Command, DeliveryCommand, Stamp};
 use streams::delivery::Fetched;
 use streams::error::Refusal;
 use streams::query::Query;
@@ -17,7 +17,9 @@ pub(crate) fn commands() -> Vec<Command> {
 }
 
 pub(crate) fn queries() -> Vec<Query> {
-    let Command::ReadGroup(read) = command(DEFERRING_READ) else { unreachable!() };
+    let Command::Delivery(DeliveryCommand::Read(read)) = command(DEFERRING_READ) else {
+        unreachable!()
+    };
     vec![Query::WouldDeliver(read)]
 }
 

@@ -1,6 +1,6 @@
 //! Samples of what only a shard with rules V11 writes.
 
-use streams::command::{Command, Stamp};
+use streams::command::{Command, KeyCommand, Stamp};
 use streams::limits::PAGE_BLOCKS;
 use streams::{Rules, State};
 
@@ -33,6 +33,6 @@ pub(crate) fn state() -> State {
     let mut piece = shard.clone().export().remove(0);
     piece.key = "t".into();
     piece.is_last = false;
-    shard.apply(NOW, &Command::Restore { attempt: 7, piece });
+    shard.apply(NOW, &Command::Key(KeyCommand::Restore { attempt: 7, piece }));
     shard.state
 }

@@ -1,7 +1,7 @@
 //! Samples of write-offs, and of producers that had another name.
 
 use streams::Texts;
-use streams::command::{Add, AddAll, Command, Producer};
+use streams::command::{Add, AddAll, Command, Producer, ShardCommand};
 use streams::id::{BlockNumber, StreamNumber};
 use streams::lost::LostBlocks;
 
@@ -14,7 +14,7 @@ pub(crate) fn commands() -> Vec<Command> {
     let fields = Texts::of(["f", "v"]);
     let entries = vec![fields.clone()];
     vec![
-        Command::WriteOff(vec![lost]),
+        Command::Shard(ShardCommand::WriteOff(vec![lost])),
         Command::Damaged,
         Command::Add(Add { key: b("s"), fields, producer: producer.clone(), ..Add::default() }),
         Command::AddAll(AddAll { key: b("s"), last_id: None, producer, entries }),

@@ -2,7 +2,7 @@
 
 use base::EntryId;
 use streams::clock::{AheadPage, TimeAhead};
-use streams::command::Command;
+use streams::command::{Command, ShardCommand};
 use streams::error::Refusal;
 use streams::id::StreamNumber;
 use streams::long_range::RangeRest;
@@ -22,7 +22,7 @@ fn rest() -> RangeRest {
 }
 
 pub(super) fn commands() -> Vec<Command> {
-    vec![Command::LowerClock, Command::ClampTimes]
+    vec![Command::Shard(ShardCommand::LowerClock), Command::Shard(ShardCommand::ClampTimes)]
 }
 
 pub(super) fn queries() -> Vec<Query> {

@@ -2,7 +2,7 @@
 
 use base::EntryId;
 use streams::clock::Outage;
-use streams::command::{CallId, Command, ReadGroup, Receiver, Stamp};
+use streams::command::{CallId, Command, DeliveryCommand, ReadGroup, Receiver, Stamp};
 use streams::controls::{Holds, KeyBacklog};
 use streams::error::Refusal;
 use streams::policy::PolicyOption;
@@ -25,7 +25,8 @@ pub(super) fn commands() -> Vec<Command> {
     });
     let lines = Vec::from_iter([patch].into_iter().chain(lone_dead_letters));
     let in_calls = ["fetch s g ann 10 call 0", "fetch s g ann 10 call 300"].map(command);
-    let in_calls = in_calls.into_iter().chain([Command::ReadGroup(read_in_call())]);
+    let in_calls =
+        in_calls.into_iter().chain([Command::Delivery(DeliveryCommand::Read(read_in_call()))]);
     let guarded =
         ["xschedule s every 50 name n nooverlap f v", "xschedule s in 5 name n request f v"]
             .map(command);

@@ -2,7 +2,7 @@
 
 use base::NodeId;
 use streams::collection::{End, MemberRange, SetOperation, StoreRange};
-use streams::command::{AddAll, Appends};
+use streams::command::{AddAll, Appends, CollectionCommand, StreamCommand};
 use streams::command::{Command, Stamp};
 use streams::error::Refusal;
 use streams::query::Query;
@@ -21,18 +21,18 @@ const SET_LIMITS: &str = "set 1 limits 1000 2000";
 pub(super) fn commands() -> Vec<Command> {
     let mut all = vec![
         command(SET_LIMITS),
-        Command::ExpireIds { key: "s".into() },
+        Command::Stream(StreamCommand::ExpireIds { key: "s".into() }),
         script_with(KeyScope::Declared),
         script_with(KeyScope::Slots),
         script_with(KeyScope::Shard),
-        Command::StoreRange(Box::new(StoreRange {
+        Command::Collection(CollectionCommand::StoreRange(Box::new(StoreRange {
             source: "a".into(),
             target: "b".into(),
             range: MemberRange::Ranks { first: 1, last: -2 },
             from: End::Highest,
             skipped: 3,
             count: 4,
-        })),
+        }))),
     ];
     all.extend([None, Some("o")].into_iter().flat_map(numbered_appends));
     all.push(script_with(KeyScope::Confined));

@@ -1,6 +1,6 @@
 //! A state with scheduled entries.
 
-use streams::command::{Command, Stamp};
+use streams::command::{Command, ScheduleCommand, Stamp};
 use streams::schedule::{Naming, Schedule, When};
 use streams::{NoBlocks, Rules, State, Texts};
 
@@ -14,7 +14,13 @@ pub(crate) fn state() -> State {
         let fields = Texts::of(["f", &"v".repeat(value_bytes)]);
         let schedule =
             Schedule { key: b("s"), when: When::InMs(300), naming, no_overlap: false, fields };
-        state.apply(&NoBlocks, Stamp { now_ms: 1000 }, &Command::Schedule(schedule)).unwrap();
+        state
+            .apply(
+                &NoBlocks,
+                Stamp { now_ms: 1000 },
+                &Command::Schedule(ScheduleCommand::Add(schedule)),
+            )
+            .unwrap();
     }
     state
 }

@@ -5,7 +5,7 @@
 
 use base::{Entropy, EntryId, SeededEntropy};
 use bytes::Bytes;
-use streams::command::{Command, Stamp};
+use streams::command::{Command, KeyCommand, ScheduleCommand, Stamp};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::restore::Piece;
@@ -151,7 +151,10 @@ impl Test {
             no_overlap: false,
             fields: fields.clone(),
         };
-        let Reply::Text(name) = self.apply(&Command::Schedule(schedule)) else { panic!() };
+        let Reply::Text(name) = self.apply(&Command::Schedule(ScheduleCommand::Add(schedule)))
+        else {
+            panic!()
+        };
 
         assert!(naming.name().is_none_or(|given| *given == name));
         match (self.planned.iter().position(|it| it.name == name), naming) {
@@ -194,7 +197,7 @@ impl Test {
     fn unschedule(&mut self) {
         let name = self.used_name();
         let removed = self.planned.extract_if(.., |it| it.name == name).count();
-        let reply = self.apply(&Command::Unschedule { key: KEY, name });
+        let reply = self.apply(&Command::Schedule(ScheduleCommand::Remove { key: KEY, name }));
         assert_eq!(reply, Reply::Count(removed as u64));
     }
 
@@ -218,10 +221,10 @@ impl Test {
         }
         let found = self.saved.state.search_scheduled(self.stamp());
         assert_eq!(found.len(), due_count.min(1));
-        match self.apply(&Command::ScheduleDue { key: KEY }) {
+        match self.apply(&Command::Schedule(ScheduleCommand::Due { key: KEY, times: Vec::new() })) {
             Reply::Crons(crons) => {
                 let times = crons.into_iter().map(|cron| time_after(cron, self.now_ms)).collect();
-                let command = Command::CronsDue { key: KEY, times };
+                let command = Command::Schedule(ScheduleCommand::Due { key: KEY, times });
                 assert_eq!(self.apply(&command), Reply::Count(from_cron as u64));
                 // As from a former leader.
                 assert_eq!(self.apply(&command), Reply::Count(0));
@@ -269,7 +272,10 @@ impl Test {
             self.save();
             let is_last = number + 1 == count;
             let piece = Piece { key: KEY, number, is_last, parts: parts.to_vec() };
-            assert_eq!(self.apply(&Command::Restore { attempt: 1, piece }), Reply::Count(1));
+            assert_eq!(
+                self.apply(&Command::Key(KeyCommand::Restore { attempt: 1, piece })),
+                Reply::Count(1)
+            );
         }
     }
 
@@ -278,11 +284,17 @@ impl Test {
         self.now_ms += 1000;
         self.append_due(1);
         for Planned { name, .. } in std::mem::take(&mut self.planned) {
-            self.apply(&Command::Unschedule { key: KEY, name });
+            self.apply(&Command::Schedule(ScheduleCommand::Remove { key: KEY, name }));
         }
         let start = EntryId::MIN;
-        let range =
-            Query::Range { key: KEY, start, end: EntryId::MAX, count: None, reverse: false };
+        let range = Query::Range {
+            key: KEY,
+            start,
+            end: EntryId::MAX,
+            count: None,
+            reverse: false,
+            trimmed_up_to: None,
+        };
         let Reply::Entries(entries) = self.answer(&range) else { panic!() };
         let fields: Vec<_> = entries.into_iter().map(|entry| entry.fields.unwrap()).collect();
         assert_eq!(fields, self.appended);

@@ -2,7 +2,7 @@
 
 use base::Feature;
 use bytes::Bytes;
-use streams::command::Command;
+use streams::command::{Command, GroupCommand};
 use streams::controls::{Holds, KeyBacklog, Pause};
 use streams::policy::{Policy, PolicyOption, PolicyPatch};
 use streams::query::Query;
@@ -17,20 +17,20 @@ impl Words {
             "pause" => {
                 let pause =
                     self.after("for", Self::number).map_or(Pause::UntilResumed, Pause::ForMs);
-                Command::Pause { key, group, pause }
+                Command::Group(GroupCommand::Pause { key, group, pause })
             }
-            "resume" => Command::Pause { key, group, pause: Pause::None },
+            "resume" => Command::Group(GroupCommand::Pause { key, group, pause: Pause::None }),
             "keepcontrols" => {
                 let policy = self.policy().unwrap_or_default();
                 let patch = PolicyPatch::of(&policy, |it| it.row().feature == Feature::Policies);
-                Command::UpdatePolicy { key, group, patch: patch.into() }
+                Command::Group(GroupCommand::UpdatePolicy { key, group, patch: patch.into() })
             }
             "patch" => {
                 let names = self.word();
                 let is_named =
                     |it: PolicyOption| names.split(',').any(|name| name == it.row().name);
                 let patch = PolicyPatch::of(&self.policy().unwrap_or_default(), is_named);
-                Command::UpdatePolicy { key, group, patch: patch.into() }
+                Command::Group(GroupCommand::UpdatePolicy { key, group, patch: patch.into() })
             }
             _ => panic!("no such subcommand: {what}"),
         }

@@ -1,7 +1,7 @@
 //! Script lines about deliveries with tokens.
 
 use bytes::Bytes;
-use streams::command::Command;
+use streams::command::{Command, DeliveryCommand, GroupCommand, SettlementCommand};
 use streams::delivery::{Action, Fetch, Token};
 use streams::policy::RedriveRange;
 use streams::reply::{Entry, Reply};
@@ -11,32 +11,32 @@ use super::{Words, entry, list, or_nil};
 impl Words {
     pub(super) fn delivery_command(&mut self, name: &str, key: Bytes) -> Command {
         match name {
-            "fetch" => Command::Fetch(Fetch {
+            "fetch" => Command::Delivery(DeliveryCommand::Fetch(Fetch {
                 key,
                 group: self.bytes(),
                 consumer: self.bytes(),
                 entries_max: self.number(),
                 bytes_max: self.after("bytes", Self::number).unwrap_or(u64::MAX),
                 receiver: self.receiver(),
-            }),
-            "settle" => Command::Settle {
+            })),
+            "settle" => Command::Settlement(SettlementCommand::Settle {
                 key,
                 group: self.bytes(),
                 settlements: std::iter::from_fn(|| self.settlement()).collect(),
-            },
-            "ensure" => Command::GroupEnsure {
+            }),
+            "ensure" => Command::Group(GroupCommand::Ensure {
                 key,
                 group: self.bytes(),
                 start: self.start(),
                 policy: self.policy().unwrap_or_default(),
-            },
-            _ => Command::RedriveRange(RedriveRange {
+            }),
+            _ => Command::Settlement(SettlementCommand::RedriveRange(RedriveRange {
                 key,
                 start: self.id(),
                 end: self.end_id(),
                 origin: self.after("of", |words| (words.bytes(), words.bytes())),
                 add_missing: self.take("addmissing"),
-            }),
+            })),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use streams::Texts;
-use streams::command::{AddAll, Command, Producer};
+use streams::command::{AddAll, Command, Producer, SettlementCommand};
 
 use super::Words;
 
@@ -17,6 +17,11 @@ impl Words {
 
     /// `group consumer id...`.
     pub(super) fn extend(&mut self, key: Bytes) -> Command {
-        Command::Extend { key, group: self.bytes(), consumer: self.bytes(), ids: self.ids() }
+        Command::Settlement(SettlementCommand::Extend {
+            key,
+            group: self.bytes(),
+            consumer: self.bytes(),
+            ids: self.ids(),
+        })
     }
 }

@@ -1,7 +1,7 @@
 //! Script lines about policies, retention and defaults.
 
 use bytes::Bytes;
-use streams::command::Command;
+use streams::command::{Command, ShardCommand, StreamCommand};
 use streams::defaults::{Defaults, PrefixDefaults};
 use streams::policy::{Policy, PolicyOption, Range, Retention, Value};
 
@@ -35,7 +35,12 @@ impl Words {
     }
 
     pub(super) fn retention(&mut self, key: Bytes) -> Command {
-        Command::SetRetention { key, changes: self.limits_kept(), duration_ms: None, ids_max: None }
+        Command::Stream(StreamCommand::Configure {
+            key,
+            retention: Some(self.limits_kept()),
+            duration_ms: None,
+            ids_max: None,
+        })
     }
 
     /// The revision, then each prefix with its retention and `idle 100`.
@@ -48,7 +53,7 @@ impl Words {
                 idle_ms: self.after("idle", Self::number),
             });
         }
-        Command::SetDefaults(defaults)
+        Command::Shard(ShardCommand::SetDefaults(defaults))
     }
 
     /// `keepms 100 keepbytes 1000 keeplen 10`, in this order.

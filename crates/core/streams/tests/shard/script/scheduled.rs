@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use streams::Texts;
-use streams::command::Command;
+use streams::command::{Command, ScheduleCommand};
 use streams::query::Query;
 use streams::schedule::{Cron, CronTime, Naming, Schedule, ScheduledPage, When};
 
@@ -26,7 +26,7 @@ impl Words {
         };
         let no_overlap = self.take("nooverlap");
         let fields = Texts::of([self.bytes(), self.bytes()]);
-        Command::Schedule(Schedule { key, when, naming, no_overlap, fields })
+        Command::Schedule(ScheduleCommand::Add(Schedule { key, when, naming, no_overlap, fields }))
     }
 
     /// An expression, and the time that a leader would fill in.

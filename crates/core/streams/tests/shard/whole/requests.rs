@@ -3,7 +3,7 @@
 use ::script::Value;
 use base::{Entropy, SeededEntropy};
 use bytes::Bytes;
-use streams::command::{Command, Stamp, Step, Transaction};
+use streams::command::{Command, KeyCommand, ShardCommand, Stamp, Step, Transaction};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::scripting::{Edition, Effect, KeyScope, Script};
@@ -76,7 +76,7 @@ impl Requests {
         let suffix = Bytes::from(vec![b'x'; self.random.below(300) as usize]);
         Some(Step::Command(match self.random.below(16) {
             0 | 1 => match collections::random_command(&self.random) {
-                Command::Watch { .. } => return self.step(),
+                Command::Key(KeyCommand::Watch { .. }) => return self.step(),
                 command => command,
             },
             2 => Command::String(StringCommand::Append { key, suffix }),
@@ -88,9 +88,9 @@ impl Requests {
                 sequences::Step::Command(
                     _,
                     Command::Transaction(_)
-                    | Command::Watch { .. }
-                    | Command::SetSettings(_)
-                    | Command::ExpireDue,
+                    | Command::Key(KeyCommand::Watch { .. })
+                    | Command::Shard(ShardCommand::SetSettings(_))
+                    | Command::Shard(ShardCommand::ExpireDue),
                 ) => {
                     return self.step();
                 }
@@ -144,7 +144,9 @@ impl Iterator for Requests {
     fn next(&mut self) -> Option<Self::Item> {
         let mut all = Vec::new();
         let step = match self.random.below(20) {
-            0 => Step::Command(Command::Watch { keys: vec!["s".into(), "string0".into()] }),
+            0 => Step::Command(Command::Key(KeyCommand::Watch {
+                keys: vec!["s".into(), "string0".into()],
+            })),
             1..=6 => {
                 let steps = (0..=self.random.below(6))
                     .map(|_| self.part(&mut all))

@@ -9,7 +9,7 @@ use port_common::backend::Backend;
 use port_common::failure::CallFailure;
 use port_common::range::Cursor;
 use port_common::rights::Operation;
-use streams::command::Command;
+use streams::command::{Command, SettlementCommand, StreamCommand};
 use streams::limits::REDRIVE_ENTRIES_MAX;
 use streams::{ReadStory, Texts};
 
@@ -109,8 +109,14 @@ impl<'a> Job<'a> {
     fn command(&self, ids: Vec<EntryId>) -> Command {
         let key = self.key.clone();
         match self.bulk {
-            Bulk::Redrive => Command::Redrive { key, ids, add_missing: self.add_missing },
-            Bulk::Discard => Command::DeleteEntries { key, ids },
+            Bulk::Redrive => Command::Settlement(SettlementCommand::Redrive {
+                key,
+                ids,
+                add_missing: self.add_missing,
+            }),
+            Bulk::Discard => {
+                Command::Stream(StreamCommand::DeleteEntries { key, ids, references: None })
+            }
         }
     }
 

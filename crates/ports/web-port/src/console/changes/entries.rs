@@ -7,7 +7,7 @@ use port_common::failure::{CallFailure, Code, Outcome};
 use port_common::limits::ITEMS_MAX;
 use port_common::rights::Operation;
 use streams::Texts;
-use streams::command::Command;
+use streams::command::{Command, ScheduleCommand, SettlementCommand, StreamCommand};
 use streams::limits::REDRIVE_ENTRIES_MAX;
 use streams::schedule::{Naming, Schedule};
 
@@ -46,7 +46,13 @@ fn schedule(visit: &Visit<'_>, key: Bytes, json: &str, due: &str) -> Result<Chan
         operation: Operation::Schedule,
         question: None,
         back: Link::scheduled(&key),
-        command: Command::Schedule(Schedule { key, when, naming, no_overlap: false, fields }),
+        command: Command::Schedule(ScheduleCommand::Add(Schedule {
+            key,
+            when,
+            naming,
+            no_overlap: false,
+            fields,
+        })),
         done: Done::Scheduled,
     })
 }
@@ -60,7 +66,7 @@ pub(super) fn unschedule(visit: &Visit<'_>) -> Result<Change, CallFailure> {
         operation: Operation::Unschedule,
         question: Some(Question::new(question)),
         back: Link::scheduled(&key),
-        command: Command::Unschedule { key, name },
+        command: Command::Schedule(ScheduleCommand::Remove { key, name }),
         done: Done::Unscheduled,
     })
 }
@@ -125,7 +131,7 @@ pub(super) fn delete(visit: &Visit<'_>) -> Result<Change, CallFailure> {
         operation: Operation::DeleteEntries,
         question: Some(Question::new(question)),
         back: Link::stream(&key),
-        command: Command::DeleteEntries { key, ids },
+        command: Command::Stream(StreamCommand::DeleteEntries { key, ids, references: None }),
         done: Done::Removed,
     })
 }
@@ -143,7 +149,7 @@ pub(super) fn redrive(visit: &Visit<'_>) -> Result<Change, CallFailure> {
         operation: Operation::Redrive,
         question: None,
         back: visit.filtered(Link::dead_letters(&key)),
-        command: Command::Redrive { key, ids, add_missing },
+        command: Command::Settlement(SettlementCommand::Redrive { key, ids, add_missing }),
         done: Done::Redriven,
     })
 }

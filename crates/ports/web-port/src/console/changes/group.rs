@@ -7,7 +7,7 @@ use port_common::failure::{CallFailure, Code};
 use port_common::limits::ITEMS_MAX;
 use port_common::policy::complete;
 use port_common::rights::Operation;
-use streams::command::{Command, GroupStart, Nack, NackMode};
+use streams::command::{Command, GroupCommand, GroupStart, Nack, NackMode, SettlementCommand};
 use streams::controls::Pause;
 use streams::policy::Policy;
 
@@ -32,7 +32,13 @@ pub(super) async fn create(visit: &Visit<'_>) -> Result<Next, CallFailure> {
         operation: Operation::CreateGroup,
         question: None,
         back: Link::stream(&key),
-        command: Command::GroupCreate { key, group, start, make_stream: false, entries_read: None },
+        command: Command::Group(GroupCommand::Create {
+            key,
+            group,
+            start,
+            make_stream: false,
+            entries_read: None,
+        }),
         done: Done::Created,
     };
     // The service's own message speaks of policies, which this form doesn't have.
@@ -51,7 +57,7 @@ pub(super) async fn set_policy(visit: &Visit<'_>) -> Result<Change, CallFailure>
     let patch = policy_form::submitted(&visit.params)?;
     let setting = |new: &Policy| {
         let policy = (*new != Policy::default()).then(|| Box::new(new.clone()));
-        Command::SetPolicy { key: key.clone(), group: group.clone(), policy }
+        Command::Group(GroupCommand::SetPolicy { key: key.clone(), group: group.clone(), policy })
     };
     let backend = backend_for(visit, Operation::SetPolicy, &setting(patch.values()))?;
     let old = backend.policy(&key, &group).await?.unwrap_or_default();
@@ -104,7 +110,7 @@ fn set_pause(visit: &Visit<'_>, operation: Operation, pause: Pause) -> Result<Ch
         operation,
         question: None,
         back: Link::group(&key, &group),
-        command: Command::Pause { key, group, pause },
+        command: Command::Group(GroupCommand::Pause { key, group, pause }),
         done: Done::Saved,
     })
 }
@@ -133,7 +139,7 @@ pub(super) fn seek(visit: &Visit<'_>) -> Result<Change, CallFailure> {
         operation: Operation::SeekGroup,
         question: Some(question),
         back: Link::group(&key, &group),
-        command: Command::GroupSetId { key, group, start, entries_read: None },
+        command: Command::Group(GroupCommand::SetId { key, group, start, entries_read: None }),
         done: Done::Saved,
     })
 }
@@ -152,7 +158,7 @@ pub(super) fn delete_consumer(visit: &Visit<'_>) -> Result<Change, CallFailure> 
         operation: Operation::DeleteConsumer,
         question: Some(Question::new(question)),
         back: Link::group(&key, &group),
-        command: Command::ConsumerDelete { key, group, consumer },
+        command: Command::Group(GroupCommand::DeleteConsumer { key, group, consumer }),
         done: Done::Dismissed,
     })
 }
@@ -169,11 +175,12 @@ pub(super) fn requeue(visit: &Visit<'_>) -> Result<Change, CallFailure> {
         ids,
         deliveries: Some(0),
         force: false,
+        delay_ms: Some(0),
         reason: Bytes::new(),
     };
     Ok(Change {
         operation: Operation::Requeue,
-        command: Command::NackFor { nack, delay_ms: 0 },
+        command: Command::Settlement(SettlementCommand::Nack(nack)),
         question: None,
         back,
         done: Done::Requeued,
@@ -191,7 +198,7 @@ pub(super) fn acknowledge(visit: &Visit<'_>) -> Result<Change, CallFailure> {
         operation: Operation::Acknowledge,
         question: Some(Question::new(question)),
         back: Link::group(&key, &group),
-        command: Command::Ack { key, group, ids },
+        command: Command::Settlement(SettlementCommand::Ack { key, group, ids }),
         done: Done::Acknowledged,
     })
 }

@@ -5,7 +5,9 @@ use bytes::Bytes;
 use port_common::failure::{CallFailure, Code};
 use port_common::rights::Operation;
 use streams::Texts;
-use streams::command::{Add, Command, GroupStart, Keep, References, Trim};
+use streams::command::{
+    Add, Command, GroupCommand, GroupStart, Keep, KeyCommand, References, StreamCommand, Trim,
+};
 use streams::policy::Retention;
 
 use super::change::{Change, Next, backend_for};
@@ -35,15 +37,21 @@ pub(super) async fn create(visit: &Visit<'_>) -> Result<Next, CallFailure> {
 
 fn with_group(key: Bytes, group: Bytes) -> Command {
     let start = GroupStart::After(EntryId::MIN);
-    Command::GroupCreate { key, group, start, make_stream: true, entries_read: None }
+    Command::Group(GroupCommand::Create {
+        key,
+        group,
+        start,
+        make_stream: true,
+        entries_read: None,
+    })
 }
 
 /// The command that creates an empty stream without a group. As in Redis, it appends an entry and trims it at
 /// once. The condition protects the entries of a stream that another client has just created.
 fn without_group(key: Bytes) -> Command {
     let trim = Some(exact(Keep::Newest(0)));
-    let add = Add { key, fields: Texts::of(["", ""]), trim, ..Add::default() };
-    Command::AddIfLast { last_id: EntryId::MIN, add }
+    let last_id = Some(EntryId::MIN);
+    Command::Add(Add { key, fields: Texts::of(["", ""]), last_id, trim, ..Add::default() })
 }
 
 pub(super) fn set_retention(visit: &Visit<'_>) -> Result<Change, CallFailure> {
@@ -59,7 +67,12 @@ pub(super) fn set_retention(visit: &Visit<'_>) -> Result<Change, CallFailure> {
         operation: Operation::SetRetention,
         question: (kept != Retention::default()).then(|| retention_question(&key, kept)),
         back: Link::stream(&key),
-        command: Command::SetRetention { key, changes, duration_ms: None, ids_max: None },
+        command: Command::Stream(StreamCommand::Configure {
+            key,
+            retention: Some(changes),
+            duration_ms: None,
+            ids_max: None,
+        }),
         done: Done::Saved,
     })
 }
@@ -104,7 +117,7 @@ pub(super) fn trim(visit: &Visit<'_>) -> Result<Change, CallFailure> {
         operation: Operation::Trim,
         question: Some(trim_question(&key, keep, visit.now_ms)),
         back: Link::stream(&key),
-        command: Command::Trim { key, trim: exact(keep) },
+        command: Command::Stream(StreamCommand::Trim { key, trim: exact(keep) }),
         done: Done::Removed,
     })
 }
@@ -137,7 +150,7 @@ pub(super) fn delete(visit: &Visit<'_>) -> Result<Change, CallFailure> {
     );
     Ok(Change {
         operation: Operation::DeleteStream,
-        command: Command::DeleteKeys { keys: vec![key] },
+        command: Command::Key(KeyCommand::Delete { keys: vec![key] }),
         question: Some(Question::new(question)),
         back: Link::to(View::Streams),
         done: Done::Deleted,

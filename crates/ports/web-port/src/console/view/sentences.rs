@@ -120,7 +120,9 @@ fn deliveries_text(count: u64) -> String {
 mod tests {
     use base::EntryId;
     use bytes::Bytes;
-    use streams::command::{Add, Command, GroupStart, Receiver, Stamp};
+    use streams::command::{
+        Add, Command, DeliveryCommand, GroupCommand, GroupStart, Receiver, Stamp,
+    };
     use streams::controls::Pause;
     use streams::delivery::Fetch;
     use streams::query::Query;
@@ -141,7 +143,12 @@ mod tests {
         let mut state = State::new();
         state.adopt_rules(Rules::NEWEST);
         let start = GroupStart::Last;
-        let create = Command::GroupEnsure { key: KEY, group: GROUP, start, policy: policy.into() };
+        let create = Command::Group(GroupCommand::Ensure {
+            key: KEY,
+            group: GROUP,
+            start,
+            policy: policy.into(),
+        });
         let add = Add { key: KEY, fields: Texts::of(["f", "v"]), ..Add::default() };
         state.apply(&NoBlocks, at(1), &create).unwrap();
         state.apply(&NoBlocks, at(1), &Command::Add(add)).unwrap();
@@ -157,7 +164,7 @@ mod tests {
             bytes_max: 999,
             receiver: Receiver::OwnReply,
         };
-        state.apply(&NoBlocks, stamp, &Command::Fetch(fetch)).unwrap();
+        state.apply(&NoBlocks, stamp, &Command::Delivery(DeliveryCommand::Fetch(fetch))).unwrap();
     }
 
     #[track_caller]
@@ -198,7 +205,7 @@ mod tests {
             (Pause::ForMs(30_000), "in 30 s it is delivered again."),
             (Pause::UntilResumed, "nothing falls due until the group is resumed."),
         ] {
-            let pause = Command::Pause { key: KEY, group: GROUP, pause };
+            let pause = Command::Group(GroupCommand::Pause { key: KEY, group: GROUP, pause });
             state.apply(&NoBlocks, at(5), &pause).unwrap();
             assert_says(&state, at(5), words);
         }

@@ -1,0 +1,23 @@
+//! The costs that older rules give to commands.
+
+use crate::api::command::Command;
+use crate::api::command::costs::{CallSteps, Costs, Work};
+use crate::api::rules::{Behaviour, Rules};
+
+impl Command {
+    /// The costs by which `apply` goes.
+    pub(crate) fn costs_under(&self, rules: Rules) -> Costs<'_> {
+        if let Self::Add(add) = self
+            && add.last_id.is_some()
+            && !rules.has(Behaviour::UniformAppendCosts)
+        {
+            return Costs {
+                work: Work::Constant,
+                steps: CallSteps::Nothing,
+                keeps_entries: false,
+                ..self.costs()
+            };
+        }
+        self.costs()
+    }
+}
