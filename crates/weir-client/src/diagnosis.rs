@@ -1,7 +1,9 @@
 //! The problems that a node sees, and the copies of shards that it is receiving.
 
 use weir_proto::v1;
-pub use weir_proto::v1::{ArchiveStatus, Diagnosis, NodeZone, PeerDiagnosis, Problem, ShardCopy};
+pub use weir_proto::v1::{
+    ArchiveStatus, Diagnosis, NodeResources, NodeZone, PeerDiagnosis, Problem, ShardCopy,
+};
 
 use crate::call::method;
 use crate::error::Effect;

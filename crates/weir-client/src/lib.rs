@@ -57,7 +57,9 @@ pub use controls::{BlockingKey, Controls, Holds, KeyBacklog, Pause};
 pub use declaration::{Declaration, Declared};
 pub use defaults::Defaults;
 pub use delivery::{Delivery, Settled, Settling, Verdict};
-pub use diagnosis::{ArchiveStatus, Diagnosis, NodeZone, PeerDiagnosis, Problem, ShardCopy};
+pub use diagnosis::{
+    ArchiveStatus, Diagnosis, NodeResources, NodeZone, PeerDiagnosis, Problem, ShardCopy,
+};
 pub use entry::{Append, Description, Entry, Group, IdChoice, Trim};
 pub use entry_page::EntryPage;
 pub use error::{Detail, Error};

@@ -12,7 +12,7 @@ const FAILED_ORDER = 1067;
 /** @param {Page} page */
 async function seeEntriesFlow(page) {
   await page.goto(url);
-  await see(page, "All is well");
+  await see(page, "is well");
   for (const title of ["Appends", "Deliveries", "Acknowledgements"]) {
     const chart = page.locator(".chart", { hasText: title });
     await chart.locator("strong", { hasText: /^[1-9]/ }).waitFor();

@@ -123,7 +123,7 @@ mod tests {
         }
         let problems = all.problems(NodeId(1));
         assert_eq!(problems.len(), KINDS_MAX);
-        assert_eq!(problems[0].cause, "it has refused BLPOP 1000 times, last for ann");
+        assert_eq!(problems[0].cause.to_string(), "it has refused BLPOP 1000 times, last for ann");
         tokio::time::advance(RECENT).await;
         assert_eq!(all.problems(NodeId(1)), []);
     }

@@ -3,13 +3,13 @@
 //! neither openraft nor sled, so the ports compile without them.
 
 mod answer;
+pub mod assessment;
 mod backup;
 pub mod board;
 mod bus;
 pub mod client_memory;
 pub mod defaults;
 pub mod format;
-pub mod key_problems;
 mod management;
 mod member;
 mod node_error;

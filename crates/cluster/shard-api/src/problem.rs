@@ -1,6 +1,17 @@
 //! Problems that an operator should act on, each with its node, cause and next step. The functions
 //! here judge facts and gather none, so `weir status` can apply them to nodes of any version.
 
+mod cause;
+mod kind;
+mod legacy;
+mod obstacles;
+mod record;
+
+pub use cause::{Cause, name_shown};
+pub use kind::ProblemKind;
+pub use obstacles::of_obstacles;
+pub use record::ProblemRecord;
+
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::IpAddr;
@@ -11,7 +22,7 @@ use streams::controls::Obstacle;
 use streams::limits::{ELEMENT_BYTES_MAX, STRING_BYTES_MAX};
 use topology::Zone;
 
-use crate::status::ShardStatus;
+use crate::status::{ShardPlacement, ShardStatus};
 
 /// Largest difference between a node's clock and the median with which it may lead. NTP keeps clocks
 /// far closer.
@@ -38,8 +49,20 @@ pub struct Diagnosis {
     pub unsupported: Vec<(String, u64)>,
     pub copies: Vec<CopyStatus>,
     pub archive: crate::status::ArchiveStatus,
+    pub resources: Resources,
     /// The zones of the nodes that have one.
     pub zones: BTreeMap<NodeId, Zone>,
+}
+
+/// How much disk space and memory a node has left.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Resources {
+    /// Those of its fullest volume. The size is 0 if it is unknown.
+    pub disk_free_bytes: u64,
+    pub disk_size_bytes: u64,
+    /// What its shards hold, and may hold.
+    pub state_memory_bytes: u64,
+    pub state_memory_limit_bytes: u64,
 }
 
 /// A shard's checkpoint that this node is receiving.
@@ -59,186 +82,30 @@ pub struct Problem {
     pub kind: ProblemKind,
     /// The node at which to act; `None` if no single node is at fault.
     pub node: Option<NodeId>,
-    pub cause: String,
+    pub cause: Cause,
     pub next_step: String,
 }
 
-/// The kinds of problems. Causes come before their effects.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ProblemKind {
-    /// The operator has declared this cluster replaced, so it accepts no writes.
-    Fenced,
-    /// A present or former member answers as a node of another cluster.
-    OtherCluster,
-    /// A node is down, or other nodes cannot connect to it.
-    Unreachable,
-    /// Two nodes cannot connect because one refuses the other's certificate.
-    PeerCertificate,
-    /// Two nodes are connected, but one of their two connections delivers nothing.
-    LinkStalled,
-    /// The journal or the store of a node has work, and makes no progress.
-    DiskHung,
-    /// A node gets too little processor time.
-    NodeSlow,
-    /// A node has not taken or not kept a leadership that it was given.
-    TransferFailed,
-    /// A node that is configured by name waits to be enrolled, or the record that the cluster has
-    /// formed cannot be kept.
-    Enrolment,
-    /// An address of a node does not lead to it.
-    Address,
-    /// A certificate file was refused, or a certificate expires.
-    Certificate,
-    /// A password file was refused, or has changed to no effect.
-    PasswordFile,
-    DiskFull,
-    DiskShort,
-    /// The memory usage of a node's shard states has reached `MemoryLevel::Short`, the first level at which
-    /// writes can be refused.
-    MemoryFull,
-    /// The memory usage of a node's shard states is approaching `MemoryLevel::Short`.
-    MemoryLow,
-    /// Large replies wait for memory that unsent replies hold.
-    RepliesWaiting,
-    Clock,
-    /// The clocks of a majority of the nodes have jumped far ahead, and the shards' timestamps don't follow
-    /// them yet.
-    ClockJump,
-    /// The clock of a shard is far ahead of the nodes' clocks.
-    ShardClock,
-    /// A replica is damaged, and is restored from another node.
-    Damage,
-    /// Files of the archive are damaged. Their entries are fetched from other nodes.
-    ArchiveDamage,
-    /// Replicas have different states at the same log entry.
-    StatesDiffer,
-    NoLeader,
-    AppendsRefused,
-    /// The strings or the collections of a shard are at their limit.
-    ShardFull,
-    NotReady,
-    JoinStuck,
-    MoveStuck,
-    SplitStuck,
-    /// A standby is far behind, silent, or has yet to catch up.
-    StandbyBehind,
-    /// One node has the only copy of the data, as after a promotion.
-    OnlyCopy,
-    FewReplicas,
-    /// A shard would stop if one zone failed, a node has no zone while others have one, or no node votes in
-    /// the zone that leaders prefer.
-    Zone,
-    /// A rejected entry holds back others of its group.
-    RejectedEntry,
-    /// An unfinished entry keeps retention from removing the finished ones behind it.
-    RetentionHeld,
-    /// A consumer group has reached its limit of blocked entries, so newer entries with other ordering keys are
-    /// not delivered.
-    BlockedLimit,
-    /// No entry has the field by which a consumer group orders entries or takes turns.
-    FieldMissing,
-    /// A stream forgets request ids so soon that a retry may be stored twice.
-    RequestIdsDropped,
-    /// A client has lately sent a command or a script, or selected a database, that only Redis has.
-    Unsupported,
+impl Problem {
+    pub fn is(&self, kind: ProblemKind, node: NodeId) -> bool {
+        self.kind == kind && self.node == Some(node)
+    }
+
+    /// The node to which a connection is missing, if that is the problem.
+    pub fn unconnected_node(&self) -> Option<NodeId> {
+        self.node.filter(|_| {
+            matches!(self.kind, ProblemKind::Unreachable | ProblemKind::PeerCertificate)
+        })
+    }
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 40] = [
-        Self::Fenced,
-        Self::OtherCluster,
-        Self::Unreachable,
-        Self::PeerCertificate,
-        Self::LinkStalled,
-        Self::DiskHung,
-        Self::NodeSlow,
-        Self::TransferFailed,
-        Self::Enrolment,
-        Self::Address,
-        Self::Certificate,
-        Self::PasswordFile,
-        Self::DiskFull,
-        Self::DiskShort,
-        Self::MemoryFull,
-        Self::MemoryLow,
-        Self::RepliesWaiting,
-        Self::Clock,
-        Self::ClockJump,
-        Self::ShardClock,
-        Self::Damage,
-        Self::ArchiveDamage,
-        Self::StatesDiffer,
-        Self::NoLeader,
-        Self::AppendsRefused,
-        Self::ShardFull,
-        Self::NotReady,
-        Self::JoinStuck,
-        Self::MoveStuck,
-        Self::SplitStuck,
-        Self::StandbyBehind,
-        Self::OnlyCopy,
-        Self::FewReplicas,
-        Self::Zone,
-        Self::RejectedEntry,
-        Self::RetentionHeld,
-        Self::BlockedLimit,
-        Self::FieldMissing,
-        Self::RequestIdsDropped,
-        Self::Unsupported,
-    ];
-
-    /// The name in the gRPC API and in JSON.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Fenced => "fenced",
-            Self::OtherCluster => "other_cluster",
-            Self::Unreachable => "unreachable",
-            Self::PeerCertificate => "peer_certificate",
-            Self::LinkStalled => "link_stalled",
-            Self::DiskHung => "disk_hung",
-            Self::NodeSlow => "node_slow",
-            Self::TransferFailed => "transfer_failed",
-            Self::Enrolment => "enrolment",
-            Self::Address => "address",
-            Self::Certificate => "certificate",
-            Self::PasswordFile => "password_file",
-            Self::DiskFull => "disk_full",
-            Self::DiskShort => "disk_short",
-            Self::MemoryFull => "memory_full",
-            Self::MemoryLow => "memory_low",
-            Self::RepliesWaiting => "replies_waiting",
-            Self::Clock => "clock",
-            Self::ClockJump => "clock_jump",
-            Self::ShardClock => "shard_clock",
-            Self::Damage => "damage",
-            Self::ArchiveDamage => "archive_damage",
-            Self::StatesDiffer => "states_differ",
-            Self::NoLeader => "no_leader",
-            Self::AppendsRefused => "appends_refused",
-            Self::ShardFull => "shard_full",
-            Self::NotReady => "not_ready",
-            Self::JoinStuck => "join_stuck",
-            Self::MoveStuck => "move_stuck",
-            Self::SplitStuck => "split_stuck",
-            Self::StandbyBehind => "standby_behind",
-            Self::OnlyCopy => "only_copy",
-            Self::FewReplicas => "few_replicas",
-            Self::Zone => "zone",
-            Self::RejectedEntry => "rejected_entry",
-            Self::RetentionHeld => "retention_held",
-            Self::BlockedLimit => "blocked_limit",
-            Self::FieldMissing => "field_missing",
-            Self::RequestIdsDropped => "request_ids_dropped",
-            Self::Unsupported => "unsupported",
-        }
-    }
-
     /// Builds a problem of this kind. `node` is where the operator should act, if one node is at
     /// fault.
     pub fn at(
         self,
         node: impl Into<Option<NodeId>>,
-        cause: impl Into<String>,
+        cause: impl Into<Cause>,
         next_step: impl Into<String>,
     ) -> Problem {
         Problem { kind: self, node: node.into(), cause: cause.into(), next_step: next_step.into() }
@@ -341,7 +208,6 @@ fn span(ms: u64) -> String {
 /// wants. `nodes` counts those that stay, and `shards` has the voters of each shard that is not
 /// moving. A single node has no such problem.
 pub fn of_replicas(wanted: usize, nodes: usize, shards: &[(ShardId, Vec<NodeId>)]) -> Vec<Problem> {
-    let kind = ProblemKind::FewReplicas;
     if wanted < TOLERANT_REPLICAS && nodes >= TOLERANT_REPLICAS {
         let mut alone: BTreeMap<NodeId, Vec<ShardId>> = BTreeMap::new();
         for (shard, voters) in shards {
@@ -355,7 +221,7 @@ pub fn of_replicas(wanted: usize, nodes: usize, shards: &[(ShardId, Vec<NodeId>)
                  lost with its disk",
                 named::<ShardId>("shard", shards)
             );
-            kind.at(node, cause, "run `weir node replicas 3`")
+            ProblemKind::FewReplicas.at(node, cause, "run `weir node replicas 3`")
         };
         return alone.into_iter().map(problem).collect();
     }
@@ -366,7 +232,13 @@ pub fn of_replicas(wanted: usize, nodes: usize, shards: &[(ShardId, Vec<NodeId>)
         "{nodes} nodes are too few for {wanted} replicas: a shard survives the loss of {} of them",
         nodes.saturating_sub(1) / 2
     );
-    vec![kind.at(None, cause, "add a node with `weir node add`")]
+    vec![ProblemKind::FewReplicas.at(None, cause, "add a node with `weir node add`")]
+}
+
+/// The voters of each data shard that is not moving.
+pub fn settled_voters(all: &[ShardPlacement]) -> Vec<(ShardId, Vec<NodeId>)> {
+    let settled = all.iter().filter(|it| !it.shard.is_meta() && it.moving_to.is_none());
+    settled.map(|it| (it.shard, it.voters.clone())).collect()
 }
 
 /// What a cluster can do about a node that is lost.
@@ -442,7 +314,8 @@ pub fn new_address_step(node: NodeId) -> String {
 }
 
 /// Names the shards without a leader.
-pub fn of_leaderless(shards: &[ShardId]) -> Option<Problem> {
+pub fn of_leaderless(all: &[ShardPlacement]) -> Option<Problem> {
+    let shards = Vec::from_iter(all.iter().filter(|it| it.leader.is_none()).map(|it| it.shard));
     (!shards.is_empty()).then(|| {
         let cause = format!("no leader is known for {}", named("shard", shards));
         let next_step = "bring back a majority of the replicas; an election then takes seconds";
@@ -541,7 +414,7 @@ mod tests {
     fn a_shard_is_full_once_the_largest_value_does_not_fit() {
         let causes = |strings_bytes, collections_bytes| -> Vec<_> {
             let shard = ShardStatus { strings_bytes, collections_bytes, ..ShardStatus::default() };
-            of_full_shards(&[shard]).into_iter().map(|it| it.cause).collect()
+            of_full_shards(&[shard]).into_iter().map(|it| it.cause.to_string()).collect()
         };
         let most = 127 << 20;
         assert!(causes(most, most).is_empty());

@@ -113,6 +113,12 @@ pub struct SplitStatus {
 }
 
 impl NodeStatus {
+    /// The clocks of the connected nodes, relative to this node's.
+    pub fn clock_offsets_ms(&self) -> Vec<(NodeId, i64)> {
+        let connected = self.peers.iter().filter(|peer| peer.connected);
+        connected.filter_map(|it| Some((it.node, it.clock_offset_ms?))).collect()
+    }
+
     /// Everything that the states of this node's shards keep in memory.
     pub fn footprint(&self) -> Footprint {
         self.shards.iter().map(|it| it.footprint).sum()

@@ -114,10 +114,12 @@ impl Monitor {
 
     fn log_changes(&mut self, shedding: &Shedding) {
         let problems = sickness::problems(self.observer.health());
-        for problem in problems.iter().filter(|it| !self.logged.contains(&(it.kind, it.node))) {
+        for problem in
+            problems.iter().filter(|it| !self.logged.contains(&(it.kind.clone(), it.node)))
+        {
             tracing::warn!(node = problem.node.map(|it| it.0), "a node is sick: {}", problem.cause);
         }
-        self.logged = problems.iter().map(|it| (it.kind, it.node)).collect();
+        self.logged = problems.iter().map(|it| (it.kind.clone(), it.node)).collect();
         match (self.parts.router.shedding().borrow().is_empty(), shedding.is_empty()) {
             (true, false) => {
                 let shards = named("shard", shedding.served_elsewhere.union(&shedding.cut_off));

@@ -158,6 +158,8 @@ pub enum Feature {
     ReplyBounds,
     /// Nodes ask each other for their subscribers.
     SubscriberCounts,
+    /// The figures that a node gives its peers have the subjects of its problems, and the memory of its shards.
+    TypedFigures,
 }
 
 impl Feature {
@@ -225,9 +227,11 @@ impl Feature {
             | Self::NumberedAppends
             | Self::FifthEdition
             | Self::TrimmedIds => const { Format::supported(15) },
-            Self::RulesV16 | Self::SixthEdition | Self::ReplyBounds | Self::SubscriberCounts => {
-                const { Format::supported(16) }
-            }
+            Self::RulesV16
+            | Self::SixthEdition
+            | Self::ReplyBounds
+            | Self::SubscriberCounts
+            | Self::TypedFigures => const { Format::supported(16) },
         }
     }
 }

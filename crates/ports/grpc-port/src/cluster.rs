@@ -110,8 +110,8 @@ impl Cluster for ClusterService {
     }
 
     async fn diagnose(&self, request: Request<v1::DiagnoseRequest>) -> Answer<v1::Diagnosis> {
-        let mut message = diagnosis::message(self.backend.shards.diagnosis());
-        diagnosis::hide_keys(&request, &mut message.problems);
+        let message =
+            diagnosis::message(self.backend.shards.diagnosis(), diagnosis::caller_of(&request));
         Ok(Response::new(message))
     }
 
@@ -119,11 +119,8 @@ impl Cluster for ClusterService {
         &self,
         request: Request<v1::DiagnosePeersRequest>,
     ) -> Answer<v1::DiagnosePeersResponse> {
-        let mut message = diagnosis::of_peers(self.node.as_deref()).await;
-        message
-            .peers
-            .iter_mut()
-            .for_each(|peer| diagnosis::hide_keys(&request, &mut peer.problems));
+        let message =
+            diagnosis::of_peers(self.node.as_deref(), diagnosis::caller_of(&request)).await;
         Ok(Response::new(message))
     }
 

@@ -23,7 +23,7 @@ use maud::html;
 use port_common::checks;
 use port_common::failure::{CallFailure, Code};
 use port_common::limits::ITEMS_MAX;
-use port_common::metrics::figures::ProblemFigures;
+use shard_api::problem::ProblemRecord;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -167,7 +167,7 @@ impl Console {
             }
         };
         let (_, diagnosis) = self.site.survey().await;
-        let problems = visit.client.shown(diagnosis.problems.iter().map(ProblemFigures::of));
+        let problems = visit.client.shown(&diagnosis.problems);
         let page = shown.unwrap_or_else(|failure| failed(&failure, &problems));
         let visitor = visitor(visit, known_by);
         let problems_count = diagnosis.problems.len();
@@ -309,7 +309,7 @@ fn no_such_page() -> CallFailure {
 }
 
 /// Renders the error page. For a server error, the page also lists the cluster's problems.
-fn failed(failure: &CallFailure, problems: &[ProblemFigures]) -> Page {
+fn failed(failure: &CallFailure, problems: &[ProblemRecord]) -> Page {
     let status = status_of(failure);
     let body = html! {
         div #failure { (parts::failure(failure)) }

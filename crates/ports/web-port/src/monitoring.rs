@@ -43,11 +43,10 @@ pub(super) fn not_open(pages: &Pages) -> Response {
 /// must still reach the node to read, acknowledge and trim, and no other node would accept more than this one.
 fn serving_text(diagnosis: &Diagnosis) -> String {
     let concerns_it = |it: &&Problem| {
-        it.kind == ProblemKind::AppendsRefused
-            || (it.kind == ProblemKind::DiskFull && it.node == Some(diagnosis.node))
+        it.kind == ProblemKind::AppendsRefused || it.is(ProblemKind::DiskFull, diagnosis.node)
     };
     let causes: Vec<_> =
-        diagnosis.problems.iter().filter(concerns_it).map(|it| &*it.cause).collect();
+        diagnosis.problems.iter().filter(concerns_it).map(|it| it.cause.to_string()).collect();
     if causes.is_empty() {
         "ready\n".to_owned()
     } else {

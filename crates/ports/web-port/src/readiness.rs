@@ -1,15 +1,16 @@
 //! `/readyz/node` and `/readyz/stop`: whether clients should be sent to this node, and whether the
 //! cluster can do without it. Neither changes anything.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use base::{Feature, NodeId, ShardId};
-use port_common::metrics::figures::Figures;
+use port_common::metrics::figures::{Figures, reports_of};
 use shard_api::NodeStatus;
-use shard_api::problem::{ProblemKind, named};
+use shard_api::assessment::assess;
+use shard_api::problem::named;
 
 use super::monitoring::{not_open, not_ready_reason};
 use super::pages::Pages;
@@ -60,99 +61,13 @@ fn stop_obstacle(status: &NodeStatus, figures: &BTreeMap<NodeId, Figures>) -> Op
             "the other nodes cannot be asked before `weir upgrade finish`: use `weir status`";
         return Some(reason.to_owned());
     }
-    let mut shards = BTreeSet::new();
-    let mut causes = BTreeMap::new();
-    for placed in status.all_shards() {
-        // During a move, a write needs a majority of the old voters and one of the new.
-        let voter_sets = [Some(&placed.voters), placed.moving_to.as_ref()].into_iter().flatten();
-        for voters in voter_sets.filter(|it| it.contains(&status.node)) {
-            let mut fit = Vec::new();
-            let mut unfit = Vec::new();
-            for &node in voters.iter().filter(|it| **it != status.node) {
-                match why_unfit(status, node, figures.get(&node), placed.shard) {
-                    Some(why) => unfit.push((node, why.to_owned())),
-                    None => fit.push(node),
-                }
-            }
-            unfit.extend(take_unconnected(&mut fit, figures));
-            if fit.len() * 2 <= voters.len() {
-                shards.insert(placed.shard);
-                causes.extend(unfit);
-            }
-        }
-    }
-    if shards.is_empty() {
-        return None;
-    }
-    let causes: Vec<_> = causes.iter().map(|(node, why)| format!("node {node} {why}")).collect();
-    let causes = if causes.is_empty() {
-        "there are fewer than three replicas".to_owned()
-    } else {
-        causes.join(", ")
-    };
-    Some(format!("{} would have no majority: {causes}", named("shard", shards)))
-}
-
-/// Why a shard cannot count on another of its voters; `None` if it can.
-fn why_unfit(
-    status: &NodeStatus,
-    node: NodeId,
-    figures: Option<&Figures>,
-    shard: ShardId,
-) -> Option<&'static str> {
-    let Some(peer) = status.peers.iter().find(|it| it.node == node && it.connected) else {
-        return Some("is not connected");
-    };
-    if peer.leaving {
-        return Some("is stopping");
-    }
-    let Some(figures) = figures else { return Some("does not answer") };
-    let has = |kind: ProblemKind| {
-        figures.problems.iter().any(|it| it.node == Some(node.0) && it.kind == kind.name())
-    };
-    if has(ProblemKind::DiskHung) {
-        return Some("has a disk that hangs");
-    }
-    if has(ProblemKind::DiskFull) {
-        return Some("has a full disk");
-    }
-    if figures.quiet.contains(&shard.0) {
-        return Some("has just started, and does not vote yet");
-    }
-    let is_caught_up = match &figures.caught_up {
-        Some(shards) => shards.contains(&shard.0),
-        None => figures.is_ready,
-    };
-    (!is_caught_up).then_some("has not caught up")
-}
-
-/// Removes nodes from `nodes` until the remaining ones all reach each other. Connections may be missing after
-/// an address change. The node that lacks the most connections is removed first. Returns each removed node with
-/// the reason.
-fn take_unconnected(
-    nodes: &mut Vec<NodeId>,
-    figures: &BTreeMap<NodeId, Figures>,
-) -> Vec<(NodeId, String)> {
-    let lacks = |from: &NodeId, to: &NodeId| figures[from].unreached.contains(&to.0);
-    let mut taken = Vec::new();
-    loop {
-        let lacked_by = |node: &NodeId| {
-            let lacked = nodes.iter().filter(|other| lacks(node, other) || lacks(other, node));
-            (*node, Vec::from_iter(lacked.copied()))
-        };
-        let worst = nodes.iter().map(lacked_by).max_by_key(|(_, lacked)| lacked.len());
-        let Some((node, lacked)) = worst.filter(|(_, lacked)| !lacked.is_empty()) else {
-            return taken;
-        };
-        nodes.retain(|it| *it != node);
-        taken.push((node, format!("does not reach {}", named("node", lacked))));
-    }
+    assess(&reports_of(status, figures)).stop_obstacle
 }
 
 #[cfg(test)]
 mod tests {
     use base::Format;
-    use port_common::metrics::figures::ProblemFigures;
+    use shard_api::problem::ProblemKind;
     use shard_api::{PeerStatus, ShardPlacement};
 
     use super::*;
@@ -189,7 +104,7 @@ mod tests {
             (
                 |_, figures| {
                     let full = ProblemKind::DiskFull.at(NodeId(2), "", "");
-                    figures.problems.push(ProblemFigures::of(&full));
+                    figures.problems.push(full.for_peer(Format::NEWEST));
                 },
                 "has a full disk",
             ),

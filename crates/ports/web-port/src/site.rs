@@ -11,10 +11,9 @@ use port_common::access::caller::Caller;
 use port_common::access::{Access, CURRENT_WITHIN};
 use port_common::backend::Backend;
 use port_common::failure::{CallFailure, Code};
-use port_common::metrics::figures::ProblemFigures;
 use port_common::permit::Permit;
 use port_common::rights::Operation;
-use shard_api::problem::Diagnosis;
+use shard_api::problem::{Diagnosis, Problem, ProblemRecord};
 use shard_api::{ClientMemory, Management, NodeStatus, Shards};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
@@ -188,15 +187,8 @@ impl Client {
     }
 
     /// Problems as this user may see them.
-    pub(super) fn shown(
-        &self,
-        problems: impl IntoIterator<Item = ProblemFigures>,
-    ) -> Vec<ProblemFigures> {
-        let shown = |it: ProblemFigures| ProblemFigures {
-            cause: self.caller.cause_shown(&it.kind, &it.cause),
-            ..it
-        };
-        problems.into_iter().map(shown).collect()
+    pub(super) fn shown(&self, problems: &[Problem]) -> Vec<ProblemRecord> {
+        problems.iter().map(|it| self.caller.shown(it)).collect()
     }
 
     pub(super) fn may_use(&self, operation: Operation, key: &[u8]) -> bool {

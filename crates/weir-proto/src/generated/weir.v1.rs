@@ -133,6 +133,9 @@ pub struct PeerDiagnosis {
     /// As `problems` of its Diagnose.
     #[prost(message, repeated, tag = "4")]
     pub problems: ::prost::alloc::vec::Vec<Problem>,
+    /// As `resources` of its Diagnose.
+    #[prost(message, optional, tag = "5")]
+    pub resources: ::core::option::Option<NodeResources>,
 }
 /// A node that has every shard and no vote.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -166,6 +169,25 @@ pub struct Diagnosis {
     /// The nodes that have a zone.
     #[prost(message, repeated, tag = "5")]
     pub zones: ::prost::alloc::vec::Vec<NodeZone>,
+    /// This node's disk space and memory.
+    #[prost(message, optional, tag = "6")]
+    pub resources: ::core::option::Option<NodeResources>,
+}
+/// How much disk space and memory a node has left.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeResources {
+    /// The free space of its fullest volume.
+    #[prost(uint64, tag = "1")]
+    pub disk_free_bytes: u64,
+    /// The size of that volume; 0 if it is unknown.
+    #[prost(uint64, tag = "2")]
+    pub disk_size_bytes: u64,
+    /// The memory that its shards hold.
+    #[prost(uint64, tag = "3")]
+    pub state_memory_bytes: u64,
+    /// The most that they may hold; 0 if it is unknown.
+    #[prost(uint64, tag = "4")]
+    pub state_memory_limit_bytes: u64,
 }
 /// The zone of one node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,6 +1,7 @@
 //! `weir status`: shows the nodes, the shards and the problems. Each node reports its own replicas.
 
 mod problems;
+mod resources;
 pub(super) mod survey;
 pub(super) mod surveyor;
 
@@ -10,10 +11,11 @@ use std::time::Duration;
 use base::{NodeId, ShardId};
 use bytesize::ByteSize;
 use serde::{Serialize, Serializer};
-use shard_api::problem::{ProblemKind, agreed_clock_ms, lag_text};
+use shard_api::assessment::{Assessment, assess};
+use shard_api::problem::{ProblemKind, ProblemRecord, agreed_clock_ms, lag_text};
 use weir_client::{Node, Shard, ShardCopy, Split};
 
-use self::problems::ProblemView;
+use self::resources::ResourcesView;
 use self::survey::{Silence, Survey, copy_note, shard_id, state_of};
 use self::surveyor::Surveyor;
 use super::cluster::Choice;
@@ -80,7 +82,7 @@ fn problems_text(count: usize) -> String {
 struct View {
     cluster: String,
     ready: bool,
-    problems: Vec<ProblemView>,
+    problems: Vec<ProblemRecord>,
     nodes: Vec<NodeView>,
     shards: Vec<ShardView>,
     /// The id of the next node to join.
@@ -130,6 +132,8 @@ struct NodeView {
     waits_for: Option<String>,
     /// `None` if the node did not answer, or is of a version without an archive.
     archive: Option<ArchiveView>,
+    /// `None` if the node did not answer, or is of a version that doesn't say.
+    resources: Option<ResourcesView>,
 }
 
 #[derive(Debug, Serialize)]
@@ -214,14 +218,15 @@ impl View {
         let first = &survey.first;
         let answers = survey.answers();
         let shards = shard_views(survey);
-        let problems = problems::of(survey, &shards);
-        let clocks = problems::clocks(survey);
+        let reports = problems::reports_of(survey, &shards);
+        let Assessment { problems, ready, .. } = assess(&reports);
+        let clocks = reports.clock_offsets_ms;
         let agreed_ms = agreed_clock_ms(&clocks);
         let view = |node: &Node| {
             let answer = answers.get(&node.id);
             let relayed = survey.relayed.get(&node.id);
-            let own = || problems.iter().filter(|it| it.node == Some(node.id));
-            let is_disk_full = own().any(|it| it.is(ProblemKind::DiskFull));
+            let own = || problems.iter().filter(|it| it.node == Some(NodeId(node.id)));
+            let is_disk_full = own().any(|it| it.kind == ProblemKind::DiskFull);
             let clock = clocks.iter().find(|(id, _)| *id == NodeId(node.id));
             NodeView {
                 id: node.id,
@@ -235,7 +240,7 @@ impl View {
                 refuses_password: survey.silent.get(&node.id) == Some(&Silence::Password),
                 membership: state_of(first, node.id).unwrap_or("active").to_owned(),
                 standby_lag_seconds: survey.lag_of(node.id).map(|lag| lag.as_secs_f64()),
-                ready: survey.is_ready(node.id) && !is_disk_full,
+                ready: ready.contains(&NodeId(node.id)),
                 is_disk_full,
                 problems: own().count(),
                 leads: shards.iter().filter(|shard| shard.leader == Some(node.id)).count(),
@@ -244,6 +249,11 @@ impl View {
                 clock_error_ms: clock.zip(agreed_ms).map(|((_, ms), agreed)| ms - agreed),
                 waits_for: answer.and_then(|answer| answer.waits_for.clone()),
                 archive: ArchiveView::of(survey, node.id),
+                resources: survey
+                    .diagnoses
+                    .get(&node.id)
+                    .and_then(|it| it.resources)
+                    .map(ResourcesView::of),
             }
         };
         let nodes: Vec<NodeView> = first.nodes.iter().map(view).collect();
@@ -251,7 +261,7 @@ impl View {
         Self {
             cluster: first.cluster_id.clone(),
             ready: !nodes.is_empty() && nodes.iter().all(|node| node.ready),
-            problems,
+            problems: problems.iter().map(|it| it.for_reader(|_| true)).collect(),
             nodes,
             shards,
             node_id_next: first.node_id_next,
@@ -286,7 +296,10 @@ impl View {
         // Last, so that the table of many shards does not push them out of sight.
         if !self.problems.is_empty() {
             out::print("\nproblems:");
-            self.problems.iter().for_each(|problem| out::print(problem.lines()));
+            for ProblemRecord { node, cause, next_step, .. } in &self.problems {
+                let subject = node.map_or("cluster".to_owned(), |node| format!("node {node}"));
+                out::print(format!("  {subject}: {cause}\n    next: {next_step}"));
+            }
         }
         for shard in self.shards.iter().filter(|shard| shard.differ) {
             out::error(&format!(
@@ -298,7 +311,7 @@ impl View {
 }
 
 impl View {
-    /// The last column is there only if a node has a zone.
+    /// The column of zones is there only if a node has one.
     fn nodes_table(&self) -> String {
         let mut head = vec!["node", "resp", "grpc", "peer", "state", "leads", "clock", "version"];
         let mut rows: Vec<Vec<String>> = self.nodes.iter().map(NodeView::row).collect();
@@ -307,6 +320,10 @@ impl View {
             for (row, node) in rows.iter_mut().zip(&self.nodes) {
                 row.push(node.zone.as_deref().unwrap_or("-").to_owned());
             }
+        }
+        head.extend(["disk free", "memory"]);
+        for (row, node) in rows.iter_mut().zip(&self.nodes) {
+            row.extend(node.resources.unwrap_or_default().cells());
         }
         out::table(&head, &rows)
     }

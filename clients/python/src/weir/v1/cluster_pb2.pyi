@@ -74,16 +74,18 @@ class DiagnosePeersResponse(_message.Message):
     def __init__(self, peers: _Optional[_Iterable[_Union[PeerDiagnosis, _Mapping]]] = ...) -> None: ...
 
 class PeerDiagnosis(_message.Message):
-    __slots__ = ("node_id", "ready", "version", "problems")
+    __slots__ = ("node_id", "ready", "version", "problems", "resources")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     READY_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    RESOURCES_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     ready: bool
     version: str
     problems: _containers.RepeatedCompositeFieldContainer[Problem]
-    def __init__(self, node_id: _Optional[int] = ..., ready: bool = ..., version: _Optional[str] = ..., problems: _Optional[_Iterable[_Union[Problem, _Mapping]]] = ...) -> None: ...
+    resources: NodeResources
+    def __init__(self, node_id: _Optional[int] = ..., ready: bool = ..., version: _Optional[str] = ..., problems: _Optional[_Iterable[_Union[Problem, _Mapping]]] = ..., resources: _Optional[_Union[NodeResources, _Mapping]] = ...) -> None: ...
 
 class Standby(_message.Message):
     __slots__ = ("node_id", "lag_ms")
@@ -98,18 +100,32 @@ class DiagnoseRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class Diagnosis(_message.Message):
-    __slots__ = ("node_id", "problems", "copies", "archive", "zones")
+    __slots__ = ("node_id", "problems", "copies", "archive", "zones", "resources")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     COPIES_FIELD_NUMBER: _ClassVar[int]
     ARCHIVE_FIELD_NUMBER: _ClassVar[int]
     ZONES_FIELD_NUMBER: _ClassVar[int]
+    RESOURCES_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     problems: _containers.RepeatedCompositeFieldContainer[Problem]
     copies: _containers.RepeatedCompositeFieldContainer[ShardCopy]
     archive: ArchiveStatus
     zones: _containers.RepeatedCompositeFieldContainer[NodeZone]
-    def __init__(self, node_id: _Optional[int] = ..., problems: _Optional[_Iterable[_Union[Problem, _Mapping]]] = ..., copies: _Optional[_Iterable[_Union[ShardCopy, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., zones: _Optional[_Iterable[_Union[NodeZone, _Mapping]]] = ...) -> None: ...
+    resources: NodeResources
+    def __init__(self, node_id: _Optional[int] = ..., problems: _Optional[_Iterable[_Union[Problem, _Mapping]]] = ..., copies: _Optional[_Iterable[_Union[ShardCopy, _Mapping]]] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., zones: _Optional[_Iterable[_Union[NodeZone, _Mapping]]] = ..., resources: _Optional[_Union[NodeResources, _Mapping]] = ...) -> None: ...
+
+class NodeResources(_message.Message):
+    __slots__ = ("disk_free_bytes", "disk_size_bytes", "state_memory_bytes", "state_memory_limit_bytes")
+    DISK_FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    DISK_SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    STATE_MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
+    STATE_MEMORY_LIMIT_BYTES_FIELD_NUMBER: _ClassVar[int]
+    disk_free_bytes: int
+    disk_size_bytes: int
+    state_memory_bytes: int
+    state_memory_limit_bytes: int
+    def __init__(self, disk_free_bytes: _Optional[int] = ..., disk_size_bytes: _Optional[int] = ..., state_memory_bytes: _Optional[int] = ..., state_memory_limit_bytes: _Optional[int] = ...) -> None: ...
 
 class NodeZone(_message.Message):
     __slots__ = ("node_id", "zone")

@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use replication::peers::clock::LeaderClock;
 use replication::peers::memory::MemoryGauge;
 use shard_api::board::ProblemBoard;
-use shard_api::key_problems::of_obstacles;
 use shard_api::problem::{Diagnosis, Problem, ProblemKind, is_loopback, named};
+use shard_api::problem::{Resources, of_obstacles};
 use shard_api::{ClientMemory, NodeStatus, PeerStatus, ShardPlacement, problem};
 use streams::command::Stamp;
 use streams::controls::{Obstacle, ObstacleKind};
@@ -109,7 +109,7 @@ impl Diagnoser {
         }
         problems.extend(sickness::problems(&status.health));
         problems.extend(self.transfers.problems());
-        problems.extend(clocks(status));
+        problems.extend(problem::of_clocks(&status.clock_offsets_ms()));
         problems.extend(self.clock.awaited_jump().map(problem::of_clock_jump));
         problems.extend(problem::of_shard_clocks(&status.shards));
         let unrepaired = self.keeper.unrepaired.all();
@@ -127,7 +127,7 @@ impl Diagnoser {
         if let Some(shards) = self.groups.shards() {
             let placements = status.all_shards();
             problems.extend(few_replicas(status, &placements));
-            problems.extend(leaderless(&placements));
+            problems.extend(problem::of_leaderless(&placements));
             problems.extend(self.refused_appends(&placements));
             problems.extend(self.damage(shards, &meta));
             problems.extend(status.peers.iter().filter_map(|peer| self.stuck_join(peer)));
@@ -151,7 +151,19 @@ impl Diagnoser {
             obstacles,
             copies,
             archive: status.archive,
+            resources: self.resources(),
             zones: zones::of_nodes(&meta),
+        }
+    }
+
+    fn resources(&self) -> Resources {
+        let (disk_free_bytes, disk_size_bytes) = self.gauge.fullest_volume();
+        let memory = self.memory.of(self.me);
+        Resources {
+            disk_free_bytes,
+            disk_size_bytes,
+            state_memory_bytes: memory.map_or(0, |it| it.held_bytes),
+            state_memory_limit_bytes: memory.map_or(0, |it| it.limit_bytes),
         }
     }
 
@@ -388,21 +400,8 @@ fn archive_backlog(status: &NodeStatus) -> Option<Problem> {
     Some(ProblemKind::DiskShort.at(status.node, cause, FREE_SPACE))
 }
 
-fn clocks(status: &NodeStatus) -> Vec<Problem> {
-    let connected = status.peers.iter().filter(|peer| peer.connected);
-    let offsets: Vec<_> = connected.filter_map(|it| Some((it.node, it.clock_offset_ms?))).collect();
-    problem::of_clocks(&offsets)
-}
-
 fn few_replicas(status: &NodeStatus, placements: &[ShardPlacement]) -> Vec<Problem> {
-    let settled = placements.iter().filter(|it| !it.shard.is_meta() && it.moving_to.is_none());
-    let voters: Vec<_> = settled.map(|it| (it.shard, it.voters.clone())).collect();
+    let voters = problem::settled_voters(placements);
     let nodes = status.peers.iter().filter(|peer| peer.state.stays() || peer.state.is_new());
     problem::of_replicas(status.replicas, nodes.filter(|peer| !peer.is_standby).count(), &voters)
-}
-
-fn leaderless(placements: &[ShardPlacement]) -> Option<Problem> {
-    let leaderless = placements.iter().filter(|it| it.leader.is_none());
-    let shards: Vec<ShardId> = leaderless.map(|it| it.shard).collect();
-    problem::of_leaderless(&shards)
 }

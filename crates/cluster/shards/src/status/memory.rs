@@ -2,7 +2,7 @@
 
 use base::{Feature, NodeId};
 use bytesize::ByteSize;
-use shard_api::key_problems::name_shown;
+use shard_api::problem::Cause;
 use shard_api::problem::{Problem, ProblemKind};
 use shard_api::{NodeStatus, PeerStatus};
 use streams::memory::{LargeKey, MemoryKind, MemoryLevel, NodeMemory};
@@ -37,12 +37,12 @@ pub(super) fn of_node(
     let main_kind =
         if peer.node == status.node { survey.footprint.main_kind() } else { memory.main_kind };
     let cause = format!(
-        "its shards hold {} % of their {} MiB of memory, most of it for {}: {effect}{}",
+        "its shards hold {} % of their {} MiB of memory, most of it for {}: {effect}",
         memory.percent(),
         memory.limit_bytes >> 20,
         main_kind.phrase(),
-        largest_keys(status.node, &survey.largest_keys)
     );
+    let cause = Cause::from(cause) + largest_keys(status.node, &survey.largest_keys);
     let kind =
         if level >= MemoryLevel::Short { ProblemKind::MemoryFull } else { ProblemKind::MemoryLow };
     kind.at(peer.node, cause, way_out(main_kind))
@@ -68,22 +68,14 @@ fn way_out(main_kind: MemoryKind) -> String {
     format!("{remedy}, or give the node more memory: see \"Free memory\" in recovery.md")
 }
 
-fn largest_keys(node: NodeId, keys: &[LargeKey]) -> String {
-    if keys.is_empty() {
-        return String::new();
-    }
+fn largest_keys(node: NodeId, keys: &[LargeKey]) -> Cause {
     let describe = |it: &LargeKey| {
-        format!(
-            "'{}' ({}, mostly {})",
-            name_shown(&it.key),
-            ByteSize(it.bytes as u64),
-            it.kind.phrase()
-        )
+        Cause::key(&it.key)
+            + format!(" ({}, mostly {})", ByteSize(it.bytes as u64), it.kind.phrase())
     };
-    format!(
-        ". The largest keys at node {node}: {}",
-        Vec::from_iter(keys.iter().map(describe)).join(", ")
-    )
+    let list = Cause::joined(keys.iter().map(describe), ", ");
+    list.map(|list| Cause::from(format!(". The largest keys at node {node}: ")) + list)
+        .unwrap_or_default()
 }
 
 /// Reports the streams that forget request ids sooner than their users may expect. Covers only the shards that
@@ -96,11 +88,10 @@ pub(super) fn of_dropped_ids(status: &NodeStatus) -> impl Iterator<Item = Proble
     };
     let led = status.shards.iter().filter(|it| it.leader == Some(status.node));
     led.flat_map(|it| &it.early_drops).filter(|it| !it.is_expected).map(move |drop| {
-        let cause = format!(
-            "the stream '{}' has room for the request ids of only {} s: a later retry is stored twice",
-            name_shown(&drop.key),
-            drop.age_ms / 1000
-        );
+        let cause = Cause::from("the stream ")
+            + Cause::key(&drop.key)
+            + format!(" has room for the request ids of only {} s", drop.age_ms / 1000)
+            + ": a later retry is stored twice";
         ProblemKind::RequestIdsDropped.at(None, cause, next_step)
     })
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use base::{NodeId, ShardId};
 use journal::guard::STORE_DIR;
 use shard_api::ArchiveStatus;
-use shard_api::problem::{Problem, ProblemKind, named};
+use shard_api::problem::{Cause, Problem, ProblemKind, named};
 
 use crate::disk::gauge::DiskGauge;
 use crate::local::storage::Storage;
@@ -53,12 +53,16 @@ pub(super) fn archive_damage(
         cause = format!("{cause}, and {} more files", damage.len() - 1);
     }
     let mut entries = unrepaired.values().flat_map(|it| &it.entries);
-    let named: Vec<_> = entries.by_ref().take(RANGES_NAMED_MAX).map(ToString::to_string).collect();
-    if !named.is_empty() {
-        cause = format!("{cause}. They have {}", named.join("; "));
+    let mut cause = Cause::from(cause);
+    let named = entries
+        .by_ref()
+        .take(RANGES_NAMED_MAX)
+        .map(|it| Cause::subject(Some(&it.key), it.to_string()));
+    if let Some(named) = Cause::joined(named, "; ") {
+        cause = cause + ". They have " + named;
     }
     if let more @ 1.. = entries.map(|it| it.count).sum::<u64>() {
-        cause = format!("{cause}; and {more} more entries");
+        cause = cause + format!("; and {more} more entries");
     }
     Some(ProblemKind::ArchiveDamage.at(node, cause, REPAIR_OR_WRITE_OFF))
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use acl::{Command, DEFAULT, Object, Permission, Request};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use shard_api::key_problems::cause_for;
+use shard_api::problem::{Problem, ProblemRecord};
 
 use super::audit;
 use super::denials::FAILED_LOGIN;
@@ -126,14 +126,13 @@ impl Caller {
         self.login.user.allows(object)
     }
 
-    /// The cause of a problem of this kind, without the names of keys that the user may not use.
-    pub fn cause_shown(&self, kind: &str, cause: &str) -> String {
-        cause_for(kind, cause, |key| {
-            self.sees(
-                key.map_or(Object::AllKeys(Permission::ANY), |key| {
-                    Object::Key(key, Permission::ANY)
-                }),
-            )
+    /// A problem without the names of keys that the user may not use.
+    pub fn shown(&self, problem: &Problem) -> ProblemRecord {
+        problem.for_reader(|key| {
+            self.sees(match key {
+                Some(key) => Object::Key(key, Permission::ANY),
+                None => Object::AllKeys(Permission::ANY),
+            })
         })
     }
 

@@ -2,15 +2,18 @@
 //! doesn't know, and takes 0 for what is missing.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use base::{Feature, NodeId, ShardId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use shard_api::PeerStatus;
 use shard_api::ShardStatus;
+use shard_api::assessment::{Contact, Member, Report, Reports, Role};
 use shard_api::health::LinkFault;
-use shard_api::problem::Problem;
+use shard_api::problem::{Problem, ProblemRecord};
+use shard_api::{NodeStatus, PeerStatus};
 
 use super::busiest::{Busiest, NAME_BYTES_MAX};
 use super::facts::{Facts, resident_bytes};
@@ -38,6 +41,9 @@ pub struct Figures {
     pub store_bytes: u64,
     pub archive_bytes: u64,
     pub resident_bytes: u64,
+    /// What the shards hold and may hold; `None` before format 16.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state_memory_bytes: Option<(u64, u64)>,
     /// When the certificate expires, in seconds since 1970; 0 without certificates.
     pub certificate_expiry_s: u64,
     /// The number of appends through this node since its start. `append_latency` counts appends by
@@ -49,7 +55,7 @@ pub struct Figures {
     /// The figures of the shards that the node leads.
     pub shards: Vec<ShardFigures>,
     pub groups: Vec<GroupFigures>,
-    pub problems: Vec<ProblemFigures>,
+    pub problems: Vec<ProblemRecord>,
     /// The shards that the node is copying, with the bytes so far and the bytes a second.
     pub copies: Vec<(u16, u64, u64)>,
 }
@@ -78,15 +84,6 @@ pub struct GroupFigures {
     pub dead_letter_key: Vec<u8>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct ProblemFigures {
-    pub kind: String,
-    pub node: Option<u64>,
-    pub cause: String,
-    pub next_step: String,
-}
-
 impl Figures {
     /// Collects this node's figures. `now` is a time of the monotonic clock.
     pub fn of(facts: &Facts, groups: &Groups, busiest: &Busiest, now: Duration) -> Self {
@@ -109,14 +106,33 @@ impl Figures {
             store_bytes: disk.store_bytes,
             archive_bytes: status.archive.bytes_on_disk,
             resident_bytes: resident_bytes(),
+            state_memory_bytes: status.format.has(Feature::TypedFigures).then_some((
+                diagnosis.resources.state_memory_bytes,
+                diagnosis.resources.state_memory_limit_bytes,
+            )),
             certificate_expiry_s: CERTIFICATE_EXPIRY.load(Ordering::Relaxed),
             appends: APPENDS.load(Ordering::Relaxed),
             append_latency: APPEND_LATENCY.read().0.into(),
             busiest: busiest.rates(now).into_iter().map(|(key, rate)| (key.into(), rate)).collect(),
             shards: facts.led().map(ShardFigures::of).collect(),
             groups: notable(groups),
-            problems: diagnosis.problems.iter().map(ProblemFigures::of).collect(),
+            problems: diagnosis.problems.iter().map(|it| it.for_peer(status.format)).collect(),
             copies: copies.map(|it| (it.shard.0, it.bytes, it.bytes_per_second)).collect(),
+        }
+    }
+
+    fn report(&self) -> Report {
+        let problems = Vec::from_iter(self.problems.iter().cloned().map(Problem::from));
+        let shards = |numbers: &Vec<u16>| numbers.iter().copied().map(ShardId).collect();
+        Report {
+            is_ready: self.is_ready,
+            has_majority: self.is_ready,
+            waits_for: None,
+            unconnected: problems.iter().filter_map(Problem::unconnected_node).collect(),
+            unreached: self.unreached.iter().copied().map(NodeId).collect(),
+            caught_up: self.caught_up.as_ref().map(shards),
+            quiet: shards(&self.quiet),
+            problems,
         }
     }
 
@@ -126,6 +142,36 @@ impl Figures {
 
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes).ok()
+    }
+}
+
+/// The reports that a node has: its own status, and the figures of those that have answered it.
+pub fn reports_of(status: &NodeStatus, figures: &BTreeMap<NodeId, Figures>) -> Reports {
+    let member = |peer: &PeerStatus| {
+        let contact = match (peer.connected, peer.leaving) {
+            (false, _) => Contact::Disconnected,
+            (true, true) => Contact::Stopping,
+            (true, false) => Contact::Connected,
+        };
+        (peer.node, Member { role: Role::named(peer.state_name()), contact })
+    };
+    let mut by_node = BTreeMap::from_iter(figures.iter().map(|(node, it)| (*node, it.report())));
+    let own = by_node.entry(status.node).or_default();
+    own.is_ready = status.ready;
+    own.waits_for = status.waits_for();
+    own.has_majority = own.waits_for.is_none();
+    let is_silent =
+        |it: &&Problem| it.unconnected_node().is_some_and(|node| !figures.contains_key(&node));
+    Reports {
+        first: status.node,
+        members: status.peers.iter().map(member).collect(),
+        shards: status.all_shards(),
+        differing: Vec::new(),
+        wanted_replicas: status.replicas,
+        is_fenced: status.is_fenced(),
+        clock_offsets_ms: status.clock_offsets_ms(),
+        findings: own.problems.iter().filter(is_silent).cloned().collect(),
+        by_node,
     }
 }
 
@@ -162,13 +208,6 @@ impl GroupFigures {
     /// Entries that the group has yet to read or to acknowledge.
     pub fn unhandled(&self) -> u64 {
         self.lag.saturating_add(self.pending)
-    }
-}
-
-impl ProblemFigures {
-    pub fn of(problem: &Problem) -> Self {
-        let Problem { kind, node, cause, next_step } = problem.clone();
-        Self { kind: kind.name().to_owned(), node: node.map(|it| it.0), cause, next_step }
     }
 }
 

@@ -46,8 +46,8 @@ pub(super) fn sick_links(facts: &Facts) -> Series {
 /// The number of the node's current problems of each kind. Kinds without a problem are listed with 0, so
 /// that a Prometheus query always has a result.
 pub(super) fn problems(facts: &Facts) -> Series {
-    let count = |kind| facts.diagnosis.problems.iter().filter(|it| it.kind == kind).count();
-    ProblemKind::ALL.map(|kind| (kind.name().to_owned(), count(kind) as i128)).into()
+    let count = |kind| facts.diagnosis.problems.iter().filter(|it| &it.kind == kind).count();
+    ProblemKind::ALL.iter().map(|kind| (kind.name().to_owned(), count(kind) as i128)).collect()
 }
 
 pub(super) fn unsupported(facts: &Facts) -> Series {

@@ -202,6 +202,9 @@ async fn refusals_that_redis_would_not_make_are_problems_but_probes_and_typos_ar
     ] {
         client.call(request).await;
         let problems = unsupported.problems(NodeId(1));
-        assert!(problems.iter().any(|it| it.cause.contains(what)), "{request}: {problems:?}");
+        assert!(
+            problems.iter().any(|it| it.cause.to_string().contains(what)),
+            "{request}: {problems:?}"
+        );
     }
 }

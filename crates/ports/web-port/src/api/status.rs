@@ -3,7 +3,6 @@
 use axum::http::StatusCode;
 use axum::response::Response;
 use base::NodeId;
-use port_common::metrics::figures::ProblemFigures;
 use serde_json::{Value, json};
 use shard_api::{PeerStatus, ShardPlacement};
 
@@ -21,7 +20,7 @@ pub(super) async fn show(site: &Site, client: &Client) -> Response {
         "ready": status.ready,
         "nodes": Vec::from_iter(status.peers.iter().map(node)),
         "shards": Vec::from_iter(shards.map(shard)),
-        "problems": client.shown(diagnosis.problems.iter().map(ProblemFigures::of)),
+        "problems": client.shown(&diagnosis.problems),
     });
     response::json(StatusCode::OK, shown.to_string())
 }

@@ -30,9 +30,9 @@ async fn diagnosis_of(client: &Client, node: &Node) -> Option<Diagnosis> {
 
 fn notes(diagnosis: &Diagnosis) -> Vec<String> {
     let id = diagnosis.node_id;
-    let kinds = [ProblemKind::JoinStuck, ProblemKind::MoveStuck].map(ProblemKind::name);
+    let kinds = [ProblemKind::JoinStuck, ProblemKind::MoveStuck];
     let own = diagnosis.problems.iter().filter(|it| it.node_id == Some(id));
-    let stuck = own.filter(|it| kinds.contains(&it.kind.as_str()));
+    let stuck = own.filter(|it| kinds.contains(&ProblemKind::named(&it.kind)));
     let stuck = stuck.map(|it| format!("node {id}: {}; {}", it.cause, it.next_step));
     diagnosis.copies.iter().map(|copy| copy_note(id, copy)).chain(stuck).collect()
 }

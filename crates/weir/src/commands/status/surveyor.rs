@@ -92,9 +92,10 @@ impl<'a> Surveyor<'a> {
         survey.diagnoses.extend(diagnoses.into_iter().flatten().map(|it| (it.node_id, it)));
         for (&node_id, peer) in &survey.relayed {
             let problems = peer.problems.clone();
-            survey
-                .diagnoses
-                .insert(node_id, Diagnosis { node_id, problems, ..Diagnosis::default() });
+            survey.diagnoses.insert(
+                node_id,
+                Diagnosis { node_id, problems, resources: peer.resources, ..Diagnosis::default() },
+            );
         }
     }
 

@@ -32,7 +32,7 @@ pub(super) fn inject(cluster: &mut Cluster, healthy: &[NodeId]) -> Expected {
     for node in cluster.all().into_iter().filter(|it| !healthy.contains(it)) {
         let kind = break_node(cluster, node);
         if let Some(kind) = kind.filter(|_| cluster.entropy.below(2) == 0) {
-            expected.problems.extend(healthy.iter().map(|it| (*it, kind, node)));
+            expected.problems.extend(healthy.iter().map(|it| (*it, kind.clone(), node)));
             expected.unfit.push(node);
             continue;
         }

@@ -107,9 +107,9 @@ impl Cluster {
         }
         let is_stuck = |cluster: &Self, id| {
             let problems = cluster.node(id).diagnosis().problems;
-            problems
-                .iter()
-                .any(|it| it.kind == ProblemKind::Damage && it.cause.contains("lost block"))
+            problems.iter().any(|it| {
+                it.kind == ProblemKind::Damage && it.cause.to_string().contains("lost block")
+            })
         };
         let deadline = Instant::now() + WITHIN;
         while self.up().into_iter().filter(|id| is_stuck(self, *id)).count() < 2 {
@@ -135,7 +135,7 @@ fn a_write_that_needs_a_lost_block_is_refused_and_the_shard_goes_on() {
         let node = cluster.node(NodeId(1));
         let names_stream = |cluster: &Cluster| {
             let problems = cluster.node(NodeId(1)).diagnosis().problems;
-            problems.iter().any(|it| it.cause.contains("entries of the stream \"key-"))
+            problems.iter().any(|it| it.cause.to_string().contains("entries of the stream \"key-"))
         };
         cluster.until("named", WITHIN, names_stream).await;
         let removed =

@@ -25,7 +25,7 @@ impl Cluster {
 
     fn zone_problems(&self) -> Vec<String> {
         let problems = self.node(self.up()[0]).diagnosis().problems.into_iter();
-        problems.filter(|it| it.kind.name() == "zone").map(|it| it.cause).collect()
+        problems.filter(|it| it.kind.name() == "zone").map(|it| it.cause.to_string()).collect()
     }
 
     /// Cuts the power of each zone in turn. Every shard must accept writes meanwhile, and the meta

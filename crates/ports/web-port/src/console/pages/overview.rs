@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 
 use base::Feature;
 use maud::{Markup, html};
-use port_common::metrics::figures::{GroupFigures, ProblemFigures};
+use port_common::metrics::figures::{GroupFigures, reports_of};
 use port_common::rights::Operation;
 use shard_api::NodeStatus;
-use shard_api::problem::Diagnosis;
+use shard_api::assessment::assess;
+use shard_api::problem::ProblemRecord;
 
 use crate::console::history::{Aged, Nodes, Rates};
 use crate::console::view::chart::chart;
@@ -35,10 +36,11 @@ const GROUP_COLUMNS: [Column; 5] = [
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Page {
     let (survey, sample) = tokio::join!(visit.site.survey(), visit.history.sample(visit.site));
-    let (status, diagnosis) = survey;
+    let (status, _) = survey;
     let (nodes, rates) = sample;
+    let problems = visit.client.shown(&assess(&reports_of(&status, &nodes)).problems);
     let body = html! {
-        (health(&status, &visit.client.shown(problems(&diagnosis, &nodes))))
+        (health(&status, &problems, dead_letters_count(visit, &nodes)))
         (lacking_figures(&status, &nodes))
         @if visit.client.may(Operation::Monitor, []) { (charts(&rates)) }
         div.columns #lists {
@@ -49,22 +51,19 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Page {
     Page::new(View::Overview, "Overview", body).live(true)
 }
 
-/// The problems that this node has diagnosed, plus any further problems that other nodes report about
-/// themselves.
-fn problems(diagnosis: &Diagnosis, nodes: &Nodes) -> Vec<ProblemFigures> {
-    let seen: Vec<_> = diagnosis.problems.iter().map(ProblemFigures::of).collect();
-    let is_seen = |problem: &ProblemFigures| {
-        seen.iter().any(|it| it.kind == problem.kind && it.node == problem.node)
-    };
-    let mut all = seen.clone();
-    for (node, figures) in nodes.iter().filter(|(node, _)| **node != diagnosis.node) {
-        let own = figures.problems.iter().filter(|it| it.node == Some(node.0));
-        all.extend(own.filter(|it| !is_seen(it)).cloned());
-    }
-    all
+/// The dead letters of the groups that the user may see. Groups may share a dead-letter stream.
+fn dead_letters_count(visit: &Visit<'_>, nodes: &Nodes) -> u64 {
+    let by_stream =
+        visible_groups(visit, nodes).into_iter().map(|it| (&it.dead_letter_key, it.dead_letters));
+    BTreeMap::from_iter(by_stream).into_values().sum()
 }
 
-fn health(status: &NodeStatus, problems: &[ProblemFigures]) -> Markup {
+fn visible_groups<'a>(visit: &Visit<'_>, nodes: &'a Nodes) -> Vec<&'a GroupFigures> {
+    let groups = nodes.values().flat_map(|it| &it.groups);
+    groups.filter(|it| visit.client.may_use(Operation::ListGroups, &it.key)).collect()
+}
+
+fn health(status: &NodeStatus, problems: &[ProblemRecord], dead_letters_count: u64) -> Markup {
     let nodes = units::counted(status.peers.len() as u64, "node", "nodes");
     let shards_count = status.map.as_ref().map_or(0, |map| map.len().into());
     let shards = units::counted(shards_count, "shard", "shards");
@@ -77,10 +76,14 @@ fn health(status: &NodeStatus, problems: &[ProblemFigures]) -> Markup {
         }
         @if !problems.is_empty() {
             (parts::problems(problems))
-        } @else if status.ready {
-            p.notice.good #problems { strong { "All is well. " } (nodes) ", " (shards) "." }
+        } @else if dead_letters_count > 0 {
+            p.notice #problems {
+                strong { "The cluster is well, but jobs have failed: " }
+                (units::counted(dead_letters_count, "dead letter", "dead letters")) ". "
+                (nodes) ", " (shards) "."
+            }
         } @else {
-            p.notice #problems { "This node is starting, catching up or stopping." }
+            p.notice.good #problems { strong { "All is well. " } (nodes) ", " (shards) "." }
         }
     }
 }
@@ -145,8 +148,7 @@ fn stream_row(key: &[u8], rate: u64, highest: u64) -> Markup {
 }
 
 fn lagging(visit: &Visit<'_>, status: &NodeStatus, nodes: &Nodes) -> Markup {
-    let mut groups: Vec<_> = nodes.values().flat_map(|it| &it.groups).collect();
-    groups.retain(|it| visit.client.may_use(Operation::ListGroups, &it.key));
+    let mut groups = visible_groups(visit, nodes);
     groups.sort_by_key(|it| Reverse(it.unhandled()));
     if groups.is_empty() {
         let command = format!("{} XGROUP CREATE orders billing 0 MKSTREAM", visit.redis_cli());

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use port_common::failure::{CallFailure, Outcome};
-use port_common::metrics::figures::ProblemFigures;
+use shard_api::problem::ProblemRecord;
 
 use super::link::Link;
 use super::names;
@@ -78,7 +78,7 @@ pub(crate) fn failure(failure: &CallFailure) -> Markup {
     }
 }
 
-pub(crate) fn problems(problems: &[ProblemFigures]) -> Markup {
+pub(crate) fn problems(problems: &[ProblemRecord]) -> Markup {
     html! {
         section.problems #problems aria-label="Problems" {
             @for it in problems { (problem(it)) }
@@ -86,7 +86,7 @@ pub(crate) fn problems(problems: &[ProblemFigures]) -> Markup {
     }
 }
 
-fn problem(problem: &ProblemFigures) -> Markup {
+fn problem(problem: &ProblemRecord) -> Markup {
     let subject = match problem.node {
         Some(node) => format!("Node {node}"),
         None => "Cluster".to_owned(),

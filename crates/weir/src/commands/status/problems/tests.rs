@@ -1,5 +1,7 @@
 //! Who is blamed, from the answers of three nodes.
 
+use shard_api::assessment::assess;
+use shard_api::problem::ProblemRecord;
 use weir_client::Diagnosis;
 
 use super::*;
@@ -35,8 +37,12 @@ fn report(survey: &mut Survey, by: u64, kind: ProblemKind, node: u64, cause: &st
     survey.diagnoses.entry(by).or_insert_with(empty).problems.push(problem);
 }
 
+fn problems(survey: &Survey) -> Vec<ProblemRecord> {
+    assess(&reports_of(survey, &[])).problems.iter().map(|it| it.for_reader(|_| true)).collect()
+}
+
 fn blamed(survey: &Survey) -> Vec<String> {
-    of(survey, &[]).iter().map(|it| format!("{} {}", it.kind, it.node.unwrap_or(0))).collect()
+    problems(survey).iter().map(|it| format!("{} {}", it.kind, it.node.unwrap_or(0))).collect()
 }
 
 #[test]
@@ -57,7 +63,7 @@ fn a_node_that_is_cut_off_gives_its_reason_and_accuses_nobody() {
         report(&mut survey, 3, ProblemKind::MoveStuck, node, "waits until it is reached");
     }
     assert_eq!(blamed(&survey), ["peer_certificate 3"]);
-    assert!(of(&survey, &[])[0].cause.ends_with("nodes 1, 2; fatal alert: UnknownCA"));
+    assert!(problems(&survey)[0].cause.ends_with("nodes 1, 2; fatal alert: UnknownCA"));
 }
 
 #[test]
@@ -68,7 +74,7 @@ fn a_problem_that_several_nodes_report_is_listed_once_in_the_words_of_its_node()
     }
     report(&mut survey, 3, ProblemKind::Certificate, 3, "one file");
     report(&mut survey, 3, ProblemKind::Certificate, 3, "another");
-    let causes: Vec<String> = of(&survey, &[]).into_iter().map(|it| it.cause).collect();
+    let causes: Vec<String> = problems(&survey).into_iter().map(|it| it.cause).collect();
     assert_eq!(causes, ["says 2", "one file", "another"]);
 }
 
