@@ -307,7 +307,7 @@ impl Gateway {
     }
 
     /// The sequence number at which sending stops for now.
-    fn sendable(&self) -> u64 {
+    fn sending_end(&self) -> u64 {
         let wanted = if self.is_paused() { self.never_sent } else { self.next() };
         wanted.min(self.lowest + NUMBERS_MAX)
     }
@@ -326,7 +326,7 @@ impl Gateway {
     fn send_pending(&mut self) {
         let Some(target) = self.setup.route.target() else { return };
         let here = self.setup.route.here().is_some();
-        while self.unsent < self.sendable() && (here || self.is_call_due()) {
+        while self.unsent < self.sending_end() && (here || self.is_call_due()) {
             self.send_run(target);
         }
         if self.reads.needs_call() && !self.is_paused() {
@@ -345,7 +345,7 @@ impl Gateway {
     fn send_run(&mut self, target: NodeId) {
         let first = self.unsent;
         let from = to_index(first - self.lowest);
-        let most = to_index(self.sendable() - first);
+        let most = to_index(self.sending_end() - first);
         let mut commands = Vec::with_capacity(most);
         let mut bytes = 0;
         let is_overdrawn = self.setup.memory.is_overdrawn();

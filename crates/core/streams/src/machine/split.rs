@@ -7,7 +7,7 @@ use crate::api::limits::SPLIT_KEPT_BYTES_MAX;
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::split::{SplitProgress, SplitStep};
 use crate::data::blocks::block::Blocks;
-use crate::shard::slots::{Departed, Ownership};
+use crate::shard::slots::{Departed, ShardSlots};
 use crate::shard::state::State;
 
 impl State {
@@ -39,7 +39,7 @@ impl State {
     }
 
     fn cut(&mut self, blocks: &dyn Blocks) -> Result<(), Fault> {
-        let Ownership { owned: Some(owned), departing: Some(departing), .. } = self.slots.clone()
+        let ShardSlots { owned: Some(owned), departing: Some(departing), .. } = self.slots.clone()
         else {
             return Ok(());
         };

@@ -19,7 +19,7 @@ use crate::data::part_key::PartKey;
 /// The slots that a shard owns, and the state of its last split. Before its first split a shard
 /// doesn't know its slots, and only its leader checks keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Ownership {
+pub(crate) struct ShardSlots {
     pub(crate) owned: Option<RangeInclusive<SlotId>>,
     /// The number of the shard's splits that have reached their cut, the step at which the keys
     /// depart.
@@ -32,7 +32,7 @@ pub(crate) struct Ownership {
     pub(crate) departing: Option<RangeInclusive<SlotId>>,
 }
 
-impl Ownership {
+impl ShardSlots {
     pub(crate) fn departs(&self, key: &[u8]) -> bool {
         self.departing.as_ref().is_some_and(|slots| slots.contains(&slot_of(key)))
     }
@@ -119,7 +119,7 @@ impl State {
         let state = self.departed.as_ref().filter(|_| self.can_fork())?.state.clone();
         let owned = self.slots.departing.clone();
         let split_number = self.slots.split_number;
-        let slots = Ownership { owned, split_number, ..Ownership::default() };
+        let slots = ShardSlots { owned, split_number, ..ShardSlots::default() };
         Some(Self { slots, ..state })
     }
 

@@ -25,7 +25,7 @@ use crate::shard::local::Local;
 use crate::shard::running::RunningCommand;
 
 use super::session::Sessions;
-use super::slots::{Departed, Ownership};
+use super::slots::{Departed, ShardSlots};
 
 /// The streams, groups and sessions of one shard.
 ///
@@ -49,7 +49,7 @@ pub struct State {
     pub(crate) rules: Rules,
     pub(crate) budgets: Budgets,
     pub(crate) sessions: Sessions,
-    pub(crate) slots: Ownership,
+    pub(crate) slots: ShardSlots,
     /// The keys that a split has moved to the new shard. Present from the split's cut to its end.
     pub(crate) departed: Option<Box<Departed>>,
     pub(crate) restoring: BTreeMap<Bytes, Restoring>,

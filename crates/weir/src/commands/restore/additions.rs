@@ -34,15 +34,20 @@ impl Additions {
         let prefix = |it: &Part| format!("the defaults of {}", word(&it.name));
         let mut additions = Self::default();
         additions.missing = ClusterData {
-            users: additions.compare(parts(manifest.users.clone()), &own.users, user),
-            settings: additions.compare(settings, &own.settings, |it: &Setting| it.name.clone()),
-            defaults: additions.compare(parts(manifest.defaults.clone()), &own.defaults, prefix),
+            users: additions.note_missing(parts(manifest.users.clone()), &own.users, user),
+            settings: additions
+                .note_missing(settings, &own.settings, |it: &Setting| it.name.clone()),
+            defaults: additions.note_missing(
+                parts(manifest.defaults.clone()),
+                &own.defaults,
+                prefix,
+            ),
         };
         additions
     }
 
     /// Notes the names of the saved items that are missing or differ, and returns the missing ones.
-    fn compare<T: PartialEq>(
+    fn note_missing<T: PartialEq>(
         &mut self,
         saved: Vec<T>,
         own: &[T],

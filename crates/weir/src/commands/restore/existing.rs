@@ -36,7 +36,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Compares a saved key with the cluster's key, now or when its batch ends. Prints a line if they differ.
-    pub(super) async fn compare(&mut self, key: Bytes, saved: KeySummary) {
+    pub(super) async fn report_if_different(&mut self, key: Bytes, saved: KeySummary) {
         self.batch_entries_count += saved.outline.length;
         self.batch.insert(key, saved);
         if self.batch.len() >= BATCH_KEYS_MAX || self.batch_entries_count >= BATCH_ENTRIES_MAX {

@@ -172,7 +172,7 @@ impl<'a> Plan<'a> {
                 _ if is_found && !resume => return Err(exists(&key)),
                 _ if is_found => {
                     if let Some(comparison) = &mut comparison {
-                        comparison.compare(key, summary).await;
+                        comparison.report_if_different(key, summary).await;
                     }
                 }
                 Some(loss) => self.warning(&key, loss)?.into_iter().for_each(|it| tally.note(it)),

@@ -195,7 +195,7 @@ impl<'a> Sender<'a> {
         let existing: BTreeSet<Bytes> = existing.into_iter().collect();
         for key in finished {
             if let Some(saved) = self.summaries.remove(&key).filter(|_| existing.contains(&key)) {
-                self.comparison.compare(key, saved).await;
+                self.comparison.report_if_different(key, saved).await;
             }
         }
         self.bytes = 0;

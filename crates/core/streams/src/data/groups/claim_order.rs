@@ -201,10 +201,10 @@ impl ClaimOrder {
     }
 
     /// The tiers, those of released entries first.
-    pub(crate) fn tiers(&self) -> impl Iterator<Item = Tier<'_>> {
+    pub(crate) fn tiers(&self) -> impl Iterator<Item = ClaimTier<'_>> {
         self.tiers.iter().filter_map(|&((_, kind, count, is_suspect, turn, promise), ref items)| {
             let (at, id) = *items.iter().next()?;
-            Some(Tier {
+            Some(ClaimTier {
                 first: ClaimPosition { kind, count, is_suspect, turn, promise, at, id },
                 items,
             })
@@ -220,12 +220,12 @@ impl ClaimOrder {
 
 /// The positions that differ only in their times and ids, in ascending order.
 #[derive(Clone, Copy)]
-pub(crate) struct Tier<'a> {
+pub(crate) struct ClaimTier<'a> {
     pub(crate) first: ClaimPosition,
     items: &'a Ranked<Item>,
 }
 
-impl<'a> Tier<'a> {
+impl<'a> ClaimTier<'a> {
     pub(crate) fn iter(self) -> impl DoubleEndedIterator<Item = ClaimPosition> + use<'a> {
         self.items.iter().map(move |item| self.position(item))
     }
@@ -312,7 +312,7 @@ mod tests {
             plain.insert((position.rank(), deliveries.min(POLICY_DELIVERIES_MAX + 1)));
         }
         assert!(
-            merge(order.tiers().map(Tier::iter), ClaimPosition::rank)
+            merge(order.tiers().map(ClaimTier::iter), ClaimPosition::rank)
                 .map(ClaimPosition::rank)
                 .eq(plain.iter().map(|(rank, _)| *rank))
         );
@@ -331,7 +331,7 @@ mod tests {
             position.rank()
         };
         assert!(
-            merge(order.tiers().map(Tier::iter), counted_rank)
+            merge(order.tiers().map(ClaimTier::iter), counted_rank)
                 .map(|position| position.at)
                 .eq(0..2_000)
         );

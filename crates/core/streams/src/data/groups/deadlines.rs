@@ -8,7 +8,7 @@ use crate::api::policy::{Fate, Policy};
 use crate::api::rules::{Behaviour, Rules};
 
 use super::claim_order::{
-    ClaimOrder, ClaimPosition, DeliveryCount, Kind, PromisedAckWait, RetryTurn, Tier, merge,
+    ClaimOrder, ClaimPosition, ClaimTier, DeliveryCount, Kind, PromisedAckWait, RetryTurn, merge,
 };
 use super::grace::Grace;
 
@@ -39,7 +39,7 @@ impl<'a> Deadlines<'a> {
         choice: C,
         now_ms: u64,
     ) -> impl Iterator<Item = (EntryId, Fate)> + use<'a, C> {
-        let all = merge(self.tiers(choice).map(Tier::iter), move |position| {
+        let all = merge(self.tiers(choice).map(ClaimTier::iter), move |position| {
             (self.due_ms(position), position)
         });
         let due = all.take_while(move |position| self.due_ms(*position) <= now_ms);
@@ -81,8 +81,9 @@ impl<'a> Deadlines<'a> {
     /// for them, and no worker may still hold them. Empty before rules V12.
     pub(crate) fn parked(self, now_ms: u64) -> impl Iterator<Item = EntryId> + use<'a> {
         let tiers = self.order.tiers().filter(move |tier| self.fate(tier.first.count).is_none());
-        let parked =
-            move |tier: Tier<'a>| tier.iter().take_while(move |it| self.is_parked(*it, now_ms));
+        let parked = move |tier: ClaimTier<'a>| {
+            tier.iter().take_while(move |it| self.is_parked(*it, now_ms))
+        };
         tiers.flat_map(parked).map(|position| position.id)
     }
 
@@ -114,7 +115,7 @@ impl<'a> Deadlines<'a> {
         Some((position.at.saturating_add(wait_ms), fate))
     }
 
-    fn tiers<C: Choice>(self, choice: C) -> impl Iterator<Item = Tier<'a>> + use<'a, C> {
+    fn tiers<C: Choice>(self, choice: C) -> impl Iterator<Item = ClaimTier<'a>> + use<'a, C> {
         self.order.tiers().filter(move |tier| {
             self.fate(tier.first.count).is_some_and(|fate| choice(fate, tier.first))
                 && self.falls_due(tier.first)

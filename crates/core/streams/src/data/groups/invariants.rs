@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use base::EntryId;
 
-use super::claim_order::{ClaimOrder, RetryTurn, Tier};
+use super::claim_order::{ClaimOrder, ClaimTier, RetryTurn};
 use super::group::Group;
 use super::group_index::Criterion;
 use crate::data::by_key::order::Key;
@@ -41,7 +41,7 @@ impl Group {
             ..Self::default()
         };
         anew.index_pending();
-        let listed = |order: &ClaimOrder| Vec::from_iter(order.tiers().flat_map(Tier::iter));
+        let listed = |order: &ClaimOrder| Vec::from_iter(order.tiers().flat_map(ClaimTier::iter));
         let of_calls = |group: &Self| {
             Vec::from_iter(group.meta.calls.iter().flat_map(|it| &it.deliveries).copied())
         };

@@ -11,7 +11,7 @@ use crate::api::read::ReadGroup;
 use crate::api::rules::Rules;
 use crate::data::stream::Stream;
 
-use super::claim_order::{ClaimPosition, RetryTurn, Tier, merge};
+use super::claim_order::{ClaimPosition, ClaimTier, RetryTurn, merge};
 use super::deadlines::{Choice, is_retry};
 use super::group::Group;
 use super::offer::Offer;
@@ -203,7 +203,7 @@ impl<'a> Prospect<'a> {
 
     /// The chosen tiers of the claim order that the read will ever reach. Only a claim makes dead letters
     /// here: those that fall due are left to the leader's upkeep.
-    fn tiers<C: Choice>(self, choice: C) -> impl Iterator<Item = Tier<'a>> + use<'a, C> {
+    fn tiers<C: Choice>(self, choice: C) -> impl Iterator<Item = ClaimTier<'a>> + use<'a, C> {
         let may_get = move |fate| self.wanted != Wanted::Due || fate != Fate::GiveUp;
         self.group.claim_order.tiers().filter(move |tier| {
             self.reach(tier.first)

@@ -20,7 +20,7 @@ use crate::encoding::Encoded;
 use crate::encoding::primitives::Put;
 use crate::shard::listed::Listed;
 use crate::shard::restoring::Restoring;
-use crate::shard::slots::Ownership;
+use crate::shard::slots::ShardSlots;
 use crate::shard::state::State;
 use crate::shard::stub::Stub;
 
@@ -86,7 +86,7 @@ impl State {
         for (key, restoring) in &self.restoring {
             hasher.restoring(key, restoring);
         }
-        if self.slots != Ownership::default() {
+        if self.slots != ShardSlots::default() {
             hasher.buffer.put_raw(&put_header(&Header::of(self)));
             hasher
                 .buffer

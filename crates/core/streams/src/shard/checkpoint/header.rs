@@ -27,7 +27,7 @@ use crate::data::clamp::Lowering;
 use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
 use crate::shard::defaults::ShardDefaults;
-use crate::shard::slots::Ownership;
+use crate::shard::slots::ShardSlots;
 use crate::shard::state::State;
 
 use super::defaults_values::{put_defaults, read_defaults};
@@ -51,7 +51,7 @@ const VERSION_VALUE_LIMITS: u8 = 8;
 /// The properties of the state as a whole.
 pub(crate) struct Header {
     pub(crate) counters: Inherited,
-    pub(crate) slots: Ownership,
+    pub(crate) slots: ShardSlots,
     /// The counters at the cut of a split, while the state has departed keys.
     pub(crate) at_cut: Option<Inherited>,
 }
@@ -98,7 +98,7 @@ pub(crate) fn put_header(header: &Header) -> Bytes {
         VERSION_RULES_11
     } else if counters.rules != Rules::default() {
         VERSION_RULES
-    } else if *slots != Ownership::default() {
+    } else if *slots != ShardSlots::default() {
         VERSION_SLOTS
     } else if counters.settings != ShardSettings::default() {
         VERSION_SETTINGS
@@ -163,9 +163,9 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
     Decoder::decode(value, "header", version, |from| {
         let counters = read_counters(from)?;
         if version < VERSION_SLOTS {
-            return Ok(Header { counters, slots: Ownership::default(), at_cut: None });
+            return Ok(Header { counters, slots: ShardSlots::default(), at_cut: None });
         }
-        let slots = Ownership {
+        let slots = ShardSlots {
             owned: from.option(read_range)?,
             splits: from.u16()?,
             split_number: from.number()?,

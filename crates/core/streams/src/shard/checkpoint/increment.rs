@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 
 use super::export::stays_behind;
-use super::spans::{Known, PageTotals, Sealed, Span, short_spans};
+use super::spans::{BackupSpan, Known, PageTotals, Sealed, short_spans};
 use super::{index_values, values};
 use crate::api::error::Fault;
 use crate::api::id::{BlockKey, BlockNumber, PageNumber, StreamNumber};
@@ -60,7 +60,7 @@ struct OpenStream {
     folded: BTreeMap<PageNumber, PageTotals>,
     /// The pages whose blocks are still to be exported, and the rest of the current page.
     pages_left: BTreeSet<PageNumber>,
-    spans_left: VecDeque<Span>,
+    spans_left: VecDeque<BackupSpan>,
 }
 
 impl IncrementExporter {
@@ -178,7 +178,7 @@ impl OpenStream {
         &mut self,
         stored: &S,
         known: &Known,
-    ) -> Result<Option<Span>, S::Error> {
+    ) -> Result<Option<BackupSpan>, S::Error> {
         if self.spans_left.is_empty()
             && let Some(page) = self.pages_left.pop_first()
         {
@@ -192,7 +192,7 @@ impl OpenStream {
         stored: &S,
         known: &Known,
         page: PageNumber,
-    ) -> Result<Vec<Span>, S::Error> {
+    ) -> Result<Vec<BackupSpan>, S::Error> {
         let mut blocks = self.loose.remove(&page).unwrap_or_default();
         let folded = self.folded.get(&page).copied();
         let totals = folded.unwrap_or_else(|| PageTotals::of_loose(page, &blocks));

@@ -39,7 +39,7 @@ impl Known {
 
 /// Blocks of one page, in ascending order.
 #[derive(Debug)]
-pub(super) struct Span {
+pub(super) struct BackupSpan {
     pub(super) fingerprint: Fingerprint,
     pub(super) blocks: Vec<BlockNumber>,
 }
@@ -92,9 +92,9 @@ impl PageTotals {
     }
 
     /// All blocks of the page as one span; `None` if the page lacks some, or is too large.
-    pub(super) fn whole_span(&self) -> Option<Span> {
+    pub(super) fn whole_span(&self) -> Option<BackupSpan> {
         let (first, last) = self.number.blocks().into_inner();
-        (self.blocks == PAGE_BLOCKS && self.bytes <= SPAN_BYTES_MAX).then(|| Span {
+        (self.blocks == PAGE_BLOCKS && self.bytes <= SPAN_BYTES_MAX).then(|| BackupSpan {
             fingerprint: self.fingerprint(WHOLE_PAGE),
             blocks: (first.0..=last.0).map(BlockNumber).collect(),
         })
@@ -112,7 +112,7 @@ impl PageTotals {
 
 /// Cuts the blocks of a page into short spans. Blocks that follow a known span begin a new one, so an
 /// append leaves the earlier spans as they are.
-pub(super) fn short_spans(blocks: &[Sealed], known: &Known) -> Vec<Span> {
+pub(super) fn short_spans(blocks: &[Sealed], known: &Known) -> Vec<BackupSpan> {
     let mut spans = Vec::new();
     let section = |block: &Sealed| block.number.0 / SHORT_SPAN_BLOCKS;
     for mut rest in blocks.chunk_by(|one, next| section(one) == section(next)) {
@@ -120,7 +120,7 @@ pub(super) fn short_spans(blocks: &[Sealed], known: &Known) -> Vec<Span> {
             let count = known_count(rest, known).unwrap_or_else(|| new_count(rest, known));
             let (span, behind) = rest.split_at(count);
             let blocks = span.iter().map(|block| block.number).collect();
-            spans.push(Span { fingerprint: fingerprint_of(span), blocks });
+            spans.push(BackupSpan { fingerprint: fingerprint_of(span), blocks });
             rest = behind;
         }
     }

@@ -131,7 +131,7 @@ impl Subject<'_> {
                 (sentences::story(story))
                 @if !age.is_empty() { " That was " (age) "." }
             }
-            p { "Reason: " (reasons::whole(&story.reason)) }
+            p { "Reason: " (reasons::with_lines(&story.reason)) }
             p.muted { "A redrive hands the entry to that group again, and deletes this letter." }
         }
     }

@@ -30,8 +30,8 @@ pub(crate) fn headline(reason: &[u8]) -> String {
     names::cut(&line, HEADLINE_BYTES_MAX)
 }
 
-/// Renders a failure reason in full, keeping its line breaks and tabs.
-pub(crate) fn whole(reason: &[u8]) -> Markup {
+/// Renders a failure reason up to [`SHOWN_BYTES_MAX`], keeping its line breaks and tabs.
+pub(crate) fn with_lines(reason: &[u8]) -> Markup {
     let with_tabs =
         |line: &[u8]| Vec::from_iter(line.split(|byte| *byte == b'\t').map(names::text)).join("\t");
     let shown = reason.get(..SHOWN_BYTES_MAX).unwrap_or(reason);
@@ -49,6 +49,6 @@ mod tests {
         let python = b"rejected: Traceback (most recent call last):\n  File \"a\"\nKeyError: 7\n";
         assert_eq!(headline(java), "rejected: IOException: <closed>");
         assert_eq!(headline(python), "rejected: KeyError: 7");
-        assert!(whole(java).into_string().contains("&lt;closed&gt;\n\tat Shop.bill<"));
+        assert!(with_lines(java).into_string().contains("&lt;closed&gt;\n\tat Shop.bill<"));
     }
 }
