@@ -1,4 +1,4 @@
-//! What only Weir has: the stored form and the password file. `tests/suites/faults/users.rs` compares the
+//! What only Weir has: the stored form and the password file. `tests/suites/faults/security/users.rs` compares the
 //! rules themselves with a reference server.
 
 use crate::*;

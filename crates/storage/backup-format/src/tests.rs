@@ -1,4 +1,4 @@
-//! Whole and spoiled backups. `tests/suites/faults/backup.rs` restores one that a released version wrote.
+//! Whole and spoiled backups. `tests/suites/faults/restores/backup.rs` restores one that a released version wrote.
 
 use crate::*;
 

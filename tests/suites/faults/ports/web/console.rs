@@ -6,7 +6,7 @@ use std::process::Command;
 use tests::cluster::{Deployment, Ports};
 use tests::shell::clients_dir;
 
-use crate::dev::Dev;
+use crate::deployment::dev::Dev;
 
 const HOSTILE: &str = "\"><script>alert(1)</script>";
 

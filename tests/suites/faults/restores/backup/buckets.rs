@@ -20,7 +20,7 @@ use tests::program::Program;
 use tests::test_size;
 
 use super::client;
-use crate::released::SECOND;
+use crate::versions::released::SECOND;
 
 fn command(deployment: &Deployment, address: &str, line: &str) -> Command {
     let mut command = deployment.command(line).unwrap();

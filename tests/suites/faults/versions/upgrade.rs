@@ -14,7 +14,7 @@ use weir_client::{ConsumerOptions, Declaration, Verdict};
 use weir_proto::v1::FetchRequest;
 use weir_proto::v1::groups_client::GroupsClient;
 
-use crate::released::{FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, Stored, THIRD};
+use crate::versions::released::{FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, Stored, THIRD};
 
 #[test]
 #[ignore = "needs Python and libfaketime"]

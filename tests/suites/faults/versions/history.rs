@@ -14,7 +14,7 @@ use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
 use tests::{test_size, wait};
 
-use crate::released::{SECOND, Stored};
+use crate::versions::released::{SECOND, Stored};
 
 const MIB: u64 = 1 << 20;
 const ENTRY_BYTES: u64 = 8 << 10;

@@ -6,8 +6,8 @@ use tests::patience::HANG_LIMIT;
 use tests::{test_size, wait};
 
 use super::{ENABLED, curl};
-use crate::released::{SECOND, Stored};
-use crate::upgrade::{finish, restart_as};
+use crate::versions::released::{SECOND, Stored};
+use crate::versions::upgrade::{finish, restart_as};
 
 const GROUP_PAGE: &str = "group?key=jobs-in-upgrade&group=g";
 const ADVICE: &str = "weir upgrade finish";

@@ -6,7 +6,7 @@ use tests::client::Client;
 use tests::cluster::Deployment;
 use tls::{Authority, KeyedCertificate, Subject, Validity};
 
-use crate::authority::openssl;
+use crate::security::authority::openssl;
 
 const DAY_MS: u64 = 86_400_000;
 

@@ -14,7 +14,9 @@ use super::{
     NEWEST, assert_newer_requests_are_refused, assert_refused_until_finished, finish,
     has_strict_rules, restart_as, use_newer_requests, wait_for_strict_rules,
 };
-use crate::released::{FIFTH, FIRST, FOURTH, Release, SECOND, SEVENTH, SIXTH, Stored, THIRD};
+use crate::versions::released::{
+    FIFTH, FIRST, FOURTH, Release, SECOND, SEVENTH, SIXTH, Stored, THIRD,
+};
 
 /// Sends random requests whose effect differs between the rules, and waits until all replicas agree.
 fn use_policies(cluster: &Cluster, seed: u64) {

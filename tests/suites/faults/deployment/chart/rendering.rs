@@ -42,7 +42,7 @@ pub(super) fn objects_of(rendered: &str) -> Option<Vec<Value>> {
     };
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, rendered).unwrap();
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/suites/faults/chart/validate.py");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/suites/faults/deployment/chart/validate.py");
     let objects = output(Command::new(python).arg(script).arg(file.path())).unwrap();
     Some(serde_json::from_str(&objects).unwrap())
 }

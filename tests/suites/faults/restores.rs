@@ -1,0 +1,4 @@
+//! Backups, and the clusters that are restored from them.
+
+mod backup;
+mod stopped_nodes;

@@ -1,0 +1,9 @@
+//! Users, passwords, certificates, and input from strangers.
+
+pub(crate) mod authority;
+mod bad_input;
+mod certificates;
+mod encryption;
+mod fuzzing;
+mod locked_out;
+mod users;

@@ -1,0 +1,5 @@
+//! The data and the programs of released versions.
+
+mod history;
+pub(crate) mod released;
+pub(crate) mod upgrade;
