@@ -4,40 +4,36 @@
 //!
 //! A target is one file `fuzz.rs` beside the code under test: a [`Target`] and its check. Small
 //! inputs worth keeping are files in the crate's `corpus` folder; they are checked first and then
-//! varied. A check takes bytes and nothing else, so that a coverage-guided fuzzer can call it too.
+//! varied. Under `scripts/fuzz`, libFuzzer goes on from these inputs, guided by coverage.
 //!
 //! Environment variables choose the inputs:
 //!
 //! * `WEIR_TEST_SEED=n` checks only input number `n`.
 //! * `WEIR_TEST_INPUTS=n` checks `n` inputs.
 //! * `WEIR_TEST_FIRST=n` starts at input number `n`.
+//! * `WEIR_TEST_CORPUS=DIR` also checks the files of that folder, such as those that libFuzzer has kept.
 
 mod bounds;
+#[cfg(feature = "guided")]
+mod guided;
 mod memory;
-mod progress;
 mod random;
-mod shrink;
 
-use std::fmt::Write;
 use std::path::Path;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use bounds::{Cost, Violation};
+use bounds::Cost;
 pub use memory::{allocated_bytes, allocations, allocations_bytes};
-use progress::Checked;
 pub use random::Random;
 
 /// How many bytes of a failing input the report shows.
 const SHOWN_BYTES_MAX: usize = 4096;
-/// After how many inputs a thread updates the progress.
-const INPUTS_PER_UPDATE: u64 = 256;
-/// Replaces the input's number for inputs of the corpus, which have none.
+
+/// Replaces the input's number for inputs that have none.
 const CORPUS_NUMBER: u64 = u64::MAX;
 
 /// A piece of code under test and its inputs.
 pub struct Target<'a> {
-    /// The name in reports and progress lines.
+    /// The name in reports.
     pub name: &'static str,
     /// How many made inputs a run checks, unless `WEIR_TEST_INPUTS` is set.
     pub inputs_count: u64,
@@ -45,13 +41,6 @@ pub struct Target<'a> {
     pub corpus: Vec<Vec<u8>>,
     /// Makes an input that resembles a valid one more often than random bytes do.
     pub make: &'a (dyn Fn(&mut Random) -> Vec<u8> + Sync),
-}
-
-/// An input for which the check failed.
-struct FailingInput {
-    number: u64,
-    input: Vec<u8>,
-    reason: Violation,
 }
 
 /// Reads every file of a folder as one input, in the order of the file names.
@@ -94,92 +83,52 @@ pub fn feed_varied(
 }
 
 impl Target<'_> {
-    /// Checks every input of the corpus and then the made inputs.
-    ///
-    /// `new_check` is called once per thread, so a check may keep state.
+    /// Checks every input of the corpus and then the made inputs. The check may keep state.
     ///
     /// # Panics
-    /// When a check panics or costs too much. The message has the input's number and a shortened
-    /// input that still fails.
-    pub fn run<C: FnMut(&[u8])>(&self, new_check: impl Fn() -> C + Sync) {
+    /// When a check panics or costs too much. The message has the input and its number.
+    pub fn run<C: FnMut(&[u8])>(&self, new_check: impl FnOnce() -> C) {
         let mut check = new_check();
-        for (index, input) in self.corpus.iter().enumerate() {
-            if let Err(reason) = bounds::check(CORPUS_NUMBER, input, &mut check) {
-                let failure = FailingInput { number: CORPUS_NUMBER, input: input.clone(), reason };
-                let label = format!("{index} of the corpus");
-                panic!("{}", self.report(&label, &failure, &new_check));
-            }
-        }
         let variable = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
         let count = variable("WEIR_TEST_INPUTS").unwrap_or(self.inputs_count);
         let first = variable("WEIR_TEST_FIRST").unwrap_or(0);
-        let single = variable("WEIR_TEST_SEED").map(|number| number..number + 1);
-        let numbers = single.unwrap_or(first..first + count);
-        if let Some(failure) = self.first_failure(numbers, &new_check) {
-            let label = format!("WEIR_TEST_SEED={}", failure.number);
-            panic!("{}", self.report(&label, &failure, &new_check));
+        let folder = std::env::var_os("WEIR_TEST_CORPUS").map(std::path::PathBuf::from);
+        #[cfg(feature = "guided")]
+        if let Some(folder) = &folder {
+            let made = (first..first + guided::MADE_INPUTS).map(|number| self.input(number));
+            let seeds = self.corpus.iter().cloned().chain(made);
+            return guided::run(folder, seeds, count, &mut |input| {
+                self.assert_passes(CORPUS_NUMBER, input, &mut check);
+            });
+        }
+        let numbers =
+            variable("WEIR_TEST_SEED").map_or(first..first + count, |number| number..number + 1);
+        let kept = self.corpus.iter().cloned().chain(folder.iter().flat_map(|it| corpus_of(it)));
+        let inputs = kept
+            .map(|input| (CORPUS_NUMBER, input))
+            .chain(numbers.map(|number| (number, self.input(number))));
+        let costs = inputs.map(|(number, input)| self.assert_passes(number, &input, &mut check));
+        let Cost { time, bytes } = costs.fold(Cost::default(), Cost::max);
+        #[expect(clippy::print_stdout, reason = "the test harness captures it")]
+        {
+            println!(
+                "{}: all {count} inputs, at most {time:.1?} and {} KiB",
+                self.name,
+                bytes >> 10
+            );
         }
     }
 
-    /// Checks the inputs on one thread per processor, until one fails.
-    fn first_failure<C: FnMut(&[u8])>(
-        &self,
-        numbers: std::ops::Range<u64>,
-        new_check: &(impl Fn() -> C + Sync),
-    ) -> Option<FailingInput> {
-        let threads = std::thread::available_parallelism().map_or(1, usize::from);
-        let stop = AtomicBool::new(false);
-        let failed = Mutex::new(None);
-        let progress = Checked::new(self.name, numbers.end - numbers.start);
-        std::thread::scope(|scope| {
-            for thread in 0..threads {
-                let own_numbers = numbers.clone().skip(thread).step_by(threads);
-                let stop = &stop;
-                let failed = &failed;
-                let progress = &progress;
-                scope.spawn(move || {
-                    let mut check = new_check();
-                    let failure = self.check_inputs(own_numbers, &mut check, stop, progress);
-                    if let Some(failure) = failure {
-                        stop.store(true, Ordering::Relaxed);
-                        failed.lock().expect("no thread panics with it").get_or_insert(failure);
-                    }
-                });
-            }
-        });
-        let failed = failed.into_inner().expect("no thread panics with it");
-        if failed.is_none() {
-            progress.end();
-        }
-        failed
-    }
-
-    /// Checks the inputs of one thread, until one fails or another thread stops the run.
-    fn check_inputs(
-        &self,
-        numbers: impl Iterator<Item = u64>,
-        check: &mut impl FnMut(&[u8]),
-        stop: &AtomicBool,
-        progress: &Checked,
-    ) -> Option<FailingInput> {
-        let mut inputs = 0;
-        let mut highest = Cost::default();
-        for number in numbers {
-            if stop.load(Ordering::Relaxed) {
-                return None;
-            }
-            let input = self.input(number);
-            match bounds::check(number, &input, check) {
-                Ok(cost) => highest = highest.max(cost),
-                Err(reason) => return Some(FailingInput { number, input, reason }),
-            }
-            inputs += 1;
-            if inputs == INPUTS_PER_UPDATE {
-                progress.add(std::mem::take(&mut inputs), highest);
-            }
-        }
-        progress.add(inputs, highest);
-        None
+    fn assert_passes(&self, number: u64, input: &[u8], check: &mut impl FnMut(&[u8])) -> Cost {
+        bounds::check(number, input, check).unwrap_or_else(|reason| {
+            let label = if number == CORPUS_NUMBER {
+                "of the corpus".to_owned()
+            } else {
+                format!("WEIR_TEST_SEED={number}")
+            };
+            let shown = input[..input.len().min(SHOWN_BYTES_MAX)].escape_ascii();
+            panic!("{}: input {label} fails: it {reason}\nb\"{shown}\"", self.name)
+        })
     }
 
     /// Makes the input with a number: always the same bytes for the same number and corpus.
@@ -196,33 +145,12 @@ impl Target<'_> {
         }
         input
     }
-
-    /// Describes a failure, with the shortest input found that still fails.
-    fn report<C: FnMut(&[u8])>(
-        &self,
-        label: &str,
-        failure: &FailingInput,
-        new_check: &impl Fn() -> C,
-    ) -> String {
-        let FailingInput { number, input, reason } = failure;
-        let fails = |bytes: &[u8]| {
-            shrink::without_panic_messages(|| {
-                bounds::check(*number, bytes, &mut new_check()).is_err()
-            })
-        };
-        let shortest = shrink::shrink(input.clone(), fails);
-        let shown = shortest[..shortest.len().min(SHOWN_BYTES_MAX)].escape_ascii();
-        let mut report = format!("{}: input {label} fails: it {reason}\n", self.name);
-        let bytes = shortest.len();
-        let all = input.len();
-        let _ = write!(report, "{bytes} of its {all} bytes are enough: b\"{shown}\"");
-        report
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use std::panic::catch_unwind;
+    use std::sync::Mutex;
 
     use super::*;
 
@@ -249,11 +177,11 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_reports_the_number_and_a_shortened_input() {
+    fn a_failure_reports_the_number_and_the_input() {
         let failing = || |input: &[u8]| assert!(!input.contains(&7), "a seven");
-        let run = || shrink::without_panic_messages(|| target(100_000).run(failing));
+        let run = || target(100_000).run(failing);
         let report = *catch_unwind(run).unwrap_err().downcast::<String>().unwrap();
         assert!(report.contains("WEIR_TEST_SEED="), "{report}");
-        assert!(report.contains("1 of its ") && report.ends_with("b\"\\x07\""), "{report}");
+        assert!(report.contains("\\x07"), "{report}");
     }
 }

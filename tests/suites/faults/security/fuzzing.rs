@@ -17,11 +17,11 @@ fn a_target_is_fuzzed_even_if_its_test_is_ignored_as_slow() {
         );
     }
     let output = Command::new(trials)
-        .args(["fuzz", "requests", "--inputs", "0", "--no-sanitizer", "--no-ledger", "--programs"])
+        .args(["fuzz", "requests", "--inputs", "0", "--timed", "--no-ledger", "--programs"])
         .arg(programs)
         .output()
         .unwrap();
-    let progress = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{progress}");
+    let progress = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{output:?}");
     assert!(progress.contains("requests: all 0 inputs"), "{progress}");
 }
