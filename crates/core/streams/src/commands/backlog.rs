@@ -63,10 +63,10 @@ impl State {
     pub(crate) fn acknowledged_by<'a>(&self, command: &'a Command) -> Acknowledged<'a> {
         let mut all = Acknowledged::new();
         for step in command.with_steps() {
-            if let Command::Settlement(SettlementCommand::Ack { key, group: name, ids })
-            | Command::Settlement(SettlementCommand::AckDelete {
-                key, group: name, ids, ..
-            }) = step
+            if let Command::Settlement(
+                SettlementCommand::Ack { key, group: name, ids }
+                | SettlementCommand::AckDelete { key, group: name, ids, .. },
+            ) = step
                 && let Some(group) = self.loaded(key).and_then(|stream| stream.groups.get(name))
             {
                 let counts =

@@ -169,11 +169,13 @@ impl<'a> Compound<'a> {
         }
         self.is_worker |= matches!(
             command,
-            Command::Settlement(SettlementCommand::Ack { .. })
-                | Command::Settlement(SettlementCommand::AckDelete { .. })
-                | Command::Delivery(DeliveryCommand::Read(_))
-                | Command::Delivery(DeliveryCommand::Claim(_))
-                | Command::Delivery(DeliveryCommand::AutoClaim(_))
+            Command::Settlement(
+                SettlementCommand::Ack { .. } | SettlementCommand::AckDelete { .. }
+            ) | Command::Delivery(
+                DeliveryCommand::Read(_)
+                    | DeliveryCommand::Claim(_)
+                    | DeliveryCommand::AutoClaim(_)
+            )
         );
         self.save(if has_closed_keys && !self.is_worker {
             SAVED_ITEMS_MAX

@@ -132,7 +132,7 @@ const ROWS: &[(Cost, &str)] = &[
     (Rare, "xgroup destroy s g"),
     (Rare, "copy s {s}2"),
     (Rare, "del s"),
-    (Rare, "mset s v"),
+    (Bounded, "mset s v"),
     (Rare, "xadd s iflast LENGTH maxlen 0 * k a"),
     (Rare, "joined xadd s maxlen 0 * k a"),
     (Rare, "script xtrim s maxlen 0"),

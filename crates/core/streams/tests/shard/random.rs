@@ -280,16 +280,12 @@ impl Script {
         match self.below(48) {
             0..=8 => Command::Add(self.add()),
             9 | 10 => Command::Stream(StreamCommand::Trim { key, trim: self.trim() }),
-            11 | 12 => Command::Stream(StreamCommand::DeleteEntries {
+            kind @ 11..=13 => Command::Stream(StreamCommand::DeleteEntries {
                 key,
                 ids: self.ids(),
-                references: None,
+                references: (kind == 13).then(|| self.references()),
             }),
-            13 => Command::Stream(StreamCommand::DeleteEntries {
-                key,
-                ids: self.ids(),
-                references: Some(self.references()),
-            }),
+
             14 => {
                 let ids = self.ids();
                 let references = self.references();
@@ -323,15 +319,9 @@ impl Script {
             30..=32 => Command::Settlement(SettlementCommand::Ack { key, group, ids: self.ids() }),
             33 => Command::Settlement(SettlementCommand::Nack(self.nack(key, group))),
             34 => Command::Delivery(DeliveryCommand::Claim(self.claim())),
-            35 | 36 => Command::Delivery(DeliveryCommand::AutoClaim(AutoClaim {
-                key,
-                group,
-                consumer,
-                min_idle_ms: self.below(20).saturating_sub(8),
-                start: if self.coin() { EntryId::MIN } else { self.id() },
-                count: 1 + self.below(20),
-                just_id: self.below(3) == 0,
-            })),
+            35 | 36 => {
+                Command::Delivery(DeliveryCommand::AutoClaim(self.auto_claim(key, group, consumer)))
+            }
             37 => {
                 self.seldom(Command::Key(KeyCommand::Delete { keys: vec![self.key(), self.key()] }))
             }
@@ -350,6 +340,18 @@ impl Script {
                 retention: None,
             }),
             _ => Command::Void,
+        }
+    }
+
+    fn auto_claim(&self, key: Bytes, group: Bytes, consumer: Bytes) -> AutoClaim {
+        AutoClaim {
+            key,
+            group,
+            consumer,
+            min_idle_ms: self.below(20).saturating_sub(8),
+            start: if self.coin() { EntryId::MIN } else { self.id() },
+            count: 1 + self.below(20),
+            just_id: self.below(3) == 0,
         }
     }
 

@@ -242,6 +242,12 @@ impl Words {
                 entries_added: self.after("entriesadded", Self::number),
                 max_deleted_id: self.after("maxdeletedid", Self::id),
             }),
+            _ => self.pending_command(name, key),
+        }
+    }
+
+    fn pending_command(&mut self, name: &str, key: Bytes) -> Command {
+        match name {
             "xack" => Command::Settlement(SettlementCommand::Ack {
                 key,
                 group: self.bytes(),
@@ -415,30 +421,28 @@ impl Words {
                     "+" => After::Newest,
                     id => After::Id(id_of(id, 0)),
                 });
-                return Query::Read { count, limits, streams };
+                Query::Read { count, limits, streams }
             }
-            "exists" => {
-                return Query::Exists { keys: self.0.drain(..).map(Bytes::from).collect() };
-            }
-            "dbsize" => return Query::KeysCount,
+            "exists" => Query::Exists { keys: self.0.drain(..).map(Bytes::from).collect() },
+            "dbsize" => Query::KeysCount,
             "scan" => {
                 let position = self.number();
                 let count = self.number();
-                return Query::Scan {
+                Query::Scan {
                     position,
                     count,
                     pattern: self.0.pop_front().map(Bytes::from),
                     only: None,
-                };
+                }
             }
-            "keys" => return Query::Keys { pattern: self.bytes() },
-            "keyat" => return Query::KeyAt { position: self.number() },
-            "object" => return self.object(),
-            "would" => return Query::WouldDeliver(self.read_group()),
+            "keys" => Query::Keys { pattern: self.bytes() },
+            "keyat" => Query::KeyAt { position: self.number() },
+            "object" => self.object(),
+            "would" => Query::WouldDeliver(self.read_group()),
             "xinfo" => {
                 let what = self.word();
                 let key = self.bytes();
-                return match what.as_str() {
+                match what.as_str() {
                     "stream" => Query::Stream { key },
                     "full" => Query::StreamFull {
                         key,
@@ -447,10 +451,13 @@ impl Words {
                     "groups" => Query::Groups { key },
                     "consumers" => Query::Consumers { key, group: self.bytes() },
                     _ => panic!("no such subcommand: {what}"),
-                };
+                }
             }
-            _ => {}
+            _ => self.key_query(name),
         }
+    }
+
+    fn key_query(&mut self, name: &str) -> Query {
         let key = self.bytes();
         match name {
             "xlen" => Query::Length { key },

@@ -126,10 +126,12 @@ impl Cursors {
             Command::Delivery(DeliveryCommand::Fetch(fetch)) => {
                 self.note_moved(&fetch.key, Mover::Group(fetch.group.clone()), bytes);
             }
-            Command::Group(GroupCommand::Create { key, group, .. })
-            | Command::Group(GroupCommand::Ensure { key, group, .. })
-            | Command::Group(GroupCommand::SetId { key, group, .. })
-            | Command::Group(GroupCommand::Destroy { key, group }) => {
+            Command::Group(
+                GroupCommand::Create { key, group, .. }
+                | GroupCommand::Ensure { key, group, .. }
+                | GroupCommand::SetId { key, group, .. }
+                | GroupCommand::Destroy { key, group },
+            ) => {
                 self.note_moved(key, Mover::Group(group.clone()), 0);
             }
             Command::Add(Add { key, trim: Some(trim), .. })

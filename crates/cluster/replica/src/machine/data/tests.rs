@@ -158,15 +158,11 @@ fn command(by: &dyn Entropy, now_ms: u64) -> Command {
         10 if by.below(8) == 0 => Command::Key(KeyCommand::Delete { keys: vec![key] }),
         _ => Command::Add(Add {
             key,
-            id: AddId::Auto,
             fields: Texts::of([
                 Bytes::from_static(b"field"),
                 Bytes::from(vec![b'v'; usize::try_from(by.below(600)).unwrap()]),
             ]),
-            must_exist: false,
-            trim: None,
-            producer: None,
-            last_id: None,
+            ..Add::default()
         }),
     }
 }

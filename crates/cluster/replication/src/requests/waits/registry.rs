@@ -12,13 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base::NodeId;
 use bytes::Bytes;
-use streams::command::ReadGroup;
 use streams::query::Query;
 use streams::{Deliverable, Offer, State, Undelivered};
 
-use self::readers::{
-    QueueName, UNDELIVERED_MAX, claim, entries_wanted, queues_of, take_share, takes_due,
-};
+use self::readers::{QueueName, UNDELIVERED_MAX, claim, entries_wanted, queues_of, take_share};
 
 /// Identifies a wait: the client's node, and the id that this node gave the wait.
 pub(crate) type WaitId = (NodeId, u64);

@@ -64,8 +64,9 @@ impl Model {
 
     pub(crate) fn run_names(&mut self, command: &Command) -> Answer {
         let (key, to) = match command {
-            Command::Key(KeyCommand::Rename { key, to, .. })
-            | Command::Key(KeyCommand::Copy { key, to, .. }) => (key, to),
+            Command::Key(KeyCommand::Rename { key, to, .. } | KeyCommand::Copy { key, to, .. }) => {
+                (key, to)
+            }
             _ => {
                 self.keys.clear();
                 return Ok(Reply::Ok);
@@ -77,10 +78,9 @@ impl Model {
         };
         let taken = self.keys.contains_key(to);
         match command {
-            Command::Key(KeyCommand::Rename { only_new: true, .. })
-            | Command::Key(KeyCommand::Copy { replace: false, .. })
-                if taken =>
-            {
+            Command::Key(
+                KeyCommand::Rename { only_new: true, .. } | KeyCommand::Copy { replace: false, .. },
+            ) if taken => {
                 return Ok(Reply::Count(0));
             }
             Command::Key(KeyCommand::Rename { .. }) => drop(self.keys.remove(key)),

@@ -292,16 +292,6 @@ impl Model {
                 entries_added,
                 max_deleted_id,
             }) => self.set_id(key, *last_id, *entries_added, *max_deleted_id),
-            Command::Key(KeyCommand::Delete { keys }) => {
-                let gone = keys.iter().filter(|key| self.keys.remove(*key).is_some()).count();
-                Ok(Reply::Count(gone as u64))
-            }
-            Command::Key(KeyCommand::Expire { .. })
-            | Command::Key(KeyCommand::Persist { .. })
-            | Command::Shard(ShardCommand::ExpireDue) => Ok(self.run_expiry(command)),
-            Command::Key(KeyCommand::Rename { .. })
-            | Command::Key(KeyCommand::Copy { .. })
-            | Command::Shard(ShardCommand::Flush) => self.run_names(command),
             Command::Transaction(transaction) => {
                 let step = |step: &Step| match step {
                     Step::Command(command) => self.run(command).unwrap_or_else(Reply::Refused),
@@ -317,6 +307,20 @@ impl Model {
             }
             Command::Void => Ok(Reply::Nil),
             Command::Misplaced => Err(Refusal::Misplaced),
+            _ => self.run_keys(command),
+        }
+    }
+
+    fn run_keys(&mut self, command: &Command) -> Answer {
+        match command {
+            Command::Key(KeyCommand::Delete { keys }) => {
+                let gone = keys.iter().filter(|key| self.keys.remove(*key).is_some()).count();
+                Ok(Reply::Count(gone as u64))
+            }
+            Command::Key(KeyCommand::Expire { .. } | KeyCommand::Persist { .. })
+            | Command::Shard(ShardCommand::ExpireDue) => Ok(self.run_expiry(command)),
+            Command::Key(KeyCommand::Rename { .. } | KeyCommand::Copy { .. })
+            | Command::Shard(ShardCommand::Flush) => self.run_names(command),
             _ => self.run_group(command),
         }
     }

@@ -89,8 +89,7 @@ impl Requests {
                     _,
                     Command::Transaction(_)
                     | Command::Key(KeyCommand::Watch { .. })
-                    | Command::Shard(ShardCommand::SetSettings(_))
-                    | Command::Shard(ShardCommand::ExpireDue),
+                    | Command::Shard(ShardCommand::SetSettings(_) | ShardCommand::ExpireDue),
                 ) => {
                     return self.step();
                 }

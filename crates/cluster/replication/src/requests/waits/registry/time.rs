@@ -3,7 +3,8 @@
 use streams::State;
 
 use super::Registry;
-use super::readers::{QueueName, claim, takes_due};
+use super::readers::QueueName;
+use crate::requests::waits::registry::Queue;
 
 impl Registry {
     /// Wakes the readers that may now take a pending entry, because it has been pending long enough for
