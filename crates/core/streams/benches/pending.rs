@@ -74,7 +74,12 @@ fn main() {
             references: None,
         }),
     );
-    ask(&shard, "XPENDING", &Query::PendingSummary { key: key.clone(), group: group.clone() });
+    ask_all(&shard, key, group);
+    policy(&mut shard);
+}
+
+fn ask_all(shard: &State, key: Bytes, group: Bytes) {
+    ask(shard, "XPENDING", &Query::PendingSummary { key: key.clone(), group: group.clone() });
     let range = |min_idle_ms, count| Query::PendingRange {
         key: key.clone(),
         group: group.clone(),
@@ -84,16 +89,15 @@ fn main() {
         count,
         consumer: None,
     };
-    ask(&shard, "XPENDING - + 10", &range(0, 10));
-    ask(&shard, "XPENDING - + 1000000", &range(0, ENTRIES));
-    ask(&shard, "XPENDING IDLE, none is", &range(u64::MAX, 10));
-    ask(&shard, "XINFO STREAM", &Query::Stream { key: key.clone() });
-    ask(&shard, "XINFO GROUPS, one lag counted", &Query::Groups { key: key.clone() });
+    ask(shard, "XPENDING - + 10", &range(0, 10));
+    ask(shard, "XPENDING - + 1000000", &range(0, ENTRIES));
+    ask(shard, "XPENDING IDLE, none is", &range(u64::MAX, 10));
+    ask(shard, "XINFO STREAM", &Query::Stream { key: key.clone() });
+    ask(shard, "XINFO GROUPS, one lag counted", &Query::Groups { key: key.clone() });
     let consumers = Query::Consumers { key: key.clone(), group };
-    ask(&shard, "XINFO CONSUMERS, 100", &consumers);
-    ask(&shard, "XINFO STREAM FULL", &Query::StreamFull { key: key.clone(), count: 10 });
-    ask(&shard, "XINFO STREAM FULL COUNT 0", &Query::StreamFull { key, count: 0 });
-    policy(&mut shard);
+    ask(shard, "XINFO CONSUMERS, 100", &consumers);
+    ask(shard, "XINFO STREAM FULL", &Query::StreamFull { key: key.clone(), count: 10 });
+    ask(shard, "XINFO STREAM FULL COUNT 0", &Query::StreamFull { key, count: 0 });
 }
 
 /// A group with a million pending entries gets a policy, loses the consumer of all of them, and

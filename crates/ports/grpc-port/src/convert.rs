@@ -1,8 +1,7 @@
 //! Conversions between gRPC messages and the types of `streams`. Requests that are invalid whatever
 //! the stream's state is are refused here.
 
-use base::EntryId;
-use base::{Feature, Format};
+use base::{EntryId, Feature, Format};
 use bytes::Bytes;
 use port_common::checks;
 use port_common::failure::CallFailure;

@@ -3,10 +3,9 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use port_common::append;
 use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
-use port_common::token;
+use port_common::{append, token};
 use streams::command::{Command, ScheduleCommand};
 use streams::limits::REPEAT_MS_MIN;
 use streams::schedule::{Cron, Naming, Repeat, Schedule, Scheduled, ScheduledPage, When};

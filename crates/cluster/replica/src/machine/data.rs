@@ -11,7 +11,6 @@ use base::{Clock, ShardId};
 use bytes::Bytes;
 use shard_api::{Bus, Publication};
 use store::{Store, Unwanted};
-use streams::PromotedSlots;
 use streams::command::{Command, ReadGroup, ShardCommand, Stamp, StreamCommand};
 use streams::error::Refusal;
 use streams::event::Event;
@@ -20,7 +19,7 @@ use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::{
     Admit, Applied, Batch, CommandRun, DefaultsDue, Dialect, Loader, NotAdmitted, Origin,
-    PageCheck, Rules, State, UpkeepPosition, last_fetched_key,
+    PageCheck, PromotedSlots, Rules, State, UpkeepPosition, last_fetched_key,
 };
 use tokio::sync::{Notify, mpsc};
 

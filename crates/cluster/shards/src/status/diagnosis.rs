@@ -12,8 +12,9 @@ use parking_lot::Mutex;
 use replication::peers::clock::LeaderClock;
 use replication::peers::memory::MemoryGauge;
 use shard_api::board::ProblemBoard;
-use shard_api::problem::{Diagnosis, Problem, ProblemKind, is_loopback, named};
-use shard_api::problem::{Resources, of_obstacles};
+use shard_api::problem::{
+    Diagnosis, Problem, ProblemKind, Resources, is_loopback, named, of_obstacles,
+};
 use shard_api::{ClientMemory, NodeStatus, PeerStatus, ShardPlacement, problem};
 use streams::command::Stamp;
 use streams::controls::{Obstacle, ObstacleKind};

@@ -2,8 +2,7 @@
 
 use base::{Feature, NodeId};
 use bytesize::ByteSize;
-use shard_api::problem::Cause;
-use shard_api::problem::{Problem, ProblemKind};
+use shard_api::problem::{Cause, Problem, ProblemKind};
 use shard_api::{NodeStatus, PeerStatus};
 use streams::memory::{LargeKey, MemoryKind, MemoryLevel, NodeMemory};
 

@@ -7,30 +7,22 @@ use super::schedule::{CronTime, Schedule, When};
 use super::scripting::Script;
 use super::string::StringCommand;
 
-mod append;
-mod collection;
+mod arguments;
 pub(crate) mod costs;
-mod delivery;
 pub(crate) mod demands;
-mod group;
-mod key;
+mod families;
 mod legacy;
 pub(crate) mod properties;
-mod schedule;
-mod settlement;
-mod shard;
-mod stream;
 mod table;
 
-pub use append::{Add, AddAll, AddId, Producer};
-pub use collection::CollectionCommand;
-pub use delivery::{AutoClaim, Claim, Delivered, DeliveryCommand};
-pub use group::{GroupCommand, GroupStart};
-pub use key::KeyCommand;
-pub use schedule::ScheduleCommand;
-pub use settlement::{Nack, NackMode, SettlementCommand};
-pub use shard::ShardCommand;
-pub use stream::{Keep, References, StreamCommand, Trim};
+pub use arguments::{
+    Add, AddAll, AddId, AutoClaim, Claim, Delivered, GroupStart, Keep, Nack, NackMode, Producer,
+    References, Trim,
+};
+pub use families::{
+    CollectionCommand, DeliveryCommand, GroupCommand, KeyCommand, ScheduleCommand,
+    SettlementCommand, ShardCommand, StreamCommand,
+};
 
 pub use super::appends::{AddOptions, Appends};
 pub use super::key::{ExpireCondition, ExpireTime};
@@ -39,7 +31,7 @@ pub use super::read::{CallId, GroupReadEffect, ReadFrom, ReadGroup, ReadLimits, 
 /// A change, ordered by the log. Whoever builds a command checks the rules that need no state:
 /// arity, `LIMIT` without `~`, a malformed id.
 ///
-/// Each family has a file with its variants, and with a row of properties for each.
+/// The compiler names the places that a new command needs: its row in `table`, its encoding and its function.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
     /// XADD.

@@ -3,7 +3,8 @@
 
 use bytes::Bytes;
 
-use crate::api::command::demands::{Demand, Member};
+use crate::api::command::costs::Member;
+use crate::api::command::demands::Demand;
 use crate::api::command::{Command, DeliveryCommand, ReadFrom, ReadGroup, ScheduleCommand, Stamp};
 use crate::api::error::{Fault, Refusal};
 use crate::api::restriction::{Intake, Restriction};

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use super::blocks::index_entry::BlockMeta;
 use super::groups::group::{Group, GroupBytes};
 use super::heap::{HeapBytes, SHARING_BYTES, forest_bytes, free_if_empty};
+use super::key::{Key, KeyValue};
 use super::stream::{Counted, Stream};
 use crate::api::limits::PAGE_BLOCKS;
 use crate::api::memory::{Footprint, MemoryKind};
 use crate::api::request_size::policy_bytes;
-use crate::data::key::{Key, KeyValue};
 
 /// The memory of a full page of the index.
 const PAGE_BYTES: usize = PAGE_BLOCKS as usize * size_of::<(EntryId, BlockMeta)>();

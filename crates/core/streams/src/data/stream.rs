@@ -16,6 +16,8 @@ use std::sync::Arc;
 use base::EntryId;
 use bytes::Bytes;
 
+use super::groups::group::GroupMeta;
+use super::tracked::{Tracked, TrackedNumber};
 use crate::api::error::Fault;
 use crate::api::id::{BlockKey, BlockNumber, StreamNumber};
 use crate::api::memory::Footprint;
@@ -24,8 +26,6 @@ use crate::api::reply::EntryRef;
 use crate::api::rules::{Behaviour, Rules};
 use crate::api::settings::ShardSettings;
 use crate::api::texts::Texts;
-use crate::data::groups::group::GroupMeta;
-use crate::data::tracked::{Tracked, TrackedNumber};
 
 use super::blocks::block::{Block, Blocks, RawEntry};
 use super::blocks::deletions::Deletions;

@@ -277,6 +277,9 @@ fn read_released_update(from: &mut Decoder, form: ReleasedPatch) -> Result<Comma
 fn read_due(from: &mut Decoder, has_times: bool) -> Result<Command, Fault> {
     let key = from.bytes()?;
     let times: Vec<_> = if has_times { Encoded::read(from)? } else { Vec::new() };
+    if has_times && times.is_empty() {
+        return Err(from.damaged("a command that is tagged for times has none"));
+    }
     Ok(Command::Schedule(ScheduleCommand::Due { key, times }))
 }
 

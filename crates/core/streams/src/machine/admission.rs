@@ -11,8 +11,8 @@ use base::NodeId;
 use bytes::Bytes;
 
 use super::growth::{GROUP_BYTES, ITEM_BYTES, KEY_BYTES};
-use crate::api::command::costs::Adds;
-use crate::api::command::demands::{Demand, Member};
+use crate::api::command::costs::{Adds, Member};
+use crate::api::command::demands::Demand;
 use crate::api::command::{Command, GroupCommand, KeyCommand};
 use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX, READ_ENTRIES_MAX, REQUEST_ID_BYTES};
 use crate::api::memory::MemoryLevel::{self, Full, HalfReserve, Overdrawn, Short};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use super::id_timers::IdTimers;
+use super::scan_index::ScanIndex;
+use super::timers::Timers;
 use crate::api::id::StreamNumber;
 use crate::data::key::Key;
-use crate::shard::id_timers::IdTimers;
-use crate::shard::scan_index::ScanIndex;
-use crate::shard::timers::Timers;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Indexes {

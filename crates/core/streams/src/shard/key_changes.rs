@@ -3,6 +3,12 @@
 
 use bytes::Bytes;
 
+use super::dirty;
+use super::indexes::Indexes;
+use super::key_table::KeyTable;
+use super::listed::Listed;
+use super::restoring::Restoring;
+use super::state::State;
 use super::stub::Outline;
 use crate::api::error::Refusal;
 use crate::api::id::StreamNumber;
@@ -10,12 +16,6 @@ use crate::data::key::{Key, KeyValue};
 use crate::data::part_key;
 use crate::data::stream::Stream;
 use crate::data::values::charges::Charges;
-use crate::shard::dirty;
-use crate::shard::indexes::Indexes;
-use crate::shard::key_table::KeyTable;
-use crate::shard::listed::Listed;
-use crate::shard::restoring::Restoring;
-use crate::shard::state::State;
 
 impl State {
     /// As [`State::key`], and marks the key as changed. So do the other functions that end in `mut`.

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use super::account::Account;
+use super::evictable::Evictable;
+use super::evicted::Evicted;
+use super::folding::Folding;
 use crate::api::id::StreamNumber;
 use crate::data::heap::HeapBytes;
 use crate::data::key::Key;
 use crate::data::stream::Stream;
-use crate::shard::account::Account;
-use crate::shard::evictable::Evictable;
-use crate::shard::evicted::Evicted;
-use crate::shard::folding::Folding;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyTable {

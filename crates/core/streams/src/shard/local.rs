@@ -4,13 +4,12 @@ use std::cell::Cell;
 
 use bytes::Bytes;
 
-use crate::Counters;
+use super::agenda::Agenda;
+use super::counters::Counters;
+use super::dirty::{self, Dirty};
+use super::early_drops::EarlyDrops;
 use crate::api::id::{BlockKey, StreamNumber};
 use crate::data::key::Key;
-use crate::shard::agenda::Agenda;
-use crate::shard::dirty;
-use crate::shard::dirty::Dirty;
-use crate::shard::early_drops::EarlyDrops;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Local {
@@ -18,7 +17,7 @@ pub(super) struct Local {
     /// The number of streams loaded from the store since the last eviction.
     pub(super) loads: usize,
     /// An evicted stream that was looked up without being loaded first, and so appeared not to exist.
-    /// See [`State::check_loaded`].
+    /// See [`State::check_loaded`](super::state::State::check_loaded).
     pub(super) missed: Cell<Option<StreamNumber>>,
     /// The index of when to examine each stream that prefix defaults cover. Present only while this
     /// replica searches for what the defaults remove.

@@ -8,13 +8,13 @@
 
 use std::collections::BTreeSet;
 
+use super::state::State;
+use super::stub::Stub;
 use crate::api::error::{Fault, Refusal};
 use crate::api::id::StreamNumber;
 use crate::data::key::Key;
 use crate::data::stream::Stream;
 use crate::data::values::collection::Collection;
-use crate::shard::state::State;
-use crate::shard::stub::Stub;
 
 impl State {
     pub(crate) fn key(&self, name: &[u8]) -> Option<&Key> {

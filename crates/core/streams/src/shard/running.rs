@@ -1,11 +1,11 @@
 //! What lives for one command. A transaction is one command.
 
+use super::savepoint::Savepoint;
 use crate::api::id::StreamNumber;
 use crate::api::limits::{HANDLED_ITEM_BYTES, SAVED_ITEM_BYTES};
 use crate::api::restriction::Restriction;
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::values::charges::Charges;
-use crate::shard::savepoint::Savepoint;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunningCommand {

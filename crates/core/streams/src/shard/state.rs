@@ -6,10 +6,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::agenda::Agenda;
+use super::counters::Counters;
 use super::defaults::ShardDefaults;
+use super::indexes::Indexes;
+use super::key_table::KeyTable;
 use super::listed::Listed;
+use super::local::Local;
 use super::restoring::Restoring;
-use crate::Counters;
+use super::running::RunningCommand;
 use crate::api::activity::Activity;
 use crate::api::budgets::Budgets;
 use crate::api::command::Stamp;
@@ -19,10 +23,6 @@ use crate::api::rules::{Behaviour, Rules};
 use crate::api::settings::ShardSettings;
 use crate::data::clamp::Lowering;
 use crate::data::values::charges::Charges;
-use crate::shard::indexes::Indexes;
-use crate::shard::key_table::KeyTable;
-use crate::shard::local::Local;
-use crate::shard::running::RunningCommand;
 
 use super::session::Sessions;
 use super::slots::{Departed, ShardSlots};

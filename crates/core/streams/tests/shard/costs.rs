@@ -5,7 +5,6 @@ use super::samples;
 use super::stored::Stored;
 use base::EntryId;
 use bytes::Bytes;
-use streams::Rules;
 use streams::command::{
     Add, AddId, AutoClaim, Claim, Command, DeliveryCommand, GroupCommand, GroupStart, Keep,
     KeyCommand, ReadFrom, ReadGroup, ReadLimits, References, SettlementCommand, ShardCommand,
@@ -15,7 +14,7 @@ use streams::error::Refusal;
 use streams::limits::{NAME_BYTES_MAX, READ_BYTES_ALL_MAX, READ_TEXTS_MAX};
 use streams::query::{After, Query};
 use streams::reply::{Entry, Reply};
-use streams::{ShardSettings, Texts};
+use streams::{Rules, ShardSettings, Texts};
 
 const STAMP: Stamp = Stamp { now_ms: 10 };
 

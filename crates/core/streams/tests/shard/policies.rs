@@ -13,8 +13,7 @@ use streams::command::{
 use streams::policy::Policy;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
-use streams::{Behaviour, Rules};
-use streams::{Texts, UpkeepPosition};
+use streams::{Behaviour, Rules, Texts, UpkeepPosition};
 
 use super::stored::{Stored, rules_for};
 

@@ -2,8 +2,6 @@
 
 use base::{Entropy, EntryId, SeededEntropy};
 use bytes::Bytes;
-use streams::ShardSettings;
-use streams::Texts;
 use streams::command::{
     Add, AddId, AutoClaim, Claim, Command, Delivered, DeliveryCommand, ExpireCondition, ExpireTime,
     GroupCommand, GroupStart, Keep, KeyCommand, Nack, NackMode, Producer, ReadFrom, ReadGroup,
@@ -11,6 +9,7 @@ use streams::command::{
     StreamCommand, Transaction, Trim,
 };
 use streams::query::{After, KeyAttribute, Query};
+use streams::{ShardSettings, Texts};
 
 use super::sequences::Step;
 

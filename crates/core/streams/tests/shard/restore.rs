@@ -1,8 +1,7 @@
 //! Keys that go through a backup into another shard.
 
 use base::{Entropy, SeededEntropy};
-use streams::command::Stamp;
-use streams::command::{Command, KeyCommand, ShardCommand};
+use streams::command::{Command, KeyCommand, ShardCommand, Stamp};
 use streams::error::Refusal;
 use streams::limits::RESTORE_KEPT_MS;
 use streams::reply::{Entry, Reply};

@@ -11,8 +11,6 @@ use std::collections::VecDeque;
 
 use base::EntryId;
 use bytes::Bytes;
-use streams::ShardSettings;
-use streams::ValueLimits;
 use streams::command::{
     Add, AddId, AutoClaim, CallId, Claim, Command, Delivered, DeliveryCommand, ExpireCondition,
     ExpireTime, GroupCommand, GroupStart, Keep, KeyCommand, Nack, NackMode, Producer, ReadFrom,
@@ -26,6 +24,7 @@ use streams::reply::{
     PendingSummary, PreviousDelivery, Reply, StreamFullInfo, StreamSummary,
 };
 use streams::string::{Condition, Expiry, SetReply, StringCommand};
+use streams::{ShardSettings, ValueLimits};
 
 pub(crate) enum Request {
     Command(Command),
@@ -226,16 +225,6 @@ impl Words {
                     references: Some(references),
                 })
             }
-            "xackdel" => {
-                let group = self.bytes();
-                let references = self.references();
-                Command::Settlement(SettlementCommand::AckDelete {
-                    key,
-                    group,
-                    ids: self.ids(),
-                    references,
-                })
-            }
             "xsetid" => Command::Stream(StreamCommand::SetId {
                 key,
                 last_id: self.id(),
@@ -248,6 +237,16 @@ impl Words {
 
     fn pending_command(&mut self, name: &str, key: Bytes) -> Command {
         match name {
+            "xackdel" => {
+                let group = self.bytes();
+                let references = self.references();
+                Command::Settlement(SettlementCommand::AckDelete {
+                    key,
+                    group,
+                    ids: self.ids(),
+                    references,
+                })
+            }
             "xack" => Command::Settlement(SettlementCommand::Ack {
                 key,
                 group: self.bytes(),

@@ -8,13 +8,12 @@ pub(crate) mod requests;
 use std::collections::BTreeSet;
 
 use ::script::Cost;
-use streams::ValueLimits;
 use streams::command::{Command, ShardCommand, Stamp, Step, Transaction};
 use streams::error::Refusal;
 use streams::event::Event;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
-use streams::{Budgets, ShardSettings};
+use streams::{Budgets, ShardSettings, ValueLimits};
 
 use crate::long_ranges::completed;
 use crate::script::command;

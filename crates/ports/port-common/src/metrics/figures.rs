@@ -9,11 +9,10 @@ use std::time::Duration;
 use base::{Feature, NodeId, ShardId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use shard_api::ShardStatus;
 use shard_api::assessment::{Contact, Member, Report, Reports, Role};
 use shard_api::health::LinkFault;
 use shard_api::problem::{Problem, ProblemRecord};
-use shard_api::{NodeStatus, PeerStatus};
+use shard_api::{NodeStatus, PeerStatus, ShardStatus};
 
 use super::busiest::{Busiest, NAME_BYTES_MAX};
 use super::facts::{Facts, resident_bytes};

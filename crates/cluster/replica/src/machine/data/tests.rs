@@ -8,8 +8,7 @@ use streams::command::{
     KeyCommand, ReadFrom, References, SettlementCommand, ShardCommand, StreamCommand, Trim,
 };
 use streams::id::{PageNumber, StreamNumber};
-use streams::limits::LOG_ENTRY_COST_BYTES_MAX;
-use streams::limits::PAGE_BLOCKS;
+use streams::limits::{LOG_ENTRY_COST_BYTES_MAX, PAGE_BLOCKS};
 use streams::{ShardSettings, Texts};
 
 use super::*;
@@ -118,11 +117,10 @@ fn command(by: &dyn Entropy, now_ms: u64) -> Command {
             )],
             ..ReadGroup::default()
         })),
-        4 => Command::Settlement(SettlementCommand::Ack {
-            key,
-            group,
-            ids: vec![id(by, now_ms), id(by, now_ms)],
-        }),
+        4 => {
+            let ids = vec![id(by, now_ms), id(by, now_ms)];
+            Command::Settlement(SettlementCommand::Ack { key, group, ids })
+        }
         5 => Command::Delivery(DeliveryCommand::Claim(Claim {
             key,
             group,

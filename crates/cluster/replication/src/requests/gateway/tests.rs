@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 use futures::FutureExt;
-use shard_api::Pipeline;
-use shard_api::{Outcome, Pending, ReplyRoom};
+use shard_api::{Outcome, Pending, Pipeline, ReplyRoom};
 use streams::Texts;
 use streams::command::{Add, AddId, Receiver};
 use streams::query::Query;

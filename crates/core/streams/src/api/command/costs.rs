@@ -5,8 +5,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::command::demands::Member;
-use crate::api::command::{Appends, CollectionCommand, DeliveryCommand, Step, Trim};
+use super::{Appends, CollectionCommand, DeliveryCommand, Step, Trim};
 use crate::api::delivery::{Action, Token};
 use crate::api::key::ExpireTime;
 use crate::api::policy::{RedriveRange, Retention};
@@ -152,4 +151,11 @@ pub(crate) enum Visits<'a> {
     Trim(&'a Bytes, &'a Trim),
     JoinedTrims(&'a Appends),
     Script(&'a Script),
+}
+/// A consumer of a group.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Member<'a> {
+    pub(crate) key: &'a Bytes,
+    pub(crate) group: &'a Bytes,
+    pub(crate) consumer: &'a Bytes,
 }

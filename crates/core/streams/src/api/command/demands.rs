@@ -3,8 +3,12 @@
 
 use bytes::Bytes;
 
+use super::costs::Adds;
 use super::{Command, Step};
-use crate::api::command::costs::Adds;
+use crate::api::command::costs::Member;
+use crate::api::command::{AutoClaim, Claim, DeliveryCommand};
+use crate::api::delivery::Fetch;
+use crate::api::read::ReadFrom;
 use crate::api::scripting::{Effect, Script};
 
 #[derive(Clone, Copy, Debug)]
@@ -17,14 +21,6 @@ pub(crate) enum Demand<'a> {
     Consumer(Member<'a>),
     /// Delivers up to `count` new entries; 0 stands for any number.
     Deliveries { to: Member<'a>, count: u64 },
-}
-
-/// A consumer of a group.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Member<'a> {
-    pub(crate) key: &'a Bytes,
-    pub(crate) group: &'a Bytes,
-    pub(crate) consumer: &'a Bytes,
 }
 
 impl Command {
@@ -93,5 +89,35 @@ impl Command {
             Step::Query(_) => None,
         });
         std::iter::once(self).chain(commands)
+    }
+}
+
+impl DeliveryCommand {
+    fn visit_demands<'a>(&'a self, mut visit: impl FnMut(Demand<'a>)) {
+        match self {
+            Self::Read(read) => {
+                for (key, from) in &read.streams {
+                    let to = Member { key, group: &read.group, consumer: &read.consumer };
+                    visit(Demand::Consumer(to));
+                    if *from == ReadFrom::New {
+                        visit(Demand::Deliveries { to, count: read.count });
+                    }
+                }
+            }
+            Self::Fetch(Fetch { key, group, consumer, entries_max, .. }) => {
+                let to = Member { key, group, consumer };
+                visit(Demand::Consumer(to));
+                visit(Demand::Deliveries { to, count: *entries_max });
+            }
+            Self::AutoClaim(AutoClaim { key, group, consumer, .. }) => {
+                visit(Demand::Consumer(Member { key, group, consumer }))
+            }
+            Self::Claim(Claim { key, group, consumer, force, .. }) => {
+                visit(Demand::Consumer(Member { key, group, consumer }));
+                if *force {
+                    visit(Demand::Data(key));
+                }
+            }
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! The costs that older rules give to commands.
 
-use crate::api::command::Command;
-use crate::api::command::costs::{CallSteps, Costs, Work};
+use super::Command;
+use super::costs::{CallSteps, Costs, Work};
 use crate::api::rules::{Behaviour, Rules};
 
 impl Command {

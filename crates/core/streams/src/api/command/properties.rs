@@ -1,11 +1,11 @@
-//! The properties of a command: its keys, size, routing, required feature, permissions and costs. The file of each
-//! family has the values.
+//! The properties of a command: its keys, size, routing, required feature, permissions and costs. The folder
+//! `table` has the values.
 
 use base::{EntryId, Feature};
 use bytes::Bytes;
 
-use crate::api::command::Trim;
-use crate::api::command::costs::{Adds, CallSteps, Costs, Reads, Returns, Visits, Work};
+use super::Trim;
+use super::costs::{Adds, CallSteps, Costs, Reads, Returns, Visits, Work};
 use crate::api::named_keys::Keys;
 use crate::api::policy::Policy;
 use crate::api::request_size::{ID, List, OVERHEAD, keys_bytes, policy_bytes};

@@ -1,11 +1,21 @@
-//! Finds the row of a command's properties. No match in the way has a default arm, so a new command doesn't compile
+//! Finds the row of a command's properties. No match on the way has a default arm, so a new command doesn't compile
 //! without a row.
+
+mod append;
+mod collection;
+mod delivery;
+mod group;
+mod key;
+mod schedule;
+mod settlement;
+mod shard;
+mod stream;
 
 use base::Feature;
 
+use super::Command;
 use super::costs::{Adds, CallSteps, Reads, Returns, Visits};
 use super::properties::{Properties, Routing, changes};
-use crate::api::command::Command;
 use crate::api::named_keys::Keys::{self, Many};
 use crate::api::scripting::Effect;
 

@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use base::EntryId;
 
 use super::claim_order::{ClaimOrder, ClaimTier, RetryTurn};
-use super::group::Group;
+use super::group::{Group, GroupMeta};
 use super::group_index::Criterion;
 use crate::data::by_key::order::Key;
-use crate::data::groups::group::GroupMeta;
 use crate::data::stream::Stream;
 use crate::data::tracked::Tracked;
 

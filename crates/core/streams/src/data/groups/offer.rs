@@ -210,8 +210,8 @@ impl Group {
     /// an owner that did not answer.
     pub(crate) fn note_time_out(&mut self, id: EntryId) {
         let delivery = self.pending.get(&id).and_then(|pending| pending.in_call(id));
-        if let Some((CallDelivery { call, .. }, calls)) =
-            delivery.zip(self.meta.change().calls.as_mut())
+        if let Some(CallDelivery { call, .. }) = delivery
+            && let Some(calls) = &mut self.meta.change().calls
             && !calls.stalled.contains(&call)
         {
             if calls.stalled.len() >= STALLED_MAX {

@@ -2,8 +2,7 @@
 
 use base::NodeId;
 use streams::collection::{End, MemberRange, SetOperation, StoreRange};
-use streams::command::{AddAll, Appends, CollectionCommand, StreamCommand};
-use streams::command::{Command, Stamp};
+use streams::command::{AddAll, Appends, CollectionCommand, Command, Stamp, StreamCommand};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::Reply;

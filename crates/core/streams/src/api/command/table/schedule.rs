@@ -1,25 +1,13 @@
-//! The commands on scheduled entries.
+//! The rows of the commands on scheduled entries.
 
 use base::Feature;
 use bytes::Bytes;
 
-use super::costs::{Adds, CallSteps};
-use super::properties::{Properties, changes, grows};
+use crate::api::command::ScheduleCommand;
+use crate::api::command::costs::{Adds, CallSteps};
+use crate::api::command::properties::{Properties, changes, grows};
 use crate::api::limits::CRON_BYTES_MAX;
 use crate::api::named_keys::Keys::One;
-use crate::api::schedule::{CronTime, Schedule};
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ScheduleCommand {
-    /// XSCHEDULE.
-    Add(Schedule),
-    /// XUNSCHEDULE. The reply is 1, or 0 if no entry is scheduled under the name.
-    Remove { key: Bytes, name: Bytes },
-    /// Proposed by the leader to append the first scheduled entries of a stream that are due. The reply
-    /// is their number, or [`Reply::Crons`](crate::api::reply::Reply::Crons) if the command stopped at an
-    /// entry with CRON whose next time is not in `times`.
-    Due { key: Bytes, times: Vec<CronTime> },
-}
 
 impl ScheduleCommand {
     pub(super) fn properties(&self) -> Properties<'_> {

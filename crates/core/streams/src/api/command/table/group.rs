@@ -1,45 +1,13 @@
-//! The commands that manage groups, their consumers and their policies.
+//! The rows of the commands that manage groups, their consumers and their policies.
 
-use base::{EntryId, Feature};
+use base::Feature;
 use bytes::Bytes;
 
-use super::costs::{Adds, CallSteps, Reads, Visits, Work};
-use super::properties::{Properties, Reach, changes, grows};
-use crate::api::command::demands::Member;
-use crate::api::controls::Pause;
+use crate::api::command::costs::{Adds, CallSteps, Member, Reads, Visits, Work};
+use crate::api::command::properties::{Properties, Reach, changes, grows};
+use crate::api::command::{GroupCommand, GroupStart};
 use crate::api::named_keys::Keys::One;
-use crate::api::policy::{Policy, PolicyPatch};
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum GroupCommand {
-    /// XGROUP CREATE.
-    Create {
-        key: Bytes,
-        group: Bytes,
-        start: GroupStart,
-        make_stream: bool,
-        entries_read: Option<u64>,
-    },
-    /// Creates a group with a policy, and its stream if that is missing. Returns 1, or 0 if the group
-    /// exists with this policy. Refused if it exists with another one.
-    Ensure { key: Bytes, group: Bytes, start: GroupStart, policy: Box<Policy> },
-    /// XGROUP SETID.
-    SetId { key: Bytes, group: Bytes, start: GroupStart, entries_read: Option<u64> },
-    /// XGROUP DESTROY.
-    Destroy { key: Bytes, group: Bytes },
-    /// XGROUP CREATECONSUMER.
-    CreateConsumer { key: Bytes, group: Bytes, consumer: Bytes },
-    /// XGROUP DELCONSUMER.
-    DeleteConsumer { key: Bytes, group: Bytes, consumer: Bytes },
-    /// XGROUP SETPOLICY; `None` removes the policy.
-    SetPolicy { key: Bytes, group: Bytes, policy: Option<Box<Policy>> },
-    /// Changes the named options of a group's policy, and keeps the others.
-    UpdatePolicy { key: Bytes, group: Bytes, patch: Box<PolicyPatch> },
-    /// XGROUP PAUSE and XGROUP RESUME.
-    Pause { key: Bytes, group: Bytes, pause: Pause },
-    /// The leader's tick for a group with a policy. `ids` are entries that may be due.
-    Due { key: Bytes, group: Bytes, ids: Vec<EntryId> },
-}
+use crate::api::policy::Policy;
 
 impl GroupCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
@@ -147,13 +115,4 @@ fn of_new_group<'a>(key: &'a Bytes, policy: &'a Policy) -> Reach<'a> {
     } else {
         Reach::OwnKeys
     }
-}
-
-/// Where a group starts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum GroupStart {
-    /// `$`: after the last entry.
-    Last,
-    /// After this id.
-    After(EntryId),
 }

@@ -1,23 +1,11 @@
-//! The commands on hashes, sets, sorted sets and lists.
+//! The rows of the commands on hashes, sets, sorted sets and lists.
 
 use base::Feature;
-use bytes::Bytes;
 
-use super::costs::{Adds, CallSteps, Returns, Work};
-use super::properties::{Properties, Routing, changes, grows};
-use crate::api::collection::{Change, StoreRange};
-use crate::api::list::MoveItem;
+use crate::api::command::CollectionCommand;
+use crate::api::command::costs::{Adds, CallSteps, Returns, Work};
+use crate::api::command::properties::{Properties, Routing, changes, grows};
 use crate::api::named_keys::Keys::{One, Two};
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CollectionCommand {
-    /// A change of a hash, a set, a sorted set or a list.
-    Change { key: Bytes, change: Change },
-    /// LMOVE and RPOPLPUSH. Both keys belong to this shard.
-    MoveItem(MoveItem),
-    /// ZRANGESTORE. Both keys belong to this shard.
-    StoreRange(Box<StoreRange>),
-}
 
 impl CollectionCommand {
     pub(super) fn properties(&self) -> Properties<'_> {

@@ -1,34 +1,11 @@
-//! The commands on keys of any type.
+//! The rows of the commands on keys of any type.
 
 use base::Feature;
-use bytes::Bytes;
 
-use super::costs::{Adds, Reads, Returns, Visits, Work};
-use super::properties::{Properties, Reach, Routing, changes, grows};
-use crate::api::command::Command;
-use crate::api::key::{ExpireCondition, ExpireTime};
+use crate::api::command::costs::{Adds, Reads, Returns, Visits, Work};
+use crate::api::command::properties::{Properties, Reach, Routing, changes, grows};
+use crate::api::command::{Command, KeyCommand};
 use crate::api::named_keys::Keys::{Many, One, Two};
-use crate::api::restore::Piece;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeyCommand {
-    /// DEL and UNLINK. All keys belong to this shard.
-    Delete { keys: Vec<Bytes> },
-    /// EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT.
-    Expire { key: Bytes, time: ExpireTime, condition: ExpireCondition },
-    /// PERSIST.
-    Persist { key: Bytes },
-    /// RENAME and RENAMENX. Both keys belong to this shard.
-    Rename { key: Bytes, to: Bytes, only_new: bool },
-    /// COPY. Both keys belong to this shard.
-    Copy { key: Bytes, to: Bytes, replace: bool },
-    /// Restores one piece of a key from a backup. The key appears, complete, when its last piece is
-    /// applied. The reply is 1, or 0 if the key exists. `attempt` is the same for all pieces of one
-    /// restore, and distinguishes them from the pieces of another restore.
-    Restore { attempt: u64, piece: Piece },
-    /// WATCH: returns a number for each key. A key keeps its number until the key changes.
-    Watch { keys: Vec<Bytes> },
-}
 
 impl KeyCommand {
     pub(super) fn properties(&self) -> Properties<'_> {

@@ -1,0 +1,188 @@
+//! The arguments of the commands on streams and groups.
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::texts::Texts;
+
+/// XADD. `fields` is non-empty and of even length: name, value, name, value.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Add {
+    pub key: Bytes,
+    pub id: AddId,
+    pub fields: Texts,
+    /// NOMKSTREAM: reply nil if the stream doesn't exist, instead of creating it.
+    pub must_exist: bool,
+    /// IFLAST: refused unless this is the stream's last id.
+    pub last_id: Option<EntryId>,
+    pub trim: Option<Trim>,
+    /// IDMP: identifies the request, so that a retry adds no duplicate. Only with [`AddId::Auto`].
+    pub producer: Option<Producer>,
+}
+
+/// XADDALL: entries that are appended to one stream with consecutive ids, all or none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AddAll {
+    pub key: Bytes,
+    /// IFLAST: refused unless this is the stream's last id.
+    pub last_id: Option<EntryId>,
+    /// One request id for all entries.
+    pub producer: Option<Producer>,
+    /// The fields of each entry, as in [`Add`]. There is at least one entry.
+    pub entries: Vec<Texts>,
+}
+
+/// IDMP: the producer of an entry and the producer's id for it. A second entry with the same id is
+/// not added.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Producer {
+    pub name: Bytes,
+    pub id: Bytes,
+    /// The name that an earlier version of Weir gave this producer. Ids remembered under the former
+    /// name also count as duplicates, but no new id is recorded under it.
+    pub former_name: Option<Bytes>,
+    /// Set by a producer that numbers its requests in the order of sending: it has the answers to all its
+    /// requests for this stream up to this number, and will repeat none of them.
+    pub answered: Option<u64>,
+}
+
+impl Producer {
+    /// A producer that never had another name.
+    pub fn new(name: Bytes, id: Bytes) -> Self {
+        Self { name, id, former_name: None, answered: None }
+    }
+
+    /// The id as a number, if it is one. An atomic append puts a zero byte and its size behind the id.
+    pub fn number(&self) -> Option<u64> {
+        str::from_utf8(self.id.split(|byte| *byte == 0).next()?).ok()?.parse().ok()
+    }
+
+    /// The names under which the producer's id may be remembered: the current and the former name.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &Bytes> {
+        [&self.name].into_iter().chain(&self.former_name)
+    }
+}
+
+/// How the id of a new entry is chosen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum AddId {
+    /// `*`: from the shard clock and the stream's last id.
+    #[default]
+    Auto,
+    /// `ms-*`: these milliseconds and the next free sequence number.
+    Ms(u64),
+    /// The entry gets exactly the id that the client gave.
+    Exact(EntryId),
+}
+
+/// What to remove from the head of a stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Trim {
+    pub keep: Keep,
+    /// `~`: whole blocks only.
+    pub approximate: bool,
+    /// LIMIT: the most entries to remove, only with `approximate`. `None` is Redis's default of 100
+    /// blocks' worth, `Some(0)` is no limit.
+    pub limit: Option<u64>,
+    pub references: References,
+}
+
+/// What happens to groups' references when an entry is deleted. A group refers to an entry that it
+/// has yet to read, or that is pending in it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum References {
+    /// KEEPREF: the references stay.
+    #[default]
+    Keep,
+    /// DELREF: the references are removed with the entry.
+    Delete,
+    /// ACKED: an entry that any group refers to is not deleted.
+    Acked,
+}
+
+/// The entries that a trim keeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keep {
+    /// MAXLEN: this many of the newest entries.
+    Newest(u64),
+    /// MINID: entries with this id or a greater one.
+    From(EntryId),
+}
+
+/// Where a group starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GroupStart {
+    /// `$`: after the last entry.
+    Last,
+    /// After this id.
+    After(EntryId),
+}
+
+/// XNACK: pending entries are released. They then have no consumer, and are the first to be
+/// claimed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Nack {
+    pub key: Bytes,
+    pub group: Bytes,
+    pub mode: NackMode,
+    pub ids: Vec<EntryId>,
+    /// RETRYCOUNT: the new delivery count, whatever the mode.
+    pub deliveries: Option<u64>,
+    /// FORCE: releases entries that are not pending, too, if they exist.
+    pub force: bool,
+    /// DELAY: how long a group with a policy waits before it delivers the entries again.
+    pub delay_ms: Option<u64>,
+    /// REASON; empty if there is none.
+    pub reason: Bytes,
+}
+
+/// How releasing an entry changes its delivery count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NackMode {
+    /// SILENT: the latest delivery is not included in the entry's delivery count.
+    Silent,
+    /// FAIL: the latest delivery stays in the entry's delivery count.
+    Fail,
+    /// FATAL: the entry's delivery count is set to the maximum, because further deliveries are pointless.
+    Fatal,
+}
+
+/// XCLAIM.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Claim {
+    pub key: Bytes,
+    pub group: Bytes,
+    pub consumer: Bytes,
+    pub min_idle_ms: u64,
+    pub ids: Vec<EntryId>,
+    /// The delivery time to record; `None` is now.
+    pub delivered: Option<Delivered>,
+    /// RETRYCOUNT.
+    pub deliveries: Option<u64>,
+    pub force: bool,
+    pub just_id: bool,
+    /// LASTID: moves the group's last delivered id forward, never back.
+    pub last_id: Option<EntryId>,
+}
+
+/// The delivery time that XCLAIM records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delivered {
+    /// IDLE: this many milliseconds ago.
+    IdleMs(u64),
+    /// TIME: at this Unix time in milliseconds.
+    AtMs(u64),
+}
+
+/// XAUTOCLAIM.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AutoClaim {
+    pub key: Bytes,
+    pub group: Bytes,
+    pub consumer: Bytes,
+    pub min_idle_ms: u64,
+    pub start: EntryId,
+    /// The most entries to claim, deleted ones included; at least 1.
+    pub count: u64,
+    pub just_id: bool,
+}

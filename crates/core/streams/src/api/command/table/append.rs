@@ -1,0 +1,62 @@
+//! The rows of the commands that append entries.
+
+use base::Feature;
+
+use crate::api::command::costs::{Adds, Reads, Visits, Work};
+use crate::api::command::properties::{Properties, grows};
+use crate::api::command::{Add, AddAll, Appends, Producer};
+use crate::api::named_keys::Keys::{Many, One};
+use crate::api::request_size::{fields_bytes, producer_bytes};
+
+impl Add {
+    pub(super) fn properties(&self) -> Properties<'_> {
+        let feature = if self.last_id.is_some() { Feature::Policies } else { Feature::Streams };
+        let row = grows(feature_with(feature, self.producer.as_ref()), One(&self.key))
+            .creating(&self.key)
+            .appending(std::slice::from_ref(&self.fields))
+            .with_bytes(fields_bytes(&self.fields) + producer_bytes(self.producer.as_ref()))
+            .working(Work::Append);
+        match &self.trim {
+            Some(trim) => row.trimming(&self.key, trim).reading(Reads::TrimAfterAppend(trim)),
+            None => row.keeping_entries(),
+        }
+    }
+}
+
+impl Appends {
+    pub(super) fn properties(&self) -> Properties<'_> {
+        let has_trims = self.options().iter().any(|it| it.trim.is_some());
+        // Each append has its own demand.
+        grows(self.feature(), Many(self.keys()))
+            .with_bytes(joined_bytes(self))
+            .adding(Adds::Nothing)
+            .reading(if has_trims { Reads::Unknown } else { Reads::Nothing })
+            .visiting(Visits::JoinedTrims(self))
+    }
+}
+
+impl AddAll {
+    pub(super) fn properties(&self) -> Properties<'_> {
+        grows(feature_with(Feature::AtomicAppends, self.producer.as_ref()), One(&self.key))
+            .creating(&self.key)
+            .appending(&self.entries)
+            .with_list(self)
+            .with_bytes(producer_bytes(self.producer.as_ref()))
+    }
+}
+
+/// The size of the fields and the request ids of joined appends.
+fn joined_bytes(appends: &Appends) -> usize {
+    let producers = appends.options().iter().map(|it| producer_bytes(it.producer.as_ref()));
+    appends.encoded().len() + producers.sum::<usize>()
+}
+
+/// The feature that an append needs: `feature`, or a newer one if its producer numbers its requests or has a
+/// former name.
+fn feature_with(feature: Feature, producer: Option<&Producer>) -> Feature {
+    match producer {
+        Some(Producer { answered: Some(_), .. }) => Feature::NumberedAppends,
+        Some(Producer { former_name: Some(_), .. }) => Feature::FormerProducers,
+        Some(_) | None => feature,
+    }
+}
