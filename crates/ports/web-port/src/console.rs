@@ -170,7 +170,7 @@ impl Console {
         let problems = visit.client.shown(&diagnosis.problems);
         let page = shown.unwrap_or_else(|failure| failed(&failure, &problems));
         let visitor = visitor(visit, known_by);
-        let problems_count = diagnosis.problems.len();
+        let problems_count = page.problems_count.unwrap_or(problems.len());
         respond(&page, &Frame { visitor, problems_count, done, ..self.frame() })
     }
 

@@ -321,7 +321,7 @@ impl View {
                 row.push(node.zone.as_deref().unwrap_or("-").to_owned());
             }
         }
-        head.extend(["disk free", "memory"]);
+        head.extend(["disk free", "shard memory"]);
         for (row, node) in rows.iter_mut().zip(&self.nodes) {
             row.extend(node.resources.unwrap_or_default().cells());
         }

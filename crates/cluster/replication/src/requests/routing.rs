@@ -113,7 +113,7 @@ impl Table {
         match &request {
             Request::Write {
                 command:
-                    command @ (Command::Shard(ShardCommand::Flush | ShardCommand::SetSettings(_))),
+                    command @ Command::Shard(ShardCommand::Flush | ShardCommand::SetSettings(_)),
                 ..
             } => {
                 let parts = vec![(old, command.clone()), (new, command.clone())];

@@ -190,7 +190,7 @@ impl Diagnoser {
         let PeerStatus { node: id, peer: address, .. } = peer;
         let cause = match self.link.failure(*id) {
             Some(why) => format!("node {me} cannot reach node {id} at {address}: {why}"),
-            None => format!("node {id} has not connected to node {me}"),
+            None => format!("node {id} is not connected to node {me}"),
         };
         let remedy =
             problem::Remedy::of(status.waits_for().is_none(), status.lineage.successor().is_some());

@@ -48,7 +48,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Page {
             (parts::card("behind", "Groups that lag most", lagging(visit, &status, &nodes)))
         }
     };
-    Page::new(View::Overview, "Overview", body).live(true)
+    Page::new(View::Overview, "Overview", body).live(true).listing_problems(problems.len())
 }
 
 /// The dead letters of the groups that the user may see. Groups may share a dead-letter stream.

@@ -26,6 +26,9 @@ pub(crate) struct Page {
     /// Whether the console's script refreshes this page each second.
     is_live: bool,
     pub(crate) status: StatusCode,
+    /// The problems of the whole cluster, if the page lists them. Other pages don't wait for the peers, and count the
+    /// problems that this node sees.
+    pub(crate) problems_count: Option<usize>,
     /// The page's content. On a live page it must consist of elements with ids, because the console's script
     /// replaces elements by id.
     body: Markup,
@@ -67,8 +70,13 @@ impl Page {
             parent: None,
             is_live: false,
             status: StatusCode::OK,
+            problems_count: None,
             body,
         }
+    }
+
+    pub(crate) fn listing_problems(self, count: usize) -> Self {
+        Self { problems_count: Some(count), ..self }
     }
 
     pub(crate) fn live(self, is_live: bool) -> Self {
