@@ -27,9 +27,9 @@ pub struct Program {
 }
 
 impl Program {
-    /// A program that calls one command with all of `ARGV`, and returns `result`. `command` is in lower case.
+    /// A program that calls one command with all of `ARGV`, and returns `result`.
     pub fn calling(command: &str, result: u32) -> Self {
-        let command = Bytes::copy_from_slice(command.as_bytes());
+        let command = command.to_ascii_lowercase().into();
         let call = [
             Op::Mark,
             Op::Mark,
@@ -353,6 +353,6 @@ mod tests {
     #[test]
     fn a_built_call_is_what_the_compiler_makes_of_it() {
         let compiled = crate::compile(b"redis.call('publish', unpack(ARGV)) return 3").unwrap();
-        assert_eq!(Program::calling("publish", 3), compiled);
+        assert_eq!(Program::calling("PUBLISH", 3), compiled);
     }
 }

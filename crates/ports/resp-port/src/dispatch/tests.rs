@@ -69,7 +69,7 @@ fn a_group_read_of_one_shard_is_proposed_without_a_probe() {
     let streams = |names: [&'static str; 2]| group_read(&names.map(|name| (name, ReadFrom::New)));
     let mut answer = PendingAnswer::read_group(&shards, streams(["a1", "a2"]));
     assert!(!answer.is_probing());
-    assert!(script.answer("a", Ok(Reply::Nil)).starts_with("ReadGroup"));
+    assert!(script.answer("a", Ok(Reply::Nil)).starts_with("Delivery(Read"));
     assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Nil)));
     // With several shards, a refusal of one must be seen before another one delivers.
     assert!(PendingAnswer::read_group(&shards, streams(["a1", "b1"])).is_probing());
@@ -164,7 +164,7 @@ fn a_group_read_is_proposed_only_to_shards_with_something_to_deliver() {
     assert!(script.answer("b", Ok(Reply::Count(0))).starts_with("WouldDeliver"));
     assert!(poll(&mut answer).is_pending());
     assert!(!answer.is_probing());
-    assert!(script.answer("a", Ok(Reply::Streams(vec![found("a1")]))).starts_with("ReadGroup"));
+    assert!(script.answer("a", Ok(Reply::Streams(vec![found("a1")]))).starts_with("Delivery(Read"));
     assert!(script.is_idle());
     let merged = vec![found("a1"), ("b2".into(), vec![])];
     assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Streams(merged))));
@@ -384,7 +384,7 @@ fn a_flush_succeeds_once_every_shard_has_flushed() {
         PendingAnswer::write(&shards, &Pipeline::default(), Command::Shard(ShardCommand::Flush));
     for shard in ["b", "c", "a"] {
         assert!(poll(&mut answer).is_pending());
-        assert_eq!(script.answer(shard, Ok(Reply::Ok)), "Flush");
+        assert_eq!(script.answer(shard, Ok(Reply::Ok)), "Shard(Flush)");
     }
     assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Ok)));
 
