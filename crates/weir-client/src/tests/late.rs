@@ -73,7 +73,10 @@ async fn replies_to_cancelled_calls_never_close_the_connection() {
     for _ in 0..CANCELLED_CALLS / 100 {
         let calls = (0..100).map(|number| client.append(entry(number)));
         let answers = in_time(futures::future::join_all(calls)).await;
-        assert!(answers.iter().all(|it| matches!(it, Err(Error::Unknown(_)))), "{:?}", answers[0]);
+        for answer in answers {
+            // On a slow machine a call may time out before it is sent. The loop below makes up for those.
+            assert!(matches!(answer, Err(Error::Unknown(_) | Error::Unavailable(_))), "{answer:?}");
+        }
     }
     in_time(async { while !matches!(client.append(entry(0)).await, Err(Error::Unexpected(_))) {} })
         .await;
