@@ -4,13 +4,14 @@ export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-auto}
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/weir
 source tests/runner/tools.sh
 
-# One build for all steps. Defects are compiled in and off: the simulation switches them on one by one.
-selection=(--locked --workspace --features sim/planted)
+# One build for all steps.
+selection=(--locked --workspace)
 case $form in
-# Without the features `slow` of the crates `tests` and `sim`.
-short) profile=dev folder=debug selection+=(--no-default-features) ;;
-ci) profile=testing folder=testing ;;
-long) profile=long folder=long ;;
+# Without the features `slow` of the crates `tests` and `sim`, and without the test of `peer-proto`, which needs a compiler of protos.
+short) profile=dev folder=debug selection+=(--no-default-features --exclude peer-proto) ;;
+# Defects are compiled in and off: the simulation switches them on one by one.
+ci) profile=testing folder=testing selection+=(--features sim/planted) ;;
+long) profile=long folder=long selection+=(--features sim/planted) ;;
 esac
 built=$(cargo metadata --locked --no-deps --format-version 1 | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')/$folder
 lint=(env "RUSTC_WORKSPACE_WRAPPER=$PWD/tests/runner/compiler.sh" "CLIPPY_ARGS=-Dwarnings")
@@ -71,7 +72,10 @@ simulation() {
     local mode_runs=(--seeds 2)
     local jobs=1
     case $form in
-    short) defects=(ack-before-sync) runs=(--seeds 2 --seconds 10) mode_runs=(--seeds 1 --seconds 5) ;;
+    short)
+        WEIR_SIM=$built/sim nice -n 5 scripts/sim --seeds 1 --seconds 5 --jobs 1
+        return
+        ;;
     long) defects=() runs=(--seeds 100) mode_runs=(--seeds 100) jobs=2 ;;
     esac
     # The known seed finds its defect, so a second job would have nothing to do. The other core runs the simulations.

@@ -329,6 +329,7 @@ async fn append_many_without_any_node_returns_one_error_for_each_append() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn untaken_results_stop_append_many_from_taking_appends() {
     const COUNT: usize = 200_000;
     let node = FakeNode::start();
@@ -434,6 +435,7 @@ async fn after_a_timeout_the_next_call_uses_another_node() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_read_leaves_a_silent_node_early_enough_for_another_to_answer() {
     let one = FakeNode::start();
     let two = FakeNode::start();

@@ -45,6 +45,7 @@ fn a_killed_leader_is_only_a_delay_for_clients_of_the_other_nodes() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_rolling_restart_shows_no_client_an_error() {
     let mut cluster = Cluster::start(&Options::default()).unwrap();
     let writers = write(&cluster, &[0, 1, 2]);

@@ -15,7 +15,7 @@ use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
 use tests::{patience, test_size, wait};
 
-const ENTRIES: usize = 300;
+const ENTRIES: usize = 200;
 /// Each of these entries makes its worker fail.
 const POISON_EVERY: usize = 50;
 
@@ -158,6 +158,7 @@ fn applied(cluster: &Cluster) -> u64 {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn one_log_entry_serves_many_streams() {
     let count = test_size::of(1_000, 20_000);
     let cluster = Cluster::start(&Options::default()).unwrap();

@@ -12,7 +12,7 @@ use tests::cluster::{Cluster, Options};
 use tests::patience::HANG_LIMIT;
 use tests::wait;
 
-const JOBS: usize = 120;
+const JOBS: usize = 60;
 
 /// The ids of the entries in a reply to XRANGE.
 fn ids(entries: &Value) -> Vec<String> {

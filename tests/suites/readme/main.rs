@@ -287,6 +287,7 @@ fn commands_in(text: &str) -> Vec<Vec<&str>> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn every_weir_command_in_the_documents_exists() {
     let docs = std::fs::read_dir(top().join("docs")).unwrap().map(|entry| entry.unwrap().path());
     for path in docs.chain([top().join("README.md")]).filter(|path| path.is_file()) {

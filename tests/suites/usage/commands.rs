@@ -10,6 +10,7 @@ use tests::shell::{printed, refused};
 use crate::one_node;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn what_is_appended_from_a_pipe_is_read_into_a_pipe() {
     let cluster = one_node();
     let id =

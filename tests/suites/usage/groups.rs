@@ -229,6 +229,7 @@ fn many_entries_are_listed_given_up_and_redriven_in_steps() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn lists_are_complete_and_ordered_across_pages_and_shards() {
     let cluster = three_nodes();
     // The long names end the pages of single shards early.

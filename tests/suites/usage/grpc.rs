@@ -126,6 +126,7 @@ fn a_stream_and_its_fields_can_be_named_as_text() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn calls_above_the_limit_of_a_connection_are_refused_and_keep_no_other_waiting() {
     const STATED: usize = 2000;
     let cluster = one_node();
@@ -154,6 +155,7 @@ fn calls_above_the_limit_of_a_connection_are_refused_and_keep_no_other_waiting()
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn an_entry_that_is_too_large_for_a_worker_is_named_and_does_not_stop_its_group() {
     let cluster = one_node();
     // 3 MB of names and values. In a message each field takes 6 bytes more.

@@ -449,6 +449,7 @@ fn what_the_source_has_dropped_is_named_and_strings_are_pruned_on_request() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn an_import_makes_no_dead_letter_and_copies_an_entry_that_was_given_back_as_such() {
     // Debian's Redis has no XNACK.
     let [source, target] = [(); 2].map(|()| one_node());

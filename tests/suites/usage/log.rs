@@ -99,6 +99,7 @@ fn a_title_above_a_single_column_gets_a_warning() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn in_rust_one_client_follows_more_streams_than_a_connection_takes_and_appends_on_conditions() {
     let cluster = one_node();
     let streams = Vec::from_iter(

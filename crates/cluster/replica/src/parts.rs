@@ -105,6 +105,7 @@ mod tests {
 
     /// A page has 1,024 parts.
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn all_parts_arrive_in_order_with_and_without_a_thread() {
         for count in [0, 5, 7 * 1024, 8 * 1024, 20_000] {
             let is_all = with_all_parts(&store_of(count), SHARD, &|_| None, |parts| {

@@ -190,6 +190,7 @@ fn messages_of_regions() -> Vec<(u8, Bytes)> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_peers() {
     feed_varied("peers", 100_000, &corpus(), is_decoded);
 }

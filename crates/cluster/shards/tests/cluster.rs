@@ -171,6 +171,7 @@ async fn length(node: &ShardService, number: u64) -> Outcome {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn any_node_answers_and_a_lost_leader_causes_only_latency() {
     let mut cluster = Cluster::new().await;
     cluster.ready().await;
@@ -211,6 +212,7 @@ async fn any_node_answers_and_a_lost_leader_causes_only_latency() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_call_for_a_slot_of_another_shard_is_refused_and_changes_nothing() {
     let mut cluster = Cluster::new().await;
     cluster.ready().await;
@@ -239,6 +241,7 @@ async fn a_call_for_a_slot_of_another_shard_is_refused_and_changes_nothing() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_restarted_cluster_keeps_its_identity_and_data() {
     let mut cluster = Cluster::new().await;
     cluster.ready().await;
@@ -363,6 +366,7 @@ async fn fill_and_restart(cluster: &mut Cluster, entries: u64) {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_read_that_waits_for_the_disk_delays_only_the_later_reads_of_its_caller() {
     let mut cluster = Cluster::new().await;
     cluster.ready().await;
@@ -490,6 +494,7 @@ async fn a_scheduled_entry_is_never_early_and_does_not_wait_for_one_that_is_due_
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn scheduled_entries_are_appended_once_and_in_order_through_a_restart_and_a_lost_leader() {
     const COUNT: u64 = 1000;
     let mut cluster = Cluster::new().await;

@@ -95,6 +95,7 @@ fn fuzz_scripts() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_programs() {
     let check = |bytes: &[u8]| {
         if let Ok(program) = Program::decode(&Bytes::copy_from_slice(bytes)) {

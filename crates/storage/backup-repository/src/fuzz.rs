@@ -25,6 +25,7 @@ fn manifest() -> Vec<u8> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_backups() {
     let long = Bytes::from(vec![7u8; 200]);
     let mut span = Vec::new();

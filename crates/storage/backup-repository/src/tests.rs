@@ -236,6 +236,7 @@ async fn a_long_backup_shows_its_progress() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn only_new_spans_are_uploaded_and_a_prune_frees_those_that_are_gone() {
     const SPAN_BYTES: u64 = 200_000;
     let repository = in_memory();
@@ -255,6 +256,7 @@ async fn only_new_spans_are_uploaded_and_a_prune_frees_those_that_are_gone() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn many_small_keys_share_chunks_and_a_change_costs_few_of_them() {
     let repository = in_memory();
     let key = |number: u32| {
@@ -274,6 +276,7 @@ async fn many_small_keys_share_chunks_and_a_change_costs_few_of_them() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_shard_that_begins_anew_keeps_its_uploaded_spans() {
     let repository = in_memory();
     let shards = [shard(0..10, 1 << 20)];

@@ -97,6 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn an_input_is_refused_when_it_is_always_slow_but_not_when_it_was_slow_once() {
         let spin = |time: Duration| {
             let start = base::thread_time();

@@ -10,8 +10,7 @@ use tests::cluster::{Cluster, Options, run};
 use tests::machine::syscalls;
 use tests::mounted::Mounted;
 use tests::patience::HANG_LIMIT;
-use tests::skips;
-use tests::wait;
+use tests::{skips, wait};
 
 /// Room for the ballast, some segments, and a little more.
 const DISK: &str = "size=160m";

@@ -123,6 +123,7 @@ fn assert_same(entropy: &SeededEntropy, store: &dyn Store, plain: &Memory, writt
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn random_checkpoints_show_the_same_parts_as_without_bundles() {
     for seed in 0..30 {
         let entropy = SeededEntropy::new(seed);

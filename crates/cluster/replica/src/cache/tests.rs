@@ -76,6 +76,7 @@ async fn used_values_stay_and_unused_ones_are_evicted() {
 }
 
 #[tokio::test(start_paused = true)]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_replay_that_uses_each_block_several_times_displaces_no_hot_block() {
     for replayed in [1000, 10_000] {
         let cache = Cache::new(100 * BLOCK);

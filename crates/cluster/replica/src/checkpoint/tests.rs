@@ -14,6 +14,7 @@ fn cuts() -> u64 {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_replica_killed_between_any_two_steps_is_never_ahead_of_the_journal() {
     for cut in 1..cuts() {
         let storage = NodeStorage::new(cut);
@@ -29,6 +30,7 @@ fn a_replica_killed_between_any_two_steps_is_never_ahead_of_the_journal() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_replica_that_loses_power_in_any_write_is_never_ahead_of_the_journal() {
     for cut in 1..cuts() {
         let storage = NodeStorage::new(cut);
@@ -77,6 +79,7 @@ fn work(storage: &NodeStorage, process: &mut Process, entries: u32) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn the_journal_stays_small_but_keeps_what_a_follower_needs() {
     let storage = NodeStorage::new(1);
     let mut process = storage.start();

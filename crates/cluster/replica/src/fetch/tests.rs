@@ -94,6 +94,7 @@ async fn apply_after_reading_ahead(
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_cold_range_reads_its_page_and_its_blocks_once_and_nothing_on_the_shards_thread() {
     for (blocks, cache_bytes) in [(SIZES[0], 0), (SIZES[0], CACHE_BYTES), (SIZES[1], CACHE_BYTES)] {
         let history = History::new(blocks, cache_bytes, Offload::threads());
@@ -125,6 +126,7 @@ async fn a_cold_range_reads_its_page_and_its_blocks_once_and_nothing_on_the_shar
 
 /// Hundreds of readers that each built most of a reply in vain would hold up the shard's appends.
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn the_reply_to_a_long_cold_range_is_built_only_once() {
     for blocks in SIZES {
         let history = History::new(blocks, 0, Offload::threads());
@@ -298,6 +300,7 @@ async fn a_query_ends_although_every_fetch_is_trimmed_away() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_lagging_group_reads_each_block_once_and_none_on_the_shards_thread() {
     for blocks in SIZES {
         let history = History::new(blocks, CACHE_BYTES, Offload::threads());
@@ -359,6 +362,7 @@ async fn what_a_command_reads_on_the_shards_thread_is_counted() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn appends_that_trim_are_read_ahead_for_and_approximate_ones_read_no_block() {
     for approximate in [false, true] {
         let history = History::new(SIZES[0], CACHE_BYTES, Offload::threads());
@@ -388,6 +392,7 @@ async fn a_replay_is_read_ahead_for_from_its_third_query_on() {
 }
 
 #[tokio::test(start_paused = true)]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn hot_blocks_survive_a_replay_that_is_larger_than_the_cache() {
     for blocks in SIZES {
         let history = History::new(blocks, 512 << 10, Offload::inline());

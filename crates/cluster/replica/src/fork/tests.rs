@@ -301,6 +301,7 @@ fn both_halves_of_a_split_together_are_the_shard_that_was_never_split() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_split_copies_no_archived_block_and_passes_those_that_stay_at_once() {
     const ENTRY_BYTES: usize = 3000;
     let work_for = |staying: usize, departing: usize| {

@@ -225,6 +225,7 @@ impl Model {
 type Answer = std::pin::Pin<Box<dyn Future<Output = io::Result<()>>>>;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_log_killed_between_any_two_calls_keeps_every_acknowledged_call() {
     for seed in 1..=400 {
         let disk = SimDisk::new(seed);

@@ -179,6 +179,7 @@ fn cases() -> impl Iterator<Item = (Option<u64>, u64)> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_follower_gets_only_the_blocks_that_it_lacks_and_keeps_none_that_were_removed() {
     for (budget, size) in cases() {
         let follower = Node::with(budget, &[0..40, 50..size]);
@@ -189,6 +190,7 @@ fn a_follower_gets_only_the_blocks_that_it_lacks_and_keeps_none_that_were_remove
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn archived_blocks_that_are_kept_need_no_read_and_no_second_copy() {
     for size in SIZES {
         let follower = Node::with(ARCHIVED, &[0..size, 2 * size..2 * size + 1]);
@@ -227,6 +229,7 @@ impl Pin for CountingPin {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn archived_blocks_are_named_without_listing_their_keys() {
     for size in SIZES {
         let node = Node::with(ARCHIVED, &[0..size, 2 * size..2 * size + 1]);
@@ -240,6 +243,7 @@ fn archived_blocks_are_named_without_listing_their_keys() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_transfer_resumes_from_another_sender_with_a_later_checkpoint() {
     for (budget, size) in cases() {
         let follower = Node::with(budget, &[]);
@@ -253,6 +257,7 @@ fn a_transfer_resumes_from_another_sender_with_a_later_checkpoint() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_transfer_resumes_after_a_restart_of_its_receiver() {
     for (budget, size) in cases() {
         let follower = Node::with(budget, &[]);

@@ -129,6 +129,7 @@ fn a_later_term_beats_the_longer_log_of_a_deposed_leader() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_split_under_way_loses_no_key_silently() {
     let count = 3 * SPLIT_END_KEYS_MAX;
     let at = |steps: usize| {

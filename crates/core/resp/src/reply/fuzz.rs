@@ -64,6 +64,7 @@ fn make(random: &mut Random) -> Vec<u8> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_replies() {
     let corpus = corpus_of(&Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus/replies"));
     let target = Target { name: "replies", inputs_count: 100_000, corpus, make: &make };

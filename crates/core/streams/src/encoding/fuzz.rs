@@ -60,6 +60,7 @@ fn a_settlement_that_fits_its_short_form_has_no_long_one() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_encodings() {
     let mut corpus = Vec::new();
     for (kind, name) in (0u8..).zip(KINDS) {

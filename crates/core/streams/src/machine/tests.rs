@@ -215,6 +215,7 @@ fn assert_linear(what: &str, little: u64, much: u64) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn the_cost_of_a_command_is_linear_in_the_entries_it_affects() {
     for (little, much) in commands_on(400).iter().zip(&commands_on(1_600)) {
         let few = cost(state(400, 2), little);
@@ -223,6 +224,7 @@ fn the_cost_of_a_command_is_linear_in_the_entries_it_affects() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn the_cost_of_a_command_is_linear_in_the_groups_it_affects() {
     for command in commands_on(150) {
         let few = cost(state(150, 8), &command);
@@ -231,6 +233,7 @@ fn the_cost_of_a_command_is_linear_in_the_groups_it_affects() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn the_cost_of_a_command_does_not_depend_on_other_entries() {
     let commands = [
         add(AddId::Auto),
@@ -336,6 +339,7 @@ fn under_rules_v11_the_hash_visits_no_block_of_the_index() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_change_of_one_member_visits_as_many_in_a_large_sorted_set_as_in_a_small_one() {
     let set_scores = |numbers: std::ops::Range<u32>| {
         let member = |it: u32| (it.to_string().into(), Score::new(it.into()).unwrap());

@@ -160,6 +160,7 @@ fn one_read_takes_in_no_more_than_a_log_entry_should_add() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_restarted_worker_drains_a_queue_of_any_policy_while_the_node_stays_full() {
     for policy in ["ackwait 60000", "orderby k", "fairby k", "fairby k perkey 1"] {
         let mut shard = shard(policy);
@@ -229,6 +230,7 @@ fn a_script_adds_no_consumers_to_a_node_that_consumers_fill() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn surplus_request_ids_stop_growing_before_anything_else_is_refused() {
     let mut shard = Stored::default();
     for id in 0..=streams::limits::IDEMPOTENCE_IDS_MAX {

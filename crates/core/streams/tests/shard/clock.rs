@@ -40,6 +40,7 @@ fn restore(shard: &mut Stored, from: &mut Stored) -> Reply<Entry> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn clamping_takes_bounded_steps_that_miss_no_stream_whatever_is_evicted_renamed_or_copied() {
     let keys = Vec::from_iter((0..150).map(|number| format!("s{number}")));
     let mut shards = [whole_shard(), whole_shard()];

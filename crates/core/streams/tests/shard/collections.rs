@@ -272,6 +272,7 @@ fn contents(shard: &mut Stored) -> Vec<Reply<Entry>> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn random_commands_survive_saving_loading_and_backups_and_leak_no_room() {
     let random = SeededEntropy::new(1);
     let mut alone = Stored::default();
@@ -308,6 +309,7 @@ fn restored(shard: &mut Stored) -> Stored {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn every_piece_of_a_large_collection_waits_for_the_format_with_collections() {
     let mut shard = Stored::default();
     shard.apply(NOW, &on("a", set_scores((0..30_000).map(|member| (member, member % 7)))));
@@ -382,6 +384,7 @@ fn saved_by(shard: &mut Stored, command: &Command) -> (usize, usize) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_checkpoint_writes_one_small_part_for_a_changed_member_of_a_large_set() {
     let mut shard = Stored::default();
     shard.apply(NOW, &on("z", set_scores((0..100_000).map(|member| (member, member)))));

@@ -49,6 +49,7 @@ fn missing(saved: &mut Stored, present: &mut Stored) -> MissingEntries {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn of_two_histories_with_the_same_ids_every_missing_or_replaced_entry_is_counted() {
     for seed in 0..test_size::of(40, 2000) {
         let random = SeededEntropy::new(seed);

@@ -68,6 +68,7 @@ fn pending(shard: &Stored, now_ms: u64) -> Vec<PendingStatus> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_read_that_only_blocks_entries_is_bounded_and_worth_repeating() {
     let mut shard = shard_with("orderby k");
     fill(&mut shard, 2 * ORDER_SCAN_MAX + 2, "k stuck");

@@ -866,6 +866,7 @@ fn deleting_the_last_entry_of_a_block_does_not_read_it() {
 /// Two commands whose blocks are hard to predict: a read with a MAXSIZE of 0, which another shard's
 /// share may leave and which still delivers one entry, and a claim that repeats ids.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_command_can_read_every_block_it_needs() {
     let mut shard = shard(1000);
     shard.apply(

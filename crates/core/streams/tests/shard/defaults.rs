@@ -311,6 +311,7 @@ fn many_streams(count: u64) -> Stored {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn streams_under_defaults_stay_evicted_and_cost_nothing_until_they_change_or_fall_due() {
     for count in [500, 5000] {
         let mut shard = many_streams(count);

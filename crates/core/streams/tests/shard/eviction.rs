@@ -51,6 +51,7 @@ fn bytes_of(state: State) -> isize {
 
 /// Of the 300 bytes that a node may take for a stream, the rest is for sled and the caches.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_stream_that_is_not_used_takes_at_most_125_bytes() {
     const STREAMS: isize = 5_000;
     let mut shard = Stored::default();

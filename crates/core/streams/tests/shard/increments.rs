@@ -128,6 +128,7 @@ fn an_increment_has_the_parts_of_a_full_backup_after_any_commands() {
 /// All streams have the same ids and block numbers, and values of one length, so only the checksums
 /// tell their blocks apart. All seeds share a receiver, as clusters share a repository.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn streams_that_look_alike_are_never_mistaken_for_each_other() {
     let mut receiver = Receiver::default();
     for seed in 0..test_size::of(8, 500) {
@@ -192,6 +193,7 @@ fn an_increment_reads_what_has_changed_however_long_the_history_is() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn summaries_in_many_chunks_are_all_found() {
     let mut shard = shard(Rules::NEWEST);
     // A page of which one block is left costs little, and has a summary like any other.

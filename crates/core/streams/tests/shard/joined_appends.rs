@@ -49,6 +49,7 @@ fn random_options(entropy: &dyn Entropy, now_ms: u64) -> AddOptions {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn joined_appends_equal_single_ones_whatever_their_keys_hold() {
     let entropy = SeededEntropy::new(1);
     let key = || ["a", "b", "c", "d"][entropy.below(4) as usize];

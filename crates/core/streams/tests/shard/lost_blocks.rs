@@ -84,6 +84,7 @@ fn foreseen(shard: &Stored, stamp: Stamp, command: &Command) -> BTreeSet<BlockKe
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn the_leader_foresees_every_block_of_a_damaged_stream_that_a_command_reads() {
     let start = shard();
     let number = lost_blocks(&start, 0, 0).stream;

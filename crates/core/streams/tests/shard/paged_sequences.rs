@@ -191,6 +191,7 @@ fn folding_changes_no_reply_no_event_and_no_hash() {
 
 /// Random sequences seldom trim across a whole page with a group at just the right place.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_trim_across_pages_removes_what_it_would_block_by_block() {
     let page_end = 3 * PAGE_ENTRIES;
     let near_end = [page_end - 9, page_end - 1, page_end, page_end + 1, page_end + 9, ENTRIES];

@@ -69,6 +69,7 @@ pub(crate) fn start(shard: &mut Stored) -> (State, u64) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_terabyte_in_blocks_of_2_kib_takes_at_most_200_mb_and_a_start_reads_less() {
     const PAGES: u64 = 26;
     const PAGES_PER_TB: u64 = 1_000_000_000_000 / (PAGE_BLOCKS * 2048);
@@ -147,6 +148,7 @@ fn trimming_and_retention_remove_whole_pages_without_fetching_anything() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn an_old_index_is_folded_in_bounded_steps_without_any_command() {
     const PAGES: u64 = 140;
     let mut shard = shard(Rules::V10, PAGES);

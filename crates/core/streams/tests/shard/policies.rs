@@ -326,6 +326,7 @@ impl Test {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn random_use_of_a_group_with_a_policy_agrees_with_a_plain_list() {
     let seeds = test_size::of(60, 5_000);
     for seed in 0..seeds {

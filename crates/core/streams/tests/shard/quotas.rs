@@ -27,6 +27,7 @@ fn read(shard: &mut Stored, now_ms: u64, count: u64) -> Vec<u64> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn behind_20_000_entries_of_one_key_another_comes_within_four_deliveries_at_any_count() {
     let mut shard = shard_with("fairby k");
     fill(&mut shard, 20_000, "k a");
@@ -39,6 +40,7 @@ fn behind_20_000_entries_of_one_key_another_comes_within_four_deliveries_at_any_
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_delivery_writes_as_much_with_many_keys_as_with_few() {
     let [few, many] = [1000, test_size::of(8000, 100_000)].map(|keys_count| {
         let mut shard = shard_with("fairby k rate 10000 5 maxbacklog 1000000");

@@ -167,6 +167,7 @@ fn digest_under(rules: Rules) -> u64 {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn groups_behave_under_released_rules_as_they_always_have() {
     let expected = DIGESTS.map(|(rules, short, long)| (rules, test_size::of(short, long)));
     assert_eq!(DIGESTS.map(|(rules, ..)| (rules, digest_under(rules))), expected);

@@ -47,6 +47,7 @@ fn ids_bytes(shard: &mut Stored) -> usize {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn an_id_that_newer_ones_push_out_lasts_ten_minutes_unless_the_number_is_lowered() {
     let mut shard = Stored::default();
     append(&mut shard, 1000, "s", "workers", 0..12_000);
@@ -103,6 +104,7 @@ fn a_new_producer_for_each_append_costs_little_more_and_is_bounded() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn idle_streams_with_ids_leave_memory_and_their_ids_expire_there() {
     const STREAMS: u64 = 64;
     let mut shard = Stored::default();
@@ -122,6 +124,7 @@ fn idle_streams_with_ids_leave_memory_and_their_ids_expire_there() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn upkeep_replaces_the_ids_of_older_rules_and_backups_by_fingerprints() {
     let mut old = Stored::under(Rules::V14);
     append(&mut old, 1000, "s", "p", 0..IDEMPOTENCE_IDS_MAX + 1);

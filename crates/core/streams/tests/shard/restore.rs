@@ -50,6 +50,7 @@ fn run(shard: &mut Stored, step: &Step) -> Reply<Entry> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_restored_shard_goes_on_as_the_original_does() {
     let mut restored = 0;
     for seed in 0..150 {
@@ -270,6 +271,7 @@ fn a_page_is_refused_by_a_restore_that_began_before_rules_v11() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn an_unfinished_restore_keeps_only_a_summary_for_each_page() {
     const PAGES: u64 = 7;
     let [little, much] = [PAGES, 10 * PAGES].map(|pages| {

@@ -147,6 +147,7 @@ fn entries_of(reply: Reply<Entry>) -> Vec<Entry> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn every_delivery_keeps_the_policy_and_every_entry_is_accounted_for() {
     let seeds = test_size::of(60, 5_000);
     let mut given_up = 0;
@@ -180,6 +181,7 @@ fn shard_with_due_streams(count: usize, lines: &[&str]) -> Stored {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn one_search_serves_many_streams_within_a_bound() {
     let giving_up = [
         "ensure KEY g 0 ackwait 1 maxdeliver 1 deadletter {KEY}:dead",

@@ -213,6 +213,7 @@ impl Test {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn replicas_agree_readers_are_woken_when_it_helps_and_nothing_is_stranded() {
     for seed in 0..test_size::of(30, 3000) {
         println!("seed {seed}");
@@ -225,6 +226,7 @@ fn replicas_agree_readers_are_woken_when_it_helps_and_nothing_is_stranded() {
 
 /// If each append visited each group, this would take many minutes.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn an_append_does_not_visit_the_groups_with_a_bound_until_one_is_full() {
     const GROUPS: u64 = 10_000;
     const BOUND: u64 = 50_000;

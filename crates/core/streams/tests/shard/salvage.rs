@@ -40,6 +40,7 @@ fn damaged(shard: &mut Stored, random: &SeededEntropy) -> Vec<Piece> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn whatever_spans_are_lost_the_rest_is_restored_and_the_loss_is_counted() {
     let mut lost_count = 0;
     for seed in 0..test_size::of(12, 500) {

@@ -34,6 +34,7 @@ fn key(number: u64) -> Bytes {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_scan_returns_every_key_that_exists_all_the_time_exactly_once() {
     let random = SeededEntropy::new(7);
     for round in 0..20 {

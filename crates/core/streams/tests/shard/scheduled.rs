@@ -90,6 +90,7 @@ fn fetched_count(shard: &Stored) -> usize {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn ten_million_scheduled_entries_take_at_most_100_mb_and_a_start_reads_less() {
     const LITTLE: u64 = 300;
     for value_bytes in [100, 2000] {

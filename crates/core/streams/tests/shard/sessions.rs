@@ -138,6 +138,7 @@ fn a_command_refused_for_too_many_kept_replies_can_be_repeated() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn too_many_bytes_of_replies_are_refused() {
     let mut state = new_state();
     let create = Command::Group(GroupCommand::Create {

@@ -64,6 +64,7 @@ impl Queue {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn new_jobs_and_jobs_that_are_given_back_for_ever_share_the_deliveries() {
     let policies = ["", "maxdeliver 1 deadletter {s}d", "orderby own", "fairby same", "fairby own"];
     let bounded = ["maxpending 1", "maxpending 2", "maxpending 2 fairby same"];
@@ -108,6 +109,7 @@ fn snoozing_jobs_share_the_place_that_a_failed_job_leaves() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn snoozed_jobs_take_no_place_up_to_their_limit() {
     let mut queue = Queue::new("maxpending 500", 2 * SNOOZED_WITHOUT_PLACE_MAX);
     let snoozed = (0..30).map(|_| queue.work("fetch s g ann 999", "delay 3600000").0 as u64);
@@ -175,6 +177,7 @@ mod long {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn behind_many_blocked_jobs_few_appends_trim_and_finished_jobs_still_leave() {
     let mut queue = Queue::new("fairby same", 1500);
     let length = |queue: &Queue| match queue

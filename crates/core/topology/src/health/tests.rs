@@ -80,6 +80,7 @@ fn cut(links: &[(u64, u64)]) -> impl Fn(u64, &mut Sample) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn whichever_links_of_five_nodes_are_cut_the_leader_ends_up_reaching_every_healthy_majority() {
     let pairs: Vec<(u64, u64)> =
         (1..=5).flat_map(|one| (1..one).map(move |other| (one, other))).collect();

@@ -97,6 +97,7 @@ async fn the_errors_of_one_message_read_the_clusters_status_once() {
 /// A node that pauses finds every call that was cancelled meanwhile. With h2's default limit it
 /// would close the connection with `too_many_resets`, and every other call on it would fail.
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn calls_cancelled_while_the_node_pauses_do_not_end_other_calls_of_the_connection() {
     const CANCELLED: usize = 900;
     let server = TestServer::start().await;

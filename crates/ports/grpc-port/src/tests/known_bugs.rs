@@ -74,6 +74,7 @@ async fn flood(server: &TestServer, next: impl Fn(u32) -> Vec<u8>) {
 
 /// Rapid reset: calls that are cancelled at once cost the server unlimited work.
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn cve_2023_44487_a_client_that_rapidly_cancels_its_calls_is_disconnected() {
     let server = TestServer::start().await;
     let ended = flood(&server, |number| {

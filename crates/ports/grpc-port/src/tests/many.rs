@@ -106,6 +106,7 @@ async fn a_response_full_of_errors_stays_below_the_limit_of_grpc_clients() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_call_with_too_many_unanswered_bytes_is_not_read() {
     const VALUE_BYTES: usize = 100_000;
     const MESSAGES: usize = 400;

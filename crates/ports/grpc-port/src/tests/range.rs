@@ -34,6 +34,7 @@ async fn pages(server: &TestServer, request: v1::RangeRequest) -> Vec<Vec<u64>> 
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn every_entry_is_read_once_in_both_directions() {
     let server = TestServer::start().await;
     fill(&server.shards, "s", entries(5000, 100));
@@ -246,6 +247,7 @@ async fn a_response_of_tail_is_never_larger_than_the_client_accepts() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_search_without_a_match_reports_its_progress_in_bounded_steps() {
     let server = TestServer::start().await;
     fill(&server.shards, "s", entries(10_000, 1));

@@ -230,6 +230,7 @@ async fn a_client_that_reads_nothing_is_closed_at_the_output_limit() {
 /// Replies behind a pending answer count as unsent output; a megabyte of requests could otherwise
 /// produce gigabytes of them.
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn what_is_written_behind_a_slow_answer_has_a_bound() {
     const ASKED: usize = 500;
     let server = TestServer::open();
@@ -272,6 +273,7 @@ async fn one_answer_may_be_larger_than_all_that_may_lie_unread() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_client_that_reads_late_gets_every_reply() {
     const PINGS: usize = 300_000;
     let server = TestServer::open();

@@ -118,6 +118,7 @@ async fn a_small_transaction_that_meets_a_limit_after_a_change_says_what_stays()
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_script_moves_a_backlog_or_none_of_it() {
     assert_eq!(move_jobs(Rules::NEWEST, 20_000).await, [":20000", ":0", ":20000"]);
     let error = "-ERR the script exceeded its budget of 5000000 steps script: on @user_script:3.";

@@ -119,6 +119,7 @@ fn reads(input: &[u8]) -> bool {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_archive() {
     let table = table().encode(PLACE);
     let inputs = [

@@ -101,6 +101,7 @@ async fn a_check_names_every_damaged_chunk() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_gap_in_the_outline_behind_the_next_key_does_not_cost_a_wanted_one() {
     let repository = in_memory();
     let shards = two_shards();

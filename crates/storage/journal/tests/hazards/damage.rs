@@ -64,6 +64,7 @@ fn last_written(bytes: &[u8]) -> u64 {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_bit_flipped_in_unsynced_bytes_discards_the_last_batch() {
     let (disk, before, synced) = written();
     for offset in before.offset..synced.offset {

@@ -95,6 +95,7 @@ fn a_purge_below_an_earlier_one_does_nothing() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn votes_and_entries_keep_their_common_order() {
     for seed in 0..400 {
         let disk = new_disk(seed);

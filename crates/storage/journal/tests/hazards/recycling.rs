@@ -178,6 +178,7 @@ fn a_power_cut_at_any_step_of_starting_a_segment_loses_nothing() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_segment_recycles_older_ones_only_after_its_name_is_durable() {
     // The process is killed between renaming a new segment and syncing the directory. The next
     // process sees the name, and power is cut while it opens the journal. Then the previous segment

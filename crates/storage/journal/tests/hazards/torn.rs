@@ -6,6 +6,7 @@ use journal::{Witness, verify};
 use crate::rig::{A, B, Rig, dir, id, new_disk, record, segment};
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_batch_torn_at_any_byte_is_discarded_and_nothing_else() {
     let disk = new_disk(1);
     let mut rig = Rig::open(&disk);

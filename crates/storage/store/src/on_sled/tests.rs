@@ -229,6 +229,7 @@ fn does_what_the_store_in_memory_does_with_pins_and_sweeping() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn reopened_after_every_call() {
     for seed in 1_000..1_000 + runs() {
         let mut pair = Pair::new(seed);
@@ -266,6 +267,7 @@ fn records_left_by_a_crash_are_swept_and_never_appear() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn dropping_a_stream_writes_one_record_and_sweeps_in_small_steps() {
     let place = Place::new();
     let store = place.open();
@@ -315,6 +317,7 @@ fn many_drops_are_swept_together_although_some_contain_others() {
 /// Uses values of the greatest length and removes them in random order: sled's pages are largest
 /// then.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn no_order_of_removals_makes_sled_create_a_blob_file() {
     let place = Place::new();
     let store = place.open();
@@ -359,6 +362,7 @@ fn the_file_size_stays_bounded_under_churn() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn readers_and_pins_see_complete_checkpoints_during_writes_and_sweeps() {
     let place = Place::new();
     let store = place.open();
@@ -534,6 +538,7 @@ mod shrink;
 
 /// spacejam/sled#1269: sled may deadlock when all of its threads are writing.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn sleds_threads_are_never_all_busy_with_writes() {
     use crate::durable::tests::{MOST_IN_PROGRESS, SLOWED_FILE};
     const SLEDS_THREADS: usize = 7;

@@ -429,6 +429,7 @@ fn a_costly_log_entry_leaves_its_further_transactions_for_the_next_one() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_follower_expects_a_long_silence_only_from_a_rare_command_on_a_backlog() {
     const PENDING_COUNT: usize = 20_000;
     let mut kept = StoredData::new();

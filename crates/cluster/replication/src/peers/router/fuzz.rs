@@ -102,6 +102,7 @@ fn corpus() -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_frames() {
     feed_varied("frames", 100_000, &corpus(), |input| accepts(&router(), input));
 }

@@ -79,6 +79,7 @@ fn finish_split(mut meta: Meta, states: &mut Vec<State>) -> ShardMap {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn every_key_ends_in_the_one_shard_that_the_map_names_even_if_the_promotion_is_repeated() {
     let mut resumed_count = 0;
     for seed in 0..300 {

@@ -305,6 +305,7 @@ impl Test {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn random_sequences_agree_with_a_plain_list() {
     for seed in 0..test_size::of(8, 5000) {
         println!("seed {seed}");

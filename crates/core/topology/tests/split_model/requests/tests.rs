@@ -36,12 +36,14 @@ fn commands_are_applied_once_and_in_order_across_a_split() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_shard_may_be_split_again_before_its_gateway_has_drained() {
     let splits = &[Split { old: 0, new: 1, keys: B }, Split { old: 0, new: 2, keys: A }];
     assert_correct("the old shard is split again", two_splits([0; KEYS], splits));
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_new_shard_may_be_split_before_the_node_knows_it() {
     let splits = &[Split { old: 0, new: 1, keys: B }, Split { old: 1, new: 2, keys: B }];
     assert_correct("the new shard is split", two_splits([0; KEYS], splits));
@@ -84,11 +86,13 @@ fn a_gateway_must_drain_before_it_publishes_the_map() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_gateway_must_publish_only_the_routes_of_its_own_keys() {
     assert_violates(IN_ORDER, Setup { defect: Some(Defect::PublishWholeMap), ..two_shards() });
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_draining_gateway_must_retry_with_the_old_count_of_splits() {
     assert_violates(IN_ORDER, with(Defect::RetryWithNewSplits));
 }

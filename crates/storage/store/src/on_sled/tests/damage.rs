@@ -80,6 +80,7 @@ fn trials() -> u64 {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_flipped_bit_is_never_a_silent_loss() {
     let place = Place::new();
     let expected = built(&place);

@@ -72,6 +72,7 @@ fn churn_until_killed(dir: &Path, checkpoints: u64) -> u64 {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_kill_at_any_moment_keeps_every_reported_checkpoint() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path().join("store");

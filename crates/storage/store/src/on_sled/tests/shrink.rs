@@ -86,6 +86,7 @@ fn assert_small(store: &Sled, live_bytes: u64) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn copies_change_nothing_that_checkpoints_pins_or_restarts_show() {
     let mut swaps = 0;
     let mut follows = 0;
@@ -160,6 +161,7 @@ fn the_copy_follows_checkpoints_on_both_sides_of_its_position() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_store_that_is_being_emptied_leaves_orphans_and_is_copied_once_at_the_end() {
     for parts in [160, test_size::of(640, 16_000)] {
         let place = Place::new();
@@ -265,6 +267,7 @@ fn an_operators_copies_of_the_store_are_neither_deleted_nor_taken_for_the_store(
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn after_a_crash_at_any_point_of_the_swap_readers_and_the_node_find_the_store() {
     // The directories that the old and the new store have after a crash.
     let crashes = [("store", "store.copy"), ("store.old", "store.copy"), ("store.old", "store")];
@@ -354,6 +357,7 @@ fn a_forgotten_shard_no_longer_counts_and_does_not_come_back_with_a_copy() {
 
 /// A start reads the file at most once, so this bounds its time, too.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn the_file_is_bounded_by_what_lives_however_long_the_churn() {
     const KEPT: u64 = 16;
     let place = Place::new();

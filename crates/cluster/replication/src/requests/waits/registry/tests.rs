@@ -147,6 +147,7 @@ fn adding_or_removing_a_read_without_a_group_does_not_check_the_others() {
 /// If all streams were checked once for each stream, the node would block for so long that it
 /// loses its leadership.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn the_cost_of_a_claiming_reader_is_not_quadratic_in_its_streams() {
     const STREAMS: u64 = 10_000;
     let mut shard = Shard::default();
