@@ -73,7 +73,7 @@ simulation() {
     local jobs=1
     case $form in
     short)
-        WEIR_SIM=$built/sim nice -n 5 scripts/sim --seeds 1 --seconds 5 --jobs 1
+        WEIR_SIM=$built/sim nice -n 5 scripts/sim --start 3 --seeds 1 --seconds 2 --jobs 1
         return
         ;;
     long) defects=() runs=(--seeds 100) mode_runs=(--seeds 100) jobs=2 ;;

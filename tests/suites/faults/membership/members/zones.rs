@@ -21,5 +21,5 @@ fn a_majority_in_one_zone_is_listed_until_a_node_in_a_third_zone_has_taken_a_rep
     let status = deployment.wait_status("no problem", |it| it["problems"] == json!([])).unwrap();
     let zones: Vec<_> = status["nodes"].as_array().unwrap().iter().map(|it| &it["zone"]).collect();
     assert_eq!(zones, ["a", "a", "b", "c"]);
-    assert!(deployment.run("status").unwrap().contains("  zone\n"));
+    assert!(deployment.run("status").unwrap().contains("  zone  "));
 }
