@@ -17,7 +17,10 @@ fn the_first_nodes_form_a_cluster_once_all_run_and_restarts_change_no_member() {
     let mut pods = Pods::new();
     pods.variables.push((MAY_REPLACE.0, MAY_REPLACE.1.to_owned()));
     pods.start_all(&[2, 3, 4]);
-    pods.wait_until_waiting(2, &format!("all its first nodes answer; {}", name(1)));
+    // A process that has only just started doesn't handle the signal to stop yet.
+    for pod in [2, 3] {
+        pods.wait_until_waiting(pod, &format!("all its first nodes answer; {}", name(1)));
+    }
     pods.wait_until_waiting(4, "have not formed the cluster yet");
     pods.stop(3);
     pods.start_all(&[1, 3]);
