@@ -29,7 +29,6 @@ fn set_aside(cluster: &Cluster, index: usize) -> Vec<PathBuf> {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_store_that_cannot_be_opened_is_set_aside_restored_from_peers_and_removed() {
     let options = Options { shards: 3, ..Options::default() }.with(SMALL);
     let mut cluster = Cluster::start(&options).unwrap();
