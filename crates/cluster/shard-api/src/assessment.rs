@@ -1,4 +1,4 @@
-//! The one diagnosis of a whole cluster. The console, the probes and `weir status` each gather [`Reports`] in their own
+//! The one diagnosis of a whole cluster. The console, `/readyz/stop` and `weir status` each gather [`Reports`] in their own
 //! way, and all judge them here. A node that is cut off blames no healthy one.
 
 mod problems;

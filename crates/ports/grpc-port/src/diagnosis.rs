@@ -69,7 +69,7 @@ fn zone_message((node, zone): (&NodeId, &Zone)) -> v1::NodeZone {
 
 fn problem_message(problem: &Problem, caller: Option<&Caller>) -> v1::Problem {
     let ProblemRecord { kind, node, cause, next_step, .. } =
-        caller.map_or_else(|| problem.for_reader(|_| true), |it| it.shown(problem));
+        caller.map_or_else(|| problem.in_full(), |it| it.shown(problem));
     v1::Problem { kind, node_id: node, cause, next_step }
 }
 

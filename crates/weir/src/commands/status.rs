@@ -261,7 +261,7 @@ impl View {
         Self {
             cluster: first.cluster_id.clone(),
             ready: !nodes.is_empty() && nodes.iter().all(|node| node.ready),
-            problems: problems.iter().map(|it| it.for_reader(|_| true)).collect(),
+            problems: problems.iter().map(|it| it.in_full()).collect(),
             nodes,
             shards,
             node_id_next: first.node_id_next,

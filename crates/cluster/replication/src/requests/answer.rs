@@ -29,6 +29,9 @@ const TURN_BYTES: usize = 256 << 10;
 /// the gateway sends them again.
 pub(crate) const ANSWER_BYTES: usize = 4 << 20;
 
+/// A node answers its own small queries beyond [`ANSWER_BYTES`], until all replies have this size.
+const ANSWER_BYTES_WITH_SMALL: usize = 2 * ANSWER_BYTES;
+
 /// The approximate limit for one reply. A larger one doesn't fit through the link between two
 /// nodes, and would break the connection every time.
 const REPLY_BYTES_MAX: usize = 192 << 20;
@@ -139,7 +142,7 @@ impl<'a> Answerer<'a> {
     }
 
     /// Answers the first queries, and yields to other tasks in between. After [`ANSWER_BYTES`] of replies, it
-    /// answers only small queries, up to as many bytes again.
+    /// answers only small queries, and after [`ANSWER_BYTES_WITH_SMALL`] none.
     ///
     /// A cold query (one that needs data from the store) gets `None`. So do the later queries
     /// of its caller: they must not see an earlier state than the cold query will.
@@ -167,7 +170,7 @@ impl<'a> Answerer<'a> {
             }
             replies.push(reply.map(|reply| replied.add(reply, room)));
             replied.yield_if_due().await;
-            if replied.bytes >= 2 * ANSWER_BYTES {
+            if replied.bytes >= ANSWER_BYTES_WITH_SMALL {
                 break;
             }
         }

@@ -30,9 +30,14 @@ impl Problem {
         }
     }
 
+    /// The record for a reader who may see all keys.
+    pub fn in_full(&self) -> ProblemRecord {
+        self.for_reader(|_| true)
+    }
+
     pub fn for_peer(&self, format: Format) -> ProblemRecord {
         let typed_cause = format.has(Feature::TypedFigures).then(|| self.cause.clone());
-        ProblemRecord { typed_cause, ..self.for_reader(|_| true) }
+        ProblemRecord { typed_cause, ..self.in_full() }
     }
 }
 

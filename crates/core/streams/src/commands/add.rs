@@ -13,7 +13,7 @@ use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
     /// XADD. With IFLAST, an entry that its producer added before gets its id again, whatever the last id is.
-    pub(super) fn add_if_last(&mut self, add: &Add) -> Outcome {
+    pub(super) fn add_if_conditions_hold(&mut self, add: &Add) -> Outcome {
         let Some(expected) = add.last_id else { return self.add(add) };
         self.state.load_key(self.blocks, &add.key)?;
         let last_id = self.last_id(&add.key);
@@ -45,6 +45,7 @@ impl ApplyContext<'_> {
         })
     }
 
+    /// Appends an entry, whatever its IFLAST says.
     pub(super) fn add(&mut self, add: &Add) -> Outcome {
         let settings = self.state.settings;
         let rules = self.state.rules;

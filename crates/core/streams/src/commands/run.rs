@@ -5,7 +5,6 @@ use crate::api::command::{
     SettlementCommand, ShardCommand, StreamCommand,
 };
 use crate::api::error::{Fault, Refusal};
-use crate::api::limits::NAME_BYTES_MAX;
 use crate::api::reply::Reply;
 
 use super::context::{ApplyContext, Outcome};
@@ -14,10 +13,11 @@ impl ApplyContext<'_> {
     /// Applies a command. Transactions, joined appends, scripts and splits do nothing here: the caller
     /// applies their steps.
     pub(crate) fn run(&mut self, command: &Command) -> Outcome {
-        self.check_names(command)?;
+        let view = self.state.at(self.now_ms);
+        command.check_names(|key| view.has_other_type(key))?;
         self.load_named(command)?;
         match command {
-            Command::Add(add) => self.add_if_last(add),
+            Command::Add(add) => self.add_if_conditions_hold(add),
             Command::AddAll(all) => self.add_all(all),
             Command::Schedule(command) => self.run_schedule(command),
             Command::Stream(command) => self.run_stream(command),
@@ -165,18 +165,5 @@ impl ApplyContext<'_> {
             return Ok(());
         }
         command.keys().try_for_each(|key| self.state.load_key(self.blocks, key))
-    }
-
-    /// Refuses names that are too long, and keys of the wrong type.
-    fn check_names(&self, command: &Command) -> Result<(), Refusal> {
-        if command.new_names().any(|name| name.len() > NAME_BYTES_MAX) {
-            return Err(Refusal::NameTooLong);
-        }
-        let view = self.state.at(self.now_ms);
-        if command.needs_streams() && command.keys().any(|key| view.has_other_type(key)) {
-            Err(Refusal::WrongType)
-        } else {
-            Ok(())
-        }
     }
 }

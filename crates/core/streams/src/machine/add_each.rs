@@ -47,9 +47,9 @@ impl State {
                     Command::Add(Add { key, fields, trim, producer, ..Add::default() })
                 }
             };
-            let applied = self.apply_uncounted(None, blocks, stamp, &alone)?;
-            events.extend(applied.events);
-            match applied.reply {
+            let done = self.apply_uncounted(None, blocks, stamp, &alone)?;
+            events.extend(done.events);
+            match done.reply {
                 Reply::Added(id) => ids.push(id),
                 refusal => refusals.push((turn, refusal)),
             }

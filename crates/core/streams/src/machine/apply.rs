@@ -72,14 +72,13 @@ impl State {
 
     /// The result for a command that was routed by a map from before the shard's last split.
     pub fn refuse_outdated(&mut self) -> Applied {
-        self.finish(Done { reply: Reply::Refused(Refusal::ShardSplit), events: Vec::new() })
+        self.finish(Done::refused(Refusal::ShardSplit))
     }
 
     fn finish(&mut self, Done { reply, events }: Done) -> Applied {
-        let finished = std::mem::take(&mut self.running);
-        let cost_bytes = finished.cost_bytes();
-        let work_bytes = finished.work_bytes(self.rules);
-        self.running = finished.into_remains(self.rules);
+        let cost_bytes = self.running.cost_bytes();
+        let work_bytes = self.running.work_bytes(self.rules);
+        self.running.reset(self.rules);
         Applied { reply, events, cost_bytes, work_bytes }
     }
 
@@ -101,7 +100,7 @@ impl State {
         command: &Command,
     ) -> Result<Done, Fault> {
         if self.slots.owned.is_some() && !self.owns(command.keys()) {
-            return Ok(Done { reply: Reply::Refused(Refusal::Misplaced), events: Vec::new() });
+            return Ok(Done::refused(Refusal::Misplaced));
         }
         if let Command::AddEach(appends) = command {
             return self.add_each(blocks, stamp, appends);
@@ -120,20 +119,20 @@ impl State {
             if self.rules.has(Behaviour::FullBacklogMovesClock) {
                 self.clock = self.clock.max(stamp);
             }
-            return Ok(Done { reply: Reply::Refused(full), events: Vec::new() });
+            return Ok(Done::refused(full));
         }
-        let mut applied = self.apply_step(blocks, stamp, command)?;
+        let mut done = self.apply_step(blocks, stamp, command)?;
         if let Command::Transaction(transaction) = command {
-            applied = Compound::new(self, dialect, blocks, stamp, command, applied.events)
+            done = Compound::new(self, dialect, blocks, stamp, command, done.events)
                 .transact(transaction)?;
         } else if let Command::Script(script) = command {
-            applied = Compound::new(self, dialect, blocks, stamp, command, applied.events)
+            done = Compound::new(self, dialect, blocks, stamp, command, done.events)
                 .run_alone(script)?;
         } else if let Command::Shard(ShardCommand::Split { number, step }) = command {
             self.split(blocks, *number, *step)?;
         }
         self.check_loaded()?;
-        Ok(applied)
+        Ok(done)
     }
 
     /// Answers a query, as of the greater of the shard clock and `stamp`. If streams may be

@@ -211,17 +211,17 @@ impl<'a> Compound<'a> {
             self.state.rules.has(Behaviour::WholeCompounds) && self.has_lasting_change();
         self.state.running.charges_granted =
             if may_overshoot { self.state.charges_with_overshoot() } else { self.charges_before };
-        let applied = self.state.apply_step(self.blocks, self.stamp, command)?;
-        let has_done_nothing = matches!(applied.reply, Reply::Refused(_) | Reply::Count(0));
+        let done = self.state.apply_step(self.blocks, self.stamp, command)?;
+        let has_done_nothing = matches!(done.reply, Reply::Refused(_) | Reply::Count(0));
         // Only commands on streams can change something without an event.
-        if !applied.events.is_empty() || command.needs_streams() && !has_done_nothing {
+        if !done.events.is_empty() || command.needs_streams() && !has_done_nothing {
             self.has_changed = true;
             if self.state.running.savepoint.is_none() {
                 self.handled_bytes = 0;
             }
         }
-        self.events.extend(applied.events);
-        Ok(applied.reply)
+        self.events.extend(done.events);
+        Ok(done.reply)
     }
 
     /// Counts bytes that a script has received or is about to receive, and sets a savepoint once the

@@ -40,12 +40,12 @@ impl State {
             Err(Stop::Refused(refusal)) => Reply::Refused(refusal),
             Err(Stop::Fault(fault)) => return Err(fault),
         };
-        let applied = Done { reply, events: context.events };
-        self.running.handled_items += items_after(work, &applied);
-        self.touch_changed(&applied.events);
-        self.restore_watched(&applied);
-        self.count_freed(&applied.events);
-        Ok(applied)
+        let done = Done { reply, events: context.events };
+        self.running.handled_items += items_after(work, &done);
+        self.touch_changed(&done.events);
+        self.restore_watched(&done);
+        self.count_freed(&done.events);
+        Ok(done)
     }
 
     /// Answers a query of a transaction or a script, in the same way on every replica.
@@ -81,8 +81,8 @@ impl State {
 
     /// Restores the streams' WATCH numbers if the command has changed nothing. Mutable access to a stream
     /// clears its WATCH number in advance.
-    fn restore_watched(&mut self, applied: &Done) {
-        if applied.is_without_effect() {
+    fn restore_watched(&mut self, done: &Done) {
+        if done.is_without_effect() {
             self.keep_watched();
         }
         self.running.unwatched.clear();
@@ -90,6 +90,10 @@ impl State {
 }
 
 impl Done {
+    pub(super) fn refused(refusal: Refusal) -> Self {
+        Self { reply: Reply::Refused(refusal), events: Vec::new() }
+    }
+
     /// Whether the command certainly changed nothing.
     fn is_without_effect(&self) -> bool {
         let reply_allows_it = match &self.reply {

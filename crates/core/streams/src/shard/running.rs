@@ -43,17 +43,16 @@ impl RunningCommand {
         counted_items.saturating_mul(HANDLED_ITEM_BYTES)
     }
 
-    /// What remains of a finished command: nothing, under the newest rules. Older programs let two fields outlive
-    /// their command, and all replicas must do the same.
-    pub(crate) fn into_remains(self, rules: Rules) -> Self {
-        Self {
-            copied_bytes: if rules.has(Behaviour::CopyChargedOnce) { 0 } else { self.copied_bytes },
-            unwatched: if rules.has(Behaviour::OutageKeepsWatches) {
-                Vec::new()
-            } else {
-                self.unwatched
-            },
-            ..Self::default()
+    /// Resets the record for the next command. Older programs let two fields outlive their command, so under their
+    /// rules all replicas must do the same.
+    pub(crate) fn reset(&mut self, rules: Rules) {
+        if rules.has(Behaviour::OutageKeepsWatches) {
+            self.unwatched.clear();
         }
+        *self = Self {
+            copied_bytes: if rules.has(Behaviour::CopyChargedOnce) { 0 } else { self.copied_bytes },
+            unwatched: std::mem::take(&mut self.unwatched),
+            ..Self::default()
+        };
     }
 }

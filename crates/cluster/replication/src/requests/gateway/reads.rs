@@ -5,7 +5,7 @@
 //! repeated ones, or its queries would have to wait for them.
 //!
 //! Reads that wait for this node's store or for memory leave their call, and hold back only the later reads of
-//! their own caller. So do large reads beyond what the leader answers at once: a small read never waits for all of them.
+//! their own caller. So do large reads beyond what the leader answers at once, so that small reads can pass them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use super::costs::{CallSteps, Costs, Work};
 use crate::api::rules::{Behaviour, Rules};
 
 impl Command {
-    /// The costs by which `apply` goes.
+    /// The costs that `apply` charges under these rules.
     pub(crate) fn costs_under(&self, rules: Rules) -> Costs<'_> {
         if let Self::Add(add) = self
             && add.last_id.is_some()

@@ -6,6 +6,8 @@ use bytes::Bytes;
 
 use super::Trim;
 use super::costs::{Adds, CallSteps, Costs, Reads, Returns, Visits, Work};
+use crate::api::error::Refusal;
+use crate::api::limits::NAME_BYTES_MAX;
 use crate::api::named_keys::Keys;
 use crate::api::policy::Policy;
 use crate::api::request_size::{ID, List, OVERHEAD, keys_bytes, policy_bytes};
@@ -185,10 +187,8 @@ impl<'a> Properties<'a> {
         self.with_ids(ids).working(Work::Named(ids.len())).in_scripts(CallSteps::Changes(ids.len()))
     }
 
-    pub(super) fn trimming(self, key: &'a Bytes, trim: &'a Trim) -> Self {
-        self.reading(Reads::Trim(trim))
-            .in_scripts(CallSteps::Trim(key, trim))
-            .visiting(Visits::Trim(key, trim))
+    pub(super) fn trimming(self, key: &'a Bytes, trim: &'a Trim, reads: Reads<'a>) -> Self {
+        self.reading(reads).in_scripts(CallSteps::Trim(key, trim)).visiting(Visits::Trim(key, trim))
     }
 
     fn steps(&self) -> &'a [Step] {
@@ -273,6 +273,21 @@ impl Command {
     /// The fields of each new entry that the command carries. The steps of a transaction are left out.
     pub fn new_entries(&self) -> &[Texts] {
         self.properties().new_entries
+    }
+
+    /// Refuses names that are too long, and keys that should be streams but have another type.
+    pub(crate) fn check_names(
+        &self,
+        has_other_type: impl Fn(&Bytes) -> bool,
+    ) -> Result<(), Refusal> {
+        let row = self.properties();
+        if row.new_names.iter().flatten().any(|name| name.len() > NAME_BYTES_MAX) {
+            return Err(Refusal::NameTooLong);
+        }
+        if row.needs_streams && row.keys.iter().any(has_other_type) {
+            return Err(Refusal::WrongType);
+        }
+        Ok(())
     }
 
     /// Whether the command is refused if one of its keys is not a stream.

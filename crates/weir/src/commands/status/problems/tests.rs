@@ -38,7 +38,7 @@ fn report(survey: &mut Survey, by: u64, kind: ProblemKind, node: u64, cause: &st
 }
 
 fn problems(survey: &Survey) -> Vec<ProblemRecord> {
-    assess(&reports_of(survey, &[])).problems.iter().map(|it| it.for_reader(|_| true)).collect()
+    assess(&reports_of(survey, &[])).problems.iter().map(|it| it.in_full()).collect()
 }
 
 fn blamed(survey: &Survey) -> Vec<String> {

@@ -17,7 +17,7 @@ impl Add {
             .with_bytes(fields_bytes(&self.fields) + producer_bytes(self.producer.as_ref()))
             .working(Work::Append);
         match &self.trim {
-            Some(trim) => row.trimming(&self.key, trim).reading(Reads::TrimAfterAppend(trim)),
+            Some(trim) => row.trimming(&self.key, trim, Reads::TrimAfterAppend(trim)),
             None => row.keeping_entries(),
         }
     }
@@ -26,7 +26,7 @@ impl Add {
 impl Appends {
     pub(super) fn properties(&self) -> Properties<'_> {
         let has_trims = self.options().iter().any(|it| it.trim.is_some());
-        // Each append has its own demand.
+        // Memory is checked for each append separately.
         grows(self.feature(), Many(self.keys()))
             .with_bytes(joined_bytes(self))
             .adding(Adds::Nothing)

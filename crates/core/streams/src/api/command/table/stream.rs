@@ -14,7 +14,9 @@ impl StreamCommand {
             Self::Configure { key, retention: Some(_), .. } => {
                 changes(Feature::Policies, One(key)).adding(Adds::Retention(key))
             }
-            Self::Trim { key, trim } => changes(Feature::Streams, One(key)).trimming(key, trim),
+            Self::Trim { key, trim } => {
+                changes(Feature::Streams, One(key)).trimming(key, trim, Reads::Trim(trim))
+            }
             Self::DeleteEntries { key, ids, .. } => {
                 changes(Feature::Streams, One(key)).changing(ids).reading(Reads::Entries(ids))
             }
