@@ -517,6 +517,7 @@ fn a_self_signed_certificate_with_only_a_common_name_can_be_pinned() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn a_check_names_what_weir_would_refuse_and_what_it_cannot_see() {
     let (source, mut client) = redis();
     let check = || Ended::of(run(&["import", &source.address(), "--check"]).unwrap());

@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 use super::{entry, in_time};
-use crate::{Client, Error};
+use crate::Client;
 
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
@@ -69,17 +69,24 @@ async fn replies_to_cancelled_calls_never_close_the_connection() {
         listener.set_nonblocking(true).unwrap();
         assert!(listener.accept().is_err(), "the client connected a second time");
     });
-    let client = Client::builder([address]).timeout(Duration::from_millis(20)).build().unwrap();
-    for _ in 0..CANCELLED_CALLS / 100 {
-        let calls = (0..100).map(|number| client.append(entry(number)));
-        let answers = in_time(futures::future::join_all(calls)).await;
-        for answer in answers {
-            // On a slow machine a call may time out before it is sent. The loop below makes up for those.
-            assert!(matches!(answer, Err(Error::Unknown(_) | Error::Unavailable(_))), "{answer:?}");
+    let client = Client::builder([address]).build().unwrap();
+    // On one channel: the client's own methods open a new connection once calls have failed for a while.
+    let chosen = client.chosen_node();
+    let append = async |number| {
+        let request = weir_proto::v1::AppendRequest::from(entry(number));
+        tokio::time::timeout(Duration::from_millis(20), chosen.streams().append(request)).await
+    };
+    // Calls time out until the node has seen enough of them cancelled.
+    let answer = in_time(async {
+        loop {
+            if let Some(answer) =
+                futures::future::join_all((0..100).map(append)).await.into_iter().flatten().next()
+            {
+                break answer;
+            }
         }
-    }
-    in_time(async { while !matches!(client.append(entry(0)).await, Err(Error::Unexpected(_))) {} })
-        .await;
-    drop(client);
+    });
+    assert_eq!(answer.await.unwrap_err().code(), tonic::Code::Unimplemented);
+    drop((client, chosen));
     in_time(tokio::task::spawn_blocking(|| node.join().unwrap())).await.unwrap();
 }
