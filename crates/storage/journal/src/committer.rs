@@ -45,7 +45,9 @@ pub struct Committer {
     spare: Option<Batch>,
     /// Callbacks being run. Kept to reuse its memory.
     callbacks: Vec<Done>,
+    /// The batches of the next step, and the number of the first one.
     taken: VecDeque<Batch>,
+    first_taken: u64,
     witness: Option<WitnessWriter>,
     make_room: Option<MakeRoom>,
     failed: Option<WriteError>,
@@ -78,6 +80,7 @@ impl Committer {
             spare: None,
             callbacks: Vec::new(),
             taken: VecDeque::new(),
+            first_taken: 0,
             witness: None,
             make_room: None,
             failed: None,
@@ -94,7 +97,7 @@ impl Committer {
     pub fn keep_witness(&mut self, dir: &Path, clock: Arc<dyn Clock>) -> Result<(), DiskError> {
         let checkpoints = Arc::clone(&self.shared.checkpoints);
         let disk = Arc::clone(&self.disk);
-        let mut witness = WitnessWriter::new(disk, dir.to_owned(), clock, checkpoints);
+        let witness = WitnessWriter::new(disk, dir.to_owned(), clock, checkpoints);
         witness.write(self.synced, &self.states, &self.ends)?;
         self.witness = Some(witness);
         Ok(())
@@ -104,6 +107,17 @@ impl Committer {
     /// when the disk is full, before it treats that as a failure.
     pub fn when_full(&mut self, make_room: MakeRoom) {
         self.make_room = Some(make_room);
+    }
+
+    /// Fixes the records of the next step, and returns whether there are any. A simulation lets the time of a sync
+    /// pass between this call and [`Committer::step`].
+    pub fn take_queued(&mut self) -> bool {
+        if self.taken.is_empty() {
+            self.first_taken = self.shared.queue.take(&mut self.taken, self.spare.take());
+            let bytes = self.taken.iter().map(|batch| batch.bytes.len() as u64).sum();
+            self.shared.in_flight.store(bytes, Ordering::Relaxed);
+        }
+        !self.taken.is_empty()
     }
 
     /// Takes every queued record, writes and syncs them, and runs the callbacks. False if nothing
@@ -116,16 +130,12 @@ impl Committer {
         if let Some(failed) = &self.failed {
             return Err(failed.clone());
         }
-        let mut taken = std::mem::take(&mut self.taken);
-        let first = self.shared.queue.take(&mut taken, self.spare.take());
-        if taken.is_empty() {
-            self.taken = taken;
+        if !self.take_queued() {
             let kept = self.upkeep();
             return kept.map(|()| false).map_err(|error| self.fail(error, VecDeque::new()));
         }
-        let bytes = taken.iter().map(|batch| batch.bytes.len() as u64).sum();
-        self.shared.in_flight.store(bytes, Ordering::Relaxed);
-        if let Err(error) = self.commit(first, &mut taken) {
+        let mut taken = std::mem::take(&mut self.taken);
+        if let Err(error) = self.commit(self.first_taken, &mut taken) {
             return Err(self.fail(error, taken));
         }
         self.shared.in_flight.store(0, Ordering::Relaxed);
@@ -144,8 +154,8 @@ impl Committer {
             make_room();
         }
         self.remove_spare()?;
-        match &mut self.witness {
-            Some(witness) => witness.write_if_due(self.synced, &self.states, &self.ends),
+        match &self.witness {
+            Some(witness) => witness.offer_if_due(self.synced, &self.states, &self.ends),
             None => Ok(()),
         }
     }
@@ -155,6 +165,9 @@ impl Committer {
     /// # Errors
     /// As [`Committer::step`].
     pub fn run(mut self) -> Result<(), WriteError> {
+        if let Some(witness) = &mut self.witness {
+            witness.start_thread();
+        }
         loop {
             let is_stale =
                 self.witness.as_ref().is_some_and(|witness| witness.is_stale(self.synced));
@@ -192,7 +205,7 @@ impl Committer {
     }
 
     fn write_witness(&mut self) -> Result<(), DiskError> {
-        match &mut self.witness {
+        match &self.witness {
             Some(witness) => witness.write(self.synced, &self.states, &self.ends),
             None => Ok(()),
         }
@@ -364,7 +377,8 @@ impl Drop for Committer {
     /// Fails the callbacks still waiting: nothing will be written any more.
     fn drop(&mut self) {
         let failed = self.failed.take().unwrap_or(WriteError::Stopped);
-        for done in self.shared.queue.fail(&failed) {
+        let taken = self.taken.drain(..).flat_map(|batch| batch.callbacks);
+        for done in taken.chain(self.shared.queue.fail(&failed)) {
             done(Err(failed.clone()));
         }
     }

@@ -1,11 +1,12 @@
 //! The journal on the machine's own disk, written by a thread as in production.
 
+use std::io;
 use std::path::Path;
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use base::{RealDisk, ShardId};
+use base::{Access, Disk, DiskFile, ManualClock, RealDisk, ShardId};
 use bytes::Bytes;
 use journal::{Done, Journal, LogId, Options, Record, Witness, WriteError, open, verify};
 
@@ -130,4 +131,89 @@ fn a_data_directory_is_locked_until_its_lock_is_dropped() {
     assert!(journal::guard::DataLock::take(&RealDisk, data.path()).is_err());
     drop(lock);
     journal::guard::DataLock::take(&RealDisk, data.path()).unwrap();
+}
+
+/// The real disk, but the thread of the witness waits at `gate` before it renames a file.
+struct StallingDisk {
+    stalled: mpsc::Sender<()>,
+    gate: Mutex<()>,
+}
+
+impl Disk for StallingDisk {
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        if std::thread::current().name() == Some("witness") {
+            self.stalled.send(()).map_err(io::Error::other)?;
+            drop(self.gate.lock());
+        }
+        RealDisk.rename(from, to)
+    }
+
+    fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
+        RealDisk.open(path, access)
+    }
+
+    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        RealDisk.create_dir_all(path)
+    }
+
+    fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        RealDisk.sync_dir(path)
+    }
+
+    fn list(&self, path: &Path) -> io::Result<Vec<String>> {
+        RealDisk.list(path)
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        RealDisk.remove(path)
+    }
+
+    fn exists(&self, path: &Path) -> bool {
+        RealDisk.exists(path)
+    }
+
+    fn free_bytes(&self, path: &Path) -> io::Result<u64> {
+        RealDisk.free_bytes(path)
+    }
+
+    fn total_bytes(&self, path: &Path) -> io::Result<u64> {
+        RealDisk.total_bytes(path)
+    }
+}
+
+#[test]
+fn only_a_vote_waits_for_a_write_of_the_witness() {
+    let data = tempfile::tempdir().unwrap();
+    let (stalled, stalls) = mpsc::channel();
+    let disk = Arc::new(StallingDisk { stalled, gate: Default::default() });
+    let clock = Arc::new(ManualClock::at(0));
+    let (journal, mut committer) =
+        open(disk.clone(), &data.path().join("journal"), Options::default(), &Witness::default())
+            .unwrap();
+    committer.keep_witness(data.path(), clock.clone()).unwrap();
+    clock.advance(Duration::from_secs(1));
+    let closed_gate = disk.gate.lock();
+    let committer = std::thread::spawn(|| committer.run());
+
+    let (sender, witnesses) = mpsc::channel();
+    let send_witness = || -> Done {
+        let sender = sender.clone();
+        let dir = data.path().to_owned();
+        Box::new(move |_| {
+            sender.send(journal::guard::load_witness(&RealDisk, &dir).unwrap().unwrap()).unwrap()
+        })
+    };
+    let append = |index| {
+        journal.append(SHARD, vec![record(1, index, "entry")], send_witness());
+        witnesses.recv().unwrap()
+    };
+    append(0);
+    stalls.recv().unwrap();
+    assert!(append(1).ends.is_empty() && append(2).ends.is_empty());
+
+    journal.save_vote(SHARD, "vote".into(), send_witness());
+    drop(closed_gate);
+    assert_eq!(witnesses.recv().unwrap().votes[&SHARD], "vote");
+    drop(journal);
+    committer.join().unwrap().unwrap();
 }

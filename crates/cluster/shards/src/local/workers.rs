@@ -56,7 +56,12 @@ impl Workers {
         journal.set_waker(Arc::new(move || waker.notify_one()));
         self.tasks.spawn(async move {
             loop {
-                wait_for_disk(&disk_time).await;
+                tokio::task::yield_now().await;
+                // As with a real disk, what arrives during a sync needs the next one.
+                let sync_time = if committer.take_queued() { disk_time() } else { Duration::ZERO };
+                if !sync_time.is_zero() {
+                    sleep(sync_time).await;
+                }
                 match committer.step() {
                     Ok(true) => {}
                     Ok(false) => work.notified().await,
