@@ -19,6 +19,7 @@ pub mod production;
 pub mod queue;
 pub mod range;
 pub mod scale;
+pub mod shared;
 pub mod side;
 pub mod table;
 pub mod volume;

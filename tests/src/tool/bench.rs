@@ -12,7 +12,7 @@ use tests::speed::history::{self, History, Kind};
 use tests::speed::side::Wait;
 use tests::speed::{
     Plan, Side, Table, backlog, brokers, chart, commands, comparison, conditions, cycle, groups,
-    libraries, long_stream, production, queue, range, scale, tell, volume, wake,
+    libraries, long_stream, production, queue, range, scale, shared, tell, volume, wake,
 };
 
 /// Compare Weir with Redis: appends, queue cycles, wake-ups, ranges, many groups, and every stream command
@@ -22,7 +22,7 @@ use tests::speed::{
 /// Redis with `WAITAOF` takes part in the comparison of appends. Progress goes to stderr, tables to stdout.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// What to measure, separated by commas [default: all but backlog, history, volume, scale, libraries and brokers]
+    /// What to measure, separated by commas [default: all but backlog, history, volume, scale, shared, libraries and brokers]
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<What>,
     /// Measure only commands with these prefixes, such as XINFO, separated by commas
@@ -103,6 +103,8 @@ enum What {
     Cycle,
     /// Four consumers that take and settle batches of 100, over RESP and gRPC, with and without a policy.
     Queue,
+    /// One ioredis connection on which 64 callers send mixed commands.
+    Shared,
     /// The libraries for Python and Node.js beside Redis clients and BullMQ, with 100 jobs for each of --turns.
     Libraries,
     /// The library for Node.js beside those of --rabbitmq and --nats.
@@ -141,6 +143,7 @@ impl Arguments {
                     | What::History
                     | What::Volume
                     | What::Scale
+                    | What::Shared
                     | What::Libraries
                     | What::Brokers
             ),
@@ -203,6 +206,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             What::Steady => conditions::steady(&plan)?,
             What::Cycle => cycle::run(&plan)?,
             What::Queue => queue::run(&plan, &cluster)?,
+            What::Shared => shared::run(&plan, &cluster, redis.as_ref())?,
             What::Libraries => libraries::run(&plan, &cluster, redis.as_ref())?,
             What::Brokers => brokers::run(&plan, &cluster, &arguments.brokers())?,
             What::Tls => production::tls(&plan)?,

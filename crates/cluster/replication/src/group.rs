@@ -6,6 +6,7 @@ pub mod copies;
 pub(crate) mod elections;
 pub mod error;
 pub mod feed;
+pub mod freshness;
 pub mod history;
 pub mod leadership;
 pub mod loss;

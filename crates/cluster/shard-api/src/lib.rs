@@ -42,7 +42,7 @@ pub use reach::Unreached;
 pub use reply_room::{NO_REPLY_MEMORY, ReplyBounds, ReplyKind, ReplyRoom, ReplySender};
 pub use scrub::{ScrubCursor, Scrubbed};
 pub use send_state::SendState;
-pub use shards::{ClusterView, ReplicaCount, Shards};
+pub use shards::{Barrier, ClusterView, ReplicaCount, Shards};
 pub use status::{
     ArchiveStatus, DiskSpace, DiskUsage, NodeStatus, PeerStatus, ShardPlacement, ShardStatus,
     SplitStatus, reaches_majority,

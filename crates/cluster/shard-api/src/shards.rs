@@ -5,6 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 
 use base::{Format, NodeId, ShardId};
+use streams::ReadSize;
 use streams::command::Command;
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
@@ -91,6 +92,14 @@ pub trait Shards: ClusterView {
     /// [`Shards::read`].
     fn read_reserving(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending;
 
+    /// As [`Shards::read_reserving`], for a read that has passed a barrier of this shard before: with a
+    /// [`Query::Read`], a [`Query::LastIds`], or a page of a range. The query sees that state or a later one. It takes
+    /// no round trip if this node's replica keeps up.
+    fn continue_read(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending;
+
+    /// What answering a query will probably take, as far as this node can tell at once.
+    fn read_size(&self, shard: ShardId, query: &Query) -> ReadSize;
+
     /// The memory for the requests and replies of all ports.
     fn client_memory(&self) -> &ClientMemory;
 
@@ -132,3 +141,26 @@ pub trait Shards: ClusterView {
 
 /// A pending number of replicas.
 pub type ReplicaCount = Pin<Box<dyn Future<Output = usize> + Send>>;
+
+/// Whether a read of several queries has yet to pass its barrier.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Barrier {
+    Needed,
+    Passed,
+}
+
+impl Barrier {
+    /// Runs the read's next query.
+    pub fn read(
+        self,
+        shards: &dyn Shards,
+        shard: ShardId,
+        query: Query,
+        kind: ReplyKind,
+    ) -> Pending {
+        match self {
+            Self::Needed => shards.read_reserving(shard, query, kind),
+            Self::Passed => shards.continue_read(shard, query, kind),
+        }
+    }
+}

@@ -53,6 +53,9 @@ pub enum Wake {
     /// The read is worth repeating, but another client may be faster. A wait with a standing read may
     /// also end with a hint; the standing read has then taken no entries.
     Hint,
+    /// This node's replica has something for a read without a group, and can
+    /// [continue](crate::Shards::continue_read) it.
+    Applied,
     /// The outcome of the standing read. Any wait ends with an error here if the node sheds its shard, and a
     /// wait for a delivery if the cluster is fenced.
     Read(Outcome),
@@ -160,13 +163,13 @@ impl Subscription {
             drop(registration.changes.send(SubscriptionChange::Withdraw { id: registration.id }));
         }
         self.poll_woken(context).map(|wake| match wake {
-            Wake::Hint => Ok(Reply::Nil),
+            Wake::Hint | Wake::Applied => Ok(Reply::Nil),
             Wake::Read(outcome) => outcome,
         })
     }
 
     /// Waits for another wake-up. The subscription keeps its position among the waiting clients,
-    /// unless it was withdrawn.
+    /// unless it was withdrawn. Only for group reads: other reads have no position, and subscribe anew.
     pub fn resume(&mut self) {
         let Some(registration) = &mut self.registration else { return };
         let (woken, wake) = oneshot::channel();

@@ -160,6 +160,8 @@ pub enum Feature {
     SubscriberCounts,
     /// The figures that a node gives its peers have the subjects of its problems, and the memory of its shards.
     TypedFigures,
+    /// A numbered append can name an earlier one that must be stored before it.
+    FollowingAppends,
 }
 
 impl Feature {
@@ -231,6 +233,7 @@ impl Feature {
             | Self::SixthEdition
             | Self::ReplyBounds
             | Self::SubscriberCounts
+            | Self::FollowingAppends
             | Self::TypedFigures => const { Format::supported(16) },
         }
     }

@@ -80,6 +80,8 @@ bugs! {
     StallUnseen "stall-unseen" "a link counts as healthy while its heartbeats pass"
     BalancingUndoes "balancing-undoes" "balancing gives leaderships back to a sick node"
     ReaderStranded "reader-stranded" "a blocked reader stays at a node that cannot serve it"
+    WriteOvertakesRead "write-overtakes-read" "a write starts while an earlier read of its connection is pending"
+    MessageOvertakesWrite "message-overtakes-write" "a message is published while an earlier write of its connection is pending"
 }
 
 #[cfg(feature = "planted")]

@@ -66,6 +66,7 @@ pub use machine::command_reads::{CommandOutlook, Unapplied};
 pub use machine::defaults::DefaultsDue;
 pub use machine::fetch_forecast::{FetchForecast, Need, Stretch};
 pub use machine::promotion::{PromotedSlots, Standing};
+pub use machine::read_size::ReadSize;
 pub use machine::upkeep::{PartlySearched, UpkeepPosition};
 pub use shard::checkpoint::contents::{Contents, GroupContents, MissingEntries};
 pub use shard::checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};

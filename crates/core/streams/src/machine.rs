@@ -17,6 +17,7 @@ mod long_commands;
 mod obstacles;
 mod outage;
 pub(crate) mod promotion;
+pub(crate) mod read_size;
 mod reply_bytes;
 mod reply_estimate;
 mod resolve;

@@ -34,6 +34,7 @@ pub(super) fn append(
     let trim = request.trim.map(trim).transpose()?;
     let producer = producer(request.producer, request.request_id, id)?;
     let producer = numbered(producer, request.answered, format)?;
+    let producer = following(producer, request.follows, format)?;
     let last_id = request.last_id.map(entry_id);
     Ok(Command::Add(Add {
         key,
@@ -94,6 +95,28 @@ pub(super) fn numbered(
     }
     let answered = answered.filter(|_| format.has(Feature::NumberedAppends));
     Ok(producer.map(|producer| Producer { answered, ..producer }))
+}
+
+/// Copies a request's `follows` into its producer.
+fn following(
+    producer: Option<Producer>,
+    follows: Option<u64>,
+    format: Format,
+) -> Result<Option<Producer>, CallFailure> {
+    if follows.is_none() {
+        return Ok(producer);
+    }
+    // The client sends the append again without `follows`, once the earlier one is answered.
+    if !format.has(Feature::FollowingAppends) {
+        return Err(CallFailure::out_of_turn());
+    }
+    match producer.filter(|it| it.answered.is_some() && it.number() > follows) {
+        Some(producer) => Ok(Some(Producer { follows, ..producer })),
+        None => Err(CallFailure::invalid(
+            "NOT_NUMBERED",
+            "`follows` needs `answered`, and a greater `request_id`",
+        )),
+    }
 }
 
 /// The stream key of a request type from the first release, which has the key as bytes in `stream` or as text

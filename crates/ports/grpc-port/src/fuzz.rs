@@ -65,12 +65,16 @@ struct Checker {
     cluster: ClusterService,
 }
 
-/// Polls a call once. The shards answer at once, so it must be ready.
+/// Polls a call until it is ready. The shards answer at once, but a read yields to other tasks between its pages.
 fn ready<T>(future: impl Future<Output = T>) -> T {
-    match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(done) => done,
-        Poll::Pending => panic!("a call is pending although every shard has answered"),
+    const POLLS_MAX: usize = 100;
+    let mut future = pin!(future);
+    for _ in 0..POLLS_MAX {
+        if let Poll::Ready(done) = future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            return done;
+        }
     }
+    panic!("a call is pending although every shard has answered")
 }
 
 /// Returns the response, or checks the error.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use base::ShardId;
 use bytes::Bytes;
 use futures::future::try_join_all;
-use shard_api::{Outcome, ReplyKind, ReplyRoom, Shards, Subscription, Wait, Wake};
+use shard_api::{Barrier, Outcome, ReplyKind, ReplyRoom, Shards, Subscription, Wait, Wake};
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::query::Query;
@@ -48,10 +48,11 @@ impl Backend {
         &self,
         query: Query,
         kind: ReplyKind,
+        barrier: Barrier,
     ) -> Result<(Reply<Entry>, ReplyRoom), CallFailure> {
         let shard = self.shard_of(query.keys().next());
         self.permit.admit(Step::Read(&query))?;
-        let pending = self.shards.read_reserving(shard, query, kind);
+        let pending = barrier.read(&*self.shards, shard, query, kind);
         let room = pending.room();
         Ok((self.answer(shard, Effect::Read, pending.await)?, room))
     }
@@ -165,7 +166,7 @@ impl Backend {
             woken = self.wait(subscription) => woken,
         };
         let (outcome, stopping) = match woken {
-            Ok(Some(Wake::Hint)) => (Ok(Reply::Nil), None),
+            Ok(Some(Wake::Hint | Wake::Applied)) => (Ok(Reply::Nil), None),
             Ok(Some(Wake::Read(outcome))) => (outcome, None),
             Ok(None) | Err(_) => {
                 (poll_fn(|context| subscription.poll_withdrawn(context)).await, woken.err())

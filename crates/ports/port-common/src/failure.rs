@@ -118,6 +118,12 @@ impl CallFailure {
         Self::refused(Code::DataLoss, "DAMAGED", message)
     }
 
+    /// It has the reason after which clients retry at the same node.
+    pub fn out_of_turn() -> Self {
+        let message = "an earlier append of this producer is not stored yet; retry later";
+        Self::refused(ResourceExhausted, "OVERLOADED", message).retry_after(RETRY_AFTER)
+    }
+
     pub fn no_request_memory() -> Self {
         let message = "this node is receiving too many large requests; retry later";
         Self::refused(ResourceExhausted, "OVERLOADED", message).retry_after(RETRY_AFTER)
@@ -303,6 +309,7 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
             failed("ADDED_BELOW_LENGTH", "the count is smaller than the length")
         }
         Refusal::NotRestorable => CallFailure::invalid("NOT_RESTORABLE", "the pieces do not fit"),
+        Refusal::OutOfTurn => CallFailure::out_of_turn(),
         Refusal::Overtaken => {
             failed("OVERTAKEN", "a later append of this producer is stored already")
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base::{EntryId, Feature};
 use bytes::Bytes;
-use shard_api::{ProposeError, ReplyKind};
+use shard_api::{Barrier, ProposeError, ReplyKind};
 use streams::Texts;
 use streams::controls::Holds;
 use streams::error::Refusal;
@@ -33,7 +33,7 @@ impl Backend {
         }
         let range =
             Query::Range { key, start, end, count: None, reverse: false, trimmed_up_to: None };
-        match self.read_and_hold(range, ReplyKind::Page(1)).await?.0 {
+        match self.read_and_hold(range, ReplyKind::Page(1), Barrier::Needed).await?.0 {
             Reply::Entries(entries) => Ok(entries.len() as u64),
             Reply::LongRange { entries, rest } => Ok(entries.len() as u64 + rest.count),
             _ => Err(CallFailure::unexpected_reply("a range")),

@@ -3,7 +3,7 @@
 use base::{EntryId, Feature};
 use bytes::Bytes;
 use shard_api::client_memory::{Reservation, SMALL_BYTES};
-use shard_api::{ReplyKind, ReplyRoom, Wait, Wake};
+use shard_api::{Barrier, ReplyKind, ReplyRoom, Wait, Wake};
 use streams::Texts;
 use streams::command::ReadLimits;
 use streams::query::{After, Query};
@@ -11,7 +11,10 @@ use streams::reply::{Entry, Reply};
 
 use super::backend::Backend;
 use super::failure::{CallFailure, Effect};
-use super::limits::{PAGE_BYTES, PAGE_ENTRIES_FIRST, PAGE_ENTRIES_MAX, PAGE_READ_BYTES_MAX};
+use super::limits::{
+    PAGE_BYTES, PAGE_ENTRIES_FIRST, PAGE_ENTRIES_MAX, PAGE_READ_BYTES_MAX,
+    UNBOUNDED_PAGE_ENTRIES_FIRST,
+};
 
 /// A cursor's next query asks for at most this multiple of the number of entries in its last page.
 const PAGE_GROWTH_MAX: u64 = 16;
@@ -28,8 +31,11 @@ pub struct Cursor {
     /// How many entries may still be read.
     limit: u64,
     reverse: bool,
-    /// The number of entries to request in the next query.
-    query_count: u64,
+    /// The number of entries to request in the next query; `None` before the first entries.
+    query_count: Option<u64>,
+    barrier: Barrier,
+    /// Whether the last page has reached the end of the stream or the range, so that the next one is empty.
+    is_caught_up: bool,
     /// Trims up to this id need no further report. `None` before the first read.
     known_trim: Option<EntryId>,
     kind: ReplyKind,
@@ -61,7 +67,9 @@ impl Cursor {
             left,
             limit: u64::MAX,
             reverse: false,
-            query_count: PAGE_ENTRIES_FIRST,
+            query_count: None,
+            barrier: Barrier::Needed,
+            is_caught_up: false,
             known_trim: None,
             kind: ReplyKind::Page(PAGE_READ_BYTES_MAX),
         }
@@ -116,6 +124,10 @@ impl Cursor {
         let condition = Some(position)
             .max(self.known_trim)
             .filter(|_| backend.shards.format().has(Feature::TrimmedIds));
+        let must_look_for_trims = self.reverse && !ignores_trims;
+        if std::mem::take(&mut self.is_caught_up) && !must_look_for_trims {
+            return Ok(Page::default());
+        }
         // Backwards, a reader meets the trimmed entries only at its end.
         let mut page = self.query(backend, start, end, condition.filter(|_| !self.reverse)).await?;
         if page.trimmed_id.is_some() {
@@ -124,7 +136,7 @@ impl Cursor {
                 trimmed_id: page.trimmed_id,
                 ..self.query(backend, start, end, None).await?
             };
-        } else if self.reverse && page.is_empty() && !ignores_trims {
+        } else if must_look_for_trims && page.is_empty() {
             page = self.query(backend, start, end, condition).await?;
         }
         self.known_trim = page.trimmed_id.or(condition);
@@ -132,8 +144,7 @@ impl Cursor {
         Ok(Page { trimmed_id: page.trimmed_id.filter(|_| !ignores_trims), ..page })
     }
 
-    /// Moves past the entries that were read between `start` and `end`. Only an empty page is the end: a
-    /// short one may have large entries.
+    /// Moves past the entries that were read between `start` and `end`.
     fn advance(&mut self, start: EntryId, end: EntryId, entries: &[Entry]) {
         let Some(last) = entries.last() else { return };
         let left = if self.reverse {
@@ -143,23 +154,33 @@ impl Cursor {
         };
         self.left = left.filter(|(start, end)| start <= end);
         self.limit = self.limit.saturating_sub(entries.len() as u64);
-        self.query_count = next_count(entries);
+        self.query_count = Some(next_count(entries));
     }
 
     /// Reads one page from `start` to `end`. If `trimmed_up_to` is given and a greater id has been trimmed, the
     /// page has the greatest trimmed id and no entries.
     async fn query(
-        &self,
+        &mut self,
         backend: &Backend,
         start: EntryId,
         end: EntryId,
         trimmed_up_to: Option<EntryId>,
     ) -> Result<Page, CallFailure> {
         let key = self.key.clone();
-        let count = Some(self.query_count.min(self.limit));
+        let is_bounded = backend.shards.format().has(Feature::ReplyBounds);
+        let first_count =
+            if is_bounded { PAGE_ENTRIES_FIRST } else { UNBOUNDED_PAGE_ENTRIES_FIRST };
+        let count = self.query_count.unwrap_or(first_count).min(self.limit);
         let reverse = self.reverse;
-        let query = Query::Range { key, start, end, count, reverse, trimmed_up_to };
-        let (reply, room) = backend.read_and_hold(query, self.kind).await?;
+        let query = Query::Range { key, start, end, count: Some(count), reverse, trimmed_up_to };
+        if self.barrier == Barrier::Passed {
+            // The replica may answer at once, and a long search must not keep other tasks from running.
+            tokio::task::yield_now().await;
+        }
+        let (reply, room) = backend.read_and_hold(query, self.kind, self.barrier).await?;
+        self.barrier = Barrier::Passed;
+        self.is_caught_up =
+            is_bounded && matches!(&reply, Reply::Entries(entries) if is_last_page(entries, count));
         match reply {
             Reply::Entries(entries) | Reply::LongRange { entries, .. } => {
                 Ok(Page { entries, trimmed_id: None, room })
@@ -182,11 +203,21 @@ impl Cursor {
             let streams = vec![(self.key.clone(), after)];
             let query = Query::Read { count: 1, limits: ReadLimits::default(), streams };
             let mut subscription = backend.subscribe(Wait::for_hint(query));
-            if let Some(Wake::Read(outcome)) = backend.wait(&mut subscription).await? {
+            let wake = backend.wait(&mut subscription).await?;
+            if wake != Some(Wake::Applied) {
+                self.barrier = Barrier::Needed;
+            }
+            if let Some(Wake::Read(outcome)) = wake {
                 backend.answer(backend.shard_of(Some(&self.key)), Effect::Read, outcome)?;
             }
         }
     }
+}
+
+/// Whether a page has entries, but so few and so small ones that no limit can have ended it.
+fn is_last_page(entries: &[Entry], count: u64) -> bool {
+    (1..count).contains(&(entries.len() as u64))
+        && entries.iter().map(entry_bytes).sum::<usize>() < PAGE_BYTES
 }
 
 /// About the size of an entry in a response.

@@ -1,8 +1,7 @@
 //! One client's connection: reads requests, sends them to the shards, and writes the replies in the
 //! order of the requests. It is one task; no command has a task or a timer of its own.
 //!
-//! Writes don't wait for each other. A read waits for the connection's earlier writes and a write for
-//! its earlier reads, so a client's requests take effect in the order it sent them. Pending requests are
+//! A client's requests take effect in the [`order`] in which it sent them. Pending requests are
 //! bounded in number and bytes; above the limits nothing more is read from the socket. The limits are
 //! lower while the node is busy: see [`share`].
 
@@ -27,11 +26,13 @@ use crate::session::ClientState;
 use crate::shared::inbox::CloseReason;
 use crate::shared::port::PortState;
 
+mod admission;
 mod appends;
 mod input;
 mod joining;
 pub(crate) mod listener;
 mod long_range;
+mod order;
 mod output;
 mod pending_request;
 mod publishing;

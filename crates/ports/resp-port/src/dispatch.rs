@@ -11,9 +11,9 @@ use std::task::{Context, Poll, ready};
 
 use base::{Feature, ShardId};
 use bytes::Bytes;
-use shard_api::{Outcome, Pending, Pipeline, ReplyKind, Shards};
+use shard_api::{Barrier, Outcome, Pending, Pipeline, ReplyKind, Shards};
 use streams::Routing;
-use streams::command::{Command, DeliveryCommand, KeyCommand, ReadGroup};
+use streams::command::{Command, DeliveryCommand, KeyCommand, ReadGroup, Step, Transaction};
 use streams::limits::READ_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -43,6 +43,10 @@ use whole_read::WholeRead;
 /// The answer of one shard or several, still on its way. Dropping it doesn't cancel the request.
 pub(crate) enum PendingAnswer {
     One(Pending),
+    /// A query that is the only step of a transaction.
+    Logged(Pending),
+    /// Runs when it is first polled, which is once all earlier requests of its connection are answered.
+    InTurn(Box<dyn Fn() -> Reply<Entry> + Send + Sync>),
     Many(FanOut),
     Whole(Box<WholeRead>),
     Probe(GroupReadProbe),
@@ -57,16 +61,27 @@ pub(crate) enum PendingAnswer {
 impl PendingAnswer {
     /// Sends a query to each shard that it concerns. Each one answers behind a read barrier.
     pub(crate) fn read(shards: &Arc<dyn Shards>, query: Query) -> Self {
+        Self::read_with(shards, query, Barrier::Needed)
+    }
+
+    fn read_with(shards: &Arc<dyn Shards>, query: Query, barrier: Barrier) -> Self {
         match query.keys().take(2).count() {
-            1 => Self::read_once(shards, query),
-            _ => Self::Whole(Box::new(WholeRead::start(shards, query))),
+            1 => Self::read_once(shards, query, barrier),
+            _ => Self::Whole(Box::new(WholeRead::start(shards, query, barrier))),
         }
     }
 
+    /// Sends a query through the log, where it keeps its place among the pipeline's writes.
+    pub(crate) fn logged_read(shards: &dyn Shards, pipeline: &Pipeline, query: Query) -> Self {
+        let shard = shard_of(shards, query.keys());
+        let transaction = Transaction { watched: Vec::new(), steps: vec![Step::Query(query)] };
+        Self::Logged(shards.write_next(pipeline, shard, Command::Transaction(transaction)))
+    }
+
     #[deny(clippy::wildcard_enum_match_arm)]
-    fn read_once(shards: &Arc<dyn Shards>, query: Query) -> Self {
+    fn read_once(shards: &Arc<dyn Shards>, query: Query, barrier: Barrier) -> Self {
         let kind = reply_kind(&**shards, &query);
-        let send = |shard, query| shards.read_reserving(shard, query, kind);
+        let send = |shard, query| barrier.read(&**shards, shard, query, kind);
         match query {
             Query::Read { count, limits, streams } => {
                 let (parts, merge) = split_streams(&**shards, streams, limits);
@@ -223,7 +238,7 @@ impl PendingAnswer {
     /// means, or that the next request could overtake.
     pub(crate) fn is_exclusive(&self) -> bool {
         matches!(self, Self::Blocking(_) | Self::Replicas(_) | Self::Settings(_))
-            || matches!(self, Self::One(pending) if pending.is_deferred())
+            || matches!(self, Self::One(pending) | Self::Logged(pending) if pending.is_deferred())
     }
 
     /// Whether the request is blocked at this moment, in the sense of CLIENT UNBLOCK: a WAIT, or a read
@@ -246,6 +261,7 @@ impl PendingAnswer {
             Self::Blocking(blocking) => blocking.unblock(how),
             Self::Replicas(wait) => wait.unblock(),
             Self::One(_) | Self::Many(_) | Self::Whole(_) | Self::Probe(_) => {}
+            Self::Logged(_) | Self::InTurn(_) => {}
             Self::Scan(_) | Self::SlotKeys(_) | Self::Watch(..) | Self::Settings(_) => {}
         }
     }
@@ -289,6 +305,8 @@ impl Future for PendingAnswer {
                 Self::One(pending) | Self::Settings(pending) => {
                     return Pin::new(pending).poll(context);
                 }
+                Self::Logged(pending) => return Pin::new(pending).poll(context).map_ok(only_step),
+                Self::InTurn(run) => return Poll::Ready(Ok(run())),
                 Self::Many(fan_out) => return fan_out.poll(context),
                 Self::Whole(read) => return read.poll(context),
                 Self::Blocking(blocking) => return blocking.poll(context),
@@ -305,6 +323,14 @@ impl Future for PendingAnswer {
                 },
             }
         }
+    }
+}
+
+/// The reply to the only step of a transaction, or the refusal of the transaction.
+fn only_step(reply: Reply<Entry>) -> Reply<Entry> {
+    match reply {
+        Reply::Transaction(mut steps) => steps.pop().unwrap_or(Reply::Nil),
+        refusal => refusal,
     }
 }
 

@@ -30,6 +30,13 @@ pub(crate) const SHARE_BYTES_MIN: usize = 64 << 10;
 /// Unanswered reads of one connection: each reply may be large.
 pub(crate) const READS_IN_FLIGHT_MAX: usize = 32;
 
+/// Unanswered small reads of all connections together, beyond those that each may have of any size.
+pub(crate) const FURTHER_READS_MAX: usize = 2048;
+
+/// The most reads that follow one write into the log. Every replica answers them, so more are better served by a
+/// round trip of their own.
+pub(crate) const LOGGED_READS_IN_A_ROW_MAX: usize = 64;
+
 /// Added to `entry_bytes_max` for the requests between MULTI and EXEC: together they become one log
 /// entry.
 pub(crate) const TRANSACTION_BYTES_ROOM: usize = 16 << 20;

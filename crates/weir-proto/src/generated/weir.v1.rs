@@ -5715,6 +5715,11 @@ pub struct AppendRequest {
     /// Before format 15, the field is ignored.
     #[prost(uint64, optional, tag = "12")]
     pub answered: ::core::option::Option<u64>,
+    /// With `answered`: the number of the producer's last earlier request for this stream, if that is still
+    /// unanswered. Unless it is stored, this append fails with RESOURCE_EXHAUSTED, reason `OVERLOADED`. So
+    /// appends in concurrent calls keep their order. Set it only if the cluster has format 16.
+    #[prost(uint64, optional, tag = "13")]
+    pub follows: ::core::option::Option<u64>,
     /// If unset, the server chooses the id from the leader's clock and the stream's last id.
     #[prost(oneof = "append_request::Id", tags = "3, 4")]
     pub id: ::core::option::Option<append_request::Id>,

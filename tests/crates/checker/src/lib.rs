@@ -9,7 +9,7 @@
 //! ```
 //!
 //! An operation with an unknown outcome may or may not have happened. Some features have histories of
-//! their own: see [`queue`], [`justice`], [`counter`], [`collection`], [`schedule`], [`ordered`] and [`atomic`].
+//! their own: see [`queue`], [`justice`], [`counter`], [`collection`], [`schedule`], [`ordered`], [`pipelines`] and [`atomic`].
 
 pub mod atomic;
 mod clock_order;
@@ -23,6 +23,7 @@ pub mod ledger;
 mod length;
 mod linear;
 pub mod ordered;
+pub mod pipelines;
 pub mod queue;
 pub mod quotas;
 mod removals;

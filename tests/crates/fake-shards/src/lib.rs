@@ -19,7 +19,7 @@ use streams::command::{Command, ShardCommand, Stamp};
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
 use streams::reply::Reply;
-use streams::{Budgets, NoBlocks, Rules, State};
+use streams::{Budgets, NoBlocks, ReadSize, Rules, State};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use topology::{Meta, MetaCommand, ShardMap};
@@ -374,6 +374,14 @@ impl Shards for FakeShards {
 
     fn read_reserving(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending {
         self.call(shard, Request::Read(query), Some(kind))
+    }
+
+    fn continue_read(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending {
+        self.read_reserving(shard, query, kind)
+    }
+
+    fn read_size(&self, shard: ShardId, query: &Query) -> ReadSize {
+        self.inner.lock().shards[usize::from(shard.0)].0.read_size(query)
     }
 
     fn client_memory(&self) -> &ClientMemory {

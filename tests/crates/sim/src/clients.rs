@@ -29,6 +29,7 @@ mod counter;
 mod groups;
 mod jobs;
 mod ordered;
+mod pipelines;
 mod repeats;
 mod schedule;
 mod scripts;

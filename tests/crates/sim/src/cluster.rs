@@ -5,7 +5,6 @@ pub(crate) mod network;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use base::{Clock, Entropy, NodeId, SeededEntropy};
@@ -208,8 +207,7 @@ impl Cluster {
     /// Sets the longest time that a sync takes on a node's disk.
     pub(crate) fn set_pace(&self, id: NodeId, most: Duration) {
         if let Some(machine) = self.machines.get(&id) {
-            let most = u64::try_from(most.as_micros()).unwrap_or(u64::MAX);
-            machine.pace_us.store(most, Ordering::Relaxed);
+            *machine.sync_time.lock() = (Duration::ZERO, most);
         }
     }
 

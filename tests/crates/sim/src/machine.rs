@@ -5,7 +5,6 @@ mod clock;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use base::{Clock, Entropy, NodeId, SeededEntropy, SimDisk};
@@ -31,8 +30,8 @@ pub(crate) struct Machine {
     pub(crate) disk: SimDisk,
     pub(crate) store: Memory,
     pub(crate) clock: Arc<SimClock>,
-    /// The longest time that a write and sync takes, in microseconds.
-    pub(crate) pace_us: Arc<AtomicU64>,
+    /// The shortest and the longest time that a write and sync takes.
+    pub(crate) sync_time: Arc<Mutex<(Duration, Duration)>>,
     pub(crate) process: Option<Process>,
     /// Number of processes started on it so far.
     pub(crate) generation: u64,
@@ -62,7 +61,7 @@ impl Machine {
             disk: SimDisk::new(entropy.next_u64()),
             store: Memory::new(),
             clock: Arc::new(SimClock::at(wall_ms + entropy.below(200))),
-            pace_us: Arc::default(),
+            sync_time: Arc::default(),
             process: None,
             generation: 0,
             entropy,
@@ -102,10 +101,12 @@ impl Machine {
         net: &SimNet,
     ) -> Result<(), NodeError> {
         let gate = Gate::new(self.entropy.next_u64());
-        let pace_us = self.pace_us.clone();
+        let sync_time = self.sync_time.clone();
         let entropy = self.entropy.clone();
-        let pace =
-            move || Duration::from_micros(entropy.below(pace_us.load(Ordering::Relaxed) + 1));
+        let pace = move || {
+            let (least, most) = *sync_time.lock();
+            least + Duration::from_micros(entropy.below((most - least).as_micros() as u64 + 1))
+        };
         let world = Environment {
             dialect: Some(&dialect::RedisDialect),
             threads: Vec::new(),

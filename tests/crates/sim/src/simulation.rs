@@ -171,6 +171,8 @@ impl Simulation {
                 Vec::new()
             }));
         }
+        let pipelines = client(options.clients + 500).send_pipelines();
+        tasks.push(tokio::spawn(pipelines.map(|()| Vec::new())));
         if options.has_standby() {
             let steps = client(options.clients + 400).take_steps();
             tasks.push(tokio::spawn(steps.map(|()| Vec::new())));

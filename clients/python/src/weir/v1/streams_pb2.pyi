@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class AppendRequest(_message.Message):
-    __slots__ = ("stream", "stream_text", "fields", "fields_text", "exact_id", "ms", "must_exist", "trim", "last_id", "producer", "request_id", "answered")
+    __slots__ = ("stream", "stream_text", "fields", "fields_text", "exact_id", "ms", "must_exist", "trim", "last_id", "producer", "request_id", "answered", "follows")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_TEXT_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
@@ -21,6 +21,7 @@ class AppendRequest(_message.Message):
     PRODUCER_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     ANSWERED_FIELD_NUMBER: _ClassVar[int]
+    FOLLOWS_FIELD_NUMBER: _ClassVar[int]
     stream: bytes
     stream_text: str
     fields: _containers.RepeatedCompositeFieldContainer[_types_pb2.Field]
@@ -33,7 +34,8 @@ class AppendRequest(_message.Message):
     producer: str
     request_id: str
     answered: int
-    def __init__(self, stream: _Optional[bytes] = ..., stream_text: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., fields_text: _Optional[_Iterable[_Union[TextField, _Mapping]]] = ..., exact_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., ms: _Optional[int] = ..., must_exist: bool = ..., trim: _Optional[_Union[Trim, _Mapping]] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ..., answered: _Optional[int] = ...) -> None: ...
+    follows: int
+    def __init__(self, stream: _Optional[bytes] = ..., stream_text: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., fields_text: _Optional[_Iterable[_Union[TextField, _Mapping]]] = ..., exact_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., ms: _Optional[int] = ..., must_exist: bool = ..., trim: _Optional[_Union[Trim, _Mapping]] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ..., answered: _Optional[int] = ..., follows: _Optional[int] = ...) -> None: ...
 
 class TextField(_message.Message):
     __slots__ = ("name", "value")

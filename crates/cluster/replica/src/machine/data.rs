@@ -83,7 +83,8 @@ pub struct EventReceiver {
 }
 
 impl EventReceiver {
-    /// The events of one or more log entries; `None` when the shard's machine is gone.
+    /// The events of one or more log entries; `None` when the shard's machine is gone. An empty list means that a
+    /// snapshot has replaced the state, so any key may have changed.
     pub async fn next(&mut self) -> Option<Vec<Event>> {
         self.events.recv().await
     }
@@ -167,6 +168,7 @@ impl Data {
         self.memory.set_held(self.state.held_bytes());
         self.cursors.loaded(&self.state, &self.blocks);
         self.next_due_changed.notify_one();
+        self.wanting_events().for_each(|one| drop(one.events.send(Vec::new())));
         old
     }
 

@@ -182,13 +182,13 @@ where
         {
             return Ok(());
         }
+        let has_readers = self.spare.as_ref().is_some_and(Spare::has_readers);
+        let delay = if has_readers { Duration::ZERO } else { self.target.router.batching.delay() };
         let mut has_sent_entries = false;
         while self.has_room() {
             let Some(input) = self.input.as_mut() else { break };
             let next = match (Pin::new(input).poll_next(context), &mut self.notice) {
-                (Poll::Ready(Some(append)), Some(notice)) => {
-                    notice.pass(append, self.target.router.batching.delay())
-                }
+                (Poll::Ready(Some(append)), Some(notice)) => notice.pass(append, delay),
                 (Poll::Ready(Some(append)), None) => Some(append),
                 (Poll::Ready(None), notice) => {
                     self.input = None;
@@ -197,7 +197,7 @@ where
                 (Poll::Pending, notice) => {
                     let due = notice.as_mut().and_then(|notice| notice.take_due(context));
                     if has_sent_entries && let Some(spare) = &mut self.spare {
-                        spare.sent_all(self.target.router.batching.delay());
+                        spare.sent_all(delay);
                     }
                     if let Some(append) = due {
                         self.send(&append)?;

@@ -24,6 +24,7 @@ use topology::ShardMap;
 use crate::group::elections::Elector;
 use crate::group::error::StartError;
 use crate::group::feed::Feed;
+use crate::group::freshness::Freshness;
 use crate::group::history::HistoryCheck;
 use crate::group::leadership::Leadership;
 use crate::group::network::Network;
@@ -72,6 +73,7 @@ pub struct RaftGroup {
     pub elector: Elector,
     pub history: Arc<HistoryCheck>,
     pub(crate) followers: Followers,
+    pub freshness: Freshness,
     /// The thread on which the group was started. Tasks that serve it run there.
     pub thread: Thread,
 }
@@ -168,6 +170,7 @@ impl RaftGroup {
             elector,
             history,
             followers,
+            freshness: Freshness::default(),
             thread,
         })
     }

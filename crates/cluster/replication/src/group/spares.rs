@@ -3,7 +3,8 @@
 //!
 //! A spare follower gets everything, at most one [delay](crate::peers::batching) later than the others. If
 //! one of those stalls, the spare's acknowledgement commits the log entries, and the two change roles.
-//! Log entries that are further apart than the delay are never held back.
+//! Log entries that are further apart than the delay are never held back, nor are those for a follower whose
+//! clients wait for new entries.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -15,6 +16,9 @@ use base::NodeId;
 use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep};
 
+/// How long a follower counts as having readers after its last such read. It repeats one more often.
+const READERS_KEPT: Duration = Duration::from_secs(2);
+
 /// What the append sessions of one shard know about each other.
 #[derive(Clone, Default)]
 pub(crate) struct Followers(Arc<Mutex<Roles>>);
@@ -25,9 +29,20 @@ struct Roles {
     eager: BTreeMap<NodeId, u64>,
     /// The spare followers that wait for their next batch, each with the waker of its session's task.
     paused: BTreeMap<NodeId, Option<Waker>>,
+    /// The followers whose clients wait for the follower's own replica, and until when that is assumed.
+    with_readers: BTreeMap<NodeId, Instant>,
 }
 
 impl Followers {
+    /// Holds back neither log entries nor commits from a follower for a while.
+    pub(crate) fn note_readers(&self, follower: NodeId) {
+        let mut roles = self.0.lock();
+        roles.with_readers.insert(follower, Instant::now() + READERS_KEPT);
+        if let Some(Some(waker)) = roles.paused.remove(&follower) {
+            waker.wake();
+        }
+    }
+
     /// Lets each spare follower get its next batch now.
     pub(crate) fn end_pauses(&self) {
         let paused = std::mem::take(&mut self.0.lock().paused);
@@ -61,7 +76,7 @@ impl Spare {
         }
         let before = self.acknowledged;
         self.acknowledged = index;
-        let Roles { eager, paused } = &mut *self.followers.0.lock();
+        let Roles { eager, paused, .. } = &mut *self.followers.0.lock();
         eager.remove(&self.peer);
         let faster: Vec<NodeId> =
             eager.iter().filter(|(_, has)| **has > before).map(|(node, _)| *node).collect();
@@ -72,9 +87,18 @@ impl Spare {
         }
     }
 
+    pub(super) fn has_readers(&self) -> bool {
+        self.followers
+            .0
+            .lock()
+            .with_readers
+            .get(&self.peer)
+            .is_some_and(|until| Instant::now() < *until)
+    }
+
     /// Notes that the follower has been sent all log entries. A spare one then pauses for `delay`.
     pub(super) fn sent_all(&mut self, delay: Duration) {
-        if self.is_spare {
+        if self.is_spare && !delay.is_zero() {
             self.followers.0.lock().paused.insert(self.peer, None);
             self.due.as_mut().reset(Instant::now() + delay);
         }

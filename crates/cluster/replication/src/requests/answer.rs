@@ -86,10 +86,11 @@ impl Replied {
 }
 
 impl<'a> Answerer<'a> {
-    /// Creates an answerer that reads a replica which need not be the leader. It uses the time of the
-    /// last applied log entry, because only the leader's clock counts.
-    pub fn unconfirmed(group: &'a DataGroup) -> Self {
-        Self { group, stamp: Stamp { now_ms: 0 }, splits: u16::MAX }
+    /// Creates an answerer for a replica that need not be the leader. It uses the time of the last applied log entry
+    /// or of the last barrier, because only the leader's clock counts.
+    pub fn without_barrier(group: &'a DataGroup) -> Self {
+        let stamp = group.freshness.confirmation().map(|it| it.stamp).unwrap_or_default();
+        Self { group, stamp, splits: u16::MAX }
     }
 
     /// Answers a query. If it needs data from the store, blocks this thread to read that data.

@@ -15,7 +15,7 @@ use streams::command::{Command, DeliveryCommand, ReadGroup};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
-use streams::{CommandRun, Origin};
+use streams::{CommandRun, Origin, SessionId};
 
 use crate::group::typed::DataGroup;
 use crate::peers::clock::LeaderClock;
@@ -39,6 +39,9 @@ pub struct EmptyReads {
     /// Runs that arrived during the current round. They need another one, because its confirmation
     /// may be older than they are.
     waiting: Vec<QueuedRun>,
+    /// Runs that wait until the earlier runs of their gateway are applied. If they were proposed instead, each would
+    /// force the gateway's next poll into the log, too.
+    postponed: Vec<QueuedRun>,
     /// For each gateway, its newest incarnation that was answered without the log, and a sequence
     /// number: all commands below it that the log lacks have been answered.
     answered_below: BTreeMap<NodeId, (Origin, u64)>,
@@ -59,6 +62,7 @@ impl EmptyReads {
             round: None,
             confirming: Vec::new(),
             waiting: Vec::new(),
+            postponed: Vec::new(),
             answered_below: BTreeMap::new(),
         }
     }
@@ -76,12 +80,27 @@ impl EmptyReads {
         None
     }
 
+    /// Keeps a run behind unapplied runs of its gateway, if its reads find nothing so far. Otherwise returns the run,
+    /// which must be proposed.
+    pub fn postpone(&mut self, run: QueuedRun) -> Option<QueuedRun> {
+        if self.empty_replies(&run.run, run.run.first).is_none() {
+            return Some(run);
+        }
+        self.postponed.push(run);
+        None
+    }
+
+    /// Removes and returns the postponed runs of the chosen sessions, in order.
+    pub fn take_postponed(&mut self, is_chosen: impl Fn(SessionId) -> bool) -> Vec<QueuedRun> {
+        self.postponed.extract_if(.., |one| is_chosen(one.run.origin.session())).collect()
+    }
+
     /// Removes and returns the waiting runs of a gateway, in order. They must be proposed before
     /// its next run.
     pub fn remove(&mut self, origin: &Origin) -> Vec<QueuedRun> {
         let is_its = |one: &mut QueuedRun| one.run.origin == *origin;
-        let confirming = self.confirming.extract_if(.., is_its);
-        confirming.chain(self.waiting.extract_if(.., is_its)).collect()
+        let lists = [&mut self.confirming, &mut self.waiting, &mut self.postponed];
+        lists.into_iter().flat_map(|runs| runs.extract_if(.., is_its)).collect()
     }
 
     /// Waits until the next check of this node's leadership completes, and answers the runs that still
@@ -116,6 +135,9 @@ impl EmptyReads {
             self.answered_below.insert(one.run.origin.node, (one.run.origin, end(&one.run)));
             drop(one.answer.send(Ok(replies)));
         }
+        // The later runs of these gateways must enter the log behind them.
+        let later = Vec::from_iter(found.iter().flat_map(|one| self.remove(&one.run.origin)));
+        found.extend(later);
         found
     }
 

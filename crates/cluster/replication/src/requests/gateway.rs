@@ -34,7 +34,7 @@ use crate::limits::MESSAGE_BYTES;
 use crate::peers::router::Router;
 use crate::requests::empty_reads::may_lack_log_entry;
 use crate::requests::gateway::handle::{Budget, GatewayRequest, NextMap, overhead_bytes};
-use crate::requests::pace::{Pace, Waiting};
+use crate::requests::pace::{InFlightMax, Pace, Waiting};
 use crate::requests::queued::{ReadOutcome, RequestError, RunOutcome};
 use crate::requests::route::{Change, Route};
 use crate::requests::routing::Routing;
@@ -58,8 +58,9 @@ use reads::{PendingRead, ReadQueue};
 /// keeps.
 const NUMBERS_MAX: u64 = 4000;
 
-/// Concurrent calls to a remote leader. Commands that arrive meanwhile share the next call.
-const CALLS_IN_FLIGHT_MAX: usize = 4;
+/// Concurrent calls to a remote leader. Commands that arrive meanwhile share the next call. The leader
+/// gathers them again, so they should hardly wait here unless something is saturated.
+const CALLS_IN_FLIGHT_MAX: InFlightMax = InFlightMax { saturated: 4, unsaturated: 32 };
 
 /// How long the loop sleeps without a deadline or a retry. Any long time will do.
 const IDLE_WAKE: Duration = Duration::from_secs(3600);
@@ -101,7 +102,7 @@ enum CallResult {
     },
     /// The replies from this node's replica to a call's reads. A `None` reply marks a cold read, which must
     /// wait for data from the store.
-    ColdReads {
+    OwnReads {
         call: u64,
         replies: Vec<Option<Reply<Entry>>>,
         confirmed: Confirmed,
@@ -137,8 +138,7 @@ pub struct Gateway {
     /// Rises each time all unanswered commands are sent again. Results of calls carry it, so that
     /// late ones are recognised.
     attempt: u64,
-    /// Runs of this attempt that are in flight.
-    calls: usize,
+    /// Knows the runs of this attempt that are in flight.
     pace: Pace,
     backlog: Backlog,
     reads: ReadQueue,
@@ -167,8 +167,7 @@ impl Gateway {
             unsent: 1,
             never_sent: 1,
             attempt: 0,
-            calls: 0,
-            pace: Pace::default(),
+            pace: Pace::new(CALLS_IN_FLIGHT_MAX),
             reads: ReadQueue::default(),
             splits: None,
             is_map_outdated: false,
@@ -184,6 +183,7 @@ impl Gateway {
         loop {
             if self.setup.route.update_target() {
                 self.backlog.forget();
+                self.pace = Pace::new(CALLS_IN_FLIGHT_MAX);
                 self.restart();
             }
             self.follow_split();
@@ -294,7 +294,7 @@ impl Gateway {
             self.lowest = self.never_sent;
         }
         self.unsent = self.lowest;
-        self.calls = 0;
+        self.pace.abandon();
     }
 
     fn restart_later(&mut self) {
@@ -319,7 +319,12 @@ impl Gateway {
             self.writes.iter().find(|write| write.waiter.is_some()).map(|write| write.deadline);
         let waits = self.unsent < self.next() || !self.reads.waiting.is_empty();
         let retry = self.setup.route.retry_at().filter(|_| waits);
-        [oldest, self.reads.deadline(), retry].into_iter().flatten().fold(far, Instant::min)
+        let could_send = self.unsent < self.sending_end() && self.setup.route.target().is_some();
+        let next_call = self.pace.interval_end().filter(|_| could_send);
+        [oldest, self.reads.deadline(), retry, next_call]
+            .into_iter()
+            .flatten()
+            .fold(far, Instant::min)
     }
 
     /// Sends pending requests, as far as the limits on calls and sequence numbers allow.
@@ -337,8 +342,7 @@ impl Gateway {
     /// Whether the unsent commands go to a remote leader now.
     fn is_call_due(&self) -> bool {
         let unsent = self.writes.range(to_index(self.unsent - self.lowest)..);
-        self.calls < CALLS_IN_FLIGHT_MAX
-            && self.pace.is_due(Waiting::of(unsent.map(|write| (1, write.bytes))), self.calls)
+        self.pace.is_due(Waiting::of(unsent.map(|write| (1, write.bytes))), Instant::now())
     }
 
     /// Sends the next unsent commands to the leader as one run.
@@ -377,8 +381,7 @@ impl Gateway {
         let count = commands.len();
         self.unsent += count as u64;
         self.never_sent = self.never_sent.max(self.unsent);
-        self.calls += 1;
-        self.pace.sent(count);
+        self.pace.sent(count, Instant::now());
         let origin = self.setup.origin;
         let lowest_unanswered = self.lowest;
         let splits = self.splits();
@@ -407,8 +410,8 @@ impl Gateway {
                 self.handle_run(attempt, first..first + count as u64, outcome);
             }
             CallResult::Reads { call, outcome } => self.handle_reads(call, outcome),
-            CallResult::ColdReads { call, replies, confirmed } => {
-                self.handle_cold(call, replies, &confirmed);
+            CallResult::OwnReads { call, replies, confirmed } => {
+                self.handle_own_reads(call, replies, &confirmed);
             }
             CallResult::Fetched(fetched) => self.handle_fetched(fetched),
         }
@@ -434,7 +437,7 @@ impl Gateway {
     fn handle_run(&mut self, attempt: u64, numbers: Range<u64>, outcome: RunOutcome) {
         let current = attempt == self.attempt;
         if current {
-            self.calls = self.calls.saturating_sub(1);
+            self.pace.answered(Instant::now());
         }
         match outcome {
             Ok(replies) => {

@@ -11,6 +11,7 @@ use std::time::Duration;
 use base::planted::{Bug, is_planted};
 use base::{Feature, NodeId};
 use futures::StreamExt;
+use futures::future::OptionFuture;
 use futures::stream::FuturesOrdered;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader};
 use openraft::impls::ProgressResponder;
@@ -20,6 +21,7 @@ use shard_api::format::InUse;
 use streams::reply::{Entry, Reply};
 use streams::{Batch, Rules, SessionId};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 use crate::group::typed::DataGroup;
 use crate::peers::clock::LeaderClock;
@@ -30,13 +32,13 @@ use crate::requests::block_check::BlockCheck;
 use crate::requests::empty_reads::EmptyReads;
 use crate::requests::memory_check::MemoryCheck;
 use crate::requests::outages::OutageWatch;
-use crate::requests::pace::{Pace, Waiting};
+use crate::requests::pace::{InFlightMax, Pace, Waiting};
 use crate::requests::queued::{QueuedRun, RequestError};
 use crate::requests::waits::server::WaitServer;
 
 /// The most log entries of a shard in flight at once. With one, the disk would be idle while the
-/// next entry is built; with many, entries would be small.
-const ENTRIES_IN_FLIGHT_MAX: usize = 3;
+/// next entry is built; with many, entries would be small. The budget of [`MemoryCheck`] relies on this number.
+const ENTRIES_IN_FLIGHT_MAX: InFlightMax = InFlightMax { saturated: 3, unsaturated: 3 };
 
 /// Bytes of commands in one log entry, which limits what a follower receives at once. The last run
 /// may exceed it.
@@ -92,7 +94,7 @@ impl Proposer {
             clock,
             arriving,
             waiting: VecDeque::new(),
-            pace: Pace::default(),
+            pace: Pace::new(ENTRIES_IN_FLIGHT_MAX),
             unapplied: BTreeMap::new(),
             empty_reads,
             waits,
@@ -122,23 +124,24 @@ impl Proposer {
             if in_flight.is_empty() && !refused.is_empty() {
                 self.put_back(std::mem::take(&mut refused)).await;
             }
+            self.resume_polls();
             let must_wait = self.must_wait();
             if self.fence.check().is_err() {
                 self.refuse_waiting();
             }
-            while !must_wait
-                && refused.is_empty()
-                && in_flight.len() < ENTRIES_IN_FLIGHT_MAX
-                && self.pace.is_due(self.waiting_commands(), in_flight.len())
-            {
+            let may_propose = !must_wait && refused.is_empty();
+            while may_propose && self.pace.is_due(self.waiting_commands(), Instant::now()) {
                 in_flight.push_back(self.propose().await);
             }
+            let next_due =
+                self.pace.interval_end().filter(|_| may_propose && !self.waiting.is_empty());
             tokio::select! {
                 biased;
                 Some((runs, written)) = in_flight.next(), if !in_flight.is_empty() => {
                     refused.extend(self.finish(runs, written));
                 }
                 () = tokio::time::sleep(RETRY), if must_wait => {}
+                Some(()) = OptionFuture::from(next_due.map(tokio::time::sleep_until)) => {}
                 reads = self.waits.next() => {
                     let Some(reads) = reads else { return };
                     reads.into_iter().for_each(|read| self.take(read));
@@ -162,14 +165,25 @@ impl Proposer {
         Waiting::of(self.waiting.iter().map(|one| (one.run.commands.len(), one.bytes)))
     }
 
-    /// Accepts a run. Group reads that find nothing need no log entry, unless earlier runs of their
-    /// gateway are still unapplied.
+    /// Accepts a run. Group reads that find nothing need no log entry, but are answered only once the earlier runs
+    /// of their gateway are applied.
     fn take(&mut self, run: QueuedRun) {
         let has_unapplied = self.unapplied.contains_key(&run.run.origin.session());
-        let run = if has_unapplied { Some(run) } else { self.empty_reads.accept(run) };
+        let run = if has_unapplied {
+            self.empty_reads.postpone(run)
+        } else {
+            self.empty_reads.accept(run)
+        };
         if let Some(run) = run {
             self.push(run);
         }
+    }
+
+    /// Accepts the postponed group reads again whose gateways have nothing unapplied any more.
+    fn resume_polls(&mut self) {
+        let runs =
+            self.empty_reads.take_postponed(|session| !self.unapplied.contains_key(&session));
+        runs.into_iter().for_each(|run| self.take(run));
     }
 
     /// Queues a run behind everything that its gateway sent before.
@@ -210,6 +224,8 @@ impl Proposer {
         let runs = Vec::from(std::mem::take(&mut self.waiting));
         self.count_answered(&runs);
         fail(runs, RequestError::NotLeader(None));
+        let polls = self.empty_reads.take_postponed(|_| true);
+        fail(polls, RequestError::NotLeader(None));
     }
 
     /// The rules that the next log entry switches the shard to, as allowed by the cluster's format. Returns the
@@ -233,7 +249,7 @@ impl Proposer {
             bytes += waiting.bytes;
             runs.push(waiting);
         }
-        self.pace.sent(runs.iter().map(|one| one.run.commands.len()).sum());
+        self.pace.sent(runs.iter().map(|one| one.run.commands.len()).sum(), Instant::now());
         for mut read in self.waits.reads_behind(&runs) {
             memory.restrict(&mut read.run);
             *self.unapplied.entry(read.run.origin.session()).or_default() += 1;
@@ -262,6 +278,7 @@ impl Proposer {
     /// Answers the runs of a log entry. Returns those that must be proposed again.
     fn finish(&mut self, runs: Vec<QueuedRun>, written: Written) -> Vec<QueuedRun> {
         self.block_check.finished();
+        self.pace.answered(Instant::now());
         match written {
             Ok(Ok(response)) => {
                 self.refusals = 0;

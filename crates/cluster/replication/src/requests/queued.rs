@@ -88,6 +88,16 @@ pub struct Follower {
     pub(crate) answers_up_to: Option<u64>,
 }
 
+impl Follower {
+    /// The offer to wait for any log entry.
+    pub(crate) const ANY_INDEX: u64 = u64::MAX;
+
+    /// Whether the follower answers its queries in any case, so that the leader need not see them.
+    pub(crate) fn always_answers(&self) -> bool {
+        self.answers_up_to == Some(Self::ANY_INDEX)
+    }
+}
+
 /// A leader's reply to queries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReadReply {

@@ -14,7 +14,7 @@ use crate::group::typed::DataGroup;
 use crate::peers::clock::LeaderClock;
 use crate::requests::answer::{Answerer, Replied};
 use crate::requests::barrier::{Barrier, Position};
-use crate::requests::queued::{ReadReply, ReadRequest};
+use crate::requests::queued::{Follower, ReadReply, ReadRequest};
 
 /// A limit for `recv_many` that is high enough to take all queued requests. Each gateway has at most one
 /// request in flight.
@@ -54,6 +54,9 @@ impl ReadServer {
                     continue;
                 };
                 let follower = one.asker.follower();
+                if let Some(follower) = follower.filter(Follower::always_answers) {
+                    self.barrier.group.followers.note_readers(follower.node);
+                }
                 if follower.is_some() && position.is_none() {
                     position = Some(self.barrier.position().await);
                 }

@@ -26,12 +26,15 @@
 //!   append. The number makes it take effect at most once, and keeps its reply for a node that has
 //!   missed it.
 //!
+//! A read without a group changes nothing, so it waits at the node's [own replica](own_replica) while that keeps up.
+//!
 //! Waits are not in the log. The leader keeps those of a node under an *epoch*. When it is lost or has
 //! forgotten them, the node sends them again under the next epoch, and voids its standing reads.
 
 mod leader;
 pub mod message;
 mod node;
+mod own_replica;
 mod registry;
 mod seats;
 pub mod server;

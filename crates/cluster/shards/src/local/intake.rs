@@ -175,9 +175,33 @@ impl Intake {
     /// otherwise.
     pub(crate) fn read_here(self: &Arc<Self>, shard: ShardId, query: Query) -> Pending {
         let room = ReplyRoom::new(&self.memory, ReplyKind::Whole);
-        let Some(group) = self.groups.data(shard) else { return self.read(shard, query, room) };
+        match self.groups.data(shard) {
+            Some(group) => self.ask_replica(group, query, room),
+            None => self.read(shard, query, room),
+        }
+    }
+
+    /// Answers a query from this node's replica if earlier reads have seen no newer state, and asks the shard's
+    /// leader otherwise.
+    pub(crate) fn continue_read(
+        self: &Arc<Self>,
+        shard: ShardId,
+        query: Query,
+        room: ReplyRoom,
+    ) -> Pending {
+        let is_fresh = |group: &DataGroup| {
+            group.freshness.confirmation().is_some() && !group.replica.is_closed()
+        };
+        match self.groups.data(shard).filter(is_fresh) {
+            Some(group) => self.ask_replica(group, query, room),
+            None => self.read(shard, query, room),
+        }
+    }
+
+    fn ask_replica(self: &Arc<Self>, group: DataGroup, query: Query, room: ReplyRoom) -> Pending {
+        let shard = group.shard;
         let (answer, pending) = ReplySender::new(room);
-        match Answerer::unconfirmed(&group).cached(&query, &answer.room) {
+        match Answerer::without_barrier(&group).cached(&query, &answer.room) {
             Ok(Some(reply)) => self.reply_here(shard, query, reply, answer),
             Ok(None) => {
                 group.thread.clone().spawn(self.clone().fetch_here(group, query, answer));
@@ -189,7 +213,7 @@ impl Intake {
 
     /// Answers a cold query from this node's replica.
     async fn fetch_here(self: Arc<Self>, group: DataGroup, query: Query, answer: ReplySender) {
-        let answering = Answerer::unconfirmed(&group).fetching(&query, &answer.room);
+        let answering = Answerer::without_barrier(&group).fetching(&query, &answer.room);
         match timeout(self.request_timeout, answering).await {
             Ok(Ok(reply)) => self.reply_here(group.shard, query, reply, answer),
             // The replica was closed meanwhile.

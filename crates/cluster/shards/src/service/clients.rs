@@ -12,6 +12,7 @@ use shard_api::{
     Bus, ClientMemory, ClusterView, NodeStatus, Pending, Pipeline, ProposeError, ReplicaCount,
     ReplyKind, ReplyRoom, Shards, StopDelays, Subscription, Turn, Wait,
 };
+use streams::ReadSize;
 use streams::command::Command;
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
@@ -88,6 +89,17 @@ impl Shards for ShardService {
 
     fn read_reserving(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending {
         self.parts().intake.read(shard, query, ReplyRoom::new(self.client_memory(), kind))
+    }
+
+    fn continue_read(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending {
+        self.parts().intake.continue_read(shard, query, ReplyRoom::new(self.client_memory(), kind))
+    }
+
+    fn read_size(&self, shard: ShardId, query: &Query) -> ReadSize {
+        let group = self.parts().groups.data(shard);
+        let known =
+            group.and_then(|it| it.replica.unless_busy(|data| data.state().read_size(query)));
+        known.unwrap_or_else(|| query.usual_size())
     }
 
     fn client_memory(&self) -> &ClientMemory {

@@ -67,6 +67,7 @@ pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
                 "OOM node {node} is short of memory; `weir status` says what fills it, and what to do"
             ));
         }
+        Refusal::OutOfTurn => "BUSY an earlier append of this producer is not stored yet",
         Refusal::Overtaken => "ERR a later append of this producer is stored already",
         Refusal::StringsFull { bytes_max } => return over_setting("strings", *bytes_max),
         Refusal::CollectionsFull { bytes_max } => return over_setting("collections", *bytes_max),

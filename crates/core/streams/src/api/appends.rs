@@ -58,19 +58,11 @@ impl AddOptions {
         matches!(self, Self { trim: None, producer: None, is_damaged: false })
     }
 
-    fn is_numbered(&self) -> bool {
-        self.producer.as_ref().is_some_and(|it| it.answered.is_some())
-    }
-
     /// The feature that a cluster needs before such an append may be joined with others.
     pub fn feature(&self) -> Feature {
-        if self.is_plain() {
-            Feature::JoinedAppends
-        } else if self.is_numbered() {
-            Feature::NumberedAppends
-        } else {
-            Feature::JoinedOptions
-        }
+        let own = if self.is_plain() { Feature::JoinedAppends } else { Feature::JoinedOptions };
+        let of_producer = self.producer.as_ref().and_then(Producer::feature);
+        of_producer.filter(|it| it.since() > own.since()).unwrap_or(own)
     }
 }
 
@@ -159,9 +151,8 @@ impl Appends {
     }
 
     pub(crate) fn feature(&self) -> Feature {
-        let first_with_options = self.options.iter().position(|options| !options.is_plain());
-        let first_numbered = self.options.iter().position(AddOptions::is_numbered);
-        self.options_at(first_numbered.or(first_with_options).unwrap_or(0)).feature()
+        let features = self.options.iter().map(AddOptions::feature);
+        features.max_by_key(|it| it.since()).unwrap_or(Feature::JoinedAppends)
     }
 
     /// The index, the key and the trim of each append that trims its stream.

@@ -64,6 +64,8 @@ pub enum Refusal {
     ReplyNeedsMemory(u64),
     /// The producer of a numbered append has already added an entry with a higher number.
     Overtaken,
+    /// The earlier append that a numbered one follows is not stored.
+    OutOfTurn,
     /// The shard's strings would exceed `bytes_max`, a configured limit. For the default limit, the refusal is
     /// [`StringRefusal::Full`].
     StringsFull { bytes_max: u64 },
@@ -220,6 +222,7 @@ impl Refusal {
                 | Collection::DecimalTooLarge,
             )
             | Self::Overtaken
+            | Self::OutOfTurn
             | Self::Misplaced
             | Self::ShardSplit => false,
         }

@@ -248,6 +248,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::TooManyIds(_)
         | Refusal::ReplyNeedsMemory(_)
         | Refusal::Overtaken
+        | Refusal::OutOfTurn
         | Refusal::StringsFull { .. }
         | Refusal::CollectionsFull { .. }
         | Refusal::NotRestorable

@@ -137,6 +137,8 @@ pub enum Behaviour {
     OutageKeepsWatches,
     /// XADD with IFLAST has the same costs as without. Under earlier rules a script doesn't pay for its trim.
     UniformAppendCosts,
+    /// The kept reply to a transaction that only reads a short range has the entries themselves, not their ids.
+    LoneReadKeepsEntries,
 }
 
 impl Behaviour {
@@ -190,6 +192,7 @@ impl Behaviour {
             | Self::SeekSkipsBlocked
             | Self::SharedSingleIds
             | Self::OutageKeepsWatches
+            | Self::LoneReadKeepsEntries
             | Self::UniformAppendCosts => Rules::V16,
         }
     }

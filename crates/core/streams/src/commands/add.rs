@@ -14,6 +14,13 @@ use super::context::{ApplyContext, Outcome};
 impl ApplyContext<'_> {
     /// XADD. With IFLAST, an entry that its producer added before gets its id again, whatever the last id is.
     pub(super) fn add_if_conditions_hold(&mut self, add: &Add) -> Outcome {
+        if let Some(producer) = add.producer.as_ref().filter(|it| it.follows.is_some()) {
+            self.state.load_key(self.blocks, &add.key)?;
+            let stream = self.state.find_stream(&add.key);
+            if stream.and_then(|it| it.idempotence.floor_of(producer)) < producer.follows {
+                return Err(Refusal::OutOfTurn.into());
+            }
+        }
         let Some(expected) = add.last_id else { return self.add(add) };
         self.state.load_key(self.blocks, &add.key)?;
         let last_id = self.last_id(&add.key);
@@ -45,7 +52,7 @@ impl ApplyContext<'_> {
         })
     }
 
-    /// Appends an entry, whatever its IFLAST says.
+    /// Appends an entry, whatever its IFLAST and its producer's `follows` say.
     pub(super) fn add(&mut self, add: &Add) -> Outcome {
         let settings = self.state.settings;
         let rules = self.state.rules;

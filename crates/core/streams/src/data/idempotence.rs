@@ -121,8 +121,13 @@ impl Idempotence {
 
     /// Whether this is a numbered request, and its producer has already added an entry with a later one.
     pub(crate) fn is_overtaken(&self, producer: &Producer) -> bool {
-        let floor = producer.answered.and_then(|_| self.fingerprints()?.floor_of(&producer.name));
+        let floor = producer.answered.and_then(|_| self.floor_of(producer));
         floor.is_some_and(|floor| producer.number().is_some_and(|id| id < floor))
+    }
+
+    /// The highest number that a producer has appended with, while the stream remembers the producer.
+    pub(crate) fn floor_of(&self, producer: &Producer) -> Option<u64> {
+        self.fingerprints()?.floor_of(&producer.name)
     }
 
     /// The number of each id, and when it was added.

@@ -68,23 +68,26 @@ const ALL_WITHOUT_PRODUCER: u8 = 0;
 /// The flags of a producer's form: the byte that says which optional fields follow the producer's name and id.
 const HAS_FORMER_NAME: u8 = 1;
 const HAS_ANSWERED: u8 = 2;
-const FORM_MAX: u8 = HAS_FORMER_NAME | HAS_ANSWERED;
+const HAS_FOLLOWS: u8 = 4;
+const FORM_MAX: u8 = HAS_FORMER_NAME | HAS_ANSWERED | HAS_FOLLOWS;
 
 impl Producer {
     fn form(&self) -> u8 {
         self.former_name.as_ref().map_or(0, |_| HAS_FORMER_NAME)
             | self.answered.map_or(0, |_| HAS_ANSWERED)
+            | self.follows.map_or(0, |_| HAS_FOLLOWS)
     }
 
     fn put_rest(&self, to: &mut impl Put) {
         self.former_name.iter().for_each(|name| to.put_bytes(name));
-        self.answered.into_iter().for_each(|number| to.put_number(number));
+        self.answered.into_iter().chain(self.follows).for_each(|number| to.put_number(number));
     }
 
     fn read_rest(self, from: &mut Decoder, form: u8) -> Result<Self, Fault> {
         Ok(Self {
             former_name: (form & HAS_FORMER_NAME != 0).then(|| from.bytes()).transpose()?,
             answered: (form & HAS_ANSWERED != 0).then(|| from.number()).transpose()?,
+            follows: (form & HAS_FOLLOWS != 0).then(|| from.number()).transpose()?,
             ..self
         })
     }

@@ -15,6 +15,7 @@ tagged! {
         OutOfMemory(node),
         TooManyIds(node),
         ReplyNeedsMemory(bytes),
+        OutOfTurn,
         Overtaken,
         StringsFull { bytes_max },
         ClockAhead,

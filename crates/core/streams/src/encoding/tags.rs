@@ -321,6 +321,7 @@ tags! {
         Overtaken = 223,
         TooManyIds = 230,
         ReplyNeedsMemory = 231,
+        OutOfTurn = 232,
     }
 }
 

@@ -3,7 +3,7 @@
 
 use base::EntryId;
 
-use crate::api::command::ReadGroup;
+use crate::api::command::{ReadGroup, Stamp};
 use crate::api::policy::Fate;
 use crate::api::query::{After, Query};
 use crate::commands::delivery_preview::would_deliver;
@@ -52,7 +52,12 @@ impl State {
     /// [`Query::Read`] and [`Query::WouldDeliver`] never block. A group read of an evicted stream
     /// counts as ready.
     pub fn is_ready(&self, query: &Query) -> bool {
-        let view = self.at(self.clock.now_ms);
+        self.is_ready_at(self.clock, query)
+    }
+
+    /// As [`State::is_ready`], at the greater of the shard clock and `stamp`.
+    pub fn is_ready_at(&self, stamp: Stamp, query: &Query) -> bool {
+        let view = self.as_of(stamp);
         match query {
             Query::Read { streams, .. } => streams.iter().any(|(key, after)| {
                 let last = view.listed(key).map_or(EntryId::MIN, |it| it.outline().last_live_id);

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use crate::api::command::{Command, Step, Transaction};
 use crate::api::error::{Fault, Refusal};
 use crate::api::limits::SAVED_ITEMS_MAX;
+use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::steps;
@@ -14,6 +15,9 @@ use crate::shard::state::State;
 
 use super::compound::{Compound, Halt};
 use super::step::Done;
+
+/// The greatest COUNT of a range that keeps its entries if it is the only step of a transaction.
+pub(super) const LONE_READ_ENTRIES_MAX: u64 = 16;
 
 impl Compound<'_> {
     pub(super) fn transact(mut self, transaction: &Transaction) -> Result<Done, Fault> {
@@ -58,6 +62,12 @@ impl Compound<'_> {
 
     fn run_steps(&mut self, steps: &[Step]) -> Result<(), Halt> {
         let last_removal = steps.iter().rposition(|step| removes_entries(step, self.state.rules));
+        // Later writes of its pipeline may remove the entries before a new leader repeats the reply.
+        let is_lone_read = self.state.rules.has(Behaviour::LoneReadKeepsEntries)
+            && matches!(
+                steps,
+                [Step::Query(Query::Range { count: Some(..=LONE_READ_ENTRIES_MAX), .. })]
+            );
         let mut replies_bytes = 0;
         self.replies.reserve_exact(steps.len());
         for (at, step) in steps.iter().enumerate() {
@@ -72,7 +82,7 @@ impl Compound<'_> {
             };
             replies_bytes += self.state.reply_bytes(self.blocks, &reply)?
                 + self.state.discarded_bytes(step, &reply);
-            let removed_later = last_removal.is_some_and(|removal| removal > at);
+            let removed_later = is_lone_read || last_removal.is_some_and(|removal| removal > at);
             self.replies.push(if names_entries(&reply) && removed_later {
                 Reply::Resolved(Box::new(self.state.resolve(self.blocks, reply)?))
             } else {

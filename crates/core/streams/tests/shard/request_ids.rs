@@ -170,6 +170,28 @@ pub(crate) fn numbered(producer: &str, id: u64, answered: u64) -> Add {
     Add { key: "s".into(), fields: Texts::of(["f", "v"]), producer, ..Add::default() }
 }
 
+/// A numbered append that is sent while an earlier one is unanswered.
+pub(crate) fn following(id: u64, earlier: u64) -> Add {
+    let add = numbered("p", id, 0);
+    Add { producer: add.producer.map(|it| Producer { follows: Some(earlier), ..it }), ..add }
+}
+
+#[test]
+fn an_append_is_refused_until_the_one_that_it_follows_is_stored() {
+    let mut shard = Stored::default();
+    let mut send = |add| {
+        shard.reload();
+        shard.evict_streams();
+        shard.apply(at(1000), &Command::Add(add))
+    };
+    assert_eq!(send(following(2, 1)), Reply::Refused(Refusal::OutOfTurn));
+    send(numbered("p", 1, 0));
+    assert_eq!(send(following(3, 2)), Reply::Refused(Refusal::OutOfTurn));
+    let second = send(following(2, 1));
+    assert!(matches!(send(following(3, 2)), Reply::Added(_)));
+    assert_eq!(send(following(2, 1)), second);
+}
+
 #[test]
 fn answered_ids_give_way_to_a_floor_which_refuses_late_copies_until_the_producer_is_forgotten() {
     let mut shard = Stored::default();

@@ -15,6 +15,7 @@ use shard_api::{
     Bus, ClientMemory, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, ReplyKind, Shards,
     StopDelays, Subscription, Wait,
 };
+use streams::ReadSize;
 use streams::command::Command;
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
@@ -113,6 +114,14 @@ impl Shards for OutsideAddresses {
 
     fn read_reserving(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending {
         self.shards.read_reserving(shard, query, kind)
+    }
+
+    fn continue_read(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending {
+        self.shards.continue_read(shard, query, kind)
+    }
+
+    fn read_size(&self, shard: ShardId, query: &Query) -> ReadSize {
+        self.shards.read_size(shard, query)
     }
 
     fn client_memory(&self) -> &ClientMemory {

@@ -11,6 +11,7 @@ use std::time::Duration;
 use base::planted::{Bug, is_planted};
 use base::{Feature, ShardId};
 use bytes::Bytes;
+use futures::FutureExt;
 use parking_lot::Mutex;
 use shard_api::client_memory::Reservation;
 use shard_api::{Subscription, Wait};
@@ -129,7 +130,7 @@ impl GroupCall {
         let leaving = left.clone().drop_guard();
         let delay = (!is_planted(Bug::UnsentKept)).then(|| self.backend.shards.stop_delays().add());
         let kept = unsent.clone();
-        shard_api::tasks::spawn(async move {
+        let mut task = Box::pin(async move {
             let waited = self.wait_for_room(fetch, &recipient, until, &left, &kept).await;
             let bytes = kept.lock().entries.iter().map(|it| entry_bytes(&it.entry)).sum();
             if bytes > 0 {
@@ -146,6 +147,10 @@ impl GroupCall {
             self.release(&kept).await;
             drop(delay);
         });
+        // Begun here, so that the fetch shares a log entry with the settlements that the caller has just proposed.
+        if task.as_mut().now_or_never().is_none() {
+            shard_api::tasks::spawn(task);
+        }
         async move {
             let _leaving = leaving;
             outcome.await.map_err(|_| CallFailure::stopping())??;

@@ -12,6 +12,7 @@ use shard_api::{
     Bus, ClientMemory, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, ReplyKind, Shards,
     StopDelays, Subscription, Wait,
 };
+use streams::ReadSize;
 use streams::command::{Command, DeliveryCommand, ReadGroup};
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
@@ -119,6 +120,14 @@ impl Shards for MeteredShards {
 
     fn read_reserving(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending {
         self.shards.read_reserving(shard, query, kind)
+    }
+
+    fn continue_read(&self, shard: ShardId, query: Query, kind: ReplyKind) -> Pending {
+        self.shards.continue_read(shard, query, kind)
+    }
+
+    fn read_size(&self, shard: ShardId, query: &Query) -> ReadSize {
+        self.shards.read_size(shard, query)
     }
 
     fn client_memory(&self) -> &ClientMemory {

@@ -241,12 +241,24 @@ pub(super) fn reply_to_ping(context: &mut HandlerContext<'_>, message: &[u8]) ->
 
 /// PUBLISH and SPUBLISH.
 pub(crate) fn publish(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
-    let message = publish::message_of(args, context.port.options.entry_bytes_max)?;
-    let bus = context.port.shards.bus().ok_or(SyntaxError::NoBus)?;
-    let reached = count_reached(context.port, &message);
-    bus.publish(&message.into());
-    context.out.unsigned(reached as u64);
+    let message = message_to_send(context.port, args)?;
+    context.out.unsigned(send(context.port, message));
     Ok(())
+}
+
+/// The message of a PUBLISH. Fails if this node can't send messages.
+pub(crate) fn message_to_send(port: &PortState, args: Args<'_>) -> Result<Message, SyntaxError> {
+    let message = publish::message_of(args, port.options.entry_bytes_max)?;
+    port.shards.bus().map(|_| message).ok_or(SyntaxError::NoBus)
+}
+
+/// Sends a message to all nodes, and returns the reply to its PUBLISH.
+pub(crate) fn send(port: &PortState, message: Message) -> u64 {
+    let reached = count_reached(port, &message);
+    if let Some(bus) = port.shards.bus() {
+        bus.publish(&message.into());
+    }
+    reached as u64
 }
 
 /// The reply to PUBLISH: the number of the subscribers at this node that a message reaches.

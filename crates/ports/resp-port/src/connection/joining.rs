@@ -9,6 +9,7 @@ use dialect::commands::xadd;
 
 use super::Connection;
 use super::appends::{Joinable, JoinedRequests, PendingAppends};
+use super::order::Target;
 use super::route::route;
 use super::socket::Socket;
 use crate::session::ReplyMode;
@@ -59,8 +60,12 @@ impl<S: Socket> Connection<S> {
         let request = self.joinable(row)?;
         let is_routed = joined.has_shard(request.shard)
             || route(&self.port, &self.session, row, &self.args).is_ok();
-        (is_routed && joined.has_room_for(request.shard) && self.is_permitted(&row.spec))
-            .then_some(request)
+        let is_in_order = self.replies.order.may_write(|| Target::Only(request.shard));
+        (is_routed
+            && is_in_order
+            && joined.has_room_for(request.shard)
+            && self.is_permitted(&row.spec))
+        .then_some(request)
     }
 
     /// `None` unless the request in `args` is an append that the cluster's format allows to join, and

@@ -14,8 +14,10 @@ use resp::{Protocol, Writer};
 use shard_api::Outcome;
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::long_range::LongRange;
+use super::order::OrderClass;
 use super::publishing;
 use crate::dispatch::PendingAnswer;
 use crate::no_reply::{RequestKind, propose_error_text};
@@ -28,7 +30,9 @@ use crate::shared::statistics::lookups;
 pub(super) struct PendingRequest {
     pub(super) spec: &'static Spec,
     pub(super) answer: PendingAnswer,
-    pub(super) kind: RequestKind,
+    pub(super) class: OrderClass,
+    /// Held by a small read beyond the connection's own limit.
+    pub(super) _permit: Option<OwnedSemaphorePermit>,
     pub(super) form: ReplyForm,
     /// For EXEC: how to write the reply to the transaction.
     pub(super) exec: Option<ExecReply>,
@@ -97,7 +101,7 @@ impl PendingRequest {
                 if self.counts_as_change {
                     port.counters.changes.add(changes_count(&reply));
                 }
-                if self.kind == RequestKind::Read {
+                if matches!(self.class, OrderClass::Read | OrderClass::LoggedRead) {
                     let keys_count = self.spec.keys.of(&self.args).len();
                     let (hits, misses) = lookups(self.spec.name, keys_count, &reply);
                     port.counters.hits.add(hits);
@@ -110,7 +114,12 @@ impl PendingRequest {
                 }
             }
             Some(Err(error)) => {
-                let text = propose_error_text(&error, self.kind);
+                let kind = if self.class == OrderClass::Write {
+                    RequestKind::Write
+                } else {
+                    RequestKind::Read
+                };
+                let text = propose_error_text(&error, kind);
                 let text = error.explained(text, || port.shards.missing());
                 out.error(&text);
                 Some(text.into())

@@ -1,8 +1,9 @@
-//! The part of the client's node in publishing for scripts and transactions. Before format 15, the messages
+//! The part of the client's node in publishing for pipelines, scripts and transactions. Before format 15, the messages
 //! of a script arrive in its reply. From then on the replicas publish them, and replies have none.
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use dialect::commands::publish;
 use dialect::protocol::error::SyntaxError;
 use dialect::protocol::reply::ReplyForm;
@@ -12,11 +13,20 @@ use streams::command::{Command, Step};
 use streams::reply::{Entry, Reply};
 use streams::scripting::Edition;
 
+use super::order::OrderClass;
 use super::pending_request::PendingRequest;
 use crate::commands::{pubsub, script};
+use crate::dispatch::PendingAnswer;
 use crate::session::transaction::{ExecReply, QueuedRequest, Remainder};
 use crate::shared::port::PortState;
 use crate::shared::scripts::Runnable;
+
+/// The answer to a PUBLISH that sends its message once all earlier requests are answered.
+pub(super) fn hold(port: &Arc<PortState>, args: &[Bytes]) -> Result<PendingAnswer, SyntaxError> {
+    let message = pubsub::message_to_send(port, args)?;
+    let port = Arc::clone(port);
+    Ok(PendingAnswer::InTurn(Box::new(move || Reply::Count(pubsub::send(&port, message.clone())))))
+}
 
 /// Converts a transaction's PUBLISH requests into scripts if they precede a script that publishes. Otherwise
 /// the replicas would send that later script's messages first.
@@ -53,33 +63,21 @@ pub(super) fn publish(shards: &dyn Shards, reply: &Reply<Entry>) {
     }
 }
 
-/// Publishes the messages of pending scripts and transactions in a background task, after their client has
-/// disconnected. These requests still run without the client.
-pub(super) fn publish_later(
-    shards: &Arc<dyn Shards>,
-    unanswered: impl Iterator<Item = PendingRequest>,
-) {
-    let may_run_scripts =
-        |it: &PendingRequest| it.spec.doc.group == DocGroup::Scripting || it.exec.is_some();
-    let answers: Vec<_> =
-        unanswered.filter(may_run_scripts).map(|it| (it.outcome, it.answer, it.exec)).collect();
-    // Without a runtime, the node is ending.
-    let runtime = tokio::runtime::Handle::try_current().ok().filter(|_| !answers.is_empty());
-    let Some(runtime) = runtime else { return };
-    let shards = Arc::clone(shards);
-    runtime.spawn(async move {
-        for (outcome, answer, exec) in answers {
-            let outcome = match outcome {
-                Some(outcome) => outcome,
-                None => answer.await,
-            };
-            match (outcome, exec) {
-                (Ok(reply), Some(exec)) => publish_remainders(&*shards, &exec, &reply),
-                (Ok(reply), None) => publish(&*shards, &reply),
-                (Err(_), _) => {}
-            }
+impl PendingRequest {
+    pub(super) fn may_publish(&self) -> bool {
+        self.class == OrderClass::HeldMessage
+            || self.spec.doc.group == DocGroup::Scripting
+            || self.exec.is_some()
+    }
+
+    /// Publishes the messages of an answered script or transaction whose client has disconnected.
+    pub(super) fn publish_without_client(&self, shards: &dyn Shards) {
+        match (&self.outcome, &self.exec) {
+            (Some(Ok(reply)), Some(exec)) => publish_remainders(shards, exec, reply),
+            (Some(Ok(reply)), None) => publish(shards, reply),
+            (Some(Err(_)) | None, _) => {}
         }
-    });
+    }
 }
 
 fn publish_remainders(shards: &dyn Shards, exec: &ExecReply, reply: &Reply<Entry>) {

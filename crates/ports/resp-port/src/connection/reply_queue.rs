@@ -8,19 +8,18 @@ use std::task::{Context, Poll};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use shard_api::Shards;
+use shard_api::client_memory::SMALL_BYTES;
 
 use super::appends::{Joinable, JoinedRequests, PendingAppends};
 use super::long_range::{LongRange, RangeBroken};
+use super::order::{Order, OrderClass, Target};
 use super::pending_request::{PendingRequest, memory_of};
-use super::publishing;
 use super::share::PendingWrites;
 use crate::dispatch::blocking_read::{StreamRead, Unblock};
 use crate::limits;
-use crate::no_reply::RequestKind;
 use crate::shared::clients::Client;
 use crate::shared::port::PortState;
 use crate::shared::request_memory::MemoryShare;
-use crate::table::{Control, Handler, Row};
 
 enum PendingReply {
     /// The shards have yet to answer, or the answer has yet to be written.
@@ -51,6 +50,15 @@ impl PendingReply {
         }
     }
 
+    /// Whether the request writes or publishes.
+    fn has_effect(&self) -> bool {
+        match self {
+            Self::Request(request) => request.class == OrderClass::Write || request.may_publish(),
+            Self::Appends(_) => true,
+            Self::Written(_) | Self::Begun(_) => false,
+        }
+    }
+
     fn into_request(self) -> Option<Box<PendingRequest>> {
         match self {
             Self::Request(request) => Some(request),
@@ -70,10 +78,7 @@ impl PendingReply {
 pub(super) struct ReplyQueue {
     replies: VecDeque<PendingReply>,
     request_bytes: usize,
-    /// Pending reads.
-    reads: usize,
-    /// Pending writes.
-    writes: usize,
+    pub(super) order: Order,
     /// Pending requests behind which nothing starts: see [`PendingRequest::is_exclusive`].
     exclusive: usize,
     /// The number of joined appends that have no item of their own in `replies`, because a batch shares one
@@ -83,16 +88,31 @@ pub(super) struct ReplyQueue {
     written_bytes: usize,
     /// Reads that may be pending at once; it depends on the size of earlier replies.
     reads_max: usize,
+    /// The size of the reply to the last read.
+    last_read_bytes: usize,
     /// `request_bytes`, as part of the node's total.
     request_memory: MemoryShare,
     shards: Arc<dyn Shards>,
 }
 
 impl Drop for ReplyQueue {
+    /// Pending requests still run without their client, so a task publishes their messages, in order.
     fn drop(&mut self) {
-        let unanswered =
-            self.replies.drain(..).filter_map(PendingReply::into_request).map(|it| *it);
-        publishing::publish_later(&self.shards, unanswered);
+        let may_publish =
+            |reply: &PendingReply| reply.request().is_some_and(PendingRequest::may_publish);
+        let Some(last) = self.replies.iter().rposition(may_publish) else { return };
+        // Without a runtime, the node is ending.
+        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
+        let replies = Vec::from_iter(self.replies.drain(..=last).filter(PendingReply::has_effect));
+        let shards = Arc::clone(&self.shards);
+        runtime.spawn(async move {
+            for mut reply in replies {
+                poll_fn(|context| reply.poll(context)).await;
+                if let Some(request) = reply.request() {
+                    request.publish_without_client(&*shards);
+                }
+            }
+        });
     }
 }
 
@@ -101,8 +121,8 @@ impl ReplyQueue {
         Self {
             replies: VecDeque::new(),
             request_bytes: 0,
-            reads: 0,
-            writes: 0,
+            order: Order::default(),
+            last_read_bytes: 0,
             exclusive: 0,
             further_appends: 0,
             written_bytes: 0,
@@ -156,7 +176,7 @@ impl ReplyQueue {
 
     /// Whether a write is pending that doesn't block.
     pub(super) fn awaits_write(&self) -> bool {
-        self.writes > self.exclusive
+        self.order.proposed_count() > self.exclusive
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -179,8 +199,10 @@ impl ReplyQueue {
 
     /// The number and size of the pending writes; `None` unless a non-blocking write is pending.
     pub(super) fn pending_writes(&self) -> Option<PendingWrites> {
-        self.awaits_write()
-            .then_some(PendingWrites { count: self.writes, bytes: self.request_bytes })
+        self.awaits_write().then_some(PendingWrites {
+            count: self.order.proposed_count(),
+            bytes: self.request_bytes,
+        })
     }
 
     /// Bytes of written replies that wait for earlier answers.
@@ -188,34 +210,18 @@ impl ReplyQueue {
         self.written_bytes + self.replies.back().map_or(0, PendingReply::written_bytes)
     }
 
-    /// Whether the order of the connection allows a request to start: a read sees all earlier
-    /// writes and no later one. A group read counts as both read and write, unless it is proposed
-    /// `at_once`, without a probe: see [`crate::dispatch::PendingAnswer::read_group`].
-    pub(super) fn may_start(&self, row: &Row, at_once: bool) -> bool {
-        let is_idle = self.reads == 0 && self.writes == 0;
-        let may_write = || self.reads == 0 && !self.is_probing();
-        match &row.handler {
-            Handler::WaitReplicas(_)
-            | Handler::Users(_)
-            | Handler::Defaults(_)
-            | Handler::Configure(_) => is_idle,
-            // Whoever receives the message finds what was written before it.
-            Handler::Local(_) if row.spec.publishes() => is_idle,
-            Handler::Local(_) | Handler::Container(_) => true,
-            Handler::Read(_) | Handler::ReadStreams(_) | Handler::ReadSlot(_) => {
-                self.writes == 0 && self.reads < self.reads_max
-            }
-            Handler::Write(_) | Handler::Script(_) => may_write(),
-            Handler::ReadGroup(_) if at_once => may_write(),
-            // EXEC needs the revisions that WATCH asked for.
-            Handler::ReadGroup(_) | Handler::Transaction(Control::Exec) => is_idle,
-            Handler::Transaction(Control::Watch) => may_write(),
-            Handler::Transaction(_) => true,
-        }
+    /// Whether a further read may start, whatever the size of its reply.
+    pub(super) fn has_room_for_read(&self) -> bool {
+        self.order.count(OrderClass::Read) < self.reads_max
+    }
+
+    /// Whether the last read had a large reply. A node without a replica has no other sign of large values.
+    pub(super) fn had_large_reply(&self) -> bool {
+        self.last_read_bytes > SMALL_BYTES
     }
 
     /// Whether the oldest pending request is still finding out which shards it will write to.
-    fn is_probing(&self) -> bool {
+    pub(super) fn is_probing(&self) -> bool {
         let oldest = self.replies.iter().find_map(PendingReply::request);
         oldest.is_some_and(|request| request.answer.is_probing())
     }
@@ -223,10 +229,7 @@ impl ReplyQueue {
     pub(super) fn push(&mut self, request: PendingRequest) {
         self.request_bytes += request.request_bytes;
         self.request_memory.set(self.request_bytes);
-        match request.kind {
-            RequestKind::Read => self.reads += 1,
-            RequestKind::Write => self.writes += 1,
-        }
+        self.order.add(request.class);
         self.exclusive += usize::from(request.is_exclusive());
         self.written_bytes = self.written_bytes();
         self.replies.push_back(PendingReply::Request(Box::new(request)));
@@ -240,9 +243,11 @@ impl ReplyQueue {
         args: &mut Vec<Bytes>,
     ) {
         let bytes = memory_of(args);
+        self.order.add(OrderClass::Write);
+        self.order.note_target(Target::Only(request.shard));
+        self.order.note_log_entry();
         joined.push(request, args, bytes);
         self.request_bytes += bytes;
-        self.writes += 1;
         self.further_appends += 1;
     }
 
@@ -303,12 +308,12 @@ impl ReplyQueue {
                 Some(PendingReply::Appends(appends)) => {
                     self.request_bytes -= appends.requests.bytes();
                     self.request_memory.set(self.request_bytes);
-                    self.writes -= appends.requests.count();
+                    self.order.remove(OrderClass::Write, appends.requests.count());
                     self.further_appends -= appends.requests.count() - 1;
                     appends.write(output, port, client);
                 }
                 Some(PendingReply::Begun(range)) => {
-                    self.reads -= 1;
+                    self.order.remove(OrderClass::Read, 1);
                     self.continue_with(range.write(output)?);
                 }
                 None => {}
@@ -330,7 +335,7 @@ impl ReplyQueue {
 
     fn continue_with(&mut self, range: Option<LongRange>) {
         if let Some(range) = range {
-            self.reads += 1;
+            self.order.add(OrderClass::Read);
             self.replies.push_front(PendingReply::Begun(Box::new(range)));
         }
     }
@@ -347,16 +352,13 @@ impl ReplyQueue {
         self.request_memory.set(self.request_bytes);
         self.exclusive -= usize::from(request.is_exclusive());
         self.continue_with(request.long_range(port));
-        let kind = request.kind;
+        let class = request.class;
         let before = output.len();
         let is_ok = request.write(output, port, client);
-        match kind {
-            RequestKind::Write => self.writes -= 1,
-            RequestKind::Read => self.reads -= 1,
-        }
-        if kind == RequestKind::Read && is_ok {
-            let reply_bytes = output.len().saturating_sub(before);
-            self.reads_max = reads_max(self.reads_max, reply_bytes);
+        self.order.remove(class, 1);
+        if matches!(class, OrderClass::Read | OrderClass::LoggedRead) && is_ok {
+            self.last_read_bytes = output.len().saturating_sub(before);
+            self.reads_max = reads_max(self.reads_max, self.last_read_bytes);
         }
     }
 

@@ -18,19 +18,21 @@ use shard_api::Shards;
 use streams::command::{Command, ReadFrom};
 use streams::query::Query;
 use tokio::io::{AsyncReadExt, ReadBuf};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use super::Connection;
+use super::admission::Admission;
 use super::input::InputMemory;
+use super::order::{OrderClass, Target};
 use super::pending_request::{PendingRequest, memory_of};
 use super::route::{Route, check_command, check_query, route};
 use super::socket::Socket;
 use super::states::NextRequest;
+use super::{Connection, publishing};
+use crate::dispatch::PendingAnswer;
 use crate::dispatch::blocking_read::StreamRead;
 use crate::dispatch::defaults::DefaultsRequest;
-use crate::dispatch::{PendingAnswer, proposes_at_once};
 use crate::limits;
-use crate::no_reply::RequestKind;
 use crate::session::transaction::ExecReply;
 use crate::session::{HandlerContext, ReplyMode};
 use crate::shared::pause::PauseMode;
@@ -41,7 +43,11 @@ use crate::table::{Control, Handler, LocalHandler, Row, all, by_path, find, look
 /// A request that was sent to the shards, and how to write its reply.
 pub(super) struct ShardRequest {
     pub(super) answer: PendingAnswer,
-    pub(super) kind: RequestKind,
+    pub(super) class: OrderClass,
+    /// The shards whose logs get the command. `None` for reads, and for writes that no read should join: a group
+    /// read, for example, may need no log entry.
+    pub(super) logged_at: Option<Target>,
+    pub(super) permit: Option<OwnedSemaphorePermit>,
     pub(super) form: ReplyForm,
     pub(super) counts_as_change: bool,
     pub(super) exec: Option<ExecReply>,
@@ -49,11 +55,19 @@ pub(super) struct ShardRequest {
 
 impl ShardRequest {
     pub(super) fn read(answer: PendingAnswer, form: ReplyForm) -> Self {
-        Self { answer, kind: RequestKind::Read, form, counts_as_change: false, exec: None }
+        Self {
+            answer,
+            class: OrderClass::Read,
+            logged_at: None,
+            permit: None,
+            form,
+            counts_as_change: false,
+            exec: None,
+        }
     }
 
     pub(super) fn write(answer: PendingAnswer, form: ReplyForm, counts_as_change: bool) -> Self {
-        Self { kind: RequestKind::Write, counts_as_change, ..Self::read(answer, form) }
+        Self { class: OrderClass::Write, counts_as_change, ..Self::read(answer, form) }
     }
 
     fn of_defaults(request: DefaultsRequest, shards: &dyn Shards) -> Self {
@@ -114,12 +128,12 @@ impl<S: Socket> Connection<S> {
                 continue;
             }
             self.end_joining();
-            if !self.replies.may_start(row, self.proposes_at_once(row))
-                || self.question_for_peers(row).is_some()
-            {
+            let Some(admission) =
+                self.admission(row).filter(|_| self.question_for_peers(row).is_none())
+            else {
                 self.next = NextRequest::Waiting(row);
                 break;
-            }
+            };
             self.follow_users();
             if let Some(until) = self.users.hold_request().or_else(|| self.paused_until(row)) {
                 self.next = NextRequest::Paused { row, until };
@@ -132,7 +146,7 @@ impl<S: Socket> Connection<S> {
             match self.authorize(&row.spec).and(uncached).and(in_database) {
                 Ok(()) => {
                     started += 1;
-                    self.start(row);
+                    self.start(row, admission);
                 }
                 Err(error) => {
                     self.record_rejected(&row.spec);
@@ -178,12 +192,6 @@ impl<S: Socket> Connection<S> {
         } else {
             self.unauthenticated_since.or_else(|| Some(Instant::now()))
         };
-    }
-
-    /// Whether the request in `args` is a group read that is proposed without a probe.
-    fn proposes_at_once(&self, row: &Row) -> bool {
-        matches!(row.handler, Handler::ReadGroup(_))
-            && proposes_at_once(&*self.port.shards, row.spec.keys.of(&self.args))
     }
 
     /// Until when CLIENT PAUSE delays the request in `args`; `None` if it may start now.
@@ -277,15 +285,22 @@ impl<S: Socket> Connection<S> {
     }
 
     /// Starts the request in `args`.
-    fn start(&mut self, row: &'static Row) {
+    fn start(&mut self, row: &'static Row, admission: Admission) {
         self.port.show_to_monitors(&row.spec, &self.session.client, &self.args);
         if let Some(role) = self.transaction_role(row) {
             return self.transact(row, role);
         }
-        let request = match (route(&self.port, &self.session, row, &self.args), &row.handler) {
+        let request = match (route(&self.port, &self.session, row, &self.args), admission) {
             (Err(error), _) => Err(error),
-            (Ok(_), Handler::Local(run)) => return self.run_local(&row.spec, *run),
-            (Ok(route), _) => match self.first_to_join(row) {
+            (Ok(route), Admission::FurtherRead(query, permit)) => {
+                Ok(Some(ShardRequest { permit: Some(permit), ..self.read(query, route) }))
+            }
+            (Ok(_), Admission::LoggedRead(query)) => Ok(Some(self.logged_read(query))),
+            (Ok(_), Admission::HeldMessage) => self.held_message().map(Some),
+            (Ok(_), Admission::Usual) if let Handler::Local(run) = row.handler => {
+                return self.run_local(&row.spec, run);
+            }
+            (Ok(route), Admission::Usual) => match self.first_to_join(row) {
                 Some(request) => return self.begin_joining(row, request),
                 None => self.shard_request(row, route),
             },
@@ -365,11 +380,32 @@ impl<S: Socket> Connection<S> {
         ShardRequest::read(answer, ReplyForm::NullArray)
     }
 
+    fn logged_read(&self, query: Query) -> ShardRequest {
+        let answer = PendingAnswer::logged_read(&*self.port.shards, &self.pipeline, query);
+        ShardRequest {
+            class: OrderClass::LoggedRead,
+            ..ShardRequest::read(answer, ReplyForm::NullArray)
+        }
+    }
+
+    fn held_message(&self) -> Result<ShardRequest, SyntaxError> {
+        let answer = publishing::hold(&self.port, &self.args)?;
+        Ok(ShardRequest {
+            class: OrderClass::HeldMessage,
+            ..ShardRequest::read(answer, ReplyForm::NullString)
+        })
+    }
+
     fn propose(&self, command: Command) -> Result<ShardRequest, SyntaxError> {
-        let command = check_command(command, &self.port)?;
+        Ok(self.write(check_command(command, &self.port)?))
+    }
+
+    /// Proposes a command that has been checked.
+    pub(super) fn write(&self, command: Command) -> ShardRequest {
         let form = ReplyForm::of(&command);
+        let logged_at = Some(self.target_of(command.keys()));
         let answer = PendingAnswer::write(&self.port.shards, &self.pipeline, command);
-        Ok(ShardRequest::write(answer, form, true))
+        ShardRequest { logged_at, ..ShardRequest::write(answer, form, true) }
     }
 
     fn propose_script(&self, row: &Row, mut command: Command) -> Result<ShardRequest, SyntaxError> {
@@ -381,9 +417,15 @@ impl<S: Socket> Connection<S> {
     /// Queues a request that the shards have received until its answer arrives. Its arguments are
     /// in `args`.
     pub(super) fn send(&mut self, spec: &'static Spec, request: ShardRequest) {
-        let ShardRequest { answer, kind, form, counts_as_change, exec } = request;
+        let ShardRequest { answer, class, logged_at, permit, form, counts_as_change, exec } =
+            request;
         self.session.client.audit(spec, &self.args, audit::STARTED);
-        if kind == RequestKind::Write {
+        if logged_at.is_some() {
+            self.replies.order.note_log_entry();
+        }
+        if class == OrderClass::Write {
+            let target = logged_at.unwrap_or_else(|| self.target_of(spec.keys.of(&self.args)));
+            self.replies.order.note_target(target);
             let shards = &self.port.shards;
             let keys = spec.keys.of(&self.args);
             match keys.len() {
@@ -394,7 +436,8 @@ impl<S: Socket> Connection<S> {
         self.replies.push(PendingRequest {
             spec,
             answer,
-            kind,
+            class,
+            _permit: permit,
             form,
             has_local: exec.as_ref().is_some_and(ExecReply::has_local),
             exec,

@@ -216,23 +216,22 @@ impl<S: Socket> Connection<S> {
             self.session.client.audit(spec, args, audit::STARTED);
         }
         let shards = &self.port.shards;
-        let (answer, is_single) = match plan {
-            ExecPlan::Empty => {
-                return self.reply_exec(spec, ExecReply { parts, is_single: false });
+        let is_single = matches!(plan, ExecPlan::Single(_));
+        let request = match plan {
+            ExecPlan::Empty => return self.reply_exec(spec, ExecReply { parts, is_single }),
+            ExecPlan::Atomic(transaction) => self.write(Command::Transaction(transaction)),
+            ExecPlan::Single(Step::Query(query)) => {
+                ShardRequest::read(PendingAnswer::read(shards, query), ReplyForm::NullArray)
             }
-            ExecPlan::Atomic(transaction) => (
-                PendingAnswer::write(shards, &self.pipeline, Command::Transaction(transaction)),
-                false,
-            ),
-            ExecPlan::Single(Step::Query(query)) => (PendingAnswer::read(shards, query), true),
             ExecPlan::Single(Step::Command(Command::Delivery(DeliveryCommand::Read(read)))) => {
-                (PendingAnswer::read_group(shards, read), true)
+                ShardRequest::write(
+                    PendingAnswer::read_group(shards, read),
+                    ReplyForm::NullArray,
+                    true,
+                )
             }
-            ExecPlan::Single(Step::Command(command)) => {
-                (PendingAnswer::write(shards, &self.pipeline, command), true)
-            }
+            ExecPlan::Single(Step::Command(command)) => self.write(command),
         };
-        let request = ShardRequest::write(answer, ReplyForm::NullArray, true);
         self.send(spec, ShardRequest { exec: Some(ExecReply { parts, is_single }), ..request });
     }
 

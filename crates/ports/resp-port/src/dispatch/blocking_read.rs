@@ -15,7 +15,7 @@ use std::task::{Context, Poll, ready};
 
 use base::{EntryId, ShardId};
 use bytes::Bytes;
-use shard_api::{Outcome, Pending, ProposeError, Shards, Subscription, Wait, Wake};
+use shard_api::{Barrier, Outcome, Pending, ProposeError, Shards, Subscription, Wait, Wake};
 use streams::command::{ReadGroup, ReadLimits};
 use streams::error::Refusal;
 use streams::query::{After, Query};
@@ -121,12 +121,15 @@ impl BlockingRead {
         loop {
             match &mut self.stage {
                 Stage::ResolvingLast(pending) => {
+                    let resolved_count: usize = pending.iter().map(|it| it.keys.len()).sum();
+                    let has_asked_all = resolved_count == self.read.keys().count();
+                    let barrier = if has_asked_all { Barrier::Passed } else { Barrier::Needed };
                     match ready!(poll_last_ids(pending, context)) {
                         Ok(ids) => self.replace_last(&ids),
                         Err(_) if self.restart_after_split() => continue,
                         Err(error) => return Poll::Ready(Err(error)),
                     }
-                    self.read_again(&[]);
+                    self.read_again(&[], barrier);
                 }
                 Stage::Reading(answer) => match ready!(Pin::new(answer).poll(context)) {
                     Ok(Reply::Nil | Reply::Refused(Refusal::Misplaced))
@@ -170,11 +173,17 @@ impl BlockingRead {
     /// Goes on to read once a shard has woken this read.
     fn poll_woken(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let mut woken = Vec::new();
+        let mut barrier = Barrier::Passed;
         // Every watch is polled, so that each one can wake the task.
         for (shard, watch) in &mut self.watches {
             match watch.poll_woken(context) {
                 Poll::Pending => {}
-                Poll::Ready(Wake::Hint) => woken.push(*shard),
+                Poll::Ready(Wake::Applied) => woken.push(*shard),
+                // This node's replica may lack what the leader has seen.
+                Poll::Ready(Wake::Hint) => {
+                    barrier = Barrier::Needed;
+                    woken.push(*shard);
+                }
                 Poll::Ready(Wake::Read(outcome)) => {
                     self.take_outcome(outcome);
                     return Poll::Ready(());
@@ -185,7 +194,7 @@ impl BlockingRead {
             return Poll::Pending;
         }
         if !self.restart_after_split() {
-            self.read_again(&woken);
+            self.read_again(&woken, barrier);
         }
         Poll::Ready(())
     }
@@ -217,24 +226,25 @@ impl BlockingRead {
     }
 
     /// Repeats the read: XREAD at all shards, XREADGROUP at those that woke it.
-    fn read_again(&mut self, woken: &[ShardId]) {
+    fn read_again(&mut self, woken: &[ShardId], barrier: Barrier) {
         let answer = match &self.read {
-            StreamRead::Plain(query) => PendingAnswer::read(&self.shards, query.clone()),
+            StreamRead::Plain(query) => {
+                PendingAnswer::read_with(&self.shards, query.clone(), barrier)
+            }
             StreamRead::InGroup(read) => read_woken(&self.shards, read.clone(), woken),
         };
         self.stage = Stage::Reading(Box::new(answer));
     }
 
-    /// Waits for a wake-up. A read that was blocked before keeps its place among the waiting ones.
+    /// Waits for a wake-up. A group read that was blocked before keeps its place among the waiting ones.
     fn block(&mut self) {
         self.stage = Stage::Blocked;
-        if self.watches.is_empty() {
-            self.watches = match &mut self.read {
-                StreamRead::Plain(query) => watch_streams(&*self.shards, query),
-                StreamRead::InGroup(read) => watch_group(&*self.shards, read),
-            };
-        } else {
-            self.watches.iter_mut().for_each(|(_, watch)| watch.resume());
+        match &mut self.read {
+            StreamRead::Plain(query) => self.watches = watch_streams(&*self.shards, query),
+            StreamRead::InGroup(read) if self.watches.is_empty() => {
+                self.watches = watch_group(&*self.shards, read)
+            }
+            StreamRead::InGroup(_) => self.watches.iter_mut().for_each(|(_, watch)| watch.resume()),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use shard_api::{Outcome, Shards};
+use shard_api::{Barrier, Outcome, Shards};
 use streams::query::Query;
 
 use super::PendingAnswer;
@@ -20,9 +20,9 @@ pub(crate) struct WholeRead {
 }
 
 impl WholeRead {
-    pub(super) fn start(shards: &Arc<dyn Shards>, query: Query) -> Self {
+    pub(super) fn start(shards: &Arc<dyn Shards>, query: Query, barrier: Barrier) -> Self {
         let shards_count = shards.map().len();
-        let answer = PendingAnswer::read_once(shards, query.clone());
+        let answer = PendingAnswer::read_once(shards, query.clone(), barrier);
         Self { shards: Arc::clone(shards), query, shards_count, answer }
     }
 
@@ -32,7 +32,7 @@ impl WholeRead {
             if self.shards.map().len() == self.shards_count {
                 return Poll::Ready(outcome);
             }
-            *self = Self::start(&self.shards, self.query.clone());
+            *self = Self::start(&self.shards, self.query.clone(), Barrier::Needed);
         }
     }
 }

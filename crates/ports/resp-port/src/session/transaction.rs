@@ -150,6 +150,32 @@ impl TransactionQueue {
         Ok(())
     }
 
+    fn steps(&self) -> impl Iterator<Item = &Step> {
+        self.requests.iter().flatten().filter_map(|request| match request {
+            QueuedRequest::Step(step, _) => Some(&**step),
+            QueuedRequest::Local(..) | QueuedRequest::Replied(_) => None,
+        })
+    }
+
+    /// The keys of all queued requests.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.steps().flat_map(Step::keys)
+    }
+
+    /// Whether EXEC needs no answer to an earlier request. It does if it needs the revisions of watched keys, has
+    /// requests that the connection runs itself, may publish, or may read several shards.
+    pub(crate) fn is_plain_write(&self) -> bool {
+        let is_local = |request: &QueuedRequest| matches!(request, QueuedRequest::Local(..));
+        let is_plain = |step: &Step| match step {
+            Step::Command(Command::Script(script)) => script.channels.is_none(),
+            Step::Command(Command::Delivery(_)) | Step::Query(_) => step.keys().len() == 1,
+            Step::Command(_) => true,
+        };
+        self.watched_names.is_empty()
+            && !self.requests.iter().flatten().any(is_local)
+            && self.steps().all(is_plain)
+    }
+
     /// Whether EXEC would change something or send messages to other clients.
     pub(crate) fn writes(&self) -> bool {
         self.requests.iter().flatten().any(|request| match request {

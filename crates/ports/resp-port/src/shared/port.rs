@@ -16,6 +16,7 @@ use port_common::metrics::{self, Port};
 use shard_api::settings::Compatibility;
 use shard_api::{NodeStatus, Shards};
 use streams::reply::{Entry, Reply};
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::channels::Channels;
@@ -53,6 +54,8 @@ pub(crate) struct PortState {
     pub(crate) request_memory: Arc<MemoryTotal>,
     /// The number of connections that wait because they have used up their share of pending writes.
     pub(crate) held_back_count: Arc<AtomicUsize>,
+    /// One permit for each of [`limits::FURTHER_READS_MAX`].
+    pub(crate) further_reads: Arc<Semaphore>,
     /// Cancelled when a client sends SHUTDOWN.
     pub(crate) shutdown: CancellationToken,
     /// When the port was opened, by the monotonic clock.
@@ -119,6 +122,7 @@ impl PortState {
             scripts: Arc::default(),
             request_memory: Arc::default(),
             held_back_count: Arc::default(),
+            further_reads: Arc::new(Semaphore::new(limits::FURTHER_READS_MAX)),
             shutdown: CancellationToken::new(),
             started_ms,
         }

@@ -236,3 +236,52 @@ async fn a_shard_that_fails_costs_only_its_own_of_the_joined_appends() {
         assert!(reply.starts_with(beginning), "{reply}");
     }
 }
+
+#[tokio::test]
+async fn a_request_waits_only_where_the_order_of_its_connection_demands_it() {
+    // Each pipeline, with the writes and the reads that reach the shards before any is answered.
+    for (pipeline, expected) in [
+        ("MULTI, INCR a, GET a, EXEC, MULTI, INCR a, EXEC, MULTI, INCR OTHER, EXEC", (3, 0)),
+        ("WATCH a, MULTI, INCR a, EXEC", (1, 0)),
+        ("INCR a, MULTI, INCR a, PUBLISH c 1, EXEC", (1, 0)),
+        ("MULTI, MGET a OTHER, EXEC, INCR a", (0, 2)),
+        ("INCR a, GET a, INCR a, TTL a", (4, 0)),
+        ("INCR a, GET OTHER", (1, 0)),
+        ("INCR a, GET a, XADD {a}s * f v, XADD OTHER * f v", (3, 0)),
+        ("INCR a, GET {a}large", (1, 0)),
+        ("XREADGROUP GROUP g c STREAMS a >, XLEN a", (1, 0)),
+        ("GET a, GET a, GET OTHER, GET {a}large", (0, 3)),
+        ("INCR a, PUBLISH c 1, INCR OTHER, EVAL return 1 a", (2, 0)),
+        ("INCR a, PUBLISH c 1, UNSUBSCRIBE, INCR a", (1, 0)),
+    ] {
+        let (server, other) = server_that_joins();
+        let mut client = server.client().await;
+        client.call(&format!("SET {{a}}large {}", "x".repeat(20_000))).await;
+        server.shards.hold();
+        client
+            .send(format!("PING, {pipeline}, ").replace("OTHER", other).replace(", ", "\r\n"))
+            .await;
+        expect_replies(&mut client, &["+PONG"]).await;
+        let counts = server.shards.counts();
+        assert_eq!((counts.writes - 1, counts.reads), expected, "{pipeline}");
+    }
+}
+
+#[tokio::test]
+async fn a_held_message_follows_earlier_writes_even_if_its_client_is_killed() {
+    let (server, _) = server_that_joins();
+    let mut subscriber = server.client().await;
+    subscriber.call("SUBSCRIBE c").await;
+    server.shards.hold();
+    let mut client = server.client().await;
+    client.send("XADD a * f v\r\nPUBLISH c held\r\nXADD a * f v\r\n").await;
+    server.wait_for_held(2).await;
+
+    let mut other = server.client().await;
+    other.call("CLIENT KILL TYPE normal").await;
+    assert_eq!(client.reply().await, None);
+    other.call("PUBLISH c free").await;
+    server.shards.release();
+    expect_replies(&mut subscriber, &["*3['message', 'c', 'free']", "*3['message', 'c', 'held']"])
+        .await;
+}

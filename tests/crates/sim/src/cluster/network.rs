@@ -54,12 +54,15 @@ struct Net {
     blocked: watch::Sender<BTreeSet<(NodeId, NodeId)>>,
     /// The links (from, to) that lose large packets.
     narrow: Mutex<BTreeSet<(NodeId, NodeId)>>,
+    /// A node that gets all messages except those on the lane of log entries, which take a minute.
+    starved: Mutex<Option<NodeId>>,
     refusals: Mutex<BTreeMap<NodeId, Refusal>>,
     /// Closed connections (node, peer) that the node takes for open.
     unnoticed: Mutex<BTreeSet<(NodeId, NodeId)>>,
     /// Number of snapshot messages until the one that is lost with its connection; 0 disables this.
     transfer_cut: AtomicU64,
     frames_sent: AtomicU64,
+    bytes_sent: AtomicU64,
     bulk_bytes: AtomicU64,
 }
 
@@ -129,10 +132,12 @@ impl SimNet {
             pairs: Mutex::default(),
             blocked: watch::Sender::default(),
             narrow: Mutex::default(),
+            starved: Mutex::default(),
             refusals: Mutex::default(),
             unnoticed: Mutex::default(),
             transfer_cut: AtomicU64::new(0),
             frames_sent: AtomicU64::new(0),
+            bytes_sent: AtomicU64::new(0),
             bulk_bytes: AtomicU64::new(0),
         }))
     }
@@ -141,6 +146,12 @@ impl SimNet {
     #[cfg(all(test, feature = "slow"))]
     pub(crate) fn frames_sent(&self) -> u64 {
         self.0.frames_sent.load(Ordering::Relaxed)
+    }
+
+    /// The size of the messages that all nodes have sent.
+    #[cfg(all(test, feature = "slow"))]
+    pub(crate) fn bytes_sent(&self) -> u64 {
+        self.0.bytes_sent.load(Ordering::Relaxed)
     }
 
     /// Bytes that all nodes have sent on the lane of snapshots.
@@ -181,6 +192,11 @@ impl SimNet {
     /// Makes the link from one node to another lose large packets, as with a wrong MTU.
     pub(crate) fn narrow(&self, from: NodeId, to: NodeId) {
         self.0.narrow.lock().insert((from, to));
+    }
+
+    #[cfg(all(test, feature = "slow"))]
+    pub(crate) fn hold_log_entries(&self, node: NodeId) {
+        *self.0.starved.lock() = Some(node);
     }
 
     /// Partitions a node from all others, in both directions.
@@ -464,11 +480,14 @@ impl Link for SimLink {
         }
         pipe.bytes.fetch_add(size, Ordering::SeqCst);
         net.frames_sent.fetch_add(1, Ordering::Relaxed);
+        net.bytes_sent.fetch_add(size as u64, Ordering::Relaxed);
         if lane == Lane::Bulk {
             net.bulk_bytes.fetch_add(size as u64, Ordering::Relaxed);
         }
         let frame = Frame { envelope: handler.handler.envelope(to), messages: vec![message] };
-        let at = Instant::now() + net.delay(self.node, to);
+        let is_held = lane == Lane::Log && *net.starved.lock() == Some(to);
+        let at = Instant::now()
+            + if is_held { Duration::from_secs(60) } else { net.delay(self.node, to) };
         pipe.sender.send((at, frame, size)).map_err(|_| SendError::Down)
     }
 

@@ -7,6 +7,7 @@ use base::{NodeId, ShardId};
 use bytes::Bytes;
 use futures::future::Either;
 use streams::command::Command;
+use streams::query::Query;
 use streams::{Batch, CommandRun};
 use tokio::sync::oneshot;
 
@@ -16,7 +17,7 @@ use crate::limits::time_on_slowest_line;
 use crate::peers::router::Router;
 use crate::peers::router::call::{CallError, Content, Method};
 use crate::requests::queued::{
-    Asker, Follower, QueuedRun, ReadReply, ReadRequest, RequestError, RunOutcome,
+    Asker, Follower, Queries, QueuedRun, ReadReply, ReadRequest, RequestError, RunOutcome,
 };
 use crate::requests::shard::Shard;
 
@@ -80,8 +81,19 @@ pub(super) async fn call_reads(
         outcome_of(called, codec::decode_read_reply)
     };
     if let Some((follower, replica)) = replica {
-        match call(Method::FollowerRead, codec::encode_follower_read(&follower, queries)).await? {
-            ReadReply::Replies(replies) => return Ok(Answered::All(replies)),
+        let content = if follower.always_answers() {
+            // A leader answers a call without any query at once, and names no log entry.
+            let list = vec![barrier_query()];
+            codec::encode_follower_read(
+                &follower,
+                &Queries { splits: queries.splits, list, bounds: Vec::new() },
+            )
+        } else {
+            codec::encode_follower_read(&follower, queries)
+        };
+        match call(Method::FollowerRead, content).await? {
+            ReadReply::Replies(_) if follower.always_answers() => {}
+            ReadReply::Replies(replies) => return Ok(Answered::ByLeader(replies)),
             ReadReply::Delegated { index, stamp } => {
                 let applied = own_replica::await_applied(&replica.group, index).await;
                 let confirmed = Confirmed { shard: replica, stamp, splits: queries.splits };
@@ -93,7 +105,7 @@ pub(super) async fn call_reads(
             }
         }
     }
-    call(Method::Read, codec::encode_queries(queries)).await?.replies().map(Answered::All)
+    call(Method::Read, codec::encode_queries(queries)).await?.replies().map(Answered::ByLeader)
 }
 
 /// Has the leader on this node confirm queries, and answers them from its replica.
@@ -106,7 +118,7 @@ pub(super) fn ask_own_leader(
     drop(shard.reader.send(ReadRequest { queries, asker: Asker::Leader, answer }));
     async move {
         match reply.await.unwrap_or(Err(RequestError::OutcomeUnknown))? {
-            ReadReply::Replies(replies) => Ok(Answered::All(replies)),
+            ReadReply::Replies(replies) => Ok(Answered::ByLeader(replies)),
             ReadReply::Delegated { stamp, .. } => {
                 Confirmed { shard, stamp, splits: reads.queries.splits }.answer(&reads).await
             }
@@ -123,4 +135,9 @@ fn outcome_of<T>(
         Err(CallError::NotSent(_) | CallError::Refused(_)) => Err(RequestError::NotLeader(None)),
         Err(CallError::Down | CallError::TimedOut) => Err(RequestError::OutcomeUnknown),
     }
+}
+
+/// A query that reads nothing, and only passes the barrier.
+pub(crate) fn barrier_query() -> Query {
+    Query::LastIds { keys: Vec::new() }
 }

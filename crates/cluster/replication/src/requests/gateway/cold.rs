@@ -26,7 +26,7 @@ pub(super) struct Fetched {
 impl Gateway {
     /// Delivers the replies to the first reads of a call. A `None` reply marks a cold read, which needs
     /// data from the store and is answered later.
-    pub(super) fn handle_cold(
+    pub(super) fn handle_own_reads(
         &mut self,
         call: u64,
         replies: Vec<Option<Reply<Entry>>>,
@@ -38,6 +38,10 @@ impl Gateway {
         if replies.iter().flatten().any(is_split) {
             self.is_map_outdated = true;
             return self.reads.send_again();
+        }
+        self.note_reply_sizes(replies.iter().flatten());
+        if self.reads.may_be_continued {
+            confirmed.shard.group.freshness.note_answered_here(confirmed.stamp);
         }
         for (caller, reads) in self.reads.deliver(replies.into_iter()) {
             if self.next_map.is_some() {

@@ -22,24 +22,34 @@ pub(super) const LARGE_BYTES: usize = 16 << 10;
 /// The most log entries that a follower offers to wait for. More mean that it is catching up.
 const ENTRIES_AWAITED_MAX: u64 = 8;
 
-/// How long a follower waits to apply the log entries that a read must see, before it asks the leader again.
-const APPLY_TIMEOUT: Duration = Duration::from_millis(20);
+/// How long a follower waits to apply the log entries that a read must see, before it asks the leader again. The leader
+/// may hold back a commit for 25 ms.
+const APPLY_TIMEOUT: Duration = Duration::from_millis(40);
+
+/// How long a follower waits for its own replica, rather than have the leader answer.
+#[derive(Clone, Copy)]
+pub(super) enum Patience {
+    None,
+    /// For the log entries that it has received, because the replies are probably above [`LARGE_BYTES`].
+    Received,
+    /// For any log entry, because the replica is to [continue](crate::group::freshness) one of the reads.
+    Committed,
+}
 
 /// Describes this node's replica to the leader that gets `queries`: its term, and up to which log index
-/// it offers to answer them itself. `expects_large` says whether the replies are probably above
-/// [`LARGE_BYTES`].
+/// it offers to answer them itself.
 pub(super) fn describe(
     node: NodeId,
     group: &RaftGroup,
     queries: &[Query],
-    expects_large: bool,
+    patience: Patience,
 ) -> Option<Follower> {
     let applied = group.replica.applied()?.index;
-    // A single reader gains nothing from waiting.
-    let up_to = if expects_large && queries.len() > 1 {
-        group.replica.last_index().min(applied + ENTRIES_AWAITED_MAX)
-    } else {
-        applied
+    let up_to = match patience {
+        _ if group.freshness.is_lagging(applied) => applied,
+        Patience::None => applied,
+        Patience::Received => group.replica.last_index().min(applied + ENTRIES_AWAITED_MAX),
+        Patience::Committed => Follower::ANY_INDEX,
     };
     let answers_up_to = queries.iter().all(Query::is_for_followers).then_some(up_to);
     Some(Follower { node, term: group.term()?, answers_up_to })
@@ -55,10 +65,10 @@ pub(super) async fn await_applied(group: &RaftGroup, index: u64) -> Result<(), R
         drop(tokio::time::timeout(APPLY_TIMEOUT, applied).await);
     }
     if is_applied() && !group.feed.is_stopped() {
-        Ok(())
-    } else {
-        Err(RequestError::OutcomeUnknown)
+        return Ok(());
     }
+    group.freshness.note_missed(index);
+    Err(RequestError::OutcomeUnknown)
 }
 
 /// The queries of one call, with the memory for the reply and the caller of each.
@@ -70,10 +80,10 @@ pub(super) struct ReadCall {
 
 /// The replies to the first queries of a call.
 pub(super) enum Answered {
-    All(Vec<Reply<Entry>>),
-    /// Some replies are missing: a reply is `None` if its query needs data from the store, or follows
+    ByLeader(Vec<Reply<Entry>>),
+    /// By this node's replica. A reply is `None` if its query needs data from the store, or follows
     /// such a query of the same caller.
-    Partly(Vec<Option<Reply<Entry>>>, Confirmed),
+    Here(Vec<Option<Reply<Entry>>>, Confirmed),
 }
 
 /// A replica that has applied everything that the queries of one call must see.
@@ -94,10 +104,6 @@ impl Confirmed {
     pub(super) async fn answer(self, call: &ReadCall) -> Result<Answered, RequestError> {
         let replies =
             self.answerer().some_cached(&call.queries.list, &call.rooms, &call.callers).await?;
-        Ok(if replies.iter().all(Option::is_some) {
-            Answered::All(replies.into_iter().flatten().collect())
-        } else {
-            Answered::Partly(replies, self)
-        })
+        Ok(Answered::Here(replies, self))
     }
 }

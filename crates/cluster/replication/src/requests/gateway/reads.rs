@@ -13,7 +13,7 @@ use std::sync::Arc;
 use base::{Feature, NodeId};
 use futures::future::Either;
 use shard_api::client_memory::{Purpose, Reservation};
-use shard_api::{Outcome, ProposeError, ReplyBounds, ReplyRoom, ReplySender};
+use shard_api::{Outcome, ProposeError, ReplyBounds, ReplyKind, ReplyRoom, ReplySender};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use super::calls::{ask_own_leader, call_reads};
 use super::handle::Request;
-use super::own_replica::{Answered, ReadCall};
+use super::own_replica::{Answered, Patience, ReadCall};
 use super::{CallResult, Gateway, GatewaySetup, own_replica};
 use crate::limits::MESSAGE_BYTES;
 use crate::requests::answer::ANSWER_BYTES;
@@ -52,6 +52,17 @@ impl PendingRead {
     /// Whether a client still waits for the reply.
     pub(super) fn is_open(&self) -> bool {
         self.waiter.as_ref().is_some_and(|waiter| !waiter.is_closed())
+    }
+
+    /// Whether [`Shards::continue_read`](shard_api::Shards::continue_read) may follow this read.
+    fn may_be_continued(&self) -> bool {
+        match self.query {
+            Query::Read { .. } | Query::LastIds { .. } => true,
+            Query::Range { .. } => {
+                matches!(self.room().kind(), Some(ReplyKind::Page(_) | ReplyKind::Part(_)))
+            }
+            _ => false,
+        }
     }
 
     pub(super) fn room(&self) -> ReplyRoom {
@@ -94,6 +105,8 @@ pub(super) struct ReadQueue {
     pub(super) call: u64,
     /// Whether the replies to the last call were above [`own_replica::LARGE_BYTES`].
     has_large_replies: bool,
+    /// Whether the call in flight has a read that may be continued.
+    pub(super) may_be_continued: bool,
 }
 
 impl ReadQueue {
@@ -212,6 +225,7 @@ impl ReadQueue {
             self.sent.push(read);
         }
         self.put_back(postponed);
+        self.may_be_continued = self.sent.iter().any(PendingRead::may_be_continued);
         self.call += 1;
         (!self.sent.is_empty()).then(|| self.sent.iter().map(|one| one.query.clone()).collect())
     }
@@ -249,9 +263,9 @@ impl Gateway {
         };
         shard_api::tasks::spawn(async move {
             let result = match answered.await {
-                Ok(Answered::All(replies)) => CallResult::Reads { call, outcome: Ok(replies) },
-                Ok(Answered::Partly(replies, confirmed)) => {
-                    CallResult::ColdReads { call, replies, confirmed }
+                Ok(Answered::ByLeader(replies)) => CallResult::Reads { call, outcome: Ok(replies) },
+                Ok(Answered::Here(replies, confirmed)) => {
+                    CallResult::OwnReads { call, replies, confirmed }
                 }
                 Err(failed) => CallResult::Reads { call, outcome: Err(failed) },
             };
@@ -278,10 +292,21 @@ impl Gateway {
             return None;
         }
         let replica = route.replica()?;
-        let expects_large = self.reads.has_large_replies;
-        let follower =
-            own_replica::describe(origin.node, &replica.group, &queries.list, expects_large)?;
+        let patience = if self.reads.may_be_continued {
+            Patience::Committed
+        } else if self.reads.has_large_replies && queries.list.len() > 1 {
+            Patience::Received
+        } else {
+            Patience::None
+        };
+        let follower = own_replica::describe(origin.node, &replica.group, &queries.list, patience)?;
         Some((follower, replica.clone()))
+    }
+
+    pub(super) fn note_reply_sizes<'a>(&mut self, replies: impl Iterator<Item = &'a Reply<Entry>>) {
+        // Only a follower needs to know.
+        self.reads.has_large_replies = self.setup.route.here().is_none()
+            && replies.map(Reply::approximate_bytes).sum::<usize>() >= own_replica::LARGE_BYTES;
     }
 
     pub(super) fn handle_reads(&mut self, call: u64, outcome: ReadOutcome) {
@@ -293,10 +318,12 @@ impl Gateway {
                 self.is_map_outdated = true;
             }
             Ok(replies) if (1..=self.reads.sent.len()).contains(&replies.len()) => {
-                // Only a follower needs to know.
-                self.reads.has_large_replies = self.setup.route.here().is_none()
-                    && replies.iter().map(Reply::approximate_bytes).sum::<usize>()
-                        >= own_replica::LARGE_BYTES;
+                self.note_reply_sizes(replies.iter());
+                if self.reads.may_be_continued
+                    && let Some(replica) = self.setup.route.replica()
+                {
+                    replica.group.freshness.note_answered_by_leader();
+                }
                 // If the replies are large, the leader answers only the first queries.
                 self.reads.deliver(replies.into_iter().map(Some));
             }

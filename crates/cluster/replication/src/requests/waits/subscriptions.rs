@@ -8,16 +8,20 @@ use std::time::Duration;
 
 use base::planted::{Bug, is_planted};
 use base::{Feature, NodeId, ShardId};
-use shard_api::{SubscriptionChange, Wake};
+use futures::future::OptionFuture;
+use shard_api::{Pending, ReplyRoom, ReplySender, SubscriptionChange, Wait, Wake};
 use streams::Origin;
 use streams::command::Command;
 use streams::query::Query;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
+use tokio::time::{Instant, MissedTickBehavior};
 
+use super::own_replica::{OwnWaits, Sleeper};
 use crate::peers::router::Router;
 use crate::peers::router::call::{CallError, Method};
-use crate::requests::gateway::calls::send_run;
+use crate::requests::gateway::calls::{barrier_query, send_run};
+use crate::requests::gateway::handle::Request;
+use crate::requests::queued::Caller;
 use crate::requests::route::{Change, Route};
 use crate::requests::routing::Routing;
 use crate::requests::waits::message::{Message, WaitReply, decode_reply, encode_message};
@@ -26,6 +30,9 @@ use crate::requests::waits::server::{ReplyTo, WaitRequest};
 
 /// Timeout of a call: longer than the leader holds a poll.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How often a replica at which readers wait must show that it keeps up with its leader.
+const CHECK_REPLICA_EVERY: Duration = Duration::from_millis(300);
 
 /// The arguments of [`Subscriptions::new`].
 pub struct SubscriptionsSetup {
@@ -43,6 +50,10 @@ pub struct SubscriptionsSetup {
 pub struct Subscriptions {
     setup: SubscriptionsSetup,
     waits: NodeWaits,
+    /// `None` while this node has no replica.
+    own: Option<OwnWaits>,
+    /// The read that checks the replica. The gateway would not send it without a receiver.
+    probe: Option<Pending>,
     /// The channel that wakes each blocked client, by the id of its wait.
     sleepers: BTreeMap<u64, oneshot::Sender<Wake>>,
     /// Each result comes with the epoch of its call.
@@ -54,18 +65,29 @@ impl Subscriptions {
     pub fn new(setup: SubscriptionsSetup) -> Self {
         let (result_sender, results) = mpsc::unbounded_channel();
         let waits = NodeWaits::new(setup.origin.incarnation.random);
-        Self { setup, waits, sleepers: BTreeMap::new(), result_sender, results }
+        Self {
+            setup,
+            waits,
+            own: None,
+            probe: None,
+            sleepers: BTreeMap::new(),
+            result_sender,
+            results,
+        }
     }
 
     /// Runs until every subscriber is dropped or the node stops.
     pub async fn run(mut self) {
         let mut shards = self.setup.routing.count();
         let mut fence = self.setup.router.fence.changed.subscribe();
+        let mut checks = tokio::time::interval(CHECK_REPLICA_EVERY);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             if self.setup.route.update_target() {
                 self.waits.restart();
             }
             if self.setup.route.is_shed() && !is_planted(Bug::ReaderStranded) {
+                self.move_waits_to_leader();
                 self.sleepers.keys().for_each(|id| self.waits.fail(*id));
             }
             if let Err(fenced) = self.setup.router.fence.check() {
@@ -76,8 +98,10 @@ impl Subscriptions {
             self.wake_clients();
             let next = [self.setup.route.retry_at(), deadline].into_iter().flatten().min();
             let at = next.unwrap_or_else(Instant::now);
+            let has_own_waits = self.own.as_ref().is_some_and(|own| !own.is_empty());
             tokio::select! {
                 biased;
+                _ = checks.tick(), if has_own_waits => self.check_replica(),
                 result = self.results.recv() => {
                     let (epoch, result) = result.expect("this node's subscriptions hold a sender");
                     if epoch == self.waits.epoch() {
@@ -93,14 +117,16 @@ impl Subscriptions {
                 }
                 change = self.setup.route.changed() => match change {
                     Change::Leader => {}
-                    Change::RaftGroup => self.waits.restart(),
+                    Change::RaftGroup => self.change_replica(),
                     Change::End => return,
                 },
                 Ok(()) = fence.changed() => {}
                 Ok(()) = shards.changed() => {
+                    self.move_waits_to_leader();
                     let ids: Vec<u64> = self.sleepers.keys().copied().collect();
                     ids.into_iter().for_each(|id| self.wake_if_moved(id));
                 }
+                Some(()) = OptionFuture::from(self.own.as_mut().map(OwnWaits::follow_replica)) => {}
                 () = tokio::time::sleep_until(at), if next.is_some() => {}
             }
         }
@@ -108,11 +134,10 @@ impl Subscriptions {
 
     fn accept(&mut self, change: SubscriptionChange) {
         match change {
-            SubscriptionChange::Add { id, wait, woken } => {
-                self.sleepers.insert(id, woken);
-                self.waits.add(id, wait);
-                self.wake_if_moved(id);
-            }
+            SubscriptionChange::Add { id, wait, woken } => match self.own_waits_for(&wait.query) {
+                Some(own) => own.add(id, Sleeper { query: wait.query, woken }),
+                None => self.wait_at_leader(id, wait, woken),
+            },
             SubscriptionChange::Resume { id, woken } => {
                 self.sleepers.insert(id, woken);
                 self.waits.resume(id);
@@ -122,10 +147,55 @@ impl Subscriptions {
             SubscriptionChange::Remove { id } => {
                 self.sleepers.remove(&id);
                 self.waits.remove(id);
+                if let Some(own) = &mut self.own {
+                    own.remove(id);
+                }
             }
         }
         // The next change may give the same wait another sleeper.
         self.wake_clients();
+    }
+
+    /// The waits at this node's replica, if a read can join them.
+    fn own_waits_for(&mut self, query: &Query) -> Option<&mut OwnWaits> {
+        let is_suited = query.is_for_followers() && !self.has_moved(query);
+        self.own.as_mut().filter(|own| is_suited && own.confirmation().is_some())
+    }
+
+    fn wait_at_leader(&mut self, id: u64, wait: Wait, woken: oneshot::Sender<Wake>) {
+        self.sleepers.insert(id, woken);
+        self.waits.add(id, wait);
+        self.wake_if_moved(id);
+    }
+
+    fn move_waits_to_leader(&mut self) {
+        for (id, sleeper) in self.own.as_mut().map(OwnWaits::take_all).unwrap_or_default() {
+            self.wait_at_leader(id, Wait::for_hint(sleeper.query), sleeper.woken);
+        }
+    }
+
+    fn change_replica(&mut self) {
+        self.move_waits_to_leader();
+        self.waits.restart();
+        self.own = self.setup.route.replica().map(|it| OwnWaits::new(it.group.clone()));
+    }
+
+    /// Keeps readers from waiting at a replica that has fallen behind. Such a replica loses its confirmation at the
+    /// next barrier, so this passes one if no client has done so lately.
+    fn check_replica(&mut self) {
+        let Some(confirmation) = self.own.as_ref().and_then(OwnWaits::confirmation) else {
+            return self.move_waits_to_leader();
+        };
+        if self.setup.route.here().is_none() && confirmation.at.elapsed() >= CHECK_REPLICA_EVERY {
+            let (answer, probe) = ReplySender::new(ReplyRoom::default());
+            let read = Request::Read { query: barrier_query(), caller: Caller::current(), answer };
+            self.setup.routing.table().send(self.setup.shard, read);
+            self.probe = Some(probe);
+        }
+    }
+
+    fn has_moved(&self, query: &Query) -> bool {
+        self.setup.routing.table().has_moved(self.setup.shard, query.keys())
     }
 
     fn withdraw(&mut self, id: u64) {
@@ -133,9 +203,7 @@ impl Subscriptions {
     }
 
     fn wake_if_moved(&mut self, id: u64) {
-        let SubscriptionsSetup { routing, shard, .. } = &self.setup;
-        let has_moved = |query: &Query| routing.table().has_moved(*shard, query.keys());
-        if self.waits.query(id).is_some_and(has_moved) {
+        if self.waits.query(id).is_some_and(|query| self.has_moved(query)) {
             self.withdraw(id);
         }
     }

@@ -1,6 +1,6 @@
 //! The arguments of the commands on streams and groups.
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 
 use crate::api::texts::Texts;
@@ -44,17 +44,30 @@ pub struct Producer {
     /// Set by a producer that numbers its requests in the order of sending: it has the answers to all its
     /// requests for this stream up to this number, and will repeat none of them.
     pub answered: Option<u64>,
+    /// The number of an earlier request for this stream that is still unanswered. This append is refused unless that
+    /// one is stored.
+    pub follows: Option<u64>,
 }
 
 impl Producer {
     /// A producer that never had another name.
     pub fn new(name: Bytes, id: Bytes) -> Self {
-        Self { name, id, former_name: None, answered: None }
+        Self { name, id, former_name: None, answered: None, follows: None }
     }
 
     /// The id as a number, if it is one. An atomic append puts a zero byte and its size behind the id.
     pub fn number(&self) -> Option<u64> {
         str::from_utf8(self.id.split(|byte| *byte == 0).next()?).ok()?.parse().ok()
+    }
+
+    /// The feature that the optional fields need, if there are any.
+    pub(crate) fn feature(&self) -> Option<Feature> {
+        match self {
+            Self { follows: Some(_), .. } => Some(Feature::FollowingAppends),
+            Self { answered: Some(_), .. } => Some(Feature::NumberedAppends),
+            Self { former_name: Some(_), .. } => Some(Feature::FormerProducers),
+            _ => None,
+        }
     }
 
     /// The names under which the producer's id may be remembered: the current and the former name.

@@ -12,12 +12,15 @@ use crate::scripting::script;
 
 pub(super) fn commands() -> Vec<Command> {
     let grant = Grant { commands: vec!["xadd".into()], key_patterns: vec!["app:*".into()] };
-    vec![Command::Script(Script {
-        edition: Edition::Sixth,
-        effect: Effect::Any,
-        grants: Some(vec![grant]),
-        ..script("return 1")
-    })]
+    vec![
+        Command::Script(Script {
+            edition: Edition::Sixth,
+            effect: Effect::Any,
+            grants: Some(vec![grant]),
+            ..script("return 1")
+        }),
+        Command::Add(crate::request_ids::following(3, 2)),
+    ]
 }
 
 pub(super) fn replies<E>() -> impl Iterator<Item = Reply<E>> {
@@ -27,6 +30,7 @@ pub(super) fn replies<E>() -> impl Iterator<Item = Reply<E>> {
         Refusal::Script(ScriptRefusal::KeyDenied),
         Refusal::Script(ScriptRefusal::DiskFull),
         Refusal::ReplyNeedsMemory(70_000),
+        Refusal::OutOfTurn,
     ];
     refusals.into_iter().map(Reply::Refused)
 }

@@ -51,12 +51,7 @@ fn joined_bytes(appends: &Appends) -> usize {
     appends.encoded().len() + producers.sum::<usize>()
 }
 
-/// The feature that an append needs: `feature`, or a newer one if its producer numbers its requests or has a
-/// former name.
+/// The feature that an append needs: `feature`, or the newer one of its producer.
 fn feature_with(feature: Feature, producer: Option<&Producer>) -> Feature {
-    match producer {
-        Some(Producer { answered: Some(_), .. }) => Feature::NumberedAppends,
-        Some(Producer { former_name: Some(_), .. }) => Feature::FormerProducers,
-        Some(_) | None => feature,
-    }
+    producer.and_then(Producer::feature).unwrap_or(feature)
 }

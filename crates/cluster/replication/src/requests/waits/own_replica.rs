@@ -1,0 +1,95 @@
+//! Blocked reads without a group that wait at their node's own replica. Neither their waits nor their replies cross
+//! the network, and they pass no second barrier.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use replica::machine::data::EventReceiver;
+use shard_api::Wake;
+use streams::event::Event;
+use streams::query::Query;
+use tokio::sync::oneshot;
+
+use crate::group::freshness::Confirmation;
+use crate::group::typed::DataGroup;
+use crate::requests::answer::Answerer;
+
+/// A blocked read, and the channel that wakes its client.
+pub(super) struct Sleeper {
+    pub(super) query: Query,
+    pub(super) woken: oneshot::Sender<Wake>,
+}
+
+/// The waits at one replica. Each ends with its first wake-up.
+pub(super) struct OwnWaits {
+    group: DataGroup,
+    events: EventReceiver,
+    wants_events: Arc<AtomicBool>,
+    by_id: BTreeMap<u64, Sleeper>,
+    by_key: BTreeSet<(Bytes, u64)>,
+}
+
+impl OwnWaits {
+    pub(super) fn new(group: DataGroup) -> Self {
+        let wants_events = Arc::new(AtomicBool::new(false));
+        let events = group.replica.with(|data| data.events_while(wants_events.clone()));
+        Self { group, events, wants_events, by_id: BTreeMap::new(), by_key: BTreeSet::new() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_id.is_empty()
+    }
+
+    /// `None` unless the replica may continue reads.
+    pub(super) fn confirmation(&self) -> Option<Confirmation> {
+        self.group.freshness.confirmation()
+    }
+
+    pub(super) fn add(&mut self, id: u64, sleeper: Sleeper) {
+        self.by_key.extend(sleeper.query.keys().map(|key| (key.clone(), id)));
+        self.by_id.insert(id, sleeper);
+        // Before the state is checked, so that no event is missed in between.
+        self.wants_events.store(true, Ordering::SeqCst);
+        self.wake_ready([id].into());
+    }
+
+    pub(super) fn remove(&mut self, id: u64) -> Option<Sleeper> {
+        let sleeper = self.by_id.remove(&id)?;
+        for key in sleeper.query.keys() {
+            self.by_key.remove(&(key.clone(), id));
+        }
+        self.wants_events.store(!self.is_empty(), Ordering::SeqCst);
+        Some(sleeper)
+    }
+
+    pub(super) fn take_all(&mut self) -> BTreeMap<u64, Sleeper> {
+        self.by_key.clear();
+        self.wants_events.store(false, Ordering::SeqCst);
+        std::mem::take(&mut self.by_id)
+    }
+
+    /// Waits until the replica changes, and wakes the readers for whom it has something. Cancel safe.
+    pub(super) async fn follow_replica(&mut self) {
+        let events = self.events.next().await.expect("the group keeps its machine");
+        if events.is_empty() {
+            return self.wake_ready(self.by_id.keys().copied().collect());
+        }
+        let keys = BTreeSet::from_iter(events.iter().map(Event::key));
+        let waits = keys
+            .into_iter()
+            .flat_map(|key| self.by_key.range((key.clone(), 0)..=(key.clone(), u64::MAX)));
+        self.wake_ready(waits.map(|(_, id)| *id).collect());
+    }
+
+    fn wake_ready(&mut self, mut ids: BTreeSet<u64>) {
+        let stamp = Answerer::without_barrier(&self.group).stamp;
+        self.group
+            .replica
+            .with(|data| ids.retain(|id| data.state().is_ready_at(stamp, &self.by_id[id].query)));
+        for sleeper in ids.into_iter().filter_map(|id| self.remove(id)) {
+            drop(sleeper.woken.send(Wake::Applied));
+        }
+    }
+}

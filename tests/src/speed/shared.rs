@@ -1,0 +1,42 @@
+//! One ioredis connection that 64 callers share, as in a typical service.
+
+use anyhow::Context;
+
+use super::libraries::{install, median, node_program, output_of};
+use super::table::{rate, ratio};
+use super::{Plan, Table, tell};
+use crate::cluster::Cluster;
+use crate::compared::redis::Redis;
+
+/// In the order in which `shared.cjs` prints their rates.
+const LOADS: [&str; 5] =
+    ["XADD", "MULTI, XADD, INCR, EXEC", "XADD, PUBLISH", "XADD, GET", "all of these, mixed"];
+
+/// Measures Weir at its leader, and Redis, in every round.
+///
+/// # Errors
+/// ioredis can't be installed, or its program has failed.
+pub fn run(plan: &Plan<'_>, cluster: &Cluster, redis: Option<&Redis>) -> anyhow::Result<Table> {
+    install()?;
+    let leader = &cluster.nodes[cluster.leader_of_most().context("the cluster has no leader")?];
+    let mut systems = vec![("weir", leader.resp())];
+    systems.extend(redis.map(|redis| ("redis", redis.primary())));
+    let mut rounds = [Vec::new(), Vec::new()];
+    for round in 1..=plan.rounds {
+        for ((name, address), rounds) in systems.iter().zip(&mut rounds) {
+            tell(&format!("a shared connection, round {round} of {}: {name}", plan.rounds));
+            plan.settle();
+            let ms = plan.limit.as_millis().to_string();
+            let printed = output_of(node_program("shared.cjs").arg(name).arg(address).arg(ms))?;
+            rounds.push(serde_json::from_str::<[f64; LOADS.len()]>(&printed)?);
+        }
+    }
+    let columns = ["each caller sends", "Weir, calls/s", "Redis, calls/s", "ratio"];
+    let mut table = Table::new("One connection with 64 callers", &columns);
+    for (at, load) in LOADS.into_iter().enumerate() {
+        let [weir, redis] =
+            rounds.each_ref().map(|all| median(all.iter().map(|it| it[at]).collect()));
+        table.rows.push(vec![load.into(), rate(weir), rate(redis), ratio(weir, redis)]);
+    }
+    Ok(table)
+}
