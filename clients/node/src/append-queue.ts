@@ -1,6 +1,7 @@
 // The appends that wait, by stream, and the batches that are made of them. It does no I/O.
 //
-// At most one batch has appends of a stream. So a batch that is sent again keeps its place.
+// A batch holds its streams until it is answered, so it keeps its place if it is sent again. A batch that is *ahead* has freed
+// them early. Later appends then name its numbers, and the stream keeps the order.
 
 import { randomBytes } from "node:crypto";
 import { Failure, type WeirError } from "./errors";
@@ -20,6 +21,18 @@ const NUMBERED_TIMEOUT_MS_MAX = 300_000;
 
 /** From this format on, a stream finds the request id of a single entry whichever method has stored it. */
 const FORMAT_OF_SHARED_IDS = 16;
+
+/** From this format on, an append can name an unanswered one that it follows. */
+const FORMAT_OF_FOLLOWING = 16;
+
+/** The most batches that are ahead. A batch holds its streams for at least this part of the usual time. */
+const AHEAD_MAX = 16;
+
+/** The most appends in a batch that goes ahead. Larger batches gain little from it. */
+const AHEAD_APPENDS_MAX = 64;
+
+/** How long a batch holds its streams for each of its appends at least, so that batches stay large under load. */
+const HOLD_MS_PER_APPEND = 2;
 
 export interface Append {
   stream: string;
@@ -44,11 +57,16 @@ export class Batch {
   failuresCount = 0;
   // The monotonic clock stands still while the machine sleeps, but the cluster goes on forgetting ids.
   readonly madeOn = Date.now();
+  readonly madeAt = performance.now();
 
   constructor(public waiting: Waiting[], public attemptMs: number) {}
 
   get requests(): Append["request"][] {
     return this.waiting.map((it) => it.append.request);
+  }
+
+  get streams(): Set<string> {
+    return new Set(this.waiting.map((it) => it.append.stream));
   }
 
   /** The time for the next attempt. */
@@ -61,17 +79,21 @@ export class Batch {
 export class AppendQueue {
   #producer = randomName();
   #lastNumber = 0;
-  /** The streams with appends that wait or are in a batch. */
+  /** The streams that a batch holds, or whose appends wait. */
   readonly #byStream = new Map<string, Fifo<Waiting>>();
-  /** Those of them that no batch has. */
+  /** The streams whose next append may be sent. */
   readonly #ready = new Fifo<Fifo<Waiting>>();
+  /** The streams whose next append can't follow a batch that is ahead, and waits for its answer. */
+  readonly #parked: string[] = [];
+  /** Oldest first. */
+  readonly #ahead = new Set<Batch>();
   /** How long the last batch without a failure took. */
   #usualMs = 0;
 
   constructor(private readonly timeoutMs: number) {}
 
   get isEmpty(): boolean {
-    return this.#byStream.size === 0;
+    return this.#byStream.size === 0 && this.#ahead.size === 0;
   }
 
   get hasReady(): boolean {
@@ -79,13 +101,60 @@ export class AppendQueue {
   }
 
   push(append: Append): void {
-    let ofStream = this.#byStream.get(append.stream);
-    if (!ofStream) {
-      ofStream = new Fifo();
-      this.#byStream.set(append.stream, ofStream);
-      this.#ready.push(ofStream);
-    }
+    const known = this.#byStream.get(append.stream);
+    const ofStream = known ?? new Fifo();
     ofStream.push({ append, calledAt: performance.now(), deadline: Infinity, mayHaveHappened: false });
+    if (known) return;
+    this.#byStream.set(append.stream, ofStream);
+    this.#free(append.stream);
+  }
+
+  /** Frees the streams of an unanswered batch, if it is small and has been under way for a while. Returns whether it has done so. */
+  letGoAhead(batch: Batch, clusterFormat: number): boolean {
+    const count = batch.waiting.length;
+    const isDue = performance.now() - batch.madeAt >= Math.max(this.#usualMs / AHEAD_MAX, HOLD_MS_PER_APPEND * count);
+    if (!isDue || clusterFormat < FORMAT_OF_FOLLOWING) return false;
+    const isSuited = count <= AHEAD_APPENDS_MAX && batch.requests.every((it) => it.answered !== undefined);
+    const hasRoom = this.#ahead.size < AHEAD_MAX && [...this.#ahead].every((it) => it.failuresCount === 0);
+    if (!isSuited || !hasRoom) return false;
+    this.#ahead.add(batch);
+    for (const stream of batch.streams) this.#free(stream);
+    return true;
+  }
+
+  /**
+   * Makes the appends of a stream that has unanswered ones in earlier batches each name their predecessor. That includes
+   * predecessors in this batch: the earlier batch may be stored between two of its appends. Call it before each attempt.
+   */
+  link(batch: Batch): void {
+    const unanswered = this.#unansweredBefore(batch);
+    for (const { append: { stream, request } } of batch.waiting) {
+      if (isAll(request)) continue;
+      const earlier = unanswered.get(stream);
+      request.follows = earlier?.last;
+      if (!earlier) continue;
+      request.answered = earlier.first - 1;
+      earlier.last = Number(request.requestId);
+    }
+  }
+
+  /** For each stream, the numbers of its appends in the batches that went ahead before `batch`. */
+  #unansweredBefore(batch: Batch): Map<string, { first: number; last: number }> {
+    const unanswered = new Map<string, { first: number; last: number }>();
+    for (const earlier of this.#ahead) {
+      if (earlier === batch) break;
+      for (const { append: { stream, request } } of earlier.waiting) {
+        const number = Number(request.requestId);
+        unanswered.set(stream, { first: unanswered.get(stream)?.first ?? number, last: number });
+      }
+    }
+    return unanswered;
+  }
+
+  /** Only a single append that this queue numbers can follow an unanswered one. */
+  #mustWait({ stream, request }: Append): boolean {
+    const canFollow = !isAll(request) && request.requestId === undefined;
+    return !canFollow && [...this.#ahead].some((batch) => batch.waiting.some((it) => it.append.stream === stream));
   }
 
   /** Takes appends of the ready streams, and numbers them. */
@@ -116,7 +185,7 @@ export class AppendQueue {
       for (let it = ofStream.first; it && taken.length < BATCH_APPENDS; it = ofStream.first) {
         if (clusterFormat >= FORMAT_OF_SHARED_IDS) it.append.request = asSingle(it.append.request);
         const bytesWithIt = isAll(it.append.request) ? Infinity : bytes + it.append.bytes;
-        if (taken.length > 0 && bytesWithIt > BATCH_BYTES) break;
+        if (taken.length > 0 && (bytesWithIt > BATCH_BYTES || this.#mustWait(it.append))) break;
         bytes = bytesWithIt;
         taken.push(it);
         ofStream.take();
@@ -131,7 +200,7 @@ export class AppendQueue {
 
   /** Takes the outcomes of an attempt. The appends that must be sent again stay in the batch. */
   takeResults(batch: Batch, outcomes: Outcome[], tookMs: number): void {
-    const freed = new Set(batch.waiting.map((it) => it.append.stream));
+    const freed = batch.streams;
     const stuck = new Map<string, WeirError>();
     for (const [at, it] of batch.waiting.splice(0).entries()) {
       const outcome = outcomes[at] as Outcome;
@@ -150,8 +219,10 @@ export class AppendQueue {
       if (it.mayHaveHappened && it.append.request.producer === this.#producer) this.#producer = randomName();
       it.append.answer(new Failure(outcome.error, it.mayHaveHappened));
     }
-    for (const [stream, error] of stuck) this.#timeOut(stream, error);
-    for (const stream of freed) this.#free(stream);
+    const isAhead = this.#ahead.has(batch);
+    for (const [stream, error] of stuck) if (!isAhead || this.#parked.includes(stream)) this.#timeOut(stream, error);
+    for (const stream of isAhead ? this.#parked.splice(0) : freed) this.#free(stream);
+    if (batch.waiting.length === 0) this.#ahead.delete(batch);
     if (outcomes.every(Array.isArray)) this.#usualMs = tookMs;
     batch.failuresCount++;
     batch.attemptMs = Math.max(batch.attemptMs, 2 * tookMs);
@@ -175,8 +246,9 @@ export class AppendQueue {
 
   #free(stream: string): void {
     const ofStream = this.#byStream.get(stream);
-    if (ofStream?.first) this.#ready.push(ofStream);
-    else this.#byStream.delete(stream);
+    if (!ofStream?.first) this.#byStream.delete(stream);
+    else if (this.#mustWait(ofStream.first.append)) this.#parked.push(stream);
+    else this.#ready.push(ofStream);
   }
 }
 

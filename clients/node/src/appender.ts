@@ -14,7 +14,7 @@ import type { Node } from "./node";
 import { type Attempt, type Nodes, pauseMs } from "./nodes";
 import { v1 } from "./protos";
 
-/** The most batches under way. All but one are sent again, or are those of `appendAll`. */
+/** The most batches under way. All but one are ahead, are sent again, or are those of `appendAll`. */
 const BATCHES_MAX = 32;
 
 /** For how long after a success the next batch uses a call that stays open. */
@@ -26,8 +26,10 @@ const FIELD_BYTES = 8;
 export class Appender {
   readonly #queue: AppendQueue;
   #batchesCount = 0;
-  /** While a batch is in its first attempt, the appends for the next one gather. */
-  #isGathering = false;
+  /** While it is in its first attempt and not ahead, the appends for the next batch gather. */
+  #newest?: Batch;
+  /** Whether a batch is using the open call, or is about to decide whether the next one will. */
+  #isCallTaken = false;
   #isSendingDue = false;
   /** Set while new batches go by the open call. */
   #linger?: NodeJS.Timeout;
@@ -74,7 +76,8 @@ export class Appender {
 
   readonly #sendReady = (): void => {
     this.#isSendingDue = false;
-    while (this.#queue.hasReady && !this.#isGathering && this.#batchesCount < BATCHES_MAX) {
+    if (this.#newest && this.#queue.letGoAhead(this.#newest, this.nodes.format)) this.#newest = undefined;
+    while (this.#queue.hasReady && !this.#newest && this.#batchesCount < BATCHES_MAX) {
       void this.#send(this.#queue.nextBatch(this.nodes.format));
     }
     if (this.#onClosed && this.#queue.isEmpty) {
@@ -90,6 +93,7 @@ export class Appender {
       if (batch.failuresCount > 1) await sleep(Math.min(pauseMs(batch.failuresCount - 2), batch.limitMs));
       const began = performance.now();
       const outcomes = await this.#attempt(batch).catch((cause) => forAll(batch, unexpected(cause)));
+      if (batch === this.#newest) this.#newest = undefined;
       this.#queue.takeResults(batch, outcomes, performance.now() - began);
       this.#sendSoon();
     }
@@ -100,8 +104,11 @@ export class Appender {
     if (this.#queue.isStale(batch)) return forAll(batch, new Failure(new WeirError("this process was frozen"), false));
     const all = batch.requests.find(isAll);
     if (all) return [await this.#byAppendAll(all, batch.limitMs)];
+    this.#queue.link(batch);
     if (batch.failuresCount > 0) return await this.#byOwnCall(batch);
-    this.#isGathering = true;
+    this.#newest = batch;
+    if (this.#isCallTaken) return await this.#byOwnCall(batch);
+    this.#isCallTaken = true;
     try {
       const outcomes = await (this.#linger ? this.#byOpenCall(batch) : this.#byOwnCall(batch));
       // After a failure, a node may refuse the later appends of the same call.
@@ -109,7 +116,7 @@ export class Appender {
       else this.#endCall();
       return outcomes;
     } finally {
-      this.#isGathering = false;
+      this.#isCallTaken = false;
     }
   }
 
@@ -153,7 +160,7 @@ export class Appender {
   }
 
   readonly #endIdleCall = (): void => {
-    if (!this.#isGathering) this.#endCall();
+    if (!this.#isCallTaken) this.#endCall();
   };
 
   #endCall(): void {

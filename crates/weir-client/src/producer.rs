@@ -4,6 +4,7 @@
 mod attempt;
 mod queue;
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -17,8 +18,11 @@ use crate::{Append, Client, Detail, EntryId, Error};
 use attempt::{Attempted, CallKind, attempt};
 use queue::{BATCH_APPENDS, Queue, Waiting};
 
-/// The most batches that are sent again at a time. Each has a call of its own.
-const RETRYING_MAX: usize = 32;
+/// The most batches under way. Each has a call of its own.
+const BATCHES_MAX: usize = 32;
+
+/// From this format on, an append can name an unanswered one that it follows.
+const FORMAT_FOLLOWING: u32 = 16;
 
 /// For how long after a success the next batch uses a call that stays open.
 const LINGER: Duration = Duration::from_millis(100);
@@ -93,14 +97,15 @@ impl Producer {
 async fn run(client: Client, mut appends: mpsc::UnboundedReceiver<Waiting>) {
     let mut queue = Queue::new(client.0.timeout);
     let mut attempts = FuturesUnordered::new();
-    // `None` while a new batch is in its first attempt.
-    let mut kind = Some(CallKind::WithDeadline);
+    let mut kind = CallKind::WithDeadline;
     let mut idle_at = Instant::now();
     let mut arrived = Vec::new();
     loop {
-        if attempts.len() < RETRYING_MAX
-            && let Some(kind) = kind.take_if(|_| queue.has_ready())
-        {
+        if client.0.format.load(Ordering::Relaxed) >= FORMAT_FOLLOWING {
+            queue.let_go_ahead();
+        }
+        if attempts.len() < BATCHES_MAX && queue.has_ready() {
+            let kind = std::mem::replace(&mut kind, CallKind::WithDeadline);
             attempts.push(attempt(&client, queue.next_batch(), kind));
         }
         tokio::select! {
@@ -108,14 +113,14 @@ async fn run(client: Client, mut appends: mpsc::UnboundedReceiver<Waiting>) {
             1.. = appends.recv_many(&mut arrived, BATCH_APPENDS) => arrived.drain(..).for_each(|it| queue.push(it)),
             Some(Attempted { batch, results, next_kind }) = attempts.next() => {
                 if batch.failures_count == 0 {
-                    kind = Some(next_kind);
+                    kind = next_kind;
                     idle_at = Instant::now() + LINGER;
                 }
                 let rest = queue.take_results(batch, results);
                 attempts.extend(rest.map(|rest| attempt(&client, rest, CallKind::WithDeadline)));
             }
-            () = sleep_until(idle_at), if matches!(kind, Some(CallKind::Open(_))) => {
-                kind = Some(CallKind::WithDeadline);
+            () = sleep_until(idle_at), if matches!(kind, CallKind::Open(_)) => {
+                kind = CallKind::WithDeadline;
             }
             else => return,
         }

@@ -1,6 +1,7 @@
 // The producer that follows a plan: see README.md. A promise can't be cancelled.
 
 const { readFileSync } = require("node:fs");
+const { setTimeout: sleep } = require("node:timers/promises");
 const { Client } = require("weir-client");
 
 /** @type {(name: string, plan: string) => Promise<void>} */
@@ -10,6 +11,7 @@ async function main(name, plan) {
   for (const [n, line] of plan.trim().split("\n").entries()) {
     const [stream, bytes, then] = line.split(" ");
     const printed = client.append(`${name}:${stream}`, { n, padding: "x".repeat(Number(bytes)) }).then((id) => console.log(`${n} ${id}`));
+    if (then === "pause") await sleep(5);
     if (then !== "wait") continue;
     await printed;
     await client.append(chain, { n }, { lastId: (await client.last(chain))?.id ?? "0" });

@@ -22,6 +22,8 @@ async def main(name: str, plan: str) -> None:
                 await task
                 last = await client.last(chain)
                 await client.append(chain, {"n": n}, last_id=last.id if last else "0")
+            elif then == "pause":
+                await asyncio.sleep(0.005)
             elif then == "cancel":
                 asyncio.get_running_loop().call_soon(task.cancel)
     print("chain", *[it["n"] async for it in client.read(chain)])

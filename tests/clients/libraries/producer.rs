@@ -31,6 +31,10 @@ async fn main() -> Result<(), Error> {
                     .append_after(last_id, Append::to(chain.clone()).field("n", n.to_string()))
                     .await?;
             }
+            "pause" => {
+                appends.spawn(printed);
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
             _ => drop(appends.spawn(printed)),
         }
     }

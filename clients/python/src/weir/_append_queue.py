@@ -1,9 +1,11 @@
 """The appends that wait, by stream, and the batches that are made of them. It does no I/O, and has no lock.
 
-At most one batch has appends of a stream. So a batch that is sent again keeps its place.
+A batch holds its streams until it is answered, so it keeps its place if it is sent again. A batch that is *ahead* has freed
+them early. Later appends then name its numbers, and the stream keeps the order.
 """
 
 import asyncio
+import itertools
 import math
 import secrets
 import time
@@ -26,6 +28,18 @@ _NUMBERED_TIMEOUT_MAX = 300
 
 # From this format on, a stream finds the request id of a single entry whichever method has stored it.
 _FORMAT_OF_SHARED_IDS = 16
+
+# From this format on, an append can name an unanswered one that it follows.
+_FORMAT_OF_FOLLOWING = 16
+
+# The most batches that are ahead. A batch holds its streams for at least this part of the usual time.
+_AHEAD_MAX = 16
+
+# The most appends in a batch that goes ahead. Larger batches gain little from it.
+_AHEAD_APPENDS_MAX = 64
+
+# The least seconds for which a batch holds its streams for each of its appends, so that batches stay large under load.
+_HOLD_PER_APPEND = 0.002
 
 Request = AppendRequest | AppendAllRequest
 """Without a producer and a request id, it gets a number when it is first sent."""
@@ -53,6 +67,8 @@ class Batch:
     attempt_time: float
     stale_at_wall_time: float
     """By the wall clock, since the monotonic one stands still while the machine sleeps."""
+    made_at: float = field(default_factory=time.monotonic)
+    has_failed: bool = False
 
     @property
     def limit(self) -> float:
@@ -71,16 +87,20 @@ class AppendQueue:
         self._timeout = timeout
         self._producer = secrets.token_urlsafe(12)
         self._last_number = 0
-        # The streams with appends that wait or are in a batch.
+        # The streams that a batch holds, or whose appends wait.
         self._by_stream: dict[str, deque[Append]] = {}
-        # Those of them that no batch has.
+        # The streams whose next append may be sent.
         self._ready: deque[deque[Append]] = deque()
+        # The streams whose next append can't follow a batch that is ahead, and waits for its answer.
+        self._parked: set[str] = set()
+        # Oldest first.
+        self._ahead: list[Batch] = []
         # How long the last batch without a failure took.
         self._usual_time = 0.0
 
     @property
     def is_empty(self) -> bool:
-        return not self._by_stream
+        return not (self._by_stream or self._ahead)
 
     @property
     def has_ready(self) -> bool:
@@ -90,7 +110,50 @@ class AppendQueue:
         if append.stream in self._by_stream:
             self._by_stream[append.stream].append(append)
         else:
-            self._ready.append(self._by_stream.setdefault(append.stream, deque([append])))
+            self._by_stream[append.stream] = deque([append])
+            self._free(append.stream)
+
+    def let_go_ahead(self, batch: Batch, cluster_format: int) -> bool:
+        """Frees the streams of an unanswered batch, if it is small and has been under way for a while. Returns whether it has done so."""
+        count = len(batch.appends)
+        is_due = time.monotonic() - batch.made_at >= max(self._usual_time / _AHEAD_MAX, _HOLD_PER_APPEND * count)
+        if not is_due or cluster_format < _FORMAT_OF_FOLLOWING:
+            return False
+        is_suited = count <= _AHEAD_APPENDS_MAX and all(it.request.HasField("answered") for it in batch.appends)
+        has_room = len(self._ahead) < _AHEAD_MAX and not any(it.has_failed for it in self._ahead)
+        if not (is_suited and has_room):
+            return False
+        self._ahead.append(batch)
+        for stream in {it.stream for it in batch.appends}:
+            self._free(stream)
+        return True
+
+    def link(self, batch: Batch) -> None:
+        """Makes the appends of a stream that has unanswered ones in earlier batches each name their predecessor.
+
+        That includes predecessors in this batch: the earlier batch may be stored between two of its appends. Call it before each attempt.
+        """
+        if not (self._ahead or batch.has_failed):
+            return
+        unanswered: dict[str, list[int]] = {}
+        for earlier in itertools.takewhile(lambda it: it is not batch, self._ahead):
+            for append in earlier.appends:
+                unanswered.setdefault(append.stream, []).append(int(append.request.request_id))
+        for append in batch.appends:
+            if not isinstance(request := append.request, AppendRequest):
+                continue
+            request.ClearField("follows")
+            if numbers := unanswered.get(append.stream):
+                request.answered = numbers[0] - 1
+                request.follows = numbers[-1]
+                numbers.append(int(request.request_id))
+
+    def _must_wait(self, append: Append) -> bool:
+        """Only a single append that this queue numbers can follow an unanswered one."""
+        if not self._ahead:
+            return False
+        can_follow = isinstance(append.request, AppendRequest) and not (append.request.producer or append.request.request_id)
+        return not can_follow and any(it.stream == append.stream for batch in self._ahead for it in batch.appends)
 
     def next_batch(self, cluster_format: int) -> Batch:
         """Takes appends of the ready streams, and numbers them."""
@@ -122,7 +185,7 @@ class AppendQueue:
                     waiting[0].request = _as_single(waiting[0].request)
                 request = waiting[0].request
                 own_size = request.ByteSize() + (_BATCH_BYTES if isinstance(request, AppendAllRequest) else 0)
-                if taken and size + own_size > _BATCH_BYTES:
+                if taken and (size + own_size > _BATCH_BYTES or self._must_wait(waiting[0])):
                     break
                 size += own_size
                 taken.append(waiting.popleft())
@@ -153,13 +216,17 @@ class AppendQueue:
             if append.may_have_happened and append.request.producer == self._producer:
                 self._producer = secrets.token_urlsafe(12)
             answers.append((append, Failure(outcome.error, append.may_have_happened)))
-        for stream, error in stuck.items():
-            answers += self._time_out(stream, error)
-        for stream in {it.stream for it in batch.appends} - {it.stream for it in kept}:
+        held_up = self._parked if batch in self._ahead else {it.stream for it in batch.appends}
+        for stream in held_up & stuck.keys():
+            answers += self._time_out(stream, stuck[stream])
+        batch.appends = kept
+        batch.has_failed = bool(kept)
+        if batch in self._ahead and not kept:
+            self._ahead.remove(batch)
+        for stream in held_up - {it.stream for it in kept}:
             self._free(stream)
         if not (kept or stuck):
             self._usual_time = took
-        batch.appends = kept
         batch.attempt_time = max(batch.attempt_time, 2 * took)
         return answers
 
@@ -174,10 +241,14 @@ class AppendQueue:
         return late
 
     def _free(self, stream: str) -> None:
-        if waiting := self._by_stream[stream]:
-            self._ready.append(waiting)
-        else:
+        self._parked.discard(stream)
+        waiting = self._by_stream[stream]
+        if not waiting:
             del self._by_stream[stream]
+        elif self._must_wait(waiting[0]):
+            self._parked.add(stream)
+        else:
+            self._ready.append(waiting)
 
 
 def _as_single(request: Request) -> Request:

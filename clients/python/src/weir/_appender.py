@@ -16,7 +16,7 @@ from ._errors import Conflict, Error, Failure, UnknownOutcome
 from ._nodes import Nodes, Steps, pauses
 from .v1.streams_pb2 import AppendRequest
 
-# The most batches under way. All but one are sent again, or are those of `append_all`.
+# The most batches under way. All but one are ahead, are sent again, or are those of `append_all`.
 _BATCHES_MAX = 32
 
 _FutureAnswers = list[tuple[asyncio.Future[Outcome], Outcome]]
@@ -37,7 +37,7 @@ class Appender:
         self._changed = threading.Condition()
         self._queue = AppendQueue(self._nodes.timeout)
         self._batches: set[Batch] = set()
-        # While it is in its first attempt, the appends for the next batch gather.
+        # While it is in its first attempt and not ahead, the appends for the next batch gather.
         self._newest: Batch | None = None
         self._due_on: asyncio.AbstractEventLoop | None = None
 
@@ -70,6 +70,8 @@ class Appender:
         raise error
 
     def _take_batch(self) -> Batch | None:
+        if self._newest and self._queue.let_go_ahead(self._newest, self._nodes.format):
+            self._newest = None
         if self._newest or len(self._batches) == _BATCHES_MAX or not self._queue.has_ready:
             return None
         batch = self._queue.next_batch(self._nodes.format)
@@ -89,6 +91,8 @@ class Appender:
         try:
             for pause in itertools.chain([0], pauses()):
                 began = time.monotonic()
+                with self._changed:
+                    self._queue.link(batch)
                 outcomes = yield from attempt(self._nodes, batch)
                 self._settle(batch, outcomes, time.monotonic() - began)
                 if not batch.appends:

@@ -1,8 +1,9 @@
 //! The appends that wait, by stream, and the batches that are made of them. It does no I/O.
 //!
-//! *Invariant:* at most one batch has appends of a stream. So a batch that is sent again keeps its place.
+//! A batch holds its streams until it is answered, so it keeps its place if it is sent again. A batch that is *ahead*
+//! has freed them early. Later appends then name its numbers, and the stream keeps the order.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
@@ -27,11 +28,22 @@ const ATTEMPT_MIN: Duration = Duration::from_secs(1);
 /// remembers them. With a longer timeout it uses ordinary request ids.
 const NUMBERED_TIMEOUT_MAX: Duration = Duration::from_secs(300);
 
+/// The most batches that are ahead. A batch holds its streams for at least this part of the usual time.
+const AHEAD_MAX: usize = 16;
+
+/// The most appends in a batch that goes ahead. Larger batches gain little from it.
+const AHEAD_APPENDS_MAX: usize = 64;
+
+/// How long a batch holds its streams for each of its appends at least, so that batches stay large under load.
+const HOLD_PER_APPEND: Duration = Duration::from_millis(2);
+
 pub(super) type Outcome = Result<EntryId, Error>;
 
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub(super) request: v1::AppendRequest,
+    /// Its request id; 0 until it is in a batch.
+    number: u64,
     bytes: usize,
     answer: oneshot::Sender<Outcome>,
     called_at: Instant,
@@ -45,6 +57,7 @@ impl Waiting {
         let bytes = append.bytes() + FIELD_BYTES * append.fields.len();
         Self {
             request: append.into(),
+            number: 0,
             bytes,
             answer,
             called_at: Instant::now(),
@@ -59,6 +72,8 @@ impl Waiting {
 }
 
 pub(super) struct Batch {
+    /// Later batches have greater numbers.
+    number: u64,
     pub(super) appends: Vec<Waiting>,
     pub(super) failures_count: u32,
     /// The timeout of the next attempt.
@@ -80,18 +95,49 @@ impl Batch {
         deadline.map_or(self.limit, |it| self.limit.min((it - Instant::now()).max(ATTEMPT_MIN / 4)))
     }
 
+    fn outline(&self) -> Outline {
+        let numbered = |it: &Waiting| (it.request.stream.clone(), it.number);
+        Outline {
+            appends: self.appends.iter().map(numbered).collect(),
+            has_failed: self.failures_count > 0,
+        }
+    }
+
     fn streams(&self) -> HashSet<Bytes> {
         self.appends.iter().map(|it| it.request.stream.clone()).collect()
     }
+}
+
+/// What the queue knows of a batch that is under way.
+struct Outline {
+    /// The stream and the number of each unanswered append.
+    appends: Vec<(Bytes, u64)>,
+    has_failed: bool,
+}
+
+/// The numbers of the unanswered appends of one stream.
+struct Unanswered {
+    first: u64,
+    last: u64,
+}
+
+/// The batch behind which the appends for the next one gather.
+struct Newest {
+    number: u64,
+    /// When the batch goes ahead, and its outline; `None` if it holds its streams until it is answered.
+    ahead: Option<(Instant, Outline)>,
 }
 
 pub(super) struct Queue {
     timeout: Duration,
     producer: String,
     last_number: u64,
-    /// The streams with appends that wait or are in a batch.
+    /// `None` once the last batch has had its first attempt, or is ahead.
+    newest: Option<Newest>,
+    ahead: BTreeMap<u64, Outline>,
+    /// The streams that a batch holds, or whose appends wait.
     by_stream: HashMap<Bytes, VecDeque<Waiting>>,
-    /// The streams of `by_stream` that have no append in a batch.
+    /// The streams of `by_stream` that no batch holds.
     ready: VecDeque<Bytes>,
     /// How long the last batch without a failure took.
     usual_time: Duration,
@@ -103,6 +149,8 @@ impl Queue {
             timeout,
             producer: random::name(),
             last_number: 0,
+            newest: None,
+            ahead: BTreeMap::new(),
             by_stream: HashMap::new(),
             ready: VecDeque::new(),
             usual_time: Duration::ZERO,
@@ -119,7 +167,39 @@ impl Queue {
     }
 
     pub(super) fn has_ready(&self) -> bool {
-        !self.ready.is_empty()
+        self.newest.is_none() && !self.ready.is_empty()
+    }
+
+    /// Frees the streams of the newest batch, if it is small and has been under way for a while.
+    pub(super) fn let_go_ahead(&mut self) {
+        if self.ahead.len() == AHEAD_MAX || self.ahead.values().any(|it| it.has_failed) {
+            return;
+        }
+        let is_due =
+            |it: &mut Newest| it.ahead.as_ref().is_some_and(|(at, _)| *at <= Instant::now());
+        if let Some(Newest { number, ahead: Some((_, outline)) }) = self.newest.take_if(is_due) {
+            let streams: HashSet<_> = outline.appends.iter().map(|(stream, _)| stream).collect();
+            streams.into_iter().for_each(|stream| self.release(stream));
+            self.ahead.insert(number, outline);
+        }
+    }
+
+    /// Makes the appends of a stream that has unanswered ones in earlier batches each name their predecessor. That
+    /// includes predecessors in this batch: the earlier batch may be stored between two of its appends.
+    fn link(&self, mut batch: Batch) -> Batch {
+        let mut unanswered: HashMap<&Bytes, Unanswered> = HashMap::new();
+        for (stream, number) in self.ahead.range(..batch.number).flat_map(|(_, it)| &it.appends) {
+            unanswered.entry(stream).or_insert(Unanswered { first: *number, last: 0 }).last =
+                *number;
+        }
+        for append in &mut batch.appends {
+            append.request.follows = None;
+            if let Some(earlier) = unanswered.get_mut(&append.request.stream) {
+                append.request.answered = Some(earlier.first - 1);
+                append.request.follows = Some(std::mem::replace(&mut earlier.last, append.number));
+            }
+        }
+        batch
     }
 
     /// Builds a batch from the appends of the ready streams, and gives each append the next request id. A large
@@ -136,6 +216,7 @@ impl Queue {
                     || (appends.len() < BATCH_APPENDS && bytes + it.bytes <= BATCH_BYTES)
             }) {
                 self.last_number += 1;
+                append.number = self.last_number;
                 append.request.producer.clone_from(&self.producer);
                 append.request.request_id = self.last_number.to_string();
                 append.request.answered = answered;
@@ -155,13 +236,21 @@ impl Queue {
         }
         let limit = ATTEMPT_MIN.max(3 * self.usual_time) + Duration::from_micros(bytes as u64);
         let stale_at_wall_time = wall_time() + self.timeout.max(NUMBERED_TIMEOUT_MAX);
-        Batch {
+        let count = appends.len();
+        let number = self.last_number;
+        let batch = Batch {
+            number,
             appends,
             stale_at_wall_time,
             failures_count: 0,
             limit: limit.min(self.timeout / 2),
             sent_at: now,
-        }
+        };
+        let held_for = (self.usual_time / AHEAD_MAX as u32).max(HOLD_PER_APPEND * count as u32);
+        let can_go_ahead = answered.is_some() && count <= AHEAD_APPENDS_MAX;
+        self.newest =
+            Some(Newest { number, ahead: can_go_ahead.then(|| (now + held_for, batch.outline())) });
+        self.link(batch)
     }
 
     /// Takes the results of an attempt. Returns the appends that must be sent again.
@@ -171,6 +260,8 @@ impl Queue {
         results: Vec<Outcome>,
     ) -> Option<Batch> {
         let streams = batch.streams();
+        self.newest.take_if(|it| it.number == batch.number);
+        let holds_streams = self.ahead.remove(&batch.number).is_none();
         let took = batch.sent_at.elapsed();
         if results.iter().all(Result::is_ok) {
             self.usual_time = took;
@@ -185,7 +276,7 @@ impl Queue {
                     batch.appends.push(append);
                     continue;
                 }
-                if stuck.insert(append.request.stream.clone()) {
+                if holds_streams && stuck.insert(append.request.stream.clone()) {
                     self.time_out(&append.request.stream, error);
                 }
             }
@@ -197,10 +288,14 @@ impl Queue {
                 _ => error,
             })));
         }
-        streams.difference(&batch.streams()).for_each(|stream| self.release(stream));
         batch.failures_count += 1;
+        if holds_streams {
+            streams.difference(&batch.streams()).for_each(|stream| self.release(stream));
+        } else if !batch.appends.is_empty() {
+            self.ahead.insert(batch.number, batch.outline());
+        }
         batch.limit = batch.limit.max(2 * took);
-        (!batch.appends.is_empty()).then_some(batch)
+        (!batch.appends.is_empty()).then(|| self.link(batch))
     }
 
     /// Handles a stream that has made no progress. The timeout of each queued append now counts from when it
@@ -234,6 +329,36 @@ fn wall_time() -> SystemTime {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Queues appends, lets the last batch go ahead if it can, and returns the next one.
+    async fn batch_of(queue: &mut Queue, streams: &[&'static str]) -> Batch {
+        for stream in streams {
+            queue.push(Waiting::new(Append::to(*stream), oneshot::channel().0));
+        }
+        tokio::time::advance(Duration::from_millis(100)).await;
+        queue.let_go_ahead();
+        assert!(queue.has_ready());
+        queue.next_batch()
+    }
+
+    /// The `answered` and the `follows` of each append.
+    fn links(batch: &Batch) -> Vec<(u64, Option<u64>)> {
+        let link = |it: &Waiting| (it.request.answered.unwrap(), it.request.follows);
+        batch.appends.iter().map(link).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn appends_behind_unanswered_ones_name_their_predecessors_until_those_are_answered() {
+        let busy = || Err(Error::Unavailable(Detail::new("busy")));
+        let mut queue = Queue::new(NUMBERED_TIMEOUT_MAX);
+        let first = batch_of(&mut queue, &["s", "s"]).await;
+        let second = batch_of(&mut queue, &["t", "s", "s"]).await;
+        assert_eq!(links(&second), [(2, None), (0, Some(2)), (0, Some(4))]);
+
+        assert!(queue.take_results(first, vec![Ok(EntryId::MIN); 2]).is_none());
+        let again = queue.take_results(second, vec![Ok(EntryId::MIN), busy(), busy()]).unwrap();
+        assert_eq!(links(&again), [(0, None), (0, None)]);
+    }
 
     #[test]
     fn a_batch_is_not_sent_again_after_the_machine_has_slept() {

@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use base::{Entropy, SeededEntropy};
 use tests::cluster::{Cluster, Options, weir};
-use tests::machine::proxy::{Accidents, Proxy};
+use tests::machine::proxy::{Accidents, Proxy, Rule};
 use tests::patience::HANG_LIMIT;
 use tests::program::Program;
 use tests::wait;
@@ -29,7 +30,8 @@ struct Step {
     then: &'static str,
 }
 
-/// Bursts of any size. The producer waits for the last append of each.
+/// Bursts of any size. Each begins as a trickle, whose small batches are under way together. The producer waits for the
+/// last append of each.
 fn draw_plan(entropy: &dyn Entropy, count_min: usize) -> Vec<Step> {
     let mut plan = Vec::new();
     while plan.len() < count_min {
@@ -43,6 +45,7 @@ fn draw_plan(entropy: &dyn Entropy, count_min: usize) -> Vec<Step> {
             let then = match (left, entropy.below(50)) {
                 (0, _) => "wait",
                 (_, 0) => "cancel",
+                (_, 25..) if burst - left < 60 => "pause",
                 _ => "next",
             };
             plan.push(Step {
@@ -65,11 +68,14 @@ fn library(name: &str) -> Command {
     command
 }
 
-fn command_line(options: &str) -> Command {
+/// Appends the entries in the file with the stream's name.
+fn command_line(stream: &str, options: &str) -> Command {
     let mut command = Command::new("sh");
     command
         .arg("-c")
-        .arg(format!("exec \"$0\" append --json --timeout 120 {options} <entries"))
+        .arg(format!(
+            "exec \"$0\" append --json --timeout 120 -s {stream} {options} <{stream}.json"
+        ))
         .arg(weir().unwrap());
     command
 }
@@ -77,11 +83,14 @@ fn command_line(options: &str) -> Command {
 fn write_inputs(dir: &Path, plan: &[Step]) {
     let steps = plan.iter().map(|it| format!("{} {} {}\n", it.stream, it.bytes, it.then));
     fs::write(dir.join("plan"), String::from_iter(steps)).unwrap();
-    let entries = plan.iter().enumerate().map(|(n, it)| {
-        let fields = serde_json::json!({"n": n, "padding": "x".repeat(it.bytes as usize)});
-        format!("{{\"id\": \"1-{n}\", \"fields\": {fields}}}\n")
-    });
-    fs::write(dir.join("entries"), String::from_iter(entries)).unwrap();
+    // After a lost answer, `--keep-ids` reads its entries back. The largest would hardly ever pass a proxy uncut.
+    for (file, bytes_max) in [("new-ids.json", u64::MAX), ("kept-ids.json", 5000)] {
+        let entries = plan.iter().enumerate().map(|(n, it)| {
+            let fields = serde_json::json!({"n": n, "padding": "x".repeat(it.bytes.min(bytes_max) as usize)});
+            format!("{{\"id\": \"1-{n}\", \"fields\": {fields}}}\n")
+        });
+        fs::write(dir.join(file), String::from_iter(entries)).unwrap();
+    }
 }
 
 /// The number and the id of each entry. Fails unless the numbers rise.
@@ -113,6 +122,7 @@ fn appends_are_stored_once_and_in_order_through_broken_connections_and_killed_no
         cluster.nodes.iter().map(|it| Proxy::start("127.0.0.1", it.grpc()).unwrap()).collect();
     for proxy in &proxies {
         let entropy = SeededEntropy::new(entropy.next_u64());
+        proxy.set(Rule { latency: Duration::from_millis(10), ..Rule::default() });
         proxy.set_accidents(Accidents { entropy, to_node_bytes: 600_000, from_node_bytes: 20_000 });
     }
     let addresses = Vec::from_iter(proxies.iter().map(Proxy::address)).join(",");
@@ -122,8 +132,8 @@ fn appends_are_stored_once_and_in_order_through_broken_connections_and_killed_no
     };
     let mut libraries = LIBRARIES.map(|name| start(name, library(name)));
     let mut commands = [
-        start("new-ids", command_line("-s new-ids")),
-        start("kept-ids", command_line("-s kept-ids --keep-ids")),
+        start("new-ids", command_line("new-ids", "")),
+        start("kept-ids", command_line("kept-ids", "--keep-ids")),
     ];
 
     for kill in 0..kills_count {
