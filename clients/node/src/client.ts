@@ -2,22 +2,28 @@
 
 import { randomName } from "./append-queue";
 import { Appender } from "./appender";
-import { type Entry, type Fields, fieldMessages, idMessage, refuseUnknown, whole } from "./entry";
+import { type Entry, type Fields, fieldMessages, idMessage, idOf, refuseUnknown, whole } from "./entry";
 import { loginOfEnvironment, passwordOfEnvironment } from "./environment";
-import { UnknownOutcome } from "./errors";
+import { Conflict, UnknownOutcome, WeirError } from "./errors";
+import type { AppendMultiResponse__Output } from "./generated/weir/v1/AppendMultiResponse";
+import type { DeleteStreamResponse__Output } from "./generated/weir/v1/DeleteStreamResponse";
 import type { ScheduleRequest } from "./generated/weir/v1/ScheduleRequest";
 import type { UnscheduleResponse__Output } from "./generated/weir/v1/UnscheduleResponse";
 import { Group } from "./group";
 import { type Attempt, Nodes, type Settings } from "./nodes";
 import type { Schema } from "./payload";
-import { follow, type RangeOptions, type ReadOptions, read } from "./reading";
+import { type FollowOptions, follow, type RangeOptions, read } from "./reading";
 import { Stream } from "./stream";
+import { expireStream, issueToken, listStreams, type StreamStatus, type TokenOptions } from "./stream-calls";
 import { type Tracing, tracingOf } from "./tracing";
 
 const DEV_NODES = "127.0.0.1:6381,127.0.0.1:6391,127.0.0.1:6401";
 
 /** How long after the client's timeout an attempt may still take effect. */
 const LATE_WRITE_MS = 60_000;
+
+/** The producer of all random request ids. A stream bounds the ids of each producer, so these never crowd out others. */
+const SHARED_PRODUCER = "weir-client";
 
 export interface ClientOptions extends Settings {
   /**
@@ -35,6 +41,14 @@ export interface AppendOptions {
   /** Whose `requestId` it is; `app` by default. */
   producer?: string;
   /** The append throws `Conflict` unless this is the stream's last id. A new stream has "0". */
+  lastId?: string;
+}
+
+/** The entries for one stream of an `appendMulti`. */
+export interface StreamAppend {
+  stream: string;
+  entries: readonly (Fields | object)[];
+  /** Nothing is appended to any stream unless this is the last id of this one. A new stream has "0". */
   lastId?: string;
 }
 
@@ -88,14 +102,24 @@ export class Client {
 
   /** As `append`, for up to 1,000 entries: all or none. */
   async appendAll(stream: string, entries: readonly (Fields | object)[], options: AppendOptions = {}): Promise<string[]> {
-    const { lastId, ...others } = options;
-    const id = ownId(others);
-    // An undefined `lastId` is refused, since the caller may mean a new stream by it.
-    const condition = "lastId" in options ? { lastId: idMessage(String(lastId)) } : {};
-    if (!Array.isArray(entries)) throw new TypeError("appendAll takes an array of entries");
+    const { lastId: _lastId, ...others } = options;
+    const request = { ...ownId(others), ...conditionOf(options), stream, entries: entryMessages(entries) };
     if (entries.length === 0) return [];
-    const request = { stream, entries: entries.map((fields) => ({ fields: fieldMessages(fields) })), ...id, ...condition };
     return await this.#tracing.sending(stream, request.entries, () => this.#appender.append(stream, request));
+  }
+
+  /**
+   * Appends to up to 16 streams, all or none, and returns the ids for each. It waits for no earlier append. The streams must share a
+   * slot, as `{bank}:ada` and `{bank}:feed` do. A `Conflict` names its `stream`.
+   */
+  async appendMulti(appends: readonly StreamAppend[], options: Omit<AppendOptions, "lastId"> = {}): Promise<string[][]> {
+    const names = { producer: SHARED_PRODUCER, requestId: randomName(), ...ownId(options) };
+    const request = { appends: appends.map(streamAppendMessage), ...names };
+    const attempt: Attempt<AppendMultiResponse__Output> = (node, ...rest) => node.streams.appendMulti(request, ...rest);
+    const streams = appends.map((it) => it.stream).join(",");
+    const sent = this.#tracing.sending(streams, request.appends.flatMap((it) => it.entries), () => this.call(attempt, { repeatable: true }));
+    const { ids } = await sent.catch(throwAsConflict).catch(addIfUnknown(names));
+    return request.appends.map((it) => ids.splice(0, it.entries.length).map(idOf));
   }
 
   /** Appends an entry later, and returns its name. The metadata of an `UnknownOutcome` has that, too. */
@@ -131,9 +155,30 @@ export class Client {
     return newest;
   }
 
-  /** As `read`, but without end. By default, the entries that are appended once the loop has begun. */
-  follow(stream: string, options: ReadOptions = {}): AsyncGenerator<Entry> {
+  /** As `read`, but it waits for further entries. By default, it begins with those appended once the loop has begun. */
+  follow(stream: string, options: FollowOptions = {}): AsyncGenerator<Entry> {
     return follow(this.#nodes, stream, options);
+  }
+
+  /** The streams whose names begin with `prefix`, by name. */
+  streams(prefix = ""): AsyncGenerator<StreamStatus> {
+    return listStreams(this.#nodes, prefix);
+  }
+
+  /** Has a stream deleted after this time, whatever is appended meanwhile. The stream must exist. */
+  expire(stream: string, ttlMs: number): Promise<void> {
+    return expireStream(this.#nodes, stream, ttlMs);
+  }
+
+  /** Deletes a stream with its groups. Returns whether it existed. */
+  async delete(stream: string): Promise<boolean> {
+    const attempt: Attempt<DeleteStreamResponse__Output> = (node, ...rest) => node.streams.deleteStream({ stream }, ...rest);
+    return (await this.call(attempt)).existed;
+  }
+
+  /** A token that lets a browser read or append over HTTP for a while. */
+  issueToken(options: TokenOptions): Promise<string> {
+    return issueToken(this.#nodes, options);
   }
 
   /** A consumer group, which need not exist yet. */
@@ -153,6 +198,28 @@ export class Client {
   call<T>(attempt: Attempt<T>, { repeatable = false } = {}): Promise<T> {
     return this.#nodes.call(attempt, repeatable);
   }
+}
+
+function entryMessages(entries: readonly (Fields | object)[]): { fields: ReturnType<typeof fieldMessages> }[] {
+  if (!Array.isArray(entries)) throw new TypeError("appendAll and appendMulti take an array of entries");
+  return entries.map((fields) => ({ fields: fieldMessages(fields) }));
+}
+
+/** An undefined `lastId` is refused, since the caller may mean a new stream by it. */
+function conditionOf(options: { lastId?: string }): { lastId?: ReturnType<typeof idMessage> } {
+  return "lastId" in options ? { lastId: idMessage(String(options.lastId)) } : {};
+}
+
+function streamAppendMessage(append: StreamAppend) {
+  const { stream, entries, lastId: _lastId, ...rest } = append;
+  refuseUnknown(rest);
+  return { stream, entries: entryMessages(entries), ...conditionOf(append) };
+}
+
+/** A node looks for the request id before it checks the conditions, so no earlier attempt has appended. */
+function throwAsConflict(error: unknown): never {
+  if (!(error instanceof WeirError) || error.reason !== "LAST_ID_DIFFERS") throw error;
+  throw new Conflict(`nothing was appended: ${error.metadata.stream} has the last id ${error.metadata.last_id}`, error);
 }
 
 function dueOf({ delayMs, at, everyMs, cron, zone, noOverlap, ...rest }: When): ScheduleRequest {

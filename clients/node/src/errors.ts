@@ -39,6 +39,17 @@ export class UnknownOutcome extends WeirError {}
 export class Conflict extends WeirError {
   /** The id that the stream had instead. */
   readonly lastId = String(this.metadata.last_id);
+  /** After `appendMulti`: the first stream whose condition has failed. */
+  readonly stream: string | undefined = this.metadata.stream;
+}
+
+/** A followed stream was deleted, has expired, or was restored to a state before the reader's position. */
+export class PositionLost extends WeirError {
+  /** `lastId` is the stream's last id now; "0-0" if it is gone. */
+  constructor(stream: string, position: string, readonly lastId: string) {
+    const cause = lastId === "0-0" ? "was deleted or has expired" : `now ends at ${lastId}, as after a restore`;
+    super(`${stream} ${cause}, but its follower is at ${position}`, { code: status.OUT_OF_RANGE, reason: "POSITION_LOST" });
+  }
 }
 
 /** Trims or retention have removed entries that a read had yet to return. */

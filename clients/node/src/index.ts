@@ -1,14 +1,15 @@
 // Client and worker for Weir.
 
 export type { BatchHandler, BatchOptions } from "./batches";
-export { type AppendOptions, Client, type ClientOptions, type When } from "./client";
+export { type AppendOptions, Client, type ClientOptions, type StreamAppend, type When } from "./client";
 export { Entry, type Fields } from "./entry";
-export { Conflict, InvalidPayload, Trimmed, Unavailable, UnknownOutcome, WeirError } from "./errors";
+export { Conflict, InvalidPayload, PositionLost, Trimmed, Unavailable, UnknownOutcome, WeirError } from "./errors";
 export type { DeclareOptions, Depth, Group, GroupOptions, PolicyOptions } from "./group";
 export { type Handler, Job, Reject, Retry, Snooze } from "./job";
 export type { Node, Tls } from "./node";
 export type { Schema } from "./payload";
 export { v1 } from "./protos";
-export type { RangeOptions, ReadOptions } from "./reading";
+export type { FollowOptions, RangeOptions, ReadOptions } from "./reading";
 export type { Stream, TypedEntry, TypedJob } from "./stream";
+export type { StreamStatus, TokenOptions } from "./stream-calls";
 export type { WorkOptions } from "./worker";

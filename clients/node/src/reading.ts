@@ -3,7 +3,7 @@
 import { types } from "node:util";
 import { status } from "@grpc/grpc-js";
 import { Entry, idBefore, idMessage, idOf, refuseUnknown, whole } from "./entry";
-import { Trimmed, WeirError } from "./errors";
+import { PositionLost, Trimmed, WeirError } from "./errors";
 import type { EntryId__Output } from "./generated/weir/v1/EntryId";
 import type { RangeResponse__Output } from "./generated/weir/v1/RangeResponse";
 import { MESSAGE_BYTES_MAX, type Node } from "./node";
@@ -16,6 +16,8 @@ export interface ReadOptions {
   since?: Date;
   /** Only the entries that contain this text, or that have the field `NAME=VALUE`. */
   where?: string;
+  /** Only the entries with exactly the field `NAME=VALUE`, or with any field `NAME`. */
+  having?: string;
   /** Throws `Trimmed` if entries after the reader's position were trimmed. By default the process emits a warning. */
   throwIfTrimmed?: boolean;
   /** Ends the loop. */
@@ -27,15 +29,34 @@ export interface RangeOptions extends ReadOptions {
   /** The newest entry first. */
   reverse?: boolean;
   limit?: number;
+  /** Leaves out the entries that are appended once the loop has begun. */
+  endAtLast?: boolean;
 }
 
-export async function* read(nodes: Nodes, stream: string, { before, reverse, limit, ...options }: RangeOptions): AsyncGenerator<Entry> {
+export interface FollowOptions extends ReadOptions {
+  /** Ends the loop after the first entry with the field `NAME`, or with exactly `NAME=VALUE`. */
+  until?: string;
+  /**
+   * Throws `PositionLost` if the stream is deleted, expires or is restored to an earlier state. So does `until`. By default the process
+   * emits a warning.
+   */
+  throwIfLost?: boolean;
+  /** Called once the loop has had all entries from before its start. */
+  onCaughtUp?: () => unknown;
+  /** Called with each id up to which the loop has had all matches. */
+  onProgress?: (id: string) => unknown;
+}
+
+export async function* read(nodes: Nodes, stream: string, all: RangeOptions): AsyncGenerator<Entry> {
+  const { before, reverse, limit, endAtLast, ...options } = all;
   const end = before === undefined ? null : idBefore(idMessage(before));
-  const request = { ...requestOf(options), streamText: stream, end, reverse, limit: whole("limit", limit), allowEmptyPages: true };
+  const request = { ...requestOf(options), streamText: stream, end, reverse, limit: whole("limit", limit), endAtLast, allowEmptyPages: true };
   const isDone = () => limit !== undefined && request.limit === 0;
   const start = (node: Node) => node.streams.range(request, nodes.metadata);
   for await (const response of responses(nodes, { kind: "range", start, isDone, signal: options.signal })) {
+    if (request.having || endAtLast) checkKnowsOptions(response);
     yield* entriesOf(stream, response, options);
+    if (response.end && !reverse) request.end = response.end;
     const last = response.examined?.lastId ?? response.entries.at(-1)?.id;
     if (last && reverse) request.end = idBefore(last);
     else if (last) request.after = last;
@@ -43,21 +64,46 @@ export async function* read(nodes: Nodes, stream: string, { before, reverse, lim
   }
 }
 
-export async function* follow(nodes: Nodes, stream: string, options: ReadOptions): AsyncGenerator<Entry> {
-  const request = { ...requestOf(options), stream };
+export async function* follow(nodes: Nodes, stream: string, all: FollowOptions): AsyncGenerator<Entry> {
+  const { until = "", throwIfLost, onCaughtUp, onProgress, ...options } = all;
+  const request = { ...requestOf(options), stream, until: text("until", until), reportCaughtUp: onCaughtUp !== undefined };
   const start = (node: Node) => node.streams.tail(request, nodes.metadata);
-  for await (const response of responses(nodes, { kind: "follower", start, isDone: () => false, signal: options.signal })) {
+  let hasEnded = false;
+  for await (const response of responses(nodes, { kind: "follower", start, isDone: () => hasEnded, signal: options.signal })) {
+    if (request.having || until || request.reportCaughtUp) checkKnowsOptions(response);
+    if (response.positionLost) {
+      const lost = new PositionLost(stream, idOf(request.after), idOf(response.positionLost.lastId));
+      // A reader that waits for an end would wait for ever.
+      if (throwIfLost || until) throw lost;
+      process.emitWarning(lost.message, "PositionLost");
+    }
     yield* entriesOf(stream, response, options);
+    if (onProgress && idOf(response.after) !== idOf(request.after)) await onProgress(idOf(response.after));
     request.after = response.after;
+    hasEnded = response.ended;
+    if (response.caughtUp) {
+      request.reportCaughtUp = false;
+      await onCaughtUp?.();
+    }
   }
 }
 
 /** The fields that the requests of `Range` and `Tail` share. */
-function requestOf(options: ReadOptions): { after: EntryId__Output | null; filter: string; messageBytesMax: number } {
-  const { after, since, where = "", throwIfTrimmed: _throwIfTrimmed, signal: _signal, ...rest } = options;
+function requestOf(options: ReadOptions): { after: EntryId__Output | null; filter: string; having: string; messageBytesMax: number } {
+  const { after, since, where = "", having = "", throwIfTrimmed: _throwIfTrimmed, signal: _signal, ...rest } = options;
   refuseUnknown(rest);
-  if (typeof where !== "string") throw new TypeError('where must be text, such as "order=4711"');
-  return { after: startOf(after, since), filter: where, messageBytesMax: MESSAGE_BYTES_MAX };
+  return { after: startOf(after, since), filter: text("where", where), having: text("having", having), messageBytesMax: MESSAGE_BYTES_MAX };
+}
+
+function text(option: string, value: string): string {
+  if (typeof value !== "string") throw new TypeError(`${option} must be text, such as "order=4711"`);
+  return value;
+}
+
+/** An older node ignores the options that it doesn't know. */
+function checkKnowsOptions(response: { knowsOptions: boolean }): void {
+  if (response.knowsOptions) return;
+  throw new WeirError("an option of this read needs nodes of version 0.7.0", { code: status.UNIMPLEMENTED, reason: "UNKNOWN_OPTION" });
 }
 
 function startOf(after?: string, since?: Date): EntryId__Output | null {
@@ -67,7 +113,7 @@ function startOf(after?: string, since?: Date): EntryId__Output | null {
   return idBefore(idMessage(String(whole("since", since.getTime()))));
 }
 
-function entriesOf(stream: string, response: RangeResponse__Output, options: ReadOptions): Entry[] {
+function entriesOf(stream: string, response: Omit<RangeResponse__Output, "end">, options: ReadOptions): Entry[] {
   if (options.where && !response.examined) {
     throw new WeirError("the node is too old for `where`", { code: status.UNIMPLEMENTED, reason: "NO_FILTERS" });
   }

@@ -1,11 +1,11 @@
 // `Stream`: a stream whose entries have a type.
 
-import type { AppendOptions, Client, When } from "./client";
+import type { AppendOptions, Client, StreamAppend, When } from "./client";
 import type { Entry } from "./entry";
 import { Group, INTERNALS } from "./group";
 import type { Job } from "./job";
 import { decode, encode, type Schema } from "./payload";
-import type { RangeOptions, ReadOptions } from "./reading";
+import type { FollowOptions, RangeOptions } from "./reading";
 
 export type TypedEntry<T> = Entry & { readonly data: T };
 export type TypedJob<T> = Job & { readonly data: T };
@@ -27,6 +27,11 @@ export class Stream<Input, Output = Input> {
     return await this.client.appendAll(this.name, entries.map((data) => encode(this.schema, data)), options);
   }
 
+  /** This stream's part of an `appendMulti`. */
+  toAppend(entries: readonly Input[], options?: { lastId?: string }): StreamAppend {
+    return { ...options, stream: this.name, entries: entries.map((data) => encode(this.schema, data)) };
+  }
+
   async schedule(data: Input, when: When): Promise<string> {
     return await this.client.schedule(this.name, encode(this.schema, data), when);
   }
@@ -44,7 +49,7 @@ export class Stream<Input, Output = Input> {
     return entry && this.#typed(entry);
   }
 
-  async *follow(options?: ReadOptions): AsyncGenerator<TypedEntry<Output>> {
+  async *follow(options?: FollowOptions): AsyncGenerator<TypedEntry<Output>> {
     for await (const entry of this.client.follow(this.name, options)) yield this.#typed(entry);
   }
 

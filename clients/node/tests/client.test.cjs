@@ -52,6 +52,39 @@ async function fakeNode(t, onRequest) {
   return client;
 }
 
+/** @type {<T>(items: AsyncIterable<T>) => Promise<T[]>} */
+async function all(items) {
+  const list = [];
+  for await (const item of items) list.push(item);
+  return list;
+}
+
+test("an append goes to several streams or to none", async (t) => {
+  const { client } = await temporaryServer(t);
+  const appends = [{ stream: "{a}feed", entries: [{ n: 1 }, { n: 2 }] }, { stream: "a", entries: [{ n: 1 }], lastId: "0" }];
+  const ids = await client.appendMulti(appends, { requestId: 7 });
+  assert.deepEqual(await client.appendMulti(appends, { requestId: 7 }), ids);
+  await assert.rejects(client.appendMulti(appends), { name: "Conflict", stream: "a", lastId: ids[1][0] });
+  assert.deepEqual(await all(client.streams("{a}")), [{ name: "{a}feed", length: 2, lastId: ids[0][1] }]);
+  const [, claims] = (await client.issueToken({ prefix: "a:", read: true })).split(".");
+  assert.equal(JSON.parse(Buffer.from(claims, "base64url")).prefix, "a:");
+});
+
+test("a follower learns of its position, the present, the end and a loss", async (t) => {
+  const { client } = await temporaryServer(t);
+  const ids = await client.appendAll("s", [{ user: 7 }, { url: "/x?user=71" }]);
+  const said = [];
+  const options = { after: "0", having: "user=7", until: "done", onProgress: (id) => said.push(id) };
+  const onCaughtUp = async () => said.push(await client.append("s", { done: 1 }));
+  for await (const entry of client.follow("s", { ...options, onCaughtUp })) said.push(entry.get("user"));
+  assert.deepEqual(said, ["7", ids[1], said[2], said[2]]);
+  assert.deepEqual(await all(client.follow("s", { after: said[2], until: "done" })), []);
+  assert.equal((await all(client.read("s", { endAtLast: true }))).length, 3);
+
+  await assert.rejects(all(client.follow("s", { throwIfLost: true, onCaughtUp: () => client.expire("s", 1) })), { name: "PositionLost", lastId: "0-0" });
+  assert.equal(await client.delete("s"), false);
+});
+
 test("entries are appended once, scheduled and read", async (t) => {
   const { client } = await temporaryServer(t);
   const first = await client.append("s", { text: "Köln", bytes: Buffer.of(255) }, { requestId: "7" });

@@ -48,6 +48,34 @@ def test_entries_are_appended_once_scheduled_and_read(weir_client: weir.Client) 
     assert [entry.raw("bytes") for entry in weir_client.read("s", limit=1)] == [b"\xff"]
 
 
+def test_an_append_goes_to_several_streams_or_to_none(weir_client: weir.Client) -> None:
+    appends = [weir.StreamAppend("{a}feed", [{"n": 1}, {"n": 2}]), weir.StreamAppend("a", [{"n": 1}], last_id="0")]
+    feed_ids, [own_id] = weir_client.append_multi(appends, request_id="7")
+    assert weir_client.append_multi(appends, request_id="7") == [feed_ids, [own_id]]
+    with pytest.raises(weir.Conflict) as conflict:
+        weir_client.append_multi(appends)
+    assert (conflict.value.stream, conflict.value.last_id) == ("a", own_id)
+    assert list(weir_client.streams("{a}")) == [weir.StreamStatus("{a}feed", 2, feed_ids[1])]
+
+
+def test_a_follower_learns_of_its_position_the_present_the_end_and_a_loss(weir_client: weir.Client) -> None:
+    ids = weir_client.append_all("s", [{"user": 7}, {"url": "/x?user=71"}])
+    said: list[str] = []
+
+    def finish() -> None:
+        said.append(weir_client.append("s", {"done": 1}))
+
+    for entry in weir_client.follow("s", after="0", having="user=7", until="done", on_progress=said.append, on_caught_up=finish):
+        said.append(entry["user"])
+    assert said == ["7", ids[1], said[2], said[2]]
+    assert list(weir_client.follow("s", after=said[2], until="done")) == []
+    assert len([weir_client.append("s", {"n": 1}) for _ in weir_client.read("s", end_at_last=True)]) == 3
+
+    with pytest.raises(weir.PositionLost, match="has expired"):
+        list(weir_client.follow("s", raise_if_lost=True, on_caught_up=lambda: weir_client.expire("s", 0.001)))
+    assert not weir_client.delete("s")
+
+
 def test_slips_are_refused_with_their_cause(weir_client: weir.Client, weir_server: weir.testing.Server) -> None:
     group = weir_client.group("jobs", "g")
     with pytest.raises(weir.Error, match="not exist"):

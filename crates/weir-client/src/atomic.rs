@@ -1,13 +1,16 @@
-//! Appending several entries to one stream, all or none.
+//! Appending several entries to one stream or to several, all or none.
 
 use bytes::Bytes;
 use weir_proto::v1;
 
 use crate::call::method;
-use crate::cluster::FORMAT_QUEUES;
-use crate::entry::field_messages;
+use crate::cluster::{FORMAT_APPLICATIONS, FORMAT_QUEUES};
+use crate::entry::{Fields, field_messages};
 use crate::error::Effect;
-use crate::{Client, Conditions, EntryId, Error};
+use crate::{Client, Conditions, EntryId, Error, random};
+
+/// The producer of all random request ids. A stream bounds the ids of each producer, so these never crowd out others.
+const SHARED_PRODUCER: &str = "weir-client";
 
 /// Entries to append to one stream together, for [`Client::append_all`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +37,66 @@ impl AppendAll {
     }
 }
 
+/// Entries to append to several streams together, for [`Client::append_multi`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[must_use]
+pub struct AppendMulti {
+    /// Each with the last id that its stream must have.
+    appends: Vec<(AppendAll, Option<EntryId>)>,
+    /// Only its request id counts.
+    conditions: Conditions,
+}
+
+impl AppendMulti {
+    /// Adds the entries for one stream.
+    pub fn append(mut self, append: AppendAll) -> Self {
+        self.appends.push((append, None));
+        self
+    }
+
+    /// As [`AppendMulti::append`], but nothing is appended to any stream unless this one has `last_id`.
+    pub fn append_after(mut self, last_id: EntryId, append: AppendAll) -> Self {
+        self.appends.push((append, Some(last_id)));
+        self
+    }
+
+    /// Uses a request id of your own, as [`Conditions::once`] does, in place of a random one.
+    pub fn once(self, producer: impl Into<String>, request_id: impl Into<String>) -> Self {
+        Self { conditions: self.conditions.once(producer, request_id), ..self }
+    }
+}
+
 impl Client {
+    /// Appends to up to 16 streams, all or none, and once even if a node fails. Returns the ids for each stream. The
+    /// streams must share a slot, as `{bank}:ada` and `{bank}:feed` do.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Refused`] with the reason `LAST_ID_DIFFERS` has the `stream` and its `last_id` in its metadata.
+    /// [`Error::Unknown`]: either all entries were appended, or none.
+    pub async fn append_multi(&self, multi: AppendMulti) -> Result<Vec<Vec<EntryId>>, Error> {
+        self.require_format(FORMAT_APPLICATIONS).await?;
+        let AppendMulti { mut appends, conditions } = multi;
+        let (producer, request_id) = conditions
+            .into_request()?
+            .unwrap_or_else(|| (SHARED_PRODUCER.to_owned(), random::name()));
+        let streams = Vec::from_iter(appends.iter().map(|(it, _)| &it.stream[..])).join(&b',');
+        let counts = Vec::from_iter(appends.iter().map(|(it, _)| it.entries.len()));
+        let span = self
+            .tracing()
+            .sending(&streams, appends.iter_mut().flat_map(|(it, _)| &mut it.entries));
+        let appends = appends.into_iter().map(|(append, last_id)| v1::StreamAppend {
+            stream_bytes: append.stream,
+            entries: new_entries(append.entries),
+            last_id: last_id.map(Into::into),
+            ..Default::default()
+        });
+        let message = v1::AppendMultiRequest { appends: appends.collect(), producer, request_id };
+        let response = span.end(self.idempotent(message, method!(streams, append_multi)).await)?;
+        let mut ids = response.ids.into_iter().map(EntryId::from);
+        Ok(counts.into_iter().map(|count| ids.by_ref().take(count).collect()).collect())
+    }
+
     /// Appends all entries if the conditions hold, and otherwise none. Returns their ids, which are
     /// consecutive. With [`Conditions::once`], the client repeats the request when a node fails.
     ///
@@ -49,10 +111,9 @@ impl Client {
     ) -> Result<Vec<EntryId>, Error> {
         self.require_format(FORMAT_QUEUES).await?;
         let span = self.tracing().sending(&append.stream, &mut append.entries);
-        let entry = |fields| v1::NewEntry { fields: field_messages(fields), ..Default::default() };
         let message = v1::AppendAllRequest {
             stream_bytes: append.stream,
-            entries: append.entries.into_iter().map(entry).collect(),
+            entries: new_entries(append.entries),
             last_id: conditions.last_id.map(Into::into),
             ..Default::default()
         };
@@ -65,4 +126,9 @@ impl Client {
         };
         Ok(span.end(response)?.ids.into_iter().map(EntryId::from).collect())
     }
+}
+
+fn new_entries(entries: Vec<Fields>) -> Vec<v1::NewEntry> {
+    let entry = |fields| v1::NewEntry { fields: field_messages(fields), ..Default::default() };
+    entries.into_iter().map(entry).collect()
 }

@@ -32,6 +32,8 @@ pub(crate) const FORMAT_QUEUES: u32 = 11;
 pub(crate) const FORMAT_QUOTAS: u32 = 13;
 /// The first cluster format version in which a repeating entry can skip a run to avoid an overlap.
 pub(crate) const FORMAT_NO_OVERLAP: u32 = 14;
+/// The first cluster format version with appends to several streams, access tokens and `ExpireStream`.
+pub(crate) const FORMAT_APPLICATIONS: u32 = 16;
 
 /// A request to replace a lost node by a new one.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -19,18 +19,49 @@ pub struct EntryPage {
     /// Set if trims or retention have removed entries that the read had yet to return: the greatest id
     /// that they have removed. Clusters report this from format 15 on.
     pub trimmed_id: Option<EntryId>,
+    /// For a follower: it has had all matches up to this id, so a later one can begin after it.
+    pub position: Option<EntryId>,
+    /// Set if the followed stream was deleted, has expired, or was restored to an earlier state: its last id now, which
+    /// is 0-0 if it is gone. The follower goes on waiting at its position.
+    pub rewound_to: Option<EntryId>,
+    /// With [`Follow::report_caught_up`](crate::Follow::report_caught_up): the follower has now had all entries from
+    /// before its start.
+    pub is_caught_up: bool,
+}
+
+/// Which entries a read returns. An empty text sets no condition.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Selection {
+    pub(crate) containing: String,
+    pub(crate) having: String,
 }
 
 impl EntryPage {
-    pub(crate) fn new(response: v1::RangeResponse, filter: &str) -> Result<Self, Error> {
-        if !filter.is_empty() && response.examined.is_none() {
-            let detail = Detail::new("the node is too old for filters");
-            return Err(Error::Refused(Detail { reason: "NO_FILTERS".to_owned(), ..detail }));
+    /// `has_new_options` says whether the request has an option beside `selection` that nodes before 0.7.0 ignore.
+    pub(crate) fn new(
+        response: v1::RangeResponse,
+        selection: &Selection,
+        has_new_options: bool,
+    ) -> Result<Self, Error> {
+        let too_old = |reason: &str, message| {
+            Err(Error::Refused(Detail { reason: reason.to_owned(), ..Detail::new(message) }))
+        };
+        if !selection.containing.is_empty() && response.examined.is_none() {
+            return too_old("NO_FILTERS", "the node is too old for filters");
+        }
+        if (has_new_options || !selection.having.is_empty()) && !response.knows_options {
+            return too_old(
+                "UNKNOWN_OPTION",
+                "an option of this read needs nodes of version 0.7.0",
+            );
         }
         Ok(Self {
             examined_count: response.examined.map_or(response.entries.len() as u64, |it| it.count),
             entries: response.entries.into_iter().map(Entry::from).collect(),
             trimmed_id: response.trimmed_id.map(EntryId::from),
+            position: None,
+            rewound_to: None,
+            is_caught_up: false,
         })
     }
 
@@ -47,7 +78,7 @@ impl EntryPage {
 }
 
 /// Flattens pages of the stream `key` into entries. Logs a warning if entries were trimmed before they were
-/// read.
+/// read, or if a follower's position is lost.
 pub(crate) fn entries(
     key: Bytes,
     pages: BoxStream<'static, Result<EntryPage, Error>>,
@@ -55,6 +86,9 @@ pub(crate) fn entries(
     let entries_of = move |page: EntryPage| {
         if let Some(up_to) = page.trimmed_id {
             tracing::warn!(stream = ?key, %up_to, "entries were trimmed before they were read");
+        }
+        if let Some(last_id) = page.rewound_to {
+            tracing::warn!(stream = ?key, %last_id, "the followed stream was deleted, has expired or was restored");
         }
         stream::iter(page.entries).map(Ok)
     };
@@ -65,11 +99,18 @@ pub(crate) fn entries(
 mod tests {
     use super::*;
 
-    /// A node of version 0.5.0 ignores the filter, and would return every entry as a match.
+    /// An older node ignores what it doesn't know, and would return every entry as a match.
     #[test]
-    fn a_search_fails_at_a_node_that_reports_no_examined_entries() {
-        let failure = EntryPage::new(v1::RangeResponse::default(), "order=4711").unwrap_err();
-        assert!(matches!(failure, Error::Refused(detail) if detail.reason == "NO_FILTERS"));
-        assert!(EntryPage::new(v1::RangeResponse::default(), "").is_ok());
+    fn a_read_fails_at_a_node_that_does_not_confirm_its_options() {
+        let reason = |containing: &str, having: &str| {
+            let selection = Selection { containing: containing.into(), having: having.into() };
+            match EntryPage::new(v1::RangeResponse::default(), &selection, false) {
+                Err(Error::Refused(detail)) => Some(detail.reason),
+                _ => None,
+            }
+        };
+        assert_eq!(reason("order=4711", "").as_deref(), Some("NO_FILTERS"));
+        assert_eq!(reason("", "order=4711").as_deref(), Some("UNKNOWN_OPTION"));
+        assert_eq!(reason("", ""), None);
     }
 }

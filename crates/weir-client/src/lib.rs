@@ -41,13 +41,14 @@ mod streams;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod tokens;
 #[cfg(feature = "serde")]
 mod typed;
 mod users;
 mod worker;
 
 pub use archive::{LostEntries, ScrubCursor, Scrubbed};
-pub use atomic::AppendAll;
+pub use atomic::{AppendAll, AppendMulti};
 pub use clock::{KeyAhead, KeysAhead};
 pub use cluster::{Lag, Node, NodeStatus, Progress, Replacement, Shard};
 pub use conditional::Conditions;
@@ -69,10 +70,12 @@ pub use nodes::{NodeCheck, NodeState, Placement, Standby};
 pub use policy::{Policy, Position};
 pub use producer::Producer;
 pub use quotas::Quotas;
-pub use range::Range;
+pub use range::{Range, Search};
 pub use schedule::{Repeat, Schedule, ScheduledEntry, When};
 pub use shards::{ShardSlots, Split};
 pub use streams::{Retention, StreamStatus};
+pub use tail::Follow;
+pub use tokens::{AccessToken, TokenRequest};
 #[cfg(feature = "serde")]
 pub use typed::{Payload, TypedEntry, TypedStream};
 pub use users::User;

@@ -10,6 +10,7 @@ use weir_proto::v1;
 
 use crate::call::Retries;
 use crate::connect::ChosenNode;
+use crate::entry_page::Selection;
 use crate::error::{Effect, NextStep, next_step};
 use crate::{Client, Entry, EntryId, EntryPage, Error, entry_page, limits, policy};
 
@@ -71,6 +72,9 @@ impl Range {
     /// The part of the range that is left to read after `response`; `None` if no id is left.
     fn after(mut self, response: &v1::RangeResponse) -> Option<Self> {
         self.limit = self.limit.map(|limit| limit.saturating_sub(response.entries.len() as u64));
+        if !self.reverse {
+            self.end = response.end.map(EntryId::from).or(self.end);
+        }
         let last =
             response.examined.and_then(|it| it.last_id).or_else(|| response.entries.last()?.id);
         let Some(last) = last.map(EntryId::from) else { return Some(self) };
@@ -86,14 +90,16 @@ impl Range {
         self.limit == Some(0) || matches!((self.start, self.end), (Some(a), Some(b)) if a > b)
     }
 
-    fn message(&self, filter: &str) -> v1::RangeRequest {
+    fn message(&self, selection: &Selection, ends_at_last: bool) -> v1::RangeRequest {
         v1::RangeRequest {
             stream: self.stream.clone(),
             start: self.start.map(v1::EntryId::from),
             end: self.end.map(v1::EntryId::from),
             limit: self.limit.unwrap_or(0),
             reverse: self.reverse,
-            filter: filter.to_owned(),
+            filter: selection.containing.clone(),
+            having: selection.having.clone(),
+            end_at_last: ends_at_last,
             allow_empty_pages: true,
             message_bytes_max: limits::MESSAGE_BYTES_MAX as u64,
             ..v1::RangeRequest::default()
@@ -101,14 +107,48 @@ impl Range {
     }
 }
 
-/// The state of one `Client::range`.
+/// A [`Range`] with further options, for [`Client::search`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use]
+pub struct Search {
+    range: Range,
+    selection: Selection,
+    ends_at_last: bool,
+}
+
+impl Search {
+    /// Selects all entries of the range.
+    pub fn of(range: Range) -> Self {
+        Self { range, selection: Selection::default(), ends_at_last: false }
+    }
+
+    /// Selects the entries that contain this text, or that have the field `NAME=VALUE`.
+    pub fn containing(mut self, text: impl Into<String>) -> Self {
+        self.selection.containing = text.into();
+        self
+    }
+
+    /// Selects the entries with exactly the field `NAME=VALUE`, or with any field `NAME`.
+    pub fn having(mut self, field: impl Into<String>) -> Self {
+        self.selection.having = field.into();
+        self
+    }
+
+    /// Leaves out the entries that are appended once the read has begun.
+    pub fn end_at_last(self) -> Self {
+        Self { ends_at_last: true, ..self }
+    }
+}
+
+/// The state of one `Client::search`.
 struct RangeReader {
     client: Client,
     /// The entries still to read; `None` at the end.
     range: Option<Range>,
     /// The current gRPC call and its node.
     call: Option<(ChosenNode, Streaming<v1::RangeResponse>)>,
-    filter: String,
+    selection: Selection,
+    ends_at_last: bool,
 }
 
 impl Client {
@@ -130,11 +170,18 @@ impl Client {
         range: Range,
         filter: impl Into<String>,
     ) -> BoxStream<'static, Result<EntryPage, Error>> {
+        self.search(Search::of(range).containing(filter))
+    }
+
+    /// As [`Client::range_pages`], with further options.
+    pub fn search(&self, search: Search) -> BoxStream<'static, Result<EntryPage, Error>> {
+        let Search { range, selection, ends_at_last } = search;
         let reader = RangeReader {
             client: self.clone(),
             range: Some(range),
             call: None,
-            filter: filter.into(),
+            selection,
+            ends_at_last,
         };
         futures::stream::try_unfold(reader, |mut reader| async move {
             Ok(reader.next_page().await?.map(|page| (page, reader)))
@@ -172,7 +219,7 @@ impl RangeReader {
         };
         let Some(response) = response else { return Ok(None) };
         self.range = self.range.take().and_then(|range| range.after(&response));
-        EntryPage::new(response, &self.filter).map(Some)
+        EntryPage::new(response, &self.selection, self.ends_at_last).map(Some)
     }
 
     /// Gets the next page from the current node, or from another one if that fails. `None` is the
@@ -234,7 +281,7 @@ impl RangeReader {
             return pages.message().await.map(RangeStep::Page);
         }
         let Some(range) = &self.range else { return Ok(RangeStep::Page(None)) };
-        let request = self.client.request(range.message(&self.filter));
+        let request = self.client.request(range.message(&self.selection, self.ends_at_last));
         let node = self.client.for_open_call(node);
         let response = node.streams().range(request).await?;
         self.call = Some((node, response.into_inner()));

@@ -8,7 +8,7 @@ use futures::stream::BoxStream;
 use weir_proto::v1;
 
 use crate::call::method;
-use crate::cluster::{FORMAT_CONDITIONS, FORMAT_GROUPS};
+use crate::cluster::{FORMAT_APPLICATIONS, FORMAT_CONDITIONS, FORMAT_GROUPS};
 use crate::error::Effect;
 use crate::policy::ms;
 use crate::{Client, EntryId, Error, Trim, pages};
@@ -158,6 +158,25 @@ impl Client {
         let ids = ids.iter().copied().map(Into::into).collect();
         let message = v1::DeleteEntriesRequest { stream_bytes, ids, ..Default::default() };
         Ok(self.unary(Effect::Write, message, method!(streams, delete_entries)).await?.removed)
+    }
+
+    /// Has a stream deleted after this time, whatever is appended meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NotFound`]: the stream does not exist yet. [`Error::Unknown`]: the change may have happened.
+    pub async fn expire_stream(
+        &self,
+        stream: impl Into<Bytes>,
+        ttl: Duration,
+    ) -> Result<(), Error> {
+        self.require_format(FORMAT_APPLICATIONS).await?;
+        let message = v1::ExpireStreamRequest {
+            stream_bytes: stream.into(),
+            ttl_ms: ms(ttl),
+            ..Default::default()
+        };
+        self.idempotent(message, method!(streams, expire_stream)).await.map(drop)
     }
 
     /// Removes a stream with its entries and groups, and returns whether it existed.

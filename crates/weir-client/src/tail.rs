@@ -7,25 +7,71 @@ use tonic::{Response, Status, Streaming};
 use weir_proto::v1;
 
 use crate::connect::ChosenNode;
+use crate::entry_page::Selection;
 use crate::error::{Effect, NextStep, next_step};
-use crate::{Client, Entry, EntryId, EntryPage, Error, entry_page, limits};
+use crate::{Client, Detail, Entry, EntryId, EntryPage, Error, entry_page, limits};
 
-/// The state of one `Client::tail`.
-struct TailReader {
-    client: Client,
+/// A stream to follow, for [`Client::follow`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[must_use]
+pub struct Follow {
     stream: Bytes,
     /// Every entry up to this id was received.
     after: Option<EntryId>,
+    selection: Selection,
+    until: String,
+    reports_caught_up: bool,
+}
+
+impl Follow {
+    /// Follows a stream from the next entry that is appended.
+    pub fn of(stream: impl Into<Bytes>) -> Self {
+        Self { stream: stream.into(), ..Self::default() }
+    }
+
+    /// Begins after this id. 0-0 is the beginning of the stream.
+    pub fn after(self, id: EntryId) -> Self {
+        Self { after: Some(id), ..self }
+    }
+
+    /// Selects the entries that contain this text, or that have the field `NAME=VALUE`.
+    pub fn containing(mut self, text: impl Into<String>) -> Self {
+        self.selection.containing = text.into();
+        self
+    }
+
+    /// Selects the entries with exactly the field `NAME=VALUE`, or with any field `NAME`.
+    pub fn having(mut self, field: impl Into<String>) -> Self {
+        self.selection.having = field.into();
+        self
+    }
+
+    /// Ends after the first entry with the field `NAME`, or with exactly `NAME=VALUE`. If the stream is deleted, expires
+    /// or is restored to an earlier state, the read fails with [`Error::NotFound`] and the reason `POSITION_LOST`.
+    pub fn until(self, field: impl Into<String>) -> Self {
+        Self { until: field.into(), ..self }
+    }
+
+    /// Asks for one page with [`EntryPage::is_caught_up`].
+    pub fn report_caught_up(self) -> Self {
+        Self { reports_caught_up: true, ..self }
+    }
+}
+
+/// The state of one `Client::follow`.
+struct TailReader {
+    client: Client,
+    /// What is left to do.
+    follow: Follow,
     /// The current gRPC call and its node.
     call: Option<(ChosenNode, Streaming<v1::TailResponse>)>,
-    filter: String,
 }
 
 impl Client {
     /// Follows a stream: returns the entries after this id as they are appended, and waits for
     /// more. `EntryId::new(0, 0)` begins with the stream's first entry, `None` with the next one
     /// that is appended. If a node fails, the read continues at another one without a gap. If entries
-    /// after its position were trimmed, it logs a warning through `tracing`.
+    /// after its position were trimmed, or the stream is deleted or restored, it logs a warning through `tracing`.
     ///
     /// The stream ends after its first error.
     pub fn tail(
@@ -44,26 +90,50 @@ impl Client {
         after: Option<EntryId>,
         filter: impl Into<String>,
     ) -> BoxStream<'static, Result<EntryPage, Error>> {
-        let reader = TailReader {
-            client: self.clone(),
-            stream: stream.into(),
-            after,
-            call: None,
-            filter: filter.into(),
-        };
+        self.follow(Follow { after, ..Follow::of(stream).containing(filter) })
+    }
+
+    /// As [`Client::tail_pages`], with further options.
+    pub fn follow(&self, follow: Follow) -> BoxStream<'static, Result<EntryPage, Error>> {
+        let reader = TailReader { client: self.clone(), follow, call: None };
         futures::stream::try_unfold(reader, |mut reader| async move {
-            Ok(Some((reader.next_page().await?, reader)))
+            Ok(reader.next_page().await?.map(|page| (page, reader)))
         })
         .boxed()
     }
 }
 
 impl TailReader {
-    async fn next_page(&mut self) -> Result<EntryPage, Error> {
-        let v1::TailResponse { entries, after, trimmed_id, examined } =
-            self.next_response().await?;
-        self.after = after.map(EntryId::from).or(self.after);
-        EntryPage::new(v1::RangeResponse { entries, trimmed_id, examined }, &self.filter)
+    /// `None` at the end.
+    async fn next_page(&mut self) -> Result<Option<EntryPage>, Error> {
+        let v1::TailResponse {
+            entries,
+            after,
+            trimmed_id,
+            examined,
+            position_lost,
+            caught_up,
+            ended,
+            knows_options,
+        } = self.next_response().await?;
+        if ended {
+            return Ok(None);
+        }
+        let follow = &mut self.follow;
+        let has_end = !follow.until.is_empty();
+        let response =
+            v1::RangeResponse { entries, trimmed_id, examined, knows_options, end: None };
+        let page =
+            EntryPage::new(response, &follow.selection, has_end || follow.reports_caught_up)?;
+        let rewound_to = position_lost.map(|it| EntryId::from(it.last_id.unwrap_or_default()));
+        if has_end && rewound_to.is_some() {
+            let detail =
+                Detail::new("the followed stream was deleted, has expired or was restored");
+            return Err(Error::NotFound(Detail { reason: "POSITION_LOST".to_owned(), ..detail }));
+        }
+        follow.after = after.map(EntryId::from).or(follow.after);
+        follow.reports_caught_up &= !caught_up;
+        Ok(Some(EntryPage { position: follow.after, rewound_to, is_caught_up: caught_up, ..page }))
     }
 
     async fn next_response(&mut self) -> Result<v1::TailResponse, Error> {
@@ -85,10 +155,14 @@ impl TailReader {
     /// Starts a call at the current node, or at another one if that fails. A node that can read
     /// sends its first response at once.
     async fn start(&mut self) -> Result<v1::TailResponse, Error> {
+        let Follow { stream, after, selection, until, reports_caught_up } = self.follow.clone();
         let message = v1::TailRequest {
-            stream_bytes: self.stream.clone(),
-            filter: self.filter.clone(),
-            after: self.after.map(v1::EntryId::from),
+            stream_bytes: stream,
+            filter: selection.containing,
+            having: selection.having,
+            until,
+            report_caught_up: reports_caught_up,
+            after: after.map(v1::EntryId::from),
             message_bytes_max: limits::MESSAGE_BYTES_MAX as u64,
             ..v1::TailRequest::default()
         };

@@ -13,7 +13,9 @@ use serde::de::DeserializeOwned;
 
 use crate::entry::Fields;
 use crate::worker::Conversion;
-use crate::{Append, Client, Detail, Entry, EntryId, Error, Range, Schedule, When, Worker};
+use crate::{
+    Append, AppendAll, Client, Detail, Entry, EntryId, Error, Range, Schedule, When, Worker,
+};
 
 /// The only field of a payload whose members are all `None`, since an entry needs one.
 const EMPTY: &str = "weir-empty";
@@ -58,6 +60,17 @@ impl<T: Payload> TypedStream<T> {
     /// The data would not read back equal.
     pub fn to_append(&self, data: &T) -> Result<Append, Error> {
         Ok(Append { fields: checked_fields(data)?, ..Append::to(self.name.clone()) })
+    }
+
+    /// Returns the append of several entries, for [`Client::append_all`] or an [`AppendMulti`](crate::AppendMulti).
+    ///
+    /// # Errors
+    ///
+    /// The data would not read back equal.
+    pub fn to_append_all(&self, entries: &[T]) -> Result<AppendAll, Error> {
+        entries.iter().try_fold(AppendAll::to(self.name.clone()), |all, data| {
+            Ok(all.entry(checked_fields(data)?))
+        })
     }
 
     /// Returns the schedule of `data`, for [`Client::schedule`].

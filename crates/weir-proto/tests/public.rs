@@ -68,7 +68,9 @@ fn every_file_names_its_go_and_java_package() {
 #[test]
 fn every_request_can_name_its_stream_as_text() {
     let messages = files().into_iter().flat_map(|file| file.message_type);
-    for request in messages.filter(|message| message.name().ends_with("Request")) {
+    let requests = messages.filter(|message| message.name().ends_with("Request"));
+    // A token is JSON, so it cannot hold a name that is not text.
+    for request in requests.filter(|request| request.name() != "IssueTokenRequest") {
         let names_stream_as = |kind| {
             request.field.iter().any(|it| it.name().starts_with("stream") && it.r#type() == kind)
         };

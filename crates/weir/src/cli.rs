@@ -16,6 +16,7 @@ mod reference;
 pub(crate) mod setup;
 pub(crate) mod shards;
 pub(crate) mod stream;
+pub(crate) mod token;
 pub(crate) mod user;
 pub(crate) mod values;
 
@@ -67,6 +68,9 @@ pub(crate) enum Command {
     /// Add, list and remove users.
     #[command(subcommand)]
     User(user::Command),
+    /// Issue and revoke the access tokens of browsers.
+    #[command(subcommand)]
+    Token(token::Command),
     /// Add, drain, remove and replace nodes.
     #[command(subcommand)]
     Node(node::Command),
@@ -314,6 +318,9 @@ pub(crate) struct Read {
     /// Print only the entries that contain this text, ignoring ASCII case, or that have the field NAME=VALUE.
     #[arg(long = "where", value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) filter: Option<String>,
+    /// Print only the entries with exactly the field NAME=VALUE, or with any field NAME.
+    #[arg(long, value_name = "FIELD", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) having: Option<String>,
     /// Read at most this many entries.
     #[arg(long, short = 'n', value_name = "ENTRIES")]
     pub(crate) limit: Option<u64>,
@@ -323,6 +330,9 @@ pub(crate) struct Read {
     /// Then wait for new entries, and print them as they are appended.
     #[arg(long, short, conflicts_with_all = ["to", "reverse"])]
     pub(crate) follow: bool,
+    /// With --follow: end after the first entry with the field NAME, or with exactly NAME=VALUE.
+    #[arg(long, value_name = "FIELD", requires = "follow", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) until: Option<String>,
     /// Print lines of JSON. UTF-8 text becomes a string, other bytes become {"base64": "..."}.
     #[arg(long)]
     pub(crate) json: bool,

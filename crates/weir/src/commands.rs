@@ -33,6 +33,7 @@ mod shards;
 mod status;
 mod stopped;
 mod stream;
+mod token;
 mod unfence;
 mod upgrade;
 mod user;
@@ -57,6 +58,7 @@ pub(crate) fn run(command: Command) -> Result<(), CommandError> {
         Command::Stream(command) => stream::run(&command),
         Command::Group(command) => group::run(&command),
         Command::User(command) => user::run(&command),
+        Command::Token(command) => token::run(&command),
         Command::Node(command) => node::run(&command),
         Command::Shards(command) => shards::run(&command),
         Command::Archive(command) => archive::run(&command),

@@ -116,6 +116,7 @@ pub const FORMS: &[Form] = &[
     form("XSETID", Shared, There::Entries, |at| format!("XSETID {} 9999999-{}", at.stream, at.turn), is_ok),
     form("XCFGSET", Shared, There::Entries, |at| format!("XCFGSET {} IDMP-MAXSIZE 100", at.stream), is_ok),
     form("XADDALL of 2", Own, There::Nothing, |at| format!("XADDALL {0} FIELDS 1 data {1} FIELDS 1 data {1}", at.stream, payload()), has_some),
+    form("XADDMULTI to 2", Own, There::Nothing, |at| format!("XADDMULTI 2 {0} {{{0}}}f TO {0} FIELDS 1 data {1} TO {{{0}}}f FIELDS 1 data {1}", at.stream, payload()), has_some),
     form("XEXTEND", Own, There::Pending, |at| format!("XEXTEND {} g c IDS 1 {}", at.stream, at.id()), has_some),
     form("XSCHEDULE", Own, There::Nothing, |at| format!("XSCHEDULE {} IN {HOUR_MS} data {}", at.stream, payload()), is_text),
     form("XSCHEDULED COUNT 10", Own, There::Scheduled, |at| format!("XSCHEDULED {} COUNT 10", at.stream), has_10_behind_cursor),

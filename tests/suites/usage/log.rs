@@ -8,7 +8,10 @@ use tests::cluster::Cluster;
 use tests::grpc::block_on;
 use tests::shell::{printed, refused};
 use tokio::sync::Notify;
-use weir_client::{Client, Entry, EntryId, Error, Range, Verdict};
+use weir_client::{
+    AppendAll, AppendMulti, Client, Entry, EntryId, EntryPage, Error, Follow, Range, Search,
+    Verdict,
+};
 
 use crate::group_commands::{json_of, words};
 use crate::one_node;
@@ -22,6 +25,7 @@ fn the_command_line_searches_replays_and_warns_of_slips() {
     printed(&cluster, &words("append -s log --json"), &records.collect::<String>());
     assert_eq!(run("read -s log --where n=27 --from yesterday")["fields"]["n"], "27");
     assert_eq!(run("read -s log --where 9 --follow -n 1")["fields"]["n"], "9");
+    assert_eq!(run("read -s log --having n=2 --follow --until n=25")["fields"]["n"], "2");
     assert!(run("stream ls log")["shard"].is_u64());
 
     run("group create -s log -g g --only-new");
@@ -162,5 +166,40 @@ fn in_rust_a_bad_entry_of_a_batch_is_its_only_dead_letter_and_a_gap_can_be_an_er
         };
         let wait = Duration::from_millis(10);
         group.worker().run_batches(500, wait, store_incomplete, stop.notified()).await.unwrap();
+    });
+}
+
+#[test]
+fn in_rust_an_append_goes_to_several_streams_and_readers_learn_of_the_present_and_of_a_loss() {
+    let cluster = one_node();
+    let to =
+        |stream: &'static str, user: &'static str| AppendAll::to(stream).entry([("user", user)]);
+    block_on(async {
+        let client = tests::grpc::client(&cluster, 0);
+        let multi = AppendMulti::default()
+            .append(to("{a}feed", "7").entry([("user", "71")]))
+            .append_after(EntryId::MIN, to("a", "7"));
+        let ids = client.append_multi(multi.clone().once("test", "1")).await.unwrap();
+        assert_eq!(client.append_multi(multi.clone().once("test", "1")).await.unwrap(), ids);
+        let conflict = client.append_multi(multi).await;
+        assert!(matches!(conflict, Err(Error::Refused(it)) if it.metadata["stream"] == "a"));
+
+        let search = Search::of(Range::of("{a}feed")).having("user=71").end_at_last();
+        let pages: Vec<EntryPage> = client.search(search).try_collect().await.unwrap();
+        assert_eq!(
+            Vec::from_iter(pages.iter().flat_map(|it| &it.entries).map(|it| it.id)),
+            [ids[0][1]]
+        );
+
+        let follow = Follow::of("{a}feed").after(EntryId::MIN).having("user=7").report_caught_up();
+        let mut pages = client
+            .follow(follow.clone())
+            .try_skip_while(|it| std::future::ready(Ok(!it.is_caught_up)));
+        assert_eq!(pages.try_next().await.unwrap().unwrap().position, Some(ids[0][1]));
+        client.expire_stream("{a}feed", Duration::from_millis(1)).await.unwrap();
+        assert_eq!(pages.try_next().await.unwrap().unwrap().rewound_to, Some(EntryId::MIN));
+        let waited =
+            client.follow(follow.after(ids[0][1]).until("done")).try_collect::<Vec<_>>().await;
+        assert!(matches!(waited, Err(Error::NotFound(it)) if it.reason == "POSITION_LOST"));
     });
 }

@@ -1,6 +1,7 @@
 """Client and worker for Weir. `weir.v1` has the generated messages and stubs of the whole gRPC API."""
 
 from . import aio
+from ._append_multi import StreamAppend
 from ._async_client import AsyncClient
 from ._client import Client
 from ._entry import Entry, TypedEntry
@@ -8,6 +9,7 @@ from ._errors import (
     Conflict,
     Error,
     InvalidPayload,
+    PositionLost,
     Trimmed,
     Unavailable,
     UnknownOutcome,
@@ -18,6 +20,7 @@ from ._job import Job, Reject, Retry, Snooze, TypedJob
 from ._reading import Entries
 from ._settings import Tls
 from ._stream import Stream
+from ._stream_calls import StreamStatus
 from ._worker import Worker, run, run_async, running
 
 __all__ = [
@@ -31,11 +34,14 @@ __all__ = [
     "Group",
     "InvalidPayload",
     "Job",
+    "PositionLost",
     "Redriven",
     "Reject",
     "Retry",
     "Snooze",
     "Stream",
+    "StreamAppend",
+    "StreamStatus",
     "Tls",
     "Trimmed",
     "TypedEntry",

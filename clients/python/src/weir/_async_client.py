@@ -7,9 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar, Unpack
 from weakref import WeakKeyDictionary
 
+from ._append_multi import StreamAppend
 from ._append_queue import Request
 from ._client import Client
-from ._entry import Entry, Fields
+from ._entry import Entry, Fields, Seconds
 from ._requests import ANY_ID, append_all_request, append_request
 from ._schedule import When
 
@@ -45,6 +46,11 @@ class AsyncClient:
         request = append_all_request(stream, entries, request_id, producer, last_id)
         return await self._append(stream, request) if request.entries else []
 
+    async def append_multi(
+        self, appends: Iterable[StreamAppend], *, request_id: str | None = None, producer: str = "app"
+    ) -> list[list[str]]:
+        return await _on_thread(lambda: self._client.append_multi(appends, request_id=request_id, producer=producer))
+
     async def _append(self, stream: str, request: Request) -> list[str]:
         with self._client._tracing.sending(stream, request):
             return await self._client._appender.append_async(stream, request)
@@ -54,6 +60,12 @@ class AsyncClient:
 
     async def unschedule(self, stream: str, name: str) -> bool:
         return await _on_thread(lambda: self._client.unschedule(stream, name))
+
+    async def expire(self, stream: str, ttl: Seconds) -> None:
+        await _on_thread(lambda: self._client.expire(stream, ttl))
+
+    async def delete(self, stream: str) -> bool:
+        return await _on_thread(lambda: self._client.delete(stream))
 
 
 def _on_thread(call: Callable[[], _T]) -> asyncio.Future[_T]:

@@ -1,15 +1,16 @@
 """`Client`: appending, scheduling and reading."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Self, TypeVar, Unpack
 
 from google.protobuf.message import Message
 from typing_extensions import TypeForm
 
+from ._append_multi import StreamAppend, append_multi
 from ._append_queue import Request
 from ._blocking_appender import BlockingAppender
-from ._cursor import follow_cursor, read_cursor
-from ._entry import Entry, Fields, Since
+from ._cursor import FollowOptions, ReadOptions, follow_cursor, read_cursor
+from ._entry import Entry, Fields, Seconds
 from ._group import Group
 from ._nodes import Call, Method
 from ._reading import Entries
@@ -17,6 +18,14 @@ from ._requests import ANY_ID, append_all_request, append_request
 from ._schedule import When, schedule, unschedule
 from ._settings import Settings, Tls
 from ._stream import Stream
+from ._stream_calls import (
+    Listing,
+    StreamStatus,
+    TokenOptions,
+    delete,
+    expire,
+    issue_token,
+)
 from ._tracing import tracing_of
 from ._transport import Transport
 
@@ -76,6 +85,13 @@ class Client:
         request = append_all_request(stream, entries, request_id, producer, last_id)
         return self._append(stream, request) if request.entries else []
 
+    def append_multi(self, appends: Iterable[StreamAppend], *, request_id: str | None = None, producer: str = "app") -> list[list[str]]:
+        """Appends to up to 16 streams, all or none, and returns the ids for each. It waits for no earlier append.
+
+        The streams must share a slot, as `{bank}:ada` and `{bank}:feed` do. A `Conflict` names its `stream`.
+        """
+        return self._transport.run(append_multi(appends, request_id, producer, self._tracing))
+
     def _append(self, stream: str, request: Request) -> list[str]:
         with self._tracing.sending(stream, request):
             return self._appender.append(stream, request)
@@ -92,35 +108,48 @@ class Client:
         """Cancels a scheduled entry. Returns False if none has this name: it may have been appended."""
         return self._transport.run(unschedule(stream, name))
 
-    def read(
-        self,
-        stream: str,
-        *,
-        after: str = "0",
-        since: Since | None = None,
-        before: str | None = None,
-        reverse: bool = False,
-        limit: int | None = None,
-        where: str = "",
-        raise_if_trimmed: bool = False,
-    ) -> Entries:
-        """The entries after an id or since a time, and before an id. The oldest comes first, or with `reverse` the newest.
+    def read(self, stream: str, **options: Unpack[ReadOptions]) -> Entries:
+        """The entries `after` an id or `since` a time, and `before` an id. The oldest comes first, or with `reverse` the newest.
 
-        `where` selects the entries that contain a text, or that have the field `NAME=VALUE`. If entries after the reader's
+        With `end_at_last`, it leaves out what is appended meanwhile. `having` selects the entries with exactly the field
+        `NAME=VALUE`, or with any field `NAME`. `where` searches all names and values for a text. If entries after the reader's
         position were trimmed, it logs a warning, or with `raise_if_trimmed` raises `Trimmed`.
         """
-        cursor = read_cursor(stream, after, since, before, reverse, limit, where, raise_if_trimmed)
-        return Entries(self._transport, cursor, lambda entry: entry)
+        return Entries(self._transport, read_cursor(stream, **options), lambda entry: entry)
 
     def last(self, stream: str) -> Entry | None:
         """The newest entry; None if the stream has none."""
         return next(iter(self.read(stream, reverse=True, limit=1)), None)
 
-    def follow(
-        self, stream: str, *, after: str | None = None, since: Since | None = None, where: str = "", raise_if_trimmed: bool = False
-    ) -> Entries:
-        """As `read`, but without end. By default, the entries that are appended once the loop has begun."""
-        return Entries(self._transport, follow_cursor(stream, after, since, where, raise_if_trimmed), lambda entry: entry)
+    def follow(self, stream: str, **options: Unpack[FollowOptions]) -> Entries:
+        """As `read`, but it waits for further entries. By default, it begins with those appended once the loop has begun.
+
+        It ends after the first entry with the field that `until` names. If the stream is deleted, expires or is restored to an
+        earlier state, it logs a warning, or with `raise_if_lost` or `until` raises `PositionLost`. `on_caught_up` is called once the
+        loop has had all entries from before its start, and `on_progress` with each id up to which it has had all matches.
+        """
+        return Entries(self._transport, follow_cursor(stream, **options), lambda entry: entry)
+
+    def streams(self, prefix: str = "") -> Iterator[StreamStatus]:
+        """The streams whose names begin with `prefix`, by name."""
+        listing = Listing(prefix)
+        while not listing.is_done:
+            yield from self._transport.run(listing.next_page())
+
+    def expire(self, stream: str, ttl: Seconds) -> None:
+        """Has a stream deleted after this time, whatever is appended meanwhile. The stream must exist."""
+        self._transport.run(expire(stream, ttl))
+
+    def delete(self, stream: str) -> bool:
+        """Deletes a stream with its groups. Returns whether it existed."""
+        return self._transport.run(delete(stream))
+
+    def issue_token(self, **options: Unpack[TokenOptions]) -> str:
+        """A token that lets a browser `read` or `append` to one `stream` or `prefix` over HTTP, for `ttl` or 15 minutes.
+
+        The `subject` names its holder, who has idempotency keys and a limit of open requests of their own.
+        """
+        return self._transport.run(issue_token(**options))
 
     def group(self, stream: str, name: str) -> Group:
         """A consumer group, which need not exist yet."""

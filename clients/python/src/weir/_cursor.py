@@ -1,12 +1,17 @@
 """`Cursor`: the entries that a read has yet to return. It does no I/O."""
 
+import inspect
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
 from typing import Any, TypedDict
 
 import grpc
 from typing_extensions import TypeVar
 
 from ._entry import Entry, Since, entry_of, id_before, id_message, id_of, start_of
-from ._errors import Error, Trimmed
+from ._errors import Error, PositionLost, Trimmed
 from ._node import MESSAGE_BYTES_MAX, Connection
 from ._nodes import log
 from ._settings import Metadata
@@ -16,78 +21,144 @@ EntryType = TypeVar("EntryType", bound=Entry, default=Entry)
 Response = RangeResponse | TailResponse
 
 
-class FollowOptions(TypedDict, total=False):
+class _Selection(TypedDict, total=False):
     after: str | None
     since: Since | None
     where: str
+    having: str
     raise_if_trimmed: bool
 
 
-class ReadOptions(FollowOptions, total=False):
+class FollowOptions(_Selection, total=False):
+    until: str
+    raise_if_lost: bool
+    on_caught_up: Callable[[], object] | None
+    on_progress: Callable[[str], object] | None
+
+
+class ReadOptions(_Selection, total=False):
     before: str | None
     reverse: bool
     limit: int | None
+    end_at_last: bool
 
 
-class Cursor:
-    def __init__(self, stream: str, request: RangeRequest | TailRequest, limit: int | None, raise_if_trimmed: bool) -> None:
-        self._stream = stream
-        self._request = request
-        self._limit = limit
-        self._raise_if_trimmed = raise_if_trimmed
-        self.is_endless = isinstance(request, TailRequest)
+@dataclass(frozen=True)
+class Page:
+    entries: list[Entry]
+    callbacks: list[Callable[[], object]]
+    """They are due once the reader's loop has handled the entries."""
 
-    @property
-    def is_done(self) -> bool:
-        return self._limit == 0
+    async def await_callbacks(self) -> None:
+        for callback in self.callbacks:
+            if inspect.isawaitable(result := callback()):
+                await result
 
+
+@dataclass
+class Cursor(ABC):
+    stream: str
+    raise_if_trimmed: bool
+    is_done: bool = False
+
+    is_endless = False
+
+    @abstractmethod
     def start(self, connection: Connection, metadata: Metadata) -> Any:  # noqa: ANN401
         """Returns the call for the rest of the entries, without waiting for it."""
-        if isinstance(self._request, TailRequest):
-            return connection.streams.Tail(self._request, metadata=metadata)
-        self._request.limit = self._limit or 0
-        return connection.streams.Range(self._request, metadata=metadata)
 
-    def take(self, response: Response) -> list[Entry]:
-        self._check(response)
-        self._advance_past(response)
-        return [entry_of(entry) for entry in response.entries]
+    @abstractmethod
+    def take(self, response: Any) -> Page:  # noqa: ANN401
+        """Moves past a response of that call."""
 
-    def _check(self, response: Response) -> None:
-        if self._request.filter and not response.HasField("examined"):
+    def _entries_of(self, response: Response, where: str, has_new_options: bool) -> list[Entry]:
+        if where and not response.HasField("examined"):
             raise Error("the node is too old for `where`", grpc.StatusCode.UNIMPLEMENTED, "NO_FILTERS")
+        if has_new_options and not response.knows_options:
+            raise Error("an option of this read needs nodes of version 0.7.0", grpc.StatusCode.UNIMPLEMENTED, "UNKNOWN_OPTION")
         if response.HasField("trimmed_id"):
             trimmed_id = id_of(response.trimmed_id)
-            message = f"entries of {self._stream} up to {trimmed_id} were trimmed before they were read"
-            if self._raise_if_trimmed:
+            message = f"entries of {self.stream} up to {trimmed_id} were trimmed before they were read"
+            if self.raise_if_trimmed:
                 raise Trimmed(message, grpc.StatusCode.OUT_OF_RANGE, "TRIMMED", {"trimmed_id": trimmed_id})
             log.warning("%s", message)
+        return [entry_of(entry) for entry in response.entries]
 
-    def _advance_past(self, response: Response) -> None:
-        if self._limit is not None:
-            self._limit -= len(response.entries)
-        if isinstance(response, TailResponse):
-            last = response.after
-        elif response.examined.HasField("last_id"):
-            last = response.examined.last_id
-        elif response.entries:
-            last = response.entries[-1].id
-        else:
-            return
-        if isinstance(self._request, RangeRequest) and self._request.reverse:
-            self._request.end.CopyFrom(id_before(last))
-        else:
-            self._request.after.CopyFrom(last)
+
+@dataclass(kw_only=True)
+class _RangeCursor(Cursor):
+    request: RangeRequest
+    limit: int | None
+
+    def start(self, connection: Connection, metadata: Metadata) -> Any:  # noqa: ANN401
+        self.request.limit = self.limit or 0
+        return connection.streams.Range(self.request, metadata=metadata)
+
+    def take(self, response: RangeResponse) -> Page:
+        request = self.request
+        entries = self._entries_of(response, request.filter, bool(request.having or request.end_at_last))
+        if self.limit is not None:
+            self.limit -= len(entries)
+            self.is_done = self.limit == 0
+        if response.HasField("end") and not request.reverse:
+            request.end.CopyFrom(response.end)
+        has_examined = response.examined.HasField("last_id")
+        if has_examined or entries:
+            last = response.examined.last_id if has_examined else response.entries[-1].id
+            if request.reverse:
+                request.end.CopyFrom(id_before(last))
+            else:
+                request.after.CopyFrom(last)
+        return Page(entries, [])
+
+
+@dataclass(kw_only=True)
+class _TailCursor(Cursor):
+    request: TailRequest
+    raise_if_lost: bool
+    on_caught_up: Callable[[], object] | None
+    on_progress: Callable[[str], object] | None
+
+    is_endless = True
+
+    def start(self, connection: Connection, metadata: Metadata) -> Any:  # noqa: ANN401
+        return connection.streams.Tail(self.request, metadata=metadata)
+
+    def take(self, response: TailResponse) -> Page:
+        request = self.request
+        entries = self._entries_of(response, request.filter, bool(request.having or request.until or request.report_caught_up))
+        if response.HasField("position_lost"):
+            self._report_loss(id_of(response.position_lost.last_id))
+        callbacks: list[Callable[[], object]] = []
+        if self.on_progress and response.after != request.after:
+            callbacks.append(partial(self.on_progress, id_of(response.after)))
+        if self.on_caught_up and response.caught_up:
+            callbacks.append(self.on_caught_up)
+            request.report_caught_up = False
+        request.after.CopyFrom(response.after)
+        self.is_done = response.ended
+        return Page(entries, callbacks)
+
+    def _report_loss(self, last_id: str) -> None:
+        cause = "was deleted or has expired" if last_id == "0-0" else f"now ends at {last_id}, as after a restore"
+        message = f"{self.stream} {cause}, but its follower is at {id_of(self.request.after)}"
+        # A reader that waits for an end would wait for ever.
+        if self.raise_if_lost or self.request.until:
+            raise PositionLost(message, grpc.StatusCode.OUT_OF_RANGE, "POSITION_LOST", {"last_id": last_id})
+        log.warning("%s", message)
 
 
 def read_cursor(
     stream: str,
+    *,
     after: str | None = "0",
     since: Since | None = None,
     before: str | None = None,
     reverse: bool = False,
     limit: int | None = None,
+    end_at_last: bool = False,
     where: str = "",
+    having: str = "",
     raise_if_trimmed: bool = False,
 ) -> Cursor:
     request = RangeRequest(
@@ -95,21 +166,43 @@ def read_cursor(
         after=start_of(after, since),
         end=None if before is None else id_before(id_message(before)),
         reverse=reverse,
-        filter=_filter_of(where),
+        end_at_last=end_at_last,
+        filter=_text("where", where),
+        having=_text("having", having),
         allow_empty_pages=True,
         message_bytes_max=MESSAGE_BYTES_MAX,
     )
-    return Cursor(stream, request, limit, raise_if_trimmed)
+    return _RangeCursor(stream, raise_if_trimmed, is_done=limit == 0, request=request, limit=limit)
 
 
 def follow_cursor(
-    stream: str, after: str | None = None, since: Since | None = None, where: str = "", raise_if_trimmed: bool = False
+    stream: str,
+    *,
+    after: str | None = None,
+    since: Since | None = None,
+    where: str = "",
+    having: str = "",
+    until: str = "",
+    raise_if_trimmed: bool = False,
+    raise_if_lost: bool = False,
+    on_caught_up: Callable[[], object] | None = None,
+    on_progress: Callable[[str], object] | None = None,
 ) -> Cursor:
-    request = TailRequest(stream=stream, after=start_of(after, since), filter=_filter_of(where), message_bytes_max=MESSAGE_BYTES_MAX)
-    return Cursor(stream, request, None, raise_if_trimmed)
+    request = TailRequest(
+        stream=stream,
+        after=start_of(after, since),
+        filter=_text("where", where),
+        having=_text("having", having),
+        until=_text("until", until),
+        report_caught_up=on_caught_up is not None,
+        message_bytes_max=MESSAGE_BYTES_MAX,
+    )
+    return _TailCursor(
+        stream, raise_if_trimmed, request=request, raise_if_lost=raise_if_lost, on_caught_up=on_caught_up, on_progress=on_progress
+    )
 
 
-def _filter_of(where: str) -> str:
-    if not isinstance(where, str):
-        raise TypeError(f"`where` must be text, such as 'order=4711', not {where!r}")
-    return where
+def _text(option: str, value: str) -> str:
+    if not isinstance(value, str):
+        raise TypeError(f"`{option}` must be text, such as 'order=4711', not {value!r}")
+    return value

@@ -56,6 +56,20 @@ class Conflict(Error):
         """The id that the stream had instead."""
         return self.metadata["last_id"]
 
+    @property
+    def stream(self) -> str | None:
+        """After `append_multi`: the first stream whose condition has failed."""
+        return self.metadata.get("stream")
+
+
+class PositionLost(Error):
+    """A followed stream was deleted, has expired, or was restored to a state before the reader's position."""
+
+    @property
+    def last_id(self) -> str:
+        """The stream's last id now; "0-0" if it is gone."""
+        return self.metadata["last_id"]
+
 
 class Trimmed(Error):
     """Trims or retention have removed entries that a read had yet to return."""

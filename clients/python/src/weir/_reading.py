@@ -10,7 +10,7 @@ from typing import Any, Generic
 
 import grpc
 
-from ._cursor import Cursor, EntryType
+from ._cursor import Cursor, EntryType, Page
 from ._entry import Entry
 from ._node import Connection
 from ._nodes import pauses
@@ -37,7 +37,9 @@ class Entries(Generic[EntryType]):
     def __iter__(self) -> Iterator[EntryType]:
         try:
             for page in self._pages():
-                yield from map(self._convert, page)
+                yield from map(self._convert, page.entries)
+                for callback in page.callbacks:
+                    callback()
         finally:
             self.close()
 
@@ -47,13 +49,14 @@ class Entries(Generic[EntryType]):
         pages = self._pages()
         try:
             while (page := await asyncio.wrap_future(executor.submit(lambda: next(pages, None)))) is not None:
-                for entry in page:
+                for entry in page.entries:
                     yield self._convert(entry)
+                await page.await_callbacks()
         finally:
             self.close()
             executor.shutdown(wait=False)
 
-    def _pages(self) -> Iterator[list[Entry]]:
+    def _pages(self) -> Iterator[Page]:
         # Failed calls share a deadline, and a response ends it.
         deadline = math.inf
         for pause in pauses():
@@ -73,7 +76,7 @@ class Entries(Generic[EntryType]):
                 self._transport.nodes.check_retry_of_read(node, failure, deadline - pause)
             self._closed.wait(pause)
 
-    def _pages_on(self, connection: Connection, deadline: float) -> Iterator[list[Entry]]:
+    def _pages_on(self, connection: Connection, deadline: float) -> Iterator[Page]:
         nodes = self._transport.nodes
         self._call = self._cursor.start(connection, nodes.metadata)
         if self._closed.is_set():

@@ -5,7 +5,7 @@ from typing import Any, TypedDict
 
 from ._append_queue import Request
 from ._entry import Fields, field_messages, id_message
-from .v1 import streams_pb2
+from .v1 import streams_pb2, types_pb2
 
 # The `last_id` of an append without a condition. None is refused, since a caller may mean a new stream by it.
 ANY_ID = "*"
@@ -21,18 +21,26 @@ def append_request(stream: str, fields: Fields, request_id: str | None = None, p
     # The oldest servers ignore the condition of an `AppendRequest`, but refuse `AppendAll`.
     if last_id != ANY_ID:
         return append_all_request(stream, [fields], request_id, producer, last_id)
-    return streams_pb2.AppendRequest(stream=stream.encode(), fields=field_messages(fields), **_own_id(request_id, producer))
+    return streams_pb2.AppendRequest(stream=stream.encode(), fields=field_messages(fields), **own_id(request_id, producer))
 
 
 def append_all_request(
     stream: str, entries: Iterable[Fields], request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID
 ) -> streams_pb2.AppendAllRequest:
-    messages = [streams_pb2.NewEntry(fields=field_messages(fields)) for fields in entries]
-    condition = None if last_id == ANY_ID else id_message(last_id)
-    return streams_pb2.AppendAllRequest(stream=stream, entries=messages, last_id=condition, **_own_id(request_id, producer))
+    return streams_pb2.AppendAllRequest(
+        stream=stream, entries=new_entries(entries), last_id=condition_of(last_id), **own_id(request_id, producer)
+    )
 
 
-def _own_id(request_id: str | None, producer: str) -> dict[str, Any]:
+def new_entries(entries: Iterable[Fields]) -> list[streams_pb2.NewEntry]:
+    return [streams_pb2.NewEntry(fields=field_messages(fields)) for fields in entries]
+
+
+def condition_of(last_id: str) -> types_pb2.EntryId | None:
+    return None if last_id == ANY_ID else id_message(last_id)
+
+
+def own_id(request_id: str | None, producer: str) -> dict[str, Any]:
     """The producer and the request id by which a node knows a repeated append, if the caller has chosen them."""
     if request_id is None:
         return {}

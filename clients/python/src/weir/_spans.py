@@ -10,7 +10,12 @@ from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapProp
 from ._entry import field_messages
 from ._job import Job, Snooze
 from ._tracing import Tracing, Write
-from .v1.streams_pb2 import AppendAllRequest, NewEntry, ScheduleRequest
+from .v1.streams_pb2 import (
+    AppendAllRequest,
+    AppendMultiRequest,
+    NewEntry,
+    ScheduleRequest,
+)
 
 _W3C = TraceContextTextMapPropagator()
 
@@ -26,8 +31,9 @@ class Spans(Tracing):
     def sending(self, stream: str, request: Write) -> Iterator[None]:
         attributes = _attributes("send", stream)
         entries: Sequence[NewEntry] = [request]  # type: ignore[list-item]
-        if isinstance(request, AppendAllRequest):
-            entries = request.entries
+        if isinstance(request, AppendAllRequest | AppendMultiRequest):
+            appends = request.appends if isinstance(request, AppendMultiRequest) else [request]
+            entries = [entry for append in appends for entry in append.entries]
             attributes["messaging.batch.message_count"] = len(entries)
         with _current(self._tracer.start_span(f"send {stream}", kind=trace.SpanKind.PRODUCER, attributes=attributes)):
             context: dict[str, str] = {}

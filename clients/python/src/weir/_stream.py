@@ -5,13 +5,14 @@ from typing import TYPE_CHECKING, Generic, TypeVar, Unpack
 
 from typing_extensions import TypeForm
 
+from ._append_multi import StreamAppend
 from ._cursor import FollowOptions, ReadOptions, follow_cursor, read_cursor
 from ._entry import TypedEntry
 from ._group import Group
 from ._job import TypedJob
 from ._payload import Codec, codec_of
 from ._reading import Entries
-from ._requests import AppendOptions
+from ._requests import ANY_ID, AppendOptions
 from ._schedule import When
 
 if TYPE_CHECKING:
@@ -36,6 +37,10 @@ class Stream(Generic[_T]):
 
     def append_all(self, entries: Iterable[_T], **options: Unpack[AppendOptions]) -> list[str]:
         return self._client.append_all(self.name, map(self._codec.encode, entries), **options)
+
+    def to_append(self, entries: Iterable[_T], *, last_id: str = ANY_ID) -> StreamAppend:
+        """This stream's part of an `append_multi`."""
+        return StreamAppend(self.name, [self._codec.encode(data) for data in entries], last_id)
 
     def schedule(self, data: _T, **when: Unpack[When]) -> str:
         return self._client.schedule(self.name, self._codec.encode(data), **when)

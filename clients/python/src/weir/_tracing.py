@@ -4,9 +4,14 @@ from collections.abc import Sequence
 from contextlib import AbstractContextManager, nullcontext
 
 from ._job import Job
-from .v1.streams_pb2 import AppendAllRequest, AppendRequest, ScheduleRequest
+from .v1.streams_pb2 import (
+    AppendAllRequest,
+    AppendMultiRequest,
+    AppendRequest,
+    ScheduleRequest,
+)
 
-Write = AppendRequest | AppendAllRequest | ScheduleRequest
+Write = AppendRequest | AppendAllRequest | AppendMultiRequest | ScheduleRequest
 
 _NO_SPAN = nullcontext()
 

@@ -420,7 +420,7 @@ pub(super) static WEB: SectionSpec = SectionSpec {
             "origins",
             Names,
             Computed("none"),
-            "The origins whose [pages may use the HTTP API](http.md#from-a-web-page), such as \
+            "The origins whose [pages may use the HTTP API](browsers.md#allow-your-origin), such as \
              `https://shop.example.com`.",
         ),
     ],

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use streams::Activity;
 use streams::lost::LostEntries;
 use topology::lineage::{Lineage, Successor};
-use topology::{MemberChange, Meta, UserChanges};
+use topology::{MemberChange, Meta, TokenKey, UserChanges};
 
 use crate::answer::{AdminError, ProposeError};
 use crate::backup::{BackupError, ShardBackup};
@@ -124,6 +124,13 @@ pub trait Management: Shards {
         based_on: u64,
         changes: UserChanges,
     ) -> BoxFuture<'_, Result<bool, ProposeError>>;
+
+    /// Replaces the key for access tokens, and returns once no node uses the old one. Returns false, and changes
+    /// nothing, unless `key` has the next generation.
+    ///
+    /// # Errors
+    /// The change was refused, or its outcome is unknown.
+    fn set_token_key(&self, key: TokenKey) -> BoxFuture<'_, Result<bool, ProposeError>>;
 
     /// The size and free space of this node's volume, and the sizes of its journal and store. Asks the
     /// file system, so it may block.

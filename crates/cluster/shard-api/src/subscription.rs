@@ -53,8 +53,8 @@ pub enum Wake {
     /// The read is worth repeating, but another client may be faster. A wait with a standing read may
     /// also end with a hint; the standing read has then taken no entries.
     Hint,
-    /// This node's replica has something for a read without a group, and can
-    /// [continue](crate::Shards::continue_read) it.
+    /// This node's replica has entries for a read without a group, or has removed one of its streams. It can
+    /// [continue](crate::Shards::continue_read) the read.
     Applied,
     /// The outcome of the standing read. Any wait ends with an error here if the node sheds its shard, and a
     /// wait for a delivery if the cluster is fenced.

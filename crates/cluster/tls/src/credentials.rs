@@ -51,12 +51,12 @@ impl Credentials {
         {
             return Err(CredentialsError::NodeNotNamed { node });
         }
-        let config = |verifier: Arc<dyn ClientCertVerifier>, protocol: Option<&[u8]>| {
+        let config = |verifier: Arc<dyn ClientCertVerifier>, protocols: &[&[u8]]| {
             let builder = ServerConfig::builder_with_provider(provider())
                 .with_safe_default_protocol_versions()?
                 .with_client_cert_verifier(verifier);
             let mut config = builder.with_single_cert(chain.clone(), key.clone_key())?;
-            config.alpn_protocols.extend(protocol.map(<[u8]>::to_vec));
+            config.alpn_protocols.extend(protocols.iter().map(|it| it.to_vec()));
             Ok::<_, CredentialsError>(Arc::new(config))
         };
         let mut expiry_s = chain.iter().filter_map(pem::expiry_s).min().unwrap_or(u64::MAX);
@@ -72,10 +72,10 @@ impl Credentials {
             expiry_s = expiry_s.min(all.iter().filter_map(pem::expiry_s).max().unwrap_or(u64::MAX));
         }
         let loaded = Loaded {
-            resp: config(Arc::clone(&verifier), None)?,
-            grpc: config(verifier, Some(b"h2"))?,
+            resp: config(Arc::clone(&verifier), &[])?,
+            grpc: config(verifier, &[b"h2"])?,
             // Health probes have no certificate.
-            http: config(WebPkiClientVerifier::no_client_auth(), Some(b"http/1.1"))?,
+            http: config(WebPkiClientVerifier::no_client_auth(), &[b"h2", b"http/1.1"])?,
             connector: authorities
                 .as_ref()
                 .map(|all| Connector::new(all, Some(&own)))

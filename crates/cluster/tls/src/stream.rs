@@ -46,6 +46,11 @@ macro_rules! either {
 }
 
 impl Stream {
+    /// Whether the handshake has agreed on HTTP/2.
+    pub fn is_http2(&self) -> bool {
+        matches!(&self.0, Kind::Encrypted { stream, .. } if stream.get_ref().1.alpn_protocol() == Some(b"h2"))
+    }
+
     /// A connection without TLS.
     pub fn plain(socket: TcpStream) -> Self {
         Self(Kind::Plain(socket))

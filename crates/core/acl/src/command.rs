@@ -110,7 +110,7 @@ const TABLE: &[(&str, Permission, &str)] = &[
          xunschedule"),
     ("write stream slow", Permission::BOTH, "xgroup|redrive"),
     ("write stream slow", Permission::WRITE,
-        "xaddall xgroup|create xgroup|createconsumer xgroup|delconsumer xgroup|destroy \
+        "xaddall xaddmulti xgroup|create xgroup|createconsumer xgroup|delconsumer xgroup|destroy \
          xgroup|pause xgroup|resume xgroup|setid xgroup|setpolicy xtrim"),
     ("write stream slow blocking", Permission::READ, "xreadgroup"),
     ("write string fast", Permission::BOTH, "decr decrby getdel getex getset incr incrby"),
@@ -122,6 +122,7 @@ const TABLE: &[(&str, Permission, &str)] = &[
 /// command covers both. Otherwise `+@all -xadd` would let a user append.
 const RELATIVES: &[(&str, &str)] = &[
     ("xaddall", "xadd"),
+    ("xaddmulti", "xadd"),
     ("xextend", "xclaim"),
     ("xgroup|holds", "xrange"),
     ("xgroup|pause", "xgroup|setpolicy"),

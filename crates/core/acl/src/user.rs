@@ -138,6 +138,11 @@ impl User {
         (self.needs_no_password || password.map(hash).is_some_and(matches)) && self.is_on
     }
 
+    /// False after the rule `off`.
+    pub fn is_on(&self) -> bool {
+        self.is_on
+    }
+
     /// Whether this user is allowed every request, so that its requests need no permission check.
     pub fn may_do_everything(&self) -> bool {
         self.root.is_everything()

@@ -162,6 +162,10 @@ pub enum Feature {
     TypedFigures,
     /// A numbered append can name an earlier one that must be stored before it.
     FollowingAppends,
+    /// One append to several streams.
+    MultiAppends,
+    /// The users include the key that signs access tokens.
+    AccessTokens,
 }
 
 impl Feature {
@@ -233,6 +237,8 @@ impl Feature {
             | Self::SixthEdition
             | Self::ReplyBounds
             | Self::SubscriberCounts
+            | Self::MultiAppends
+            | Self::AccessTokens
             | Self::FollowingAppends
             | Self::TypedFigures => const { Format::supported(16) },
         }

@@ -146,6 +146,7 @@ pub static COMMANDS: &[Row] = &[
     row("XACKDEL",      -6, At(1),      FAST,     Write(xdelex::ack_delete),  &xdelex::XACKDEL),
     row("XADD",         -5, At(1),      FAST_OOM, Write(xadd::parse),         &xadd::DOC),
     row("XADDALL",      -6, At(1),      OOM,      Write(xaddall::parse),      &xaddall::DOC),
+    row("XADDMULTI",    -9, Keys::Counted { at: 1, step: 1 }, OOM, Write(xaddall::parse_multi), &xaddall::MULTI_DOC),
     row("XAUTOCLAIM",   -6, At(1),      FAST,     Write(xautoclaim::parse),   &xautoclaim::DOC),
     row("XCFGSET",      -2, At(1),      FAST,     Write(xcfgset::parse),      &xcfgset::DOC),
     row("XCLAIM",       -6, At(1),      FAST,     Write(xclaim::parse),       &xclaim::DOC),

@@ -26,6 +26,6 @@ pub use meta::refusal::NoMajority;
 pub use meta::splits::{Split, SplitChange, SplitStage};
 pub use meta::{Addresses, ClusterSettings, Meta, MetaCommand, MetaReply, NodeState};
 pub use plan::{is_at_rest, plan};
-pub use users::{StoredUser, UserChanges, Users};
+pub use users::{StoredUser, TokenKey, TokenSecret, UserChanges, Users};
 pub use write_off::{BlockRange, WRITE_OFF_RANGES_MAX, WriteOff};
 pub use zone::{InvalidZone, Zone};

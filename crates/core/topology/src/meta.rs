@@ -11,7 +11,7 @@ use base::{NodeId, ShardId};
 
 use crate::defaults::{ClusterDefaults, PrefixLimits};
 use crate::map::ShardMap;
-use crate::users::{UserChanges, Users};
+use crate::users::{TokenKey, UserChanges, Users};
 use crate::write_off::WriteOff;
 use crate::zone::Zone;
 
@@ -154,6 +154,8 @@ pub enum MetaCommand {
     Configure { values: BTreeMap<String, u64> },
     /// Changes ACL users, provided that the revision of the users is still `based_on`.
     ChangeUsers { based_on: u64, changes: UserChanges },
+    /// Replaces the key for access tokens, provided that the new one has the next generation.
+    SetTokenKey(TokenKey),
     /// Sets or deletes the default limits for streams with a key prefix, provided that the revision of
     /// the defaults is still `based_on`.
     ChangeDefaults { based_on: u64, prefix: Vec<u8>, limits: Option<PrefixLimits> },
@@ -237,6 +239,7 @@ impl Meta {
             MetaCommand::Replaced { lost } => self.replaced(lost),
             MetaCommand::Configure { values } => self.settings.change(values),
             MetaCommand::ChangeUsers { based_on, changes } => self.change_users(based_on, changes),
+            MetaCommand::SetTokenKey(key) => self.set_token_key(key),
             MetaCommand::ChangeDefaults { based_on, prefix, limits } => {
                 self.change_defaults(based_on, prefix, limits)
             }
@@ -259,6 +262,17 @@ impl Meta {
             return Refusal::UsersFull.into();
         };
         self.users = Arc::new(users);
+        MetaReply::Done
+    }
+
+    fn set_token_key(&mut self, key: TokenKey) -> MetaReply {
+        if self.users.token_key.as_ref() == Some(&key) {
+            return MetaReply::Done;
+        }
+        if key.generation.checked_sub(1) != Some(self.users.token_generation()) {
+            return MetaReply::Outdated;
+        }
+        self.users = Arc::new(self.users.with_token_key(key));
         MetaReply::Done
     }
 

@@ -2,6 +2,7 @@
 //! that a change to that crate cannot make the meta group's replicas differ.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 /// The size limit of all users' names and rules together. They are sent to every node at each change.
 const BYTES_MAX: usize = 4 << 20;
@@ -18,6 +19,26 @@ pub struct Users {
     /// The revision of the set of users. It grows with each change, and is 0 before the first.
     pub revision: u64,
     pub by_name: BTreeMap<Vec<u8>, StoredUser>,
+    /// `None` before the first access token. It is kept with the users, so that their leases also cover a revocation.
+    pub token_key: Option<TokenKey>,
+}
+
+/// The key that signs access tokens.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TokenKey {
+    /// 1 for a cluster's first key, and one more for each later one.
+    pub generation: u64,
+    pub secret: TokenSecret,
+}
+
+/// Random bytes, which `Debug` leaves out.
+#[derive(Clone, PartialEq, Eq)]
+pub struct TokenSecret(pub Vec<u8>);
+
+impl fmt::Debug for TokenSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TokenSecret(..)")
+    }
 }
 
 /// An ACL user as the meta group stores it, with its rules as opaque bytes.
@@ -30,6 +51,21 @@ pub struct StoredUser {
 }
 
 impl Users {
+    /// Whether users were ever changed. A new key for access tokens raises the revision, too, but doesn't count.
+    pub fn are_set_up(&self) -> bool {
+        self.revision > self.token_generation()
+    }
+
+    /// The number of keys for access tokens so far.
+    pub fn token_generation(&self) -> u64 {
+        self.token_key.as_ref().map_or(0, |key| key.generation)
+    }
+
+    /// The users with a new key for access tokens, and the next revision.
+    pub(crate) fn with_token_key(&self, key: TokenKey) -> Self {
+        Self { revision: self.revision + 1, by_name: self.by_name.clone(), token_key: Some(key) }
+    }
+
     /// Whether the changes are in effect already.
     pub(crate) fn has(&self, changes: &UserChanges) -> bool {
         changes
@@ -49,6 +85,7 @@ impl Users {
         }
         let bytes =
             by_name.iter().map(|(name, user)| name.len() + user.rules.len() + OVERHEAD_BYTES);
-        (bytes.sum::<usize>() <= BYTES_MAX).then_some(Self { revision, by_name })
+        let token_key = self.token_key.clone();
+        (bytes.sum::<usize>() <= BYTES_MAX).then_some(Self { revision, by_name, token_key })
     }
 }

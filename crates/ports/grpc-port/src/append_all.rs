@@ -1,10 +1,10 @@
-//! `AppendAll`: several entries for one stream, all or none.
+//! `AppendAll` and `AppendMulti`: entries for one stream or for several, all or none.
 
 use port_common::checks;
 use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
 use streams::Texts;
-use streams::command::{AddAll, AddId, Command};
+use streams::command::{AddAll, AddId, AddMulti, Command};
 use streams::reply::Reply;
 use weir_proto::v1;
 
@@ -24,10 +24,42 @@ impl StreamsService {
             producer: convert::numbered(producer, request.answered, self.backend.shards.format())?,
             entries: entries(request.entries, self.entry_bytes_max)?,
         };
-        let Reply::Ids(ids) = self.backend.write(Command::AddAll(add), deadline).await? else {
-            return Err(CallFailure::unexpected_reply("an atomic append"));
-        };
-        Ok(v1::AppendAllResponse { ids: ids.into_iter().map(convert::id_message).collect() })
+        Ok(v1::AppendAllResponse { ids: self.ids_of(Command::AddAll(add), deadline).await? })
+    }
+
+    pub(super) async fn add_multi(
+        &self,
+        request: v1::AppendMultiRequest,
+        deadline: Option<Deadline>,
+    ) -> Result<v1::AppendMultiResponse, CallFailure> {
+        let producer = convert::producer(request.producer, request.request_id, AddId::Auto)?;
+        let mut appends = Vec::new();
+        for append in request.appends {
+            appends.push(AddAll {
+                key: convert::key_with_bytes_twin(append.stream, append.stream_bytes)?,
+                last_id: append.last_id.map(convert::entry_id),
+                producer: producer.clone(),
+                entries: entries(append.entries, self.entry_bytes_max)?,
+            });
+        }
+        checks::atomic(
+            &Vec::from_iter(appends.iter().flat_map(|it| it.entries.clone())),
+            self.entry_bytes_max,
+        )?;
+        let multi = AddMulti::new(appends)
+            .map_err(|why| CallFailure::invalid("BAD_STREAMS", why.to_string()))?;
+        Ok(v1::AppendMultiResponse { ids: self.ids_of(Command::AddMulti(multi), deadline).await? })
+    }
+
+    async fn ids_of(
+        &self,
+        append: Command,
+        deadline: Option<Deadline>,
+    ) -> Result<Vec<v1::EntryId>, CallFailure> {
+        match self.backend.write(append, deadline).await? {
+            Reply::Ids(ids) => Ok(ids.into_iter().map(convert::id_message).collect()),
+            _ => Err(CallFailure::unexpected_reply("an atomic append")),
+        }
     }
 }
 

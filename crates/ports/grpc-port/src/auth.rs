@@ -15,11 +15,13 @@ use tonic::Status;
 
 use super::accept::ConnectionInfo;
 
-/// The operation of each method of `weir.v1`. Status and Diagnose are open to every user.
+/// The operation of each method of `weir.v1`. Status, Diagnose and IssueToken are open to every user:
+/// a token allows only what its issuer may do.
 pub(super) const METHODS: &[(&str, Operation)] = &[
     ("Streams/Append", Operation::Append),
     ("Streams/AppendMany", Operation::Append),
     ("Streams/AppendAll", Operation::AppendAll),
+    ("Streams/AppendMulti", Operation::AppendMulti),
     ("Streams/Schedule", Operation::Schedule),
     ("Streams/Unschedule", Operation::Unschedule),
     ("Streams/ListScheduled", Operation::ListScheduled),
@@ -32,6 +34,8 @@ pub(super) const METHODS: &[(&str, Operation)] = &[
     ("Streams/TrimStream", Operation::Trim),
     ("Streams/DeleteEntries", Operation::DeleteEntries),
     ("Streams/DeleteStream", Operation::DeleteStream),
+    ("Streams/ExpireStream", Operation::ExpireStream),
+    ("Streams/RevokeTokens", Operation::SetUser),
     ("Streams/SetDefaults", Operation::SetDefaults),
     ("Streams/DeleteDefaults", Operation::DeleteDefaults),
     ("Streams/ListDefaults", Operation::ListDefaults),
@@ -133,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_method_but_status_and_diagnose_needs_the_permission_for_a_command() {
+    fn every_method_but_three_needs_the_permission_for_a_command() {
         let protos =
             std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../proto/weir/v1"))
                 .unwrap();
@@ -151,6 +155,7 @@ mod tests {
         open.retain(|method| {
             !METHODS.iter().any(|(name, it)| name == method && !it.command().name.is_empty())
         });
-        assert_eq!(open, ["Cluster/Status", "Cluster/Diagnose"]);
+        open.sort();
+        assert_eq!(open, ["Cluster/Diagnose", "Cluster/Status", "Streams/IssueToken"]);
     }
 }

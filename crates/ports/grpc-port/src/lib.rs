@@ -35,6 +35,7 @@ mod scheduled;
 mod serving;
 mod splits;
 mod streams;
+mod tokens;
 mod tonic_errors;
 mod users;
 mod waiting;

@@ -5,9 +5,11 @@ use std::collections::VecDeque;
 
 use base::EntryId;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
+use port_common::backend::Backend;
 use port_common::failure::CallFailure;
-use port_common::range::Cursor;
-use port_common::search::Search;
+use port_common::follower::{Follower, News, Start};
+use port_common::range::{Cursor, Page};
+use port_common::search::{Search, Selection};
 use shard_api::ReplyRoom;
 use tonic::Status;
 use weir_proto::{Message, v1};
@@ -20,8 +22,9 @@ use crate::error::entry_too_large;
 /// A `Range` or `Tail` call.
 #[derive(Clone, Debug)]
 pub(super) struct Reading {
-    search: Search,
-    kind: CallKind,
+    source: Source,
+    /// Whether the request has an option that older nodes ignore, so that responses must confirm it.
+    knows_options: bool,
     /// The largest response that the client accepts.
     message_bytes_max: usize,
     /// Entries read and not yet sent.
@@ -35,22 +38,34 @@ pub(super) struct Reading {
     reported_count: u64,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum CallKind {
-    /// A `Range` call. Empty pages need `allows_empty_pages`, because clients written for earlier versions rely
-    /// on an entry in each response.
+#[derive(Clone, Debug)]
+enum Source {
     Range {
+        search: Search,
+        /// Clients written for earlier versions rely on an entry in each response.
         allows_empty_pages: bool,
+        /// With `end_at_last`: the greatest id to read.
+        end: Option<v1::EntryId>,
     },
-    Tail,
+    Tail {
+        follower: Follower,
+        reports_caught_up: bool,
+    },
 }
 
 impl Reading {
-    fn new(search: Search, kind: CallKind, message_bytes_max: u64) -> Self {
+    fn search(&self) -> &Search {
+        match &self.source {
+            Source::Range { search, .. } => search,
+            Source::Tail { follower, .. } => &follower.search,
+        }
+    }
+
+    fn new(source: Source, knows_options: bool, message_bytes_max: u64) -> Self {
         let message_bytes_max = convert::message_bytes_max(message_bytes_max, CLIENT_MESSAGE_BYTES);
         Self {
-            search,
-            kind,
+            source,
+            knows_options,
             message_bytes_max,
             page: VecDeque::new(),
             room: ReplyRoom::default(),
@@ -59,7 +74,10 @@ impl Reading {
         }
     }
 
-    pub(super) fn range(request: v1::RangeRequest) -> Result<Self, CallFailure> {
+    pub(super) async fn range(
+        request: v1::RangeRequest,
+        service: &StreamsService,
+    ) -> Result<Self, CallFailure> {
         let start = match (request.start, request.after) {
             (start, None) => Some(start.map_or(EntryId::MIN, convert::entry_id)),
             (None, Some(after)) => convert::entry_id(after).next(),
@@ -70,10 +88,24 @@ impl Reading {
         let end = request.end.map_or(EntryId::MAX, convert::entry_id);
         let key = convert::key_with_text_twin(request.stream, request.stream_text)?;
         let limit = Some(request.limit).filter(|it| *it > 0);
-        let cursor = Cursor::new(key, start, end).reversed(request.reverse);
-        let search = Search::new(cursor, &request.filter, limit);
+        let mut cursor = Cursor::new(key, start, end).reversed(request.reverse);
+        let end = if request.end_at_last {
+            Some(convert::id_message(cursor.end_at_last(&service.backend).await?))
+        } else {
+            None
+        };
+        let search = Search::new(
+            cursor,
+            Selection { containing: &request.filter, having: &request.having, until: "" },
+            limit,
+        );
         let allows_empty_pages = request.allow_empty_pages || search.has_filter();
-        Ok(Self::new(search, CallKind::Range { allows_empty_pages }, request.message_bytes_max))
+        let knows_options = request.end_at_last || !request.having.is_empty();
+        Ok(Self::new(
+            Source::Range { search, allows_empty_pages, end },
+            knows_options,
+            request.message_bytes_max,
+        ))
     }
 
     /// A `Tail` call, and the id after which it reads.
@@ -82,16 +114,23 @@ impl Reading {
         service: &StreamsService,
     ) -> Result<(Self, EntryId), CallFailure> {
         let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
-        // Also shows that this node can read at all, before the call is accepted.
-        let last = service.backend.last_id(&key).await?;
-        let after = request.after.map_or(last, convert::entry_id);
-        let search = Search::new(Cursor::after(key, after), &request.filter, None);
-        Ok((Self::new(search, CallKind::Tail, request.message_bytes_max), after))
+        let start = request.after.map(convert::entry_id).map_or(Start::Now, Start::after);
+        let selection = Selection {
+            containing: &request.filter,
+            having: &request.having,
+            until: &request.until,
+        };
+        let follower = Follower::start(&service.backend, key, start, selection).await?;
+        let after = follower.after;
+        let knows_options =
+            request.report_caught_up || !request.having.is_empty() || !request.until.is_empty();
+        let source = Source::Tail { follower, reports_caught_up: request.report_caught_up };
+        Ok((Self::new(source, knows_options, request.message_bytes_max), after))
     }
 
     /// Takes entries for the next response: up to [`PAGE_BYTES`], but at least one. Fails if the
     /// first one is larger than the client accepts.
-    fn next_response(&mut self) -> Result<v1::RangeResponse, CallFailure> {
+    fn take_entries(&mut self) -> Result<v1::TailResponse, CallFailure> {
         let mut entries = Vec::new();
         let mut bytes = 0;
         let bytes_max = self.message_bytes_max;
@@ -110,56 +149,99 @@ impl Reading {
         let last_id = if self.page.is_empty() {
             self.page.shrink_to_fit();
             self.room.release();
-            self.search.examined.last_id.map(convert::id_message)
+            self.search().examined.last_id.map(convert::id_message)
         } else {
             entries.last().and_then(|it| it.id)
         };
         let examined = self.examined(last_id);
-        self.reported_count = self.search.examined.count;
-        Ok(v1::RangeResponse {
-            entries,
-            examined,
-            trimmed_id: self.trimmed_id.take().map(convert::id_message),
-        })
+        self.reported_count = self.search().examined.count;
+        let trimmed_id = self.trimmed_id.take().map(convert::id_message);
+        Ok(v1::TailResponse { entries, examined, trimmed_id, ..self.empty_response() })
+    }
+
+    fn empty_response(&self) -> v1::TailResponse {
+        v1::TailResponse {
+            examined: self.examined(None),
+            knows_options: self.knows_options,
+            ..Default::default()
+        }
+    }
+
+    fn end(&self) -> Option<v1::EntryId> {
+        match self.source {
+            Source::Range { end, .. } => end,
+            Source::Tail { .. } => None,
+        }
     }
 
     fn examined(&self, last_id: Option<v1::EntryId>) -> Option<v1::Examined> {
-        let count = self.search.examined.count - self.reported_count;
-        self.search.has_filter().then_some(v1::Examined { count, last_id })
+        let count = self.search().examined.count - self.reported_count;
+        self.search().has_filter().then_some(v1::Examined { count, last_id })
     }
 
     /// An upper bound of the bytes that a response needs in addition to its entries, if its last entry is
     /// `last`.
     fn bytes_beside(&self, last: &v1::Entry) -> usize {
-        let last_id = if self.search.has_filter() {
+        let last_id = if self.search().has_filter() {
             Some(convert::id_message(EntryId::MAX))
         } else {
             last.id
         };
         let rest = v1::TailResponse {
-            entries: Vec::new(),
-            after: last_id.filter(|_| self.kind == CallKind::Tail),
+            after: last_id.filter(|_| matches!(self.source, Source::Tail { .. })),
             trimmed_id: self.trimmed_id.map(convert::id_message),
             examined: self.examined(last_id),
+            ..self.empty_response()
         };
         rest.encoded_len()
+            + v1::RangeResponse { end: self.end(), ..Default::default() }.encoded_len()
     }
 
-    /// Reads entries into `page`. Returns `false` at the end.
-    async fn read_page(&mut self, service: &StreamsService) -> Result<bool, CallFailure> {
-        if service.backend.stopping.is_cancelled() {
-            return Err(CallFailure::stopping());
+    /// `None` at the end of a range. The responses of `Range` have some of the fields of those of `Tail`.
+    async fn next_response(
+        &mut self,
+        backend: &Backend,
+    ) -> Result<Option<v1::TailResponse>, CallFailure> {
+        while self.page.is_empty() {
+            if backend.stopping.is_cancelled() {
+                return Err(CallFailure::stopping());
+            }
+            self.room.release();
+            let empty = self.empty_response();
+            let found = match &mut self.source {
+                Source::Range { search, .. } => search.read(backend).await?,
+                Source::Tail { follower, reports_caught_up } => match follower.next(backend).await?
+                {
+                    News::Entries(page) => Some(page),
+                    News::CaughtUp if *reports_caught_up => {
+                        return Ok(Some(v1::TailResponse { caught_up: true, ..empty }));
+                    }
+                    News::CaughtUp => continue,
+                    News::PositionLost { last_id } => {
+                        let position_lost =
+                            Some(v1::PositionLost { last_id: Some(convert::id_message(last_id)) });
+                        return Ok(Some(v1::TailResponse { position_lost, ..empty }));
+                    }
+                    News::End => {
+                        return Ok(follower
+                            .has_ended()
+                            .then_some(v1::TailResponse { ended: true, ..empty }));
+                    }
+                },
+            };
+            let Some(found) = found else { return Ok(None) };
+            self.keep(found);
+            if !matches!(self.source, Source::Range { allows_empty_pages: false, .. }) {
+                break;
+            }
         }
-        self.room.release();
-        let found = match self.kind {
-            CallKind::Range { .. } => self.search.read(&service.backend).await?,
-            CallKind::Tail => self.search.follow(&service.backend).await?,
-        };
-        let Some(found) = found else { return Ok(false) };
+        self.take_entries().map(Some)
+    }
+
+    fn keep(&mut self, found: Page) {
         self.trimmed_id = self.trimmed_id.max(found.trimmed_id);
         self.page = found.entries.into_iter().filter_map(convert::entry_message).collect();
         self.room = found.room;
-        Ok(true)
     }
 }
 
@@ -169,22 +251,28 @@ fn entry_bytes(entry: &v1::Entry) -> usize {
     1 + weir_proto::length_delimiter_len(bytes) + bytes
 }
 
-pub(super) fn responses(
+fn responses(
+    service: StreamsService,
+    reading: Reading,
+) -> impl Stream<Item = Result<v1::TailResponse, Status>> {
+    stream::try_unfold(Some((service, reading)), |call| async move {
+        let Some((service, mut reading)) = call else { return Ok(None) };
+        let Some(response) = reading.next_response(&service.backend).await? else {
+            return Ok(None);
+        };
+        let rest = (!response.ended).then_some((service, reading));
+        Ok(Some((response, rest)))
+    })
+}
+
+pub(super) fn range_responses(
     service: StreamsService,
     reading: Reading,
 ) -> impl Stream<Item = Result<v1::RangeResponse, Status>> {
-    stream::try_unfold((service, reading), |(service, mut reading)| async move {
-        while reading.page.is_empty() {
-            if !reading.read_page(&service).await? {
-                return Ok(None);
-            }
-            if matches!(reading.kind, CallKind::Tail | CallKind::Range { allows_empty_pages: true })
-            {
-                break;
-            }
-        }
-        let response = reading.next_response()?;
-        Ok(Some((response, (service, reading))))
+    let end = reading.end();
+    responses(service, reading).map_ok(move |response| {
+        let v1::TailResponse { entries, trimmed_id, examined, knows_options, .. } = response;
+        v1::RangeResponse { entries, trimmed_id, examined, end, knows_options }
     })
 }
 
@@ -194,13 +282,15 @@ pub(super) fn tail_responses(
     reading: Reading,
     start: EntryId,
 ) -> impl Stream<Item = Result<v1::TailResponse, Status>> {
-    let first = v1::RangeResponse { examined: reading.examined(None), ..Default::default() };
+    let first = reading.empty_response();
     let mut after = Some(convert::id_message(start));
     stream::iter([Ok(first)]).chain(responses(service, reading)).map_ok(move |page| {
-        let v1::RangeResponse { entries, trimmed_id, examined } = page;
-        after =
-            examined.and_then(|it| it.last_id).or(entries.last().and_then(|it| it.id)).or(after);
-        v1::TailResponse { entries, after, trimmed_id, examined }
+        after = page
+            .examined
+            .and_then(|it| it.last_id)
+            .or(page.entries.last().and_then(|it| it.id))
+            .or(after);
+        v1::TailResponse { after, ..page }
     })
 }
 

@@ -1,8 +1,8 @@
-//! `TrimStream`, `DeleteEntries`, `DeleteStream` and `SetRetention`.
+//! `TrimStream`, `DeleteEntries`, `DeleteStream`, `ExpireStream` and `SetRetention`.
 
 use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
-use streams::command::{Command, KeyCommand, StreamCommand};
+use streams::command::{Command, StreamCommand};
 use streams::policy::Retention;
 use weir_proto::v1;
 
@@ -47,11 +47,17 @@ impl StreamsService {
         deadline: Option<Deadline>,
     ) -> Result<v1::DeleteStreamResponse, CallFailure> {
         let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
-        let removed = self
-            .backend
-            .count(Command::Key(KeyCommand::Delete { keys: vec![key] }), deadline)
-            .await?;
-        Ok(v1::DeleteStreamResponse { existed: removed > 0 })
+        Ok(v1::DeleteStreamResponse { existed: self.backend.delete_stream(key, deadline).await? })
+    }
+
+    pub(super) async fn expire(
+        &self,
+        request: v1::ExpireStreamRequest,
+        deadline: Option<Deadline>,
+    ) -> Result<v1::ExpireStreamResponse, CallFailure> {
+        let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
+        self.backend.expire_stream(key, request.ttl_ms, deadline).await?;
+        Ok(v1::ExpireStreamResponse {})
     }
 
     pub(super) async fn retain(

@@ -21,7 +21,6 @@ use streams::restore::Piece;
 use weir_proto::v1;
 
 use super::limits::RESTORE_PIECES_MAX;
-use super::users;
 
 /// Describes a restore request for the audit log. Returns `None` if the request has neither the last piece of a
 /// key nor the cluster's users and settings.
@@ -141,7 +140,7 @@ pub(super) async fn record_in_meta_group(
     if !backend.shards.format().has(Feature::BackupRecords) {
         return Ok(());
     }
-    let failure = |error| users::failure(ChangeError::Propose(error), &*backend.shards);
+    let failure = |error| ChangeError::Propose(error).failure(&*backend.shards);
     backend.shards.configure(values).await.map(drop).map_err(failure)
 }
 
@@ -177,7 +176,7 @@ impl ClusterData {
     }
 
     async fn restore(self, backend: &Backend, access: &Access) -> Result<(), CallFailure> {
-        let failure = |error| users::failure(error, &*backend.shards);
+        let failure = |error: ChangeError| error.failure(&*backend.shards);
         let mut has_changed = !self.settings.is_empty();
         if has_changed {
             let configured = backend.shards.configure(self.settings).await;

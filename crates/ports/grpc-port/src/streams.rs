@@ -23,6 +23,7 @@ use weir_proto::v1::streams_server::Streams;
 use super::framing::{BodySlot, respond};
 use super::options::Options;
 use super::{append_many, convert, defaults, list, range};
+use crate::tokens;
 
 /// The response stream of a call.
 pub(super) type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -150,6 +151,14 @@ impl Streams for StreamsService {
         Ok(Response::new(self.of(&request).add_all(request.into_inner(), deadline).await?))
     }
 
+    async fn append_multi(
+        &self,
+        request: Request<v1::AppendMultiRequest>,
+    ) -> Result<Response<v1::AppendMultiResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.of(&request).add_multi(request.into_inner(), deadline).await?))
+    }
+
     async fn schedule(
         &self,
         request: Request<v1::ScheduleRequest>,
@@ -181,8 +190,8 @@ impl Streams for StreamsService {
     ) -> Result<Response<Self::RangeStream>, Status> {
         let service = self.of(&request);
         let slot = BodySlot::of(&request);
-        let reading = range::Reading::range(request.into_inner())?;
-        Ok(respond(slot, Box::pin(range::responses(service, reading))))
+        let reading = range::Reading::range(request.into_inner(), &service).await?;
+        Ok(respond(slot, Box::pin(range::range_responses(service, reading))))
     }
 
     type TailStream = Responses<v1::TailResponse>;
@@ -251,6 +260,28 @@ impl Streams for StreamsService {
     ) -> Result<Response<v1::DeleteStreamResponse>, Status> {
         let deadline = Deadline::of(&request);
         Ok(Response::new(self.of(&request).remove_stream(request.into_inner(), deadline).await?))
+    }
+
+    async fn expire_stream(
+        &self,
+        request: Request<v1::ExpireStreamRequest>,
+    ) -> Result<Response<v1::ExpireStreamResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.of(&request).expire(request.into_inner(), deadline).await?))
+    }
+
+    async fn issue_token(
+        &self,
+        request: Request<v1::IssueTokenRequest>,
+    ) -> Result<Response<v1::IssueTokenResponse>, Status> {
+        Ok(Response::new(tokens::issue(&self.backend, request).await?))
+    }
+
+    async fn revoke_tokens(
+        &self,
+        request: Request<v1::RevokeTokensRequest>,
+    ) -> Result<Response<v1::RevokeTokensResponse>, Status> {
+        Ok(Response::new(tokens::revoke(&self.backend.of(&request), request).await?))
     }
 
     async fn set_defaults(

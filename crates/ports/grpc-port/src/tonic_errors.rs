@@ -114,7 +114,7 @@ fn deadline_exceeded(path: &str) -> CallFailure {
 fn no_such_method(path: &str) -> CallFailure {
     let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
     let prefix = format!("{}/", service.trim_start_matches("weir.v1."));
-    let all = METHODS.iter().map(|(name, _)| *name).chain(["Cluster/Status"]);
+    let all = METHODS.iter().map(|(name, _)| *name).chain(["Cluster/Status", "Streams/IssueToken"]);
     let methods: Vec<&str> = all.filter_map(|name| name.strip_prefix(&prefix)).collect();
     let alternative = match (service, method) {
         (

@@ -1,8 +1,7 @@
 //! The methods for users.
 
-use base::ShardId;
-use port_common::access::{Access, ChangeError};
-use port_common::failure::{CallFailure, Effect, LazyStatus, propose_failure};
+use port_common::access::Access;
+use port_common::failure::CallFailure;
 use shard_api::Shards;
 use weir_proto::v1;
 
@@ -16,7 +15,7 @@ pub(super) async fn set(
     }
     let changed =
         access.change(|access| access.edit(request.name.as_bytes(), &request.rules, |_| false));
-    changed.await.map_err(|error| failure(error, shards))?;
+    changed.await.map_err(|error| error.failure(shards))?;
     Ok(v1::SetUserResponse {})
 }
 
@@ -28,7 +27,7 @@ pub(super) async fn delete(
     let count = access
         .change(|access| access.deletion(&[name]))
         .await
-        .map_err(|error| failure(error, shards))?;
+        .map_err(|error| error.failure(shards))?;
     Ok(v1::DeleteUserResponse { deleted: count > 0 })
 }
 
@@ -39,13 +38,4 @@ pub(super) fn list(access: &Access) -> v1::ListUsersResponse {
         rules: access.with_passwords(&login).rules().iter().map(|rule| text(rule)).collect(),
     });
     v1::ListUsersResponse { users: users.collect() }
-}
-
-pub(super) fn failure(error: ChangeError, shards: &dyn Shards) -> CallFailure {
-    match error {
-        ChangeError::Rule(error) => CallFailure::invalid("INVALID_RULE", error.to_string()),
-        ChangeError::Propose(error) => {
-            propose_failure(&error, Effect::Write, &LazyStatus::of(shards), ShardId::META)
-        }
-    }
 }

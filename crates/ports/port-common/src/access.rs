@@ -4,6 +4,7 @@ pub mod audit;
 pub mod caller;
 pub mod denials;
 mod directory;
+pub mod tokens;
 pub mod user_request;
 
 pub use directory::Access;

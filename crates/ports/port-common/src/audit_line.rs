@@ -36,6 +36,7 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
         })) => line("scheduled replace", [key, name], ""),
         Command::Add(_)
         | Command::AddAll(_)
+        | Command::AddMulti(_)
         | Command::Schedule(ScheduleCommand::Add(_))
         | Command::Group(GroupCommand::Create { .. }) => return None,
         Command::Schedule(ScheduleCommand::Remove { key, name }) => {

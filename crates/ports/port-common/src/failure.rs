@@ -22,7 +22,6 @@ use streams::schedule::DueTimeInSeconds;
 
 use super::deadline::Deadline;
 use super::limits::RETRY_AFTER;
-use crate::access::caller::Rejection;
 
 /// The reason of a write that was refused because a node is short of memory.
 pub const OUT_OF_MEMORY: &str = "OUT_OF_MEMORY";
@@ -247,19 +246,6 @@ impl From<AdminError> for CallFailure {
     }
 }
 
-impl From<Rejection> for CallFailure {
-    fn from(rejection: Rejection) -> Self {
-        let unauthenticated = |text| Self::refused(Code::Unauthenticated, "UNAUTHENTICATED", text);
-        match rejection {
-            Rejection::NoPassword => unauthenticated(
-                "the call has no password: send the metadata `authorization: Bearer <password>`",
-            ),
-            Rejection::WrongPassword => unauthenticated("wrong password"),
-            Rejection::Denied(why) => Self::refused(Code::PermissionDenied, "NO_PERMISSION", why),
-        }
-    }
-}
-
 /// Turns the failure for a missing stream or group into `None`.
 pub fn if_found<T>(outcome: Result<T, CallFailure>) -> Result<Option<T>, CallFailure> {
     match outcome {
@@ -367,6 +353,16 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
         }
         Refusal::ArchiveDamaged => CallFailure::damaged(),
         Refusal::NoFrequency => failed("NOT_COUNTED", "the server does not count key accesses"),
+        Refusal::LastIdDiffersIn { key, last_id } => {
+            let stream = format!("{:.1000}", String::from_utf8_lossy(key));
+            let message = format!("the stream {stream:.100} has a different last id");
+            CallFailure::refused(FailedPrecondition, "LAST_ID_DIFFERS", message)
+                .with("last_id", last_id.to_string())
+                .with("stream", stream)
+        }
+        Refusal::PartlyRepeated => {
+            failed("PARTLY_REPEATED", "only some of these streams remember this request id")
+        }
         Refusal::LastIdDiffers(last_id) => {
             failed("LAST_ID_DIFFERS", "the stream has a different last id")
                 .with("last_id", last_id.to_string())

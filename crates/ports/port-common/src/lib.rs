@@ -15,9 +15,11 @@ mod defaults;
 pub mod descriptors;
 pub mod entry_json;
 pub mod failure;
+pub mod follower;
 pub mod group;
 #[cfg(feature = "grpc")]
 mod grpc;
+mod lifetime;
 pub mod limits;
 pub mod linger;
 pub mod members;

@@ -110,7 +110,16 @@ impl Backend {
 
     /// The last id of a stream; 0-0 if it doesn't exist.
     pub async fn last_id(&self, key: &Bytes) -> Result<EntryId, CallFailure> {
-        match self.read(Query::LastIds { keys: vec![key.clone()] }).await? {
+        self.last_id_with(key, Barrier::Needed).await
+    }
+
+    pub(crate) async fn last_id_with(
+        &self,
+        key: &Bytes,
+        barrier: Barrier,
+    ) -> Result<EntryId, CallFailure> {
+        let query = Query::LastIds { keys: vec![key.clone()] };
+        match self.read_and_hold(query, ReplyKind::Whole, barrier).await?.0 {
             Reply::Ids(ids) => Ok(ids.first().copied().unwrap_or(EntryId::MIN)),
             _ => Err(CallFailure::unexpected_reply("the last id")),
         }

@@ -3,7 +3,7 @@
 use base::{EntryId, Feature};
 use bytes::Bytes;
 use shard_api::client_memory::{Reservation, SMALL_BYTES};
-use shard_api::{Barrier, ReplyKind, ReplyRoom, Wait, Wake};
+use shard_api::{Barrier, ReplyKind, ReplyRoom, Subscription, Wait, Wake};
 use streams::Texts;
 use streams::command::ReadLimits;
 use streams::query::{After, Query};
@@ -191,26 +191,52 @@ impl Cursor {
         }
     }
 
-    /// Waits for the next page, which is empty only if no id is left. Fails when the node stops, or cannot
-    /// serve the stream.
-    pub(crate) async fn follow(&mut self, backend: &Backend) -> Result<Page, CallFailure> {
-        loop {
-            let page = self.read_page(backend).await?;
-            let Some((start, _)) = self.left.filter(|_| page.is_empty()) else {
-                return Ok(page);
-            };
-            let after = After::Id(start.saturating_previous());
-            let streams = vec![(self.key.clone(), after)];
-            let query = Query::Read { count: 1, limits: ReadLimits::default(), streams };
-            let mut subscription = backend.subscribe(Wait::for_hint(query));
-            let wake = backend.wait(&mut subscription).await?;
-            if wake != Some(Wake::Applied) {
-                self.barrier = Barrier::Needed;
-            }
-            if let Some(Wake::Read(outcome)) = wake {
-                backend.answer(backend.shard_of(Some(&self.key)), Effect::Read, outcome)?;
-            }
+    /// The stream's last id; 0-0 if it doesn't exist.
+    pub(crate) async fn last_id(&mut self, backend: &Backend) -> Result<EntryId, CallFailure> {
+        let last_id = backend.last_id_with(&self.key, self.barrier).await?;
+        self.barrier = Barrier::Passed;
+        Ok(last_id)
+    }
+
+    /// Leaves out the entries that are appended from now on. Returns the greatest id that is left to read, or 0-0.
+    pub async fn end_at_last(&mut self, backend: &Backend) -> Result<EntryId, CallFailure> {
+        let last_id = self.last_id(backend).await?;
+        self.left = self
+            .left
+            .map(|(start, end)| (start, end.min(last_id)))
+            .filter(|(start, end)| start <= end);
+        Ok(self.left.map_or(EntryId::MIN, |(_, end)| end))
+    }
+
+    /// For a cursor whose call has read the stream's last id.
+    pub(crate) fn behind_barrier(self) -> Self {
+        Self { barrier: Barrier::Passed, ..self }
+    }
+
+    /// Asks for a wake-up once there is more to read; `None` if no id is left.
+    pub(crate) fn subscribe(&self, backend: &Backend) -> Option<Subscription> {
+        let streams = vec![(self.key.clone(), After::Id(self.position()?.saturating_previous()))];
+        Some(backend.subscribe(Wait::for_hint(Query::Read {
+            count: 1,
+            limits: ReadLimits::default(),
+            streams,
+        })))
+    }
+
+    /// Waits until the next read is worth trying. Fails when the node stops, or cannot serve the stream.
+    pub(crate) async fn wait(
+        &mut self,
+        backend: &Backend,
+        mut subscription: Subscription,
+    ) -> Result<(), CallFailure> {
+        let wake = backend.wait(&mut subscription).await?;
+        if wake != Some(Wake::Applied) {
+            self.barrier = Barrier::Needed;
         }
+        if let Some(Wake::Read(outcome)) = wake {
+            backend.answer(backend.shard_of(Some(&self.key)), Effect::Read, outcome)?;
+        }
+        Ok(())
     }
 }
 

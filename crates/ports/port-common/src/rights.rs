@@ -15,6 +15,7 @@ use streams::query::Query;
 pub enum Operation {
     Append,
     AppendAll,
+    AppendMulti,
     Schedule,
     Unschedule,
     ListScheduled,
@@ -27,6 +28,7 @@ pub enum Operation {
     Trim,
     DeleteEntries,
     DeleteStream,
+    ExpireStream,
     Deliver,
     Acknowledge,
     ListPending,
@@ -81,6 +83,7 @@ impl Operation {
         match self {
             Self::Append => "xadd",
             Self::AppendAll => "xaddall",
+            Self::AppendMulti => "xaddmulti",
             Self::Schedule => "xschedule",
             Self::Unschedule => "xunschedule",
             Self::ListScheduled => "xscheduled",
@@ -93,6 +96,7 @@ impl Operation {
             Self::Trim => "xtrim",
             Self::DeleteEntries => "xdel",
             Self::DeleteStream => "del",
+            Self::ExpireStream => "pexpire",
             Self::Deliver => "xreadgroup",
             Self::Acknowledge => "xack",
             Self::ListPending => "xpending",

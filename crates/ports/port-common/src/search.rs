@@ -19,22 +19,52 @@ const REQUEST_BYTES_MAX: usize = 16 << 20;
 #[derive(Clone, Debug)]
 pub struct Filter {
     anywhere: Box<Finder<'static>>,
-    field: Option<(Vec<u8>, Vec<u8>)>,
+    field: Option<FieldFilter>,
+}
+
+/// Matches an entry that has the field `NAME` with any value, or exactly `NAME=VALUE`.
+#[derive(Clone, Debug)]
+pub(crate) struct FieldFilter {
+    name: Vec<u8>,
+    value: Option<Vec<u8>>,
+}
+
+impl FieldFilter {
+    /// `None` for an empty text.
+    pub(crate) fn new(text: &[u8]) -> Option<Self> {
+        let mut parts = text.splitn(2, |byte| *byte == b'=').map(<[u8]>::to_vec);
+        Some(Self { name: parts.next().filter(|_| !text.is_empty())?, value: parts.next() })
+    }
+
+    pub(crate) fn matches(&self, fields: &Texts) -> bool {
+        fields.pairs().any(|(name, value)| {
+            name == self.name && self.value.as_ref().is_none_or(|it| it == value)
+        })
+    }
+}
+
+/// The entries that a client wants. An empty text sets no condition.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Selection<'a> {
+    /// The text of a [`Filter`].
+    pub containing: &'a str,
+    /// `NAME` or `NAME=VALUE`: a field that each entry must have.
+    pub having: &'a str,
+    /// `NAME` or `NAME=VALUE`: the search ends after the first entry with this field, whether that matches or not.
+    pub until: &'a str,
 }
 
 impl Filter {
     /// `None` for an empty text.
     pub fn new(text: &[u8]) -> Option<Self> {
         let anywhere = Box::new(Finder::new(&text.to_ascii_lowercase()).into_owned());
-        let field =
-            memchr::memchr(b'=', text).map(|at| (text[..at].to_vec(), text[at + 1..].to_vec()));
+        let field = FieldFilter::new(text);
         (!text.is_empty()).then_some(Self { anywhere, field })
     }
 
     pub fn matches(&self, fields: &Texts) -> bool {
-        let is_field =
-            |pair| self.field.as_ref().is_some_and(|(name, value)| pair == (&name[..], &value[..]));
-        fields.pairs().any(is_field) || fields.iter().any(|text| self.occurs_in(text))
+        self.field.as_ref().is_some_and(|it| it.matches(fields))
+            || fields.iter().any(|text| self.occurs_in(text))
     }
 
     fn occurs_in(&self, text: &[u8]) -> bool {
@@ -71,22 +101,37 @@ impl Examined {
 pub struct Search {
     pub cursor: Cursor,
     filter: Option<Filter>,
+    having: Option<FieldFilter>,
+    until: Option<FieldFilter>,
     matches_left: u64,
     /// The sum of all steps.
     pub examined: Examined,
 }
 
 impl Search {
-    /// Finds up to `limit` entries. With an empty `filter`, all entries match.
-    pub fn new(cursor: Cursor, filter: &str, limit: Option<u64>) -> Self {
-        let filter = Filter::new(filter.as_bytes());
+    /// Finds up to `limit` entries.
+    pub fn new(cursor: Cursor, selection: Selection<'_>, limit: Option<u64>) -> Self {
+        let filter = Filter::new(selection.containing.as_bytes());
+        let having = FieldFilter::new(selection.having.as_bytes());
+        let until = FieldFilter::new(selection.until.as_bytes());
         let matches_left = limit.unwrap_or(u64::MAX);
-        let cursor = if filter.is_none() { cursor.at_most(matches_left) } else { cursor };
-        Self { cursor, filter, matches_left, examined: Examined::default() }
+        let cursor = if filter.is_none() && having.is_none() {
+            cursor.at_most(matches_left)
+        } else {
+            cursor
+        };
+        Self { cursor, filter, having, until, matches_left, examined: Examined::default() }
+    }
+
+    /// Ends the search if these are the fields of its last entry.
+    pub(crate) fn end_if_last(&mut self, fields: Option<&Texts>) {
+        if self.until.as_ref().zip(fields).is_some_and(|(until, fields)| until.matches(fields)) {
+            self.matches_left = 0;
+        }
     }
 
     pub fn has_filter(&self) -> bool {
-        self.filter.is_some()
+        self.filter.is_some() || self.having.is_some()
     }
 
     pub fn is_at_limit(&self) -> bool {
@@ -102,12 +147,6 @@ impl Search {
         Ok(self.examine(page))
     }
 
-    /// As [`Search::read`] without a limit, but at the end of the stream it waits for more entries.
-    pub async fn follow(&mut self, backend: &Backend) -> Result<Option<Page>, CallFailure> {
-        let page = self.cursor.follow(backend).await?;
-        Ok(self.examine(page))
-    }
-
     fn examine(&mut self, mut page: Page) -> Option<Page> {
         if page.is_empty() {
             return None;
@@ -118,9 +157,13 @@ impl Search {
 
     fn accept(&mut self, entry: &Entry) -> bool {
         self.examined.add(entry);
-        let matches = |fields| self.filter.as_ref().is_none_or(|it| it.matches(fields));
+        let matches = |fields| {
+            self.filter.as_ref().is_none_or(|it| it.matches(fields))
+                && self.having.as_ref().is_none_or(|it| it.matches(fields))
+        };
         let is_match = entry.fields.as_ref().is_some_and(matches);
         self.matches_left -= u64::from(is_match);
+        self.end_if_last(entry.fields.as_ref());
         is_match
     }
 }

@@ -4,11 +4,13 @@
 mod append;
 mod events;
 mod groups;
+mod lifetime;
 mod new_group;
 mod read;
 mod request;
 mod response;
 mod status;
+mod tokens;
 
 use std::net::SocketAddr;
 
@@ -17,8 +19,10 @@ use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::Response;
+use http_body_util::BodyExt;
 use percent_encoding::percent_decode_str;
 use port_common::access::caller::{Caller, Rejection};
+use port_common::access::tokens::TokenError;
 use port_common::failure::{CallFailure, Code};
 
 use super::cors;
@@ -35,6 +39,9 @@ enum Handler {
     Append,
     Read,
     Follow,
+    Delete,
+    Expire,
+    IssueToken,
     CreateGroup,
     Fetch,
     Settle,
@@ -51,10 +58,13 @@ struct Route {
     handler: Handler,
 }
 
-static ROUTES: [Route; 8] = [
+static ROUTES: [Route; 11] = [
     route(Method::POST, "/v1/streams/{name}/entries", append::PARAMS, Handler::Append),
     route(Method::GET, "/v1/streams/{name}/entries", read::PARAMS, Handler::Read),
     route(Method::GET, "/v1/streams/{name}/events", events::PARAMS, Handler::Follow),
+    route(Method::DELETE, "/v1/streams/{name}", &[], Handler::Delete),
+    route(Method::PUT, "/v1/streams/{name}/ttl", &[], Handler::Expire),
+    route(Method::POST, "/v1/tokens", &[], Handler::IssueToken),
     route(Method::PUT, "/v1/streams/{name}/groups/{group}", &[], Handler::CreateGroup),
     route(Method::POST, "/v1/streams/{name}/groups/{group}/fetch", &[], Handler::Fetch),
     route(Method::POST, "/v1/streams/{name}/groups/{group}/settle", &[], Handler::Settle),
@@ -75,6 +85,10 @@ pub(super) async fn serve(site: &Site, from: SocketAddr, request: Request) -> Re
     let (head, body) = request.into_parts();
     let answered = answer(site, from, &head, body).await;
     answered.unwrap_or_else(|failure| refuse(&head, &failure))
+}
+
+pub(super) fn has_token(request: &Request) -> bool {
+    tokens::find(&Params::of_query(request.uri().query()), request.headers()).is_some()
 }
 
 /// The response to a request that has failed.
@@ -101,9 +115,24 @@ async fn answer(
     let (route, names) = find(method, uri.path())?;
     let params = Params::of_query(uri.query());
     route.check_params(&params)?;
+    let token = tokens::find(&params, headers);
+    let takes_tokens = matches!(
+        route.handler,
+        Handler::Append | Handler::Read | Handler::Follow | Handler::Description
+    );
+    if token.is_some() && !takes_tokens {
+        return Err(TokenError::OutOfScope.into());
+    }
     let current_client = async || {
         site.wait_for_users().await;
-        log_in(site, from, headers)
+        match token {
+            None => log_in(site, from, headers),
+            // This node may lack the key. After a 401, a browser would not try again.
+            Some(_) if !site.access.is_current() => Err(CallFailure::users_not_current()),
+            Some(token) => {
+                site.admit(Caller::with_token(&site.access, token, from.to_string())?, headers)
+            }
+        }
     };
     let key = names.key.clone();
     let submission = async || -> Result<_, CallFailure> {
@@ -117,9 +146,16 @@ async fn answer(
         Handler::CreateGroup => groups::create(submission().await?, body).await,
         Handler::Fetch => groups::fetch(submission().await?, body).await,
         Handler::Settle => groups::settle(submission().await?, body).await,
-        Handler::Read => read::page(site, &current_client().await?, key, &params).await,
+        Handler::Delete => lifetime::delete(submission().await?).await,
+        Handler::Expire => lifetime::expire(submission().await?, body).await,
+        Handler::IssueToken => tokens::issue(submission().await?, body).await,
+        Handler::Read => {
+            let client = current_client().await?;
+            Ok(keeping_place(read::page(site, &client, key, &params).await?, client))
+        }
         Handler::Follow => {
-            events::follow(site, &current_client().await?, key, &params, headers).await
+            let client = current_client().await?;
+            Ok(keeping_place(events::follow(site, &client, key, &params, headers).await?, client))
         }
         Handler::Status => {
             // The last known users count, because the status says why a node is cut off.
@@ -128,6 +164,18 @@ async fn answer(
         }
         Handler::Description => Ok(response::json(StatusCode::OK, OPENAPI.to_owned())),
     }
+}
+
+/// Makes a response count against the holder of a token until its body is dropped.
+fn keeping_place(response: Response, client: Client) -> Response {
+    let Some(place) = client.place else { return response };
+    // The body owns this closure, and with it the place.
+    response.map(|body| {
+        Body::new(body.map_err(move |error| {
+            let _kept = &place;
+            error
+        }))
+    })
 }
 
 fn log_in(site: &Site, from: SocketAddr, headers: &HeaderMap) -> Result<Client, CallFailure> {
@@ -142,7 +190,7 @@ fn rejected(rejection: Rejection) -> CallFailure {
         Rejection::NoPassword => {
             CallFailure::refused(Code::Unauthenticated, "UNAUTHENTICATED", message)
         }
-        Rejection::WrongPassword | Rejection::Denied(_) => rejection.into(),
+        Rejection::WrongPassword | Rejection::Denied(_) | Rejection::Token(_) => rejection.into(),
     }
 }
 
@@ -161,7 +209,11 @@ fn find(method: &Method, path: &str) -> Result<(&'static Route, Names), CallFail
                        a stream's name is written %2F";
         return Err(CallFailure::refused(Code::NotFound, "NO_SUCH_PATH", message));
     }
-    let message = format!("this path does not take {method}, only {methods}");
+    let message = if method == Method::OPTIONS {
+        "a page may only call this API if its origin is listed in web.origins".to_owned()
+    } else {
+        format!("this path does not take {method}, only {methods}")
+    };
     Err(CallFailure::refused(Code::Unimplemented, "NO_SUCH_METHOD", message))
 }
 

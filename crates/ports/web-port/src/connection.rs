@@ -1,5 +1,7 @@
 //! Serves one connection of the HTTP port, and ends it when its client is idle or doesn't read.
 
+pub(super) mod http2;
+
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -26,12 +28,14 @@ pub(super) struct Peer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Admission {
     Regular,
+    /// So many connections are open that the holder of a token may not keep this one for later requests.
+    Crowded,
     /// The port is full. The connection serves one request, and only for monitoring.
     Spare,
 }
 
 pub(super) async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, peer: Peer, router: Router) {
-    let socket = Socket { stream, stall: None, linger: Linger::default() };
+    let socket = Socket::new(stream);
     let sending = Sending::default();
     let service =
         TowerToHyperService::new(router.layer((Extension(peer), Extension(sending.clone()))));
@@ -40,7 +44,7 @@ pub(super) async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, peer: Pee
         // hyper also counts the time between two requests.
         .header_read_timeout(IDLE_TIMEOUT)
         .max_buf_size(BUFFER_BYTES_MAX)
-        .keep_alive(peer.admission == Admission::Regular)
+        .keep_alive(peer.admission != Admission::Spare)
         .serve_connection(TokioIo::new(socket), service);
     let served = tokio::select! {
         biased;
@@ -62,6 +66,10 @@ struct Socket<S> {
 }
 
 impl<S> Socket<S> {
+    fn new(stream: S) -> Self {
+        Self { stream, stall: None, linger: Linger::default() }
+    }
+
     fn unless_stalled<T>(
         &mut self,
         context: &mut Context<'_>,

@@ -291,7 +291,7 @@ fn visitor<'a>(visit: &'a Visit<'_>, known_by: KnownBy) -> Visitor<'a> {
     if has_session || caller.needs_password() {
         Visitor::User { name: caller.name(), has_session }
     } else {
-        Visitor::Anonymous { may_log_in: visit.site.access.revision() > 0 }
+        Visitor::Anonymous { may_log_in: visit.site.access.has_users() }
     }
 }
 

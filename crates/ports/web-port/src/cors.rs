@@ -17,7 +17,7 @@ pub(super) fn preflight() -> Response {
     let names = "Authorization, Cache-Control, Content-Type, Idempotency-Key, If-Match, If-None-Match, \
                  Last-Event-ID";
     let headers = [
-        (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, POST, PUT"),
+        (header::ACCESS_CONTROL_ALLOW_METHODS, "DELETE, GET, POST, PUT"),
         (header::ACCESS_CONTROL_ALLOW_HEADERS, names),
         (header::ACCESS_CONTROL_MAX_AGE, "600"),
     ];

@@ -10,6 +10,7 @@ mod connection;
 mod console;
 mod cors;
 mod guard;
+mod holders;
 mod limits;
 mod listener;
 mod monitoring;
@@ -129,6 +130,7 @@ async fn web(
     let _running = pages.begin_request();
     let is_api = request.uri().path().starts_with(api::PREFIX);
     let origin = cors::listed_origin(request.headers(), &settings.origins).filter(|_| is_api);
+    let holds_token = is_api && api::has_token(&request);
     let mut response = match admit(&pages, peer) {
         _ if origin.is_some() && request.method() == Method::OPTIONS => cors::preflight(),
         Ok(console) if is_api => api::serve(console.site(), peer.address, request).await,
@@ -146,7 +148,9 @@ async fn web(
     let is_unserved =
         matches!(response.status(), StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT);
     let headers = response.headers_mut();
-    if is_unserved && pages.console().is_some_and(|it| it.site().sheds_clients()) {
+    let is_sent_away = is_unserved && pages.console().is_some_and(|it| it.site().sheds_clients());
+    // The idle connections of browsers must not keep other clients out.
+    if is_sent_away || holds_token && peer.admission == Admission::Crowded {
         headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
     if let Some(origin) = origin {

@@ -30,3 +30,13 @@ pub(super) const BODY_ROOM_BYTES: usize = 16 << 20;
 /// `limits.connections_max` divided by this number is reserved for short requests: clients that follow
 /// or export a stream can't use those connections.
 pub(super) const SHORT_REQUESTS_SHARE: usize = 10;
+
+/// Once `limits.connections_max` divided by this number is in use, holders of tokens get no further connection that
+/// stays open while it is idle.
+pub(super) const CROWDED_SHARE: usize = 4;
+
+/// The open responses of one subject of tokens: enough for many tabs with several streams each.
+pub(super) const HOLDER_RESPONSES_MAX: usize = 100;
+
+/// The concurrent requests of one HTTP/2 connection. Chromium uses no more.
+pub(super) const HTTP2_REQUESTS_MAX: u32 = 256;

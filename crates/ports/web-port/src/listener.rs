@@ -15,14 +15,15 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::connection::{self, Admission, Peer};
-use super::limits::{OPEN_TIMEOUT, SPARE_CONNECTIONS_MAX};
+use super::limits::{CROWDED_SHARE, OPEN_TIMEOUT, SPARE_CONNECTIONS_MAX};
 
 pub(super) struct Listener {
     listener: TcpListener,
     tls: Policy,
     router: Router,
-    /// One permit for each regular connection.
+    /// One permit for each regular connection, and for each further open response of one with HTTP/2.
     places: Arc<Semaphore>,
+    connections_max: usize,
     /// The tasks of the spare connections, oldest first.
     spares: VecDeque<JoinHandle<()>>,
 }
@@ -35,7 +36,7 @@ impl Listener {
         connections_max: usize,
     ) -> Self {
         let places = Arc::new(Semaphore::new(connections_max));
-        Self { listener, tls, router, places, spares: VecDeque::new() }
+        Self { listener, tls, router, places, connections_max, spares: VecDeque::new() }
     }
 
     pub(super) async fn run(mut self) -> Infallible {
@@ -44,7 +45,10 @@ impl Listener {
             let (socket, address) = axum::serve::Listener::accept(&mut self.listener).await;
             let place = self.places.clone().try_acquire_owned().ok();
             if place.is_some() && leaves_reserve(&socket, ConnectionKind::Client) {
-                let serving = self.serve(socket, Peer { address, admission: Admission::Regular });
+                let taken = self.connections_max - self.places.available_permits();
+                let is_crowded = taken > self.connections_max / CROWDED_SHARE;
+                let admission = if is_crowded { Admission::Crowded } else { Admission::Regular };
+                let serving = self.serve(socket, Peer { address, admission });
                 tokio::spawn(async move {
                     serving.await;
                     drop(place);
@@ -71,8 +75,13 @@ impl Listener {
     fn serve(&self, socket: TcpStream, peer: Peer) -> impl Future<Output = ()> + use<> {
         let tls = self.tls.clone();
         let router = self.router.clone();
+        let places = self.places.clone();
         async move {
-            if let Ok(Ok(stream)) = timeout(OPEN_TIMEOUT, open(socket, &tls)).await {
+            let Ok(Ok(stream)) = timeout(OPEN_TIMEOUT, open(socket, &tls)).await else { return };
+            if stream.is_http2() {
+                // Boxed, so that it does not enlarge the tasks of all connections.
+                Box::pin(connection::http2::serve(stream, peer, router, places)).await;
+            } else {
                 connection::serve(stream, peer, router).await;
             }
         }

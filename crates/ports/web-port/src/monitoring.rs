@@ -94,7 +94,7 @@ pub(super) fn not_ready_reason(status: &NodeStatus) -> String {
 /// for INFO. The check uses this node's last known copy of the users, because metrics matter most when the node
 /// is cut off.
 fn rejection(pages: &Pages, from: SocketAddr, headers: &HeaderMap) -> Option<Response> {
-    if pages.is_trusted && pages.access.revision() == 0 {
+    if pages.is_trusted && !pages.access.has_users() {
         return None;
     }
     if pages.shards().is_none() {
@@ -106,7 +106,7 @@ fn rejection(pages: &Pages, from: SocketAddr, headers: &HeaderMap) -> Option<Res
     let Err(rejection) = caller.and_then(|caller| caller.check(info, [])) else { return None };
     Some(match rejection {
         Rejection::Denied(why) => (StatusCode::FORBIDDEN, why + "\n").into_response(),
-        Rejection::NoPassword | Rejection::WrongPassword => (
+        Rejection::NoPassword | Rejection::WrongPassword | Rejection::Token(_) => (
             StatusCode::UNAUTHORIZED,
             [(header::WWW_AUTHENTICATE, "Basic realm=\"weir\"")],
             "send a valid user and password\n",

@@ -45,6 +45,15 @@ impl Params {
         self.get(name) == Some("1")
     }
 
+    /// A parameter that is true or false. It is false if it is missing.
+    pub(super) fn flag(&self, name: &'static str) -> Result<bool, CallFailure> {
+        match self.all(name).next() {
+            None | Some("false" | "0") => Ok(false),
+            Some("true" | "1") => Ok(true),
+            Some(other) => Err(invalid(name, other, "true or false")),
+        }
+    }
+
     pub(super) fn number(&self, name: &'static str) -> Result<Option<u64>, CallFailure> {
         let parse =
             |text: &str| text.trim().parse().map_err(|_| invalid(name, text, "a whole number"));

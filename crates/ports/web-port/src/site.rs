@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use super::bodies::{Bodies, Received, TOO_BIG};
 use super::guard;
 use super::limits::{BODY_ROOM_BYTES, SHORT_REQUESTS_SHARE};
+use crate::holders::{HolderPlace, Holders};
 
 /// The configuration of the API and the console.
 #[derive(Clone, Debug)]
@@ -47,12 +48,15 @@ pub(super) struct Site {
     /// One permit for each long-running response.
     places: Arc<Semaphore>,
     bodies: Bodies,
+    holders: Holders,
 }
 
 /// An HTTP caller that has been admitted to the API or the console.
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) caller: Arc<Caller>,
+    /// Set for the holder of a token. The response must keep it.
+    pub(super) place: Option<Arc<HolderPlace>>,
     backend: Backend,
 }
 
@@ -92,6 +96,7 @@ impl Site {
     ) -> Self {
         Self {
             places: Arc::new(Semaphore::new(settings.places_count)),
+            holders: Holders::new(settings.places_count.div_ceil(2)),
             bodies: Bodies(shards.client_memory().clone()),
             backend: Backend::new(shards, stopping),
             settings,
@@ -125,7 +130,13 @@ impl Site {
         if !caller.needs_password() {
             self.check_host(headers)?;
         }
-        Ok(Client { caller: Arc::new(caller), backend: self.backend.clone() })
+        let place =
+            caller.token.as_ref().map(|it| self.holders.take_place(it.holder())).transpose()?;
+        Ok(Client {
+            caller: Arc::new(caller),
+            place: place.map(Arc::new),
+            backend: self.backend.clone(),
+        })
     }
 
     /// Waits a limited time until this node's copy of the cluster's users is up to date.

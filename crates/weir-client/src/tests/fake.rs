@@ -289,6 +289,34 @@ fn until_stopped<T: Send + 'static>(
 
 #[tonic::async_trait]
 impl Streams for Service {
+    async fn append_multi(
+        &self,
+        _: Request<v1::AppendMultiRequest>,
+    ) -> Result<Response<v1::AppendMultiResponse>, Status> {
+        Err(Status::unimplemented("AppendMulti"))
+    }
+
+    async fn expire_stream(
+        &self,
+        _: Request<v1::ExpireStreamRequest>,
+    ) -> Result<Response<v1::ExpireStreamResponse>, Status> {
+        Err(Status::unimplemented("ExpireStream"))
+    }
+
+    async fn issue_token(
+        &self,
+        _: Request<v1::IssueTokenRequest>,
+    ) -> Result<Response<v1::IssueTokenResponse>, Status> {
+        Err(Status::unimplemented("IssueToken"))
+    }
+
+    async fn revoke_tokens(
+        &self,
+        _: Request<v1::RevokeTokensRequest>,
+    ) -> Result<Response<v1::RevokeTokensResponse>, Status> {
+        Err(Status::unimplemented("RevokeTokens"))
+    }
+
     async fn count_entries(
         &self,
         _: Request<v1::CountEntriesRequest>,

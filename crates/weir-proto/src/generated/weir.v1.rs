@@ -6067,6 +6067,12 @@ pub struct RangeRequest {
     /// A `filter` allows that, too.
     #[prost(bool, tag = "10")]
     pub allow_empty_pages: bool,
+    /// Only the entries that have the field `NAME`, or exactly `NAME=VALUE`. Responses are as with `filter`.
+    #[prost(string, tag = "11")]
+    pub having: ::prost::alloc::string::String,
+    /// Leaves out the entries that are appended after the call has begun.
+    #[prost(bool, tag = "12")]
+    pub end_at_last: bool,
 }
 /// A page of entries. A missing stream has no pages.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6081,6 +6087,12 @@ pub struct RangeResponse {
     /// Set in every response of a call with a `filter`.
     #[prost(message, optional, tag = "3")]
     pub examined: ::core::option::Option<Examined>,
+    /// With `end_at_last`: the greatest id that this call returns. A call that resumes it should have this `end`.
+    #[prost(message, optional, tag = "4")]
+    pub end: ::core::option::Option<EntryId>,
+    /// Confirms `having` and `end_at_last`, which servers before version 0.7.0 ignore.
+    #[prost(bool, tag = "5")]
+    pub knows_options: bool,
 }
 /// The progress of a search.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6111,6 +6123,16 @@ pub struct TailRequest {
     /// As in `RangeRequest`.
     #[prost(string, tag = "5")]
     pub filter: ::prost::alloc::string::String,
+    /// Only the entries that have the field `NAME`, or exactly `NAME=VALUE`. Responses are as with `filter`.
+    #[prost(string, tag = "6")]
+    pub having: ::prost::alloc::string::String,
+    /// Ends the call after the first entry with the field `NAME`, or exactly `NAME=VALUE`, even if the
+    /// filters leave that entry out. A call that resumes at such an entry ends at once.
+    #[prost(string, tag = "7")]
+    pub until: ::prost::alloc::string::String,
+    /// Asks for a response with `caught_up`.
+    #[prost(bool, tag = "8")]
+    pub report_caught_up: bool,
 }
 /// A response of `Tail`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6128,6 +6150,19 @@ pub struct TailResponse {
     /// As in `RangeResponse`.
     #[prost(message, optional, tag = "4")]
     pub examined: ::core::option::Option<Examined>,
+    /// The stream was deleted, has expired, or was restored to an earlier state. The call goes on waiting at its
+    /// position.
+    #[prost(message, optional, tag = "5")]
+    pub position_lost: ::core::option::Option<PositionLost>,
+    /// The call has returned all entries that the stream had when it began.
+    #[prost(bool, tag = "6")]
+    pub caught_up: bool,
+    /// The entry for `until` has come. This is the last response.
+    #[prost(bool, tag = "7")]
+    pub ended: bool,
+    /// Confirms `having`, `until` and `report_caught_up`, which servers before version 0.7.0 ignore.
+    #[prost(bool, tag = "8")]
+    pub knows_options: bool,
 }
 /// The request of `Describe`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6408,6 +6443,106 @@ pub struct CountEntriesResponse {
     #[prost(uint64, tag = "1")]
     pub count: u64,
 }
+/// The stream's last id is below one that it has had.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PositionLost {
+    /// The last id now; 0-0 if the stream is gone.
+    #[prost(message, optional, tag = "1")]
+    pub last_id: ::core::option::Option<EntryId>,
+}
+/// The entries for one stream of an `AppendMulti`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StreamAppend {
+    /// The key of the stream. A missing stream is created.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// Instead of `stream`: a key that is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// At least one.
+    #[prost(message, repeated, tag = "3")]
+    pub entries: ::prost::alloc::vec::Vec<NewEntry>,
+    /// Nothing is appended to any stream unless this is the last id of this one. The error is
+    /// FAILED_PRECONDITION, reason `LAST_ID_DIFFERS`, and its metadata has the `stream` and its `last_id`.
+    #[prost(message, optional, tag = "4")]
+    pub last_id: ::core::option::Option<EntryId>,
+}
+/// The request of `AppendMulti`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AppendMultiRequest {
+    /// One for each stream, with up to 1,000 entries in all.
+    #[prost(message, repeated, tag = "1")]
+    pub appends: ::prost::alloc::vec::Vec<StreamAppend>,
+    /// Who appends the entries. Set it together with `request_id`.
+    #[prost(string, tag = "2")]
+    pub producer: ::prost::alloc::string::String,
+    /// A repeat with this id returns the first ids. If only some of the streams remember it, the append fails
+    /// with FAILED_PRECONDITION, reason `PARTLY_REPEATED`.
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+/// The response of `AppendMulti`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AppendMultiResponse {
+    /// The ids of all entries, in the order of the request.
+    #[prost(message, repeated, tag = "1")]
+    pub ids: ::prost::alloc::vec::Vec<EntryId>,
+}
+/// The request of `ExpireStream`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExpireStreamRequest {
+    /// The key of the stream.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// Instead of `stream`: a key that is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// From now, and at least 1. Appends don't renew it.
+    #[prost(uint64, tag = "3")]
+    pub ttl_ms: u64,
+}
+/// The response of `ExpireStream`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExpireStreamResponse {}
+/// The request of `IssueToken`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IssueTokenRequest {
+    /// The one stream that the token is for.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// Instead of `stream`: all streams whose keys begin with this text.
+    #[prost(string, tag = "2")]
+    pub prefix: ::prost::alloc::string::String,
+    /// The holder may read and follow.
+    #[prost(bool, tag = "3")]
+    pub read: bool,
+    /// The holder may append, but not schedule.
+    #[prost(bool, tag = "4")]
+    pub append: bool,
+    /// Who holds the token; a random name by default. Each subject has its own idempotency keys, and its
+    /// own limit of open requests.
+    #[prost(string, tag = "5")]
+    pub subject: ::prost::alloc::string::String,
+    /// From a second to 24 hours; 15 minutes by default.
+    #[prost(uint64, optional, tag = "6")]
+    pub ttl_ms: ::core::option::Option<u64>,
+}
+/// The response of `IssueToken`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IssueTokenResponse {
+    /// A JWT.
+    #[prost(string, tag = "1")]
+    pub token: ::prost::alloc::string::String,
+    /// When it expires, in milliseconds since 1970.
+    #[prost(uint64, tag = "2")]
+    pub expires_ms: u64,
+}
+/// The request of `RevokeTokens`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeTokensRequest {}
+/// The response of `RevokeTokens`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeTokensResponse {}
 /// Generated client implementations.
 pub mod streams_client {
     #![allow(
@@ -6572,6 +6707,31 @@ pub mod streams_client {
             );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Streams", "AppendAll"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Appends entries to up to 16 streams of one slot, all or none. It needs format 16.
+        pub async fn append_multi(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AppendMultiRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AppendMultiResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Streams/AppendMulti",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Streams", "AppendMulti"));
             self.inner.unary(req, path, codec).await
         }
         /// Keeps an entry beside its stream, and appends it with a fresh id when it is due: never early,
@@ -6867,6 +7027,83 @@ pub mod streams_client {
                 .insert(GrpcMethod::new("weir.v1.Streams", "DeleteStream"));
             self.inner.unary(req, path, codec).await
         }
+        /// Gives a stream a time to live, after which it is deleted with its groups. Fails with NOT_FOUND if
+        /// the stream does not exist yet.
+        pub async fn expire_stream(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExpireStreamRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExpireStreamResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Streams/ExpireStream",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Streams", "ExpireStream"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns an access token, with which a browser can read or append over HTTP. It never allows more
+        /// than its issuer may do at that moment. It needs format 16.
+        pub async fn issue_token(
+            &mut self,
+            request: impl tonic::IntoRequest<super::IssueTokenRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::IssueTokenResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Streams/IssueToken",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Streams", "IssueToken"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes all access tokens invalid, and ends their open responses.
+        pub async fn revoke_tokens(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RevokeTokensRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RevokeTokensResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Streams/RevokeTokens",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Streams", "RevokeTokens"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Replaces the defaults of a key prefix. They also apply to the streams that exist, so the cluster
         /// may begin to remove entries and streams at once.
         pub async fn set_defaults(
@@ -6987,6 +7224,14 @@ pub mod streams_server {
             tonic::Response<super::AppendAllResponse>,
             tonic::Status,
         >;
+        /// Appends entries to up to 16 streams of one slot, all or none. It needs format 16.
+        async fn append_multi(
+            &self,
+            request: tonic::Request<super::AppendMultiRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AppendMultiResponse>,
+            tonic::Status,
+        >;
         /// Keeps an entry beside its stream, and appends it with a fresh id when it is due: never early,
         /// once, and in the order of due times. A missing stream is created. With a `name`, the call may be
         /// repeated until the entry is due; afterwards the name is free again.
@@ -7092,6 +7337,32 @@ pub mod streams_server {
             request: tonic::Request<super::DeleteStreamRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DeleteStreamResponse>,
+            tonic::Status,
+        >;
+        /// Gives a stream a time to live, after which it is deleted with its groups. Fails with NOT_FOUND if
+        /// the stream does not exist yet.
+        async fn expire_stream(
+            &self,
+            request: tonic::Request<super::ExpireStreamRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExpireStreamResponse>,
+            tonic::Status,
+        >;
+        /// Returns an access token, with which a browser can read or append over HTTP. It never allows more
+        /// than its issuer may do at that moment. It needs format 16.
+        async fn issue_token(
+            &self,
+            request: tonic::Request<super::IssueTokenRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::IssueTokenResponse>,
+            tonic::Status,
+        >;
+        /// Makes all access tokens invalid, and ends their open responses.
+        async fn revoke_tokens(
+            &self,
+            request: tonic::Request<super::RevokeTokensRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RevokeTokensResponse>,
             tonic::Status,
         >;
         /// Replaces the defaults of a key prefix. They also apply to the streams that exist, so the cluster
@@ -7317,6 +7588,51 @@ pub mod streams_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AppendAllSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Streams/AppendMulti" => {
+                    #[allow(non_camel_case_types)]
+                    struct AppendMultiSvc<T: Streams>(pub Arc<T>);
+                    impl<
+                        T: Streams,
+                    > tonic::server::UnaryService<super::AppendMultiRequest>
+                    for AppendMultiSvc<T> {
+                        type Response = super::AppendMultiResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AppendMultiRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Streams>::append_multi(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AppendMultiSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -7855,6 +8171,141 @@ pub mod streams_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteStreamSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Streams/ExpireStream" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExpireStreamSvc<T: Streams>(pub Arc<T>);
+                    impl<
+                        T: Streams,
+                    > tonic::server::UnaryService<super::ExpireStreamRequest>
+                    for ExpireStreamSvc<T> {
+                        type Response = super::ExpireStreamResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExpireStreamRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Streams>::expire_stream(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExpireStreamSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Streams/IssueToken" => {
+                    #[allow(non_camel_case_types)]
+                    struct IssueTokenSvc<T: Streams>(pub Arc<T>);
+                    impl<
+                        T: Streams,
+                    > tonic::server::UnaryService<super::IssueTokenRequest>
+                    for IssueTokenSvc<T> {
+                        type Response = super::IssueTokenResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::IssueTokenRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Streams>::issue_token(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = IssueTokenSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Streams/RevokeTokens" => {
+                    #[allow(non_camel_case_types)]
+                    struct RevokeTokensSvc<T: Streams>(pub Arc<T>);
+                    impl<
+                        T: Streams,
+                    > tonic::server::UnaryService<super::RevokeTokensRequest>
+                    for RevokeTokensSvc<T> {
+                        type Response = super::RevokeTokensResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RevokeTokensRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Streams>::revoke_tokens(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RevokeTokensSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

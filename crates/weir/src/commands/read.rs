@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, Write};
 
 use futures::TryStreamExt;
-use weir_client::{Client, Description, Entry, EntryId, EntryPage, Error, Range};
+use weir_client::{Client, Description, Entry, EntryId, EntryPage, Error, Follow, Range, Search};
 
 use super::cluster;
 use super::progress::Progress;
@@ -49,6 +49,11 @@ pub(crate) fn run(args: &cli::Read) -> Result<(), CommandError> {
     })
 }
 
+/// The client takes an empty text for an option that is not set.
+fn text_of(option: &Option<String>) -> &str {
+    option.as_deref().unwrap_or_default()
+}
+
 fn invalid(error: impl ToString) -> CommandError {
     CommandError::request(error.to_string())
 }
@@ -61,12 +66,13 @@ async fn print(
     length: Option<u64>,
 ) -> Result<(), CommandError> {
     let length = length.filter(|_| range.start.or(range.end).is_none());
-    let mut progress = match args.filter {
+    let mut progress = match args.filter.as_ref().or(args.having.as_ref()) {
         Some(_) => Progress::new("searched", length),
         None => Progress::new("read", length.into_iter().chain(range.limit).min()),
     };
     let mut examined_count = 0;
-    let mut pages = client.range_pages(range, args.filter.clone().unwrap_or_default());
+    let mut pages = client
+        .search(Search::of(range).containing(text_of(&args.filter)).having(text_of(&args.having)));
     loop {
         let next = cluster::report_delay(pages.try_next(), cluster::obstacle(client)).await;
         let Some(page) = next.map_err(|error| cluster::failed(&args.cluster, &error))? else {
@@ -82,16 +88,27 @@ async fn print(
     Ok(())
 }
 
-/// Prints entries without an end, or until there were `limit`.
+/// Prints entries as they are appended, up to `--limit` or `--until`.
 async fn follow(client: &Client, args: &cli::Read, range: Range) -> Result<(), CommandError> {
     let after = range.start.and_then(EntryId::previous).unwrap_or(EntryId::MIN);
     let mut left = range.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
-    let mut pages =
-        client.tail_pages(range.stream, Some(after), args.filter.clone().unwrap_or_default());
+    let follow = Follow::of(range.stream)
+        .after(after)
+        .containing(text_of(&args.filter))
+        .having(text_of(&args.having))
+        .until(text_of(&args.until));
+    let mut pages = client.follow(follow);
     while left > 0
         && let Some(mut page) =
             pages.try_next().await.map_err(|error| cluster::failed(&args.cluster, &error))?
     {
+        match page.rewound_to {
+            Some(EntryId::MIN) => out::note("warning: the stream was deleted or has expired"),
+            Some(id) => out::note(format!(
+                "warning: the stream ends at {id}, before the position of this read"
+            )),
+            None => {}
+        }
         page.entries.truncate(left);
         left -= page.entries.len();
         if let Err(error) = write(args, &page) {

@@ -9,6 +9,7 @@ mod monitoring;
 mod port;
 mod proxy;
 mod schema;
+mod tokens;
 mod upgrade;
 mod workers;
 

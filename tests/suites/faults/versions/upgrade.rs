@@ -173,7 +173,7 @@ fn data_backup_and_repository_of_the_sixth_release_are_read_completely() {
     let stored = Stored::unpack(SIXTH);
     let mut cluster = stored.check_backups_and_start();
     assert_eq!(cluster.status().unwrap()["format"], 14);
-    assert_refused_until_finished(&cluster, 0, &[OF_FORMAT_15]);
+    assert_refused_until_finished(&cluster, 0, &[OF_FORMAT_15, OF_FORMAT_16]);
     let mut client = cluster.client(1);
     let append = "XADD newest IDMP producer 1 * f v";
     let id = client.ask(append);
@@ -182,6 +182,7 @@ fn data_backup_and_repository_of_the_sixth_release_are_read_completely() {
     let is_accepted = || client.text(OF_FORMAT_15) == "+OK";
     tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
     assert_eq!(client.ask(append), id);
+    client.ask(OF_FORMAT_16);
     client.ask("DEL newest");
     cluster.restart(0).unwrap();
     stored.check(&cluster);
@@ -318,6 +319,9 @@ const OF_FORMAT_14: [&str; 8] = [
 
 /// A request that nodes of the sixth release couldn't apply.
 const OF_FORMAT_15: &str = "CONFIG SET shard-collections-max-bytes 256mb";
+
+/// A request that nodes of the seventh release couldn't apply.
+const OF_FORMAT_16: &str = "XADDMULTI 1 newest TO newest FIELDS 1 f v";
 
 fn assert_refused_until_finished(cluster: &Cluster, index: usize, requests: &[&str]) {
     let mut client = cluster.client(index);

@@ -1,18 +1,27 @@
 """`Client` for asyncio."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from typing import Any, Self, TypeVar, Unpack
 
 from google.protobuf.message import Message
 from typing_extensions import TypeForm
 
+from .._append_multi import StreamAppend, append_multi
 from .._append_queue import Request
 from .._cursor import FollowOptions, ReadOptions, follow_cursor, read_cursor
-from .._entry import Entry, Fields
+from .._entry import Entry, Fields, Seconds
 from .._nodes import Call, Method
 from .._requests import AppendOptions, append_all_request, append_request
 from .._schedule import When, schedule, unschedule
 from .._settings import Settings, Tls
+from .._stream_calls import (
+    Listing,
+    StreamStatus,
+    TokenOptions,
+    delete,
+    expire,
+    issue_token,
+)
 from .._tracing import tracing_of
 from ._group import Group
 from ._reading import Entries
@@ -56,6 +65,11 @@ class Client:
         request = append_all_request(stream, entries, **options)
         return await self._append(stream, request) if request.entries else []
 
+    async def append_multi(
+        self, appends: Iterable[StreamAppend], *, request_id: str | None = None, producer: str = "app"
+    ) -> list[list[str]]:
+        return await self._transport.run(append_multi(appends, request_id, producer, self._tracing))
+
     async def _append(self, stream: str, request: Request) -> list[str]:
         with self._tracing.sending(stream, request):
             return await self._transport.session.appender.append_async(stream, request)
@@ -75,6 +89,21 @@ class Client:
 
     def follow(self, stream: str, **options: Unpack[FollowOptions]) -> Entries:
         return Entries(self._transport, follow_cursor(stream, **options), lambda entry: entry)
+
+    async def streams(self, prefix: str = "") -> AsyncIterator[StreamStatus]:
+        listing = Listing(prefix)
+        while not listing.is_done:
+            for status in await self._transport.run(listing.next_page()):
+                yield status
+
+    async def expire(self, stream: str, ttl: Seconds) -> None:
+        await self._transport.run(expire(stream, ttl))
+
+    async def delete(self, stream: str) -> bool:
+        return await self._transport.run(delete(stream))
+
+    async def issue_token(self, **options: Unpack[TokenOptions]) -> str:
+        return await self._transport.run(issue_token(**options))
 
     def group(self, stream: str, name: str) -> Group:
         return Group(self._transport, stream, name, lambda job: job, self._tracing)

@@ -41,8 +41,10 @@ class Entries(Generic[EntryType]):
             while begun := await self._begin():
                 node, response = begun
                 while response:
-                    for entry in self._cursor.take(response):
+                    page = self._cursor.take(response)
+                    for entry in page.entries:
                         yield self._convert(entry)
+                    await page.await_callbacks()
                     try:
                         response = await self._next_response(time.monotonic() + self._transport.timeout)
                     except (grpc.RpcError, Error) as failure:

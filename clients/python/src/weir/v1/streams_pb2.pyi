@@ -234,7 +234,7 @@ class ScheduledEntry(_message.Message):
     def __init__(self, name: _Optional[str] = ..., name_bytes: _Optional[bytes] = ..., due_ms: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., repeat: _Optional[_Union[Repeat, _Mapping]] = ..., skipped_count: _Optional[int] = ...) -> None: ...
 
 class RangeRequest(_message.Message):
-    __slots__ = ("stream", "stream_text", "start", "end", "limit", "reverse", "message_bytes_max", "after", "filter", "allow_empty_pages")
+    __slots__ = ("stream", "stream_text", "start", "end", "limit", "reverse", "message_bytes_max", "after", "filter", "allow_empty_pages", "having", "end_at_last")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_TEXT_FIELD_NUMBER: _ClassVar[int]
     START_FIELD_NUMBER: _ClassVar[int]
@@ -245,6 +245,8 @@ class RangeRequest(_message.Message):
     AFTER_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     ALLOW_EMPTY_PAGES_FIELD_NUMBER: _ClassVar[int]
+    HAVING_FIELD_NUMBER: _ClassVar[int]
+    END_AT_LAST_FIELD_NUMBER: _ClassVar[int]
     stream: bytes
     stream_text: str
     start: _types_pb2.EntryId
@@ -255,17 +257,23 @@ class RangeRequest(_message.Message):
     after: _types_pb2.EntryId
     filter: str
     allow_empty_pages: bool
-    def __init__(self, stream: _Optional[bytes] = ..., stream_text: _Optional[str] = ..., start: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., end: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., limit: _Optional[int] = ..., reverse: bool = ..., message_bytes_max: _Optional[int] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., filter: _Optional[str] = ..., allow_empty_pages: bool = ...) -> None: ...
+    having: str
+    end_at_last: bool
+    def __init__(self, stream: _Optional[bytes] = ..., stream_text: _Optional[str] = ..., start: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., end: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., limit: _Optional[int] = ..., reverse: bool = ..., message_bytes_max: _Optional[int] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., filter: _Optional[str] = ..., allow_empty_pages: bool = ..., having: _Optional[str] = ..., end_at_last: bool = ...) -> None: ...
 
 class RangeResponse(_message.Message):
-    __slots__ = ("entries", "trimmed_id", "examined")
+    __slots__ = ("entries", "trimmed_id", "examined", "end", "knows_options")
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     TRIMMED_ID_FIELD_NUMBER: _ClassVar[int]
     EXAMINED_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_OPTIONS_FIELD_NUMBER: _ClassVar[int]
     entries: _containers.RepeatedCompositeFieldContainer[_types_pb2.Entry]
     trimmed_id: _types_pb2.EntryId
     examined: Examined
-    def __init__(self, entries: _Optional[_Iterable[_Union[_types_pb2.Entry, _Mapping]]] = ..., trimmed_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., examined: _Optional[_Union[Examined, _Mapping]] = ...) -> None: ...
+    end: _types_pb2.EntryId
+    knows_options: bool
+    def __init__(self, entries: _Optional[_Iterable[_Union[_types_pb2.Entry, _Mapping]]] = ..., trimmed_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., examined: _Optional[_Union[Examined, _Mapping]] = ..., end: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., knows_options: bool = ...) -> None: ...
 
 class Examined(_message.Message):
     __slots__ = ("count", "last_id")
@@ -276,30 +284,44 @@ class Examined(_message.Message):
     def __init__(self, count: _Optional[int] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ...) -> None: ...
 
 class TailRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "after", "message_bytes_max", "filter")
+    __slots__ = ("stream", "stream_bytes", "after", "message_bytes_max", "filter", "having", "until", "report_caught_up")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
+    HAVING_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
+    REPORT_CAUGHT_UP_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     after: _types_pb2.EntryId
     message_bytes_max: int
     filter: str
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., message_bytes_max: _Optional[int] = ..., filter: _Optional[str] = ...) -> None: ...
+    having: str
+    until: str
+    report_caught_up: bool
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., message_bytes_max: _Optional[int] = ..., filter: _Optional[str] = ..., having: _Optional[str] = ..., until: _Optional[str] = ..., report_caught_up: bool = ...) -> None: ...
 
 class TailResponse(_message.Message):
-    __slots__ = ("entries", "after", "trimmed_id", "examined")
+    __slots__ = ("entries", "after", "trimmed_id", "examined", "position_lost", "caught_up", "ended", "knows_options")
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     TRIMMED_ID_FIELD_NUMBER: _ClassVar[int]
     EXAMINED_FIELD_NUMBER: _ClassVar[int]
+    POSITION_LOST_FIELD_NUMBER: _ClassVar[int]
+    CAUGHT_UP_FIELD_NUMBER: _ClassVar[int]
+    ENDED_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_OPTIONS_FIELD_NUMBER: _ClassVar[int]
     entries: _containers.RepeatedCompositeFieldContainer[_types_pb2.Entry]
     after: _types_pb2.EntryId
     trimmed_id: _types_pb2.EntryId
     examined: Examined
-    def __init__(self, entries: _Optional[_Iterable[_Union[_types_pb2.Entry, _Mapping]]] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., trimmed_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., examined: _Optional[_Union[Examined, _Mapping]] = ...) -> None: ...
+    position_lost: PositionLost
+    caught_up: bool
+    ended: bool
+    knows_options: bool
+    def __init__(self, entries: _Optional[_Iterable[_Union[_types_pb2.Entry, _Mapping]]] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., trimmed_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., examined: _Optional[_Union[Examined, _Mapping]] = ..., position_lost: _Optional[_Union[PositionLost, _Mapping]] = ..., caught_up: bool = ..., ended: bool = ..., knows_options: bool = ...) -> None: ...
 
 class DescribeRequest(_message.Message):
     __slots__ = ("stream", "stream_text")
@@ -518,3 +540,83 @@ class CountEntriesResponse(_message.Message):
     COUNT_FIELD_NUMBER: _ClassVar[int]
     count: int
     def __init__(self, count: _Optional[int] = ...) -> None: ...
+
+class PositionLost(_message.Message):
+    __slots__ = ("last_id",)
+    LAST_ID_FIELD_NUMBER: _ClassVar[int]
+    last_id: _types_pb2.EntryId
+    def __init__(self, last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ...) -> None: ...
+
+class StreamAppend(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "entries", "last_id")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    LAST_ID_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    entries: _containers.RepeatedCompositeFieldContainer[NewEntry]
+    last_id: _types_pb2.EntryId
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., entries: _Optional[_Iterable[_Union[NewEntry, _Mapping]]] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ...) -> None: ...
+
+class AppendMultiRequest(_message.Message):
+    __slots__ = ("appends", "producer", "request_id")
+    APPENDS_FIELD_NUMBER: _ClassVar[int]
+    PRODUCER_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    appends: _containers.RepeatedCompositeFieldContainer[StreamAppend]
+    producer: str
+    request_id: str
+    def __init__(self, appends: _Optional[_Iterable[_Union[StreamAppend, _Mapping]]] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
+
+class AppendMultiResponse(_message.Message):
+    __slots__ = ("ids",)
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    ids: _containers.RepeatedCompositeFieldContainer[_types_pb2.EntryId]
+    def __init__(self, ids: _Optional[_Iterable[_Union[_types_pb2.EntryId, _Mapping]]] = ...) -> None: ...
+
+class ExpireStreamRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "ttl_ms")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    TTL_MS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    ttl_ms: int
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., ttl_ms: _Optional[int] = ...) -> None: ...
+
+class ExpireStreamResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class IssueTokenRequest(_message.Message):
+    __slots__ = ("stream", "prefix", "read", "append", "subject", "ttl_ms")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    PREFIX_FIELD_NUMBER: _ClassVar[int]
+    READ_FIELD_NUMBER: _ClassVar[int]
+    APPEND_FIELD_NUMBER: _ClassVar[int]
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    TTL_MS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    prefix: str
+    read: bool
+    append: bool
+    subject: str
+    ttl_ms: int
+    def __init__(self, stream: _Optional[str] = ..., prefix: _Optional[str] = ..., read: bool = ..., append: bool = ..., subject: _Optional[str] = ..., ttl_ms: _Optional[int] = ...) -> None: ...
+
+class IssueTokenResponse(_message.Message):
+    __slots__ = ("token", "expires_ms")
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    EXPIRES_MS_FIELD_NUMBER: _ClassVar[int]
+    token: str
+    expires_ms: int
+    def __init__(self, token: _Optional[str] = ..., expires_ms: _Optional[int] = ...) -> None: ...
+
+class RevokeTokensRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class RevokeTokensResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...

@@ -51,6 +51,11 @@ class StreamsStub(object):
                 request_serializer=weir_dot_v1_dot_streams__pb2.AppendAllRequest.SerializeToString,
                 response_deserializer=weir_dot_v1_dot_streams__pb2.AppendAllResponse.FromString,
                 _registered_method=True)
+        self.AppendMulti = channel.unary_unary(
+                '/weir.v1.Streams/AppendMulti',
+                request_serializer=weir_dot_v1_dot_streams__pb2.AppendMultiRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_streams__pb2.AppendMultiResponse.FromString,
+                _registered_method=True)
         self.Schedule = channel.unary_unary(
                 '/weir.v1.Streams/Schedule',
                 request_serializer=weir_dot_v1_dot_streams__pb2.ScheduleRequest.SerializeToString,
@@ -111,6 +116,21 @@ class StreamsStub(object):
                 request_serializer=weir_dot_v1_dot_streams__pb2.DeleteStreamRequest.SerializeToString,
                 response_deserializer=weir_dot_v1_dot_streams__pb2.DeleteStreamResponse.FromString,
                 _registered_method=True)
+        self.ExpireStream = channel.unary_unary(
+                '/weir.v1.Streams/ExpireStream',
+                request_serializer=weir_dot_v1_dot_streams__pb2.ExpireStreamRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_streams__pb2.ExpireStreamResponse.FromString,
+                _registered_method=True)
+        self.IssueToken = channel.unary_unary(
+                '/weir.v1.Streams/IssueToken',
+                request_serializer=weir_dot_v1_dot_streams__pb2.IssueTokenRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_streams__pb2.IssueTokenResponse.FromString,
+                _registered_method=True)
+        self.RevokeTokens = channel.unary_unary(
+                '/weir.v1.Streams/RevokeTokens',
+                request_serializer=weir_dot_v1_dot_streams__pb2.RevokeTokensRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_streams__pb2.RevokeTokensResponse.FromString,
+                _registered_method=True)
         self.SetDefaults = channel.unary_unary(
                 '/weir.v1.Streams/SetDefaults',
                 request_serializer=weir_dot_v1_dot_streams__pb2.SetDefaultsRequest.SerializeToString,
@@ -154,6 +174,13 @@ class StreamsServicer(object):
 
     def AppendAll(self, request, context):
         """Appends several entries to one stream, all or none. They get consecutive ids.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def AppendMulti(self, request, context):
+        """Appends entries to up to 16 streams of one slot, all or none. It needs format 16.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -248,6 +275,29 @@ class StreamsServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ExpireStream(self, request, context):
+        """Gives a stream a time to live, after which it is deleted with its groups. Fails with NOT_FOUND if
+        the stream does not exist yet.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def IssueToken(self, request, context):
+        """Returns an access token, with which a browser can read or append over HTTP. It never allows more
+        than its issuer may do at that moment. It needs format 16.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RevokeTokens(self, request, context):
+        """Makes all access tokens invalid, and ends their open responses.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def SetDefaults(self, request, context):
         """Replaces the defaults of a key prefix. They also apply to the streams that exist, so the cluster
         may begin to remove entries and streams at once.
@@ -287,6 +337,11 @@ def add_StreamsServicer_to_server(servicer, server):
                     servicer.AppendAll,
                     request_deserializer=weir_dot_v1_dot_streams__pb2.AppendAllRequest.FromString,
                     response_serializer=weir_dot_v1_dot_streams__pb2.AppendAllResponse.SerializeToString,
+            ),
+            'AppendMulti': grpc.unary_unary_rpc_method_handler(
+                    servicer.AppendMulti,
+                    request_deserializer=weir_dot_v1_dot_streams__pb2.AppendMultiRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_streams__pb2.AppendMultiResponse.SerializeToString,
             ),
             'Schedule': grpc.unary_unary_rpc_method_handler(
                     servicer.Schedule,
@@ -347,6 +402,21 @@ def add_StreamsServicer_to_server(servicer, server):
                     servicer.DeleteStream,
                     request_deserializer=weir_dot_v1_dot_streams__pb2.DeleteStreamRequest.FromString,
                     response_serializer=weir_dot_v1_dot_streams__pb2.DeleteStreamResponse.SerializeToString,
+            ),
+            'ExpireStream': grpc.unary_unary_rpc_method_handler(
+                    servicer.ExpireStream,
+                    request_deserializer=weir_dot_v1_dot_streams__pb2.ExpireStreamRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_streams__pb2.ExpireStreamResponse.SerializeToString,
+            ),
+            'IssueToken': grpc.unary_unary_rpc_method_handler(
+                    servicer.IssueToken,
+                    request_deserializer=weir_dot_v1_dot_streams__pb2.IssueTokenRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_streams__pb2.IssueTokenResponse.SerializeToString,
+            ),
+            'RevokeTokens': grpc.unary_unary_rpc_method_handler(
+                    servicer.RevokeTokens,
+                    request_deserializer=weir_dot_v1_dot_streams__pb2.RevokeTokensRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_streams__pb2.RevokeTokensResponse.SerializeToString,
             ),
             'SetDefaults': grpc.unary_unary_rpc_method_handler(
                     servicer.SetDefaults,
@@ -447,6 +517,33 @@ class Streams(object):
             '/weir.v1.Streams/AppendAll',
             weir_dot_v1_dot_streams__pb2.AppendAllRequest.SerializeToString,
             weir_dot_v1_dot_streams__pb2.AppendAllResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def AppendMulti(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Streams/AppendMulti',
+            weir_dot_v1_dot_streams__pb2.AppendMultiRequest.SerializeToString,
+            weir_dot_v1_dot_streams__pb2.AppendMultiResponse.FromString,
             options,
             channel_credentials,
             insecure,
@@ -771,6 +868,87 @@ class Streams(object):
             '/weir.v1.Streams/DeleteStream',
             weir_dot_v1_dot_streams__pb2.DeleteStreamRequest.SerializeToString,
             weir_dot_v1_dot_streams__pb2.DeleteStreamResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ExpireStream(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Streams/ExpireStream',
+            weir_dot_v1_dot_streams__pb2.ExpireStreamRequest.SerializeToString,
+            weir_dot_v1_dot_streams__pb2.ExpireStreamResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def IssueToken(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Streams/IssueToken',
+            weir_dot_v1_dot_streams__pb2.IssueTokenRequest.SerializeToString,
+            weir_dot_v1_dot_streams__pb2.IssueTokenResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RevokeTokens(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Streams/RevokeTokens',
+            weir_dot_v1_dot_streams__pb2.RevokeTokensRequest.SerializeToString,
+            weir_dot_v1_dot_streams__pb2.RevokeTokensResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use base::{ClusterId, Format, NodeId, ShardId, SlotId};
+use base::{ClusterId, Feature, Format, NodeId, ShardId, SlotId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use shard_api::{
@@ -13,7 +13,7 @@ use shard_api::{
 use streams::Activity;
 use streams::lost::LostEntries;
 use topology::lineage::{Lineage, Successor};
-use topology::{MemberChange, Meta, UserChanges};
+use topology::{MemberChange, Meta, MetaCommand, TokenKey, UserChanges};
 
 use super::ShardService;
 use crate::backup::PinnedShard;
@@ -96,7 +96,15 @@ impl Management for ShardService {
         based_on: u64,
         changes: UserChanges,
     ) -> BoxFuture<'_, Result<bool, ProposeError>> {
-        Box::pin(self.parts().users.change(based_on, changes))
+        Box::pin(
+            self.parts()
+                .users
+                .change(Feature::Users, MetaCommand::ChangeUsers { based_on, changes }),
+        )
+    }
+
+    fn set_token_key(&self, key: TokenKey) -> BoxFuture<'_, Result<bool, ProposeError>> {
+        Box::pin(self.parts().users.change(Feature::AccessTokens, MetaCommand::SetTokenKey(key)))
     }
 
     fn disk_usage(&self) -> DiskUsage {

@@ -16,7 +16,7 @@ use replication::requests::barrier::confirm_by_heartbeat;
 use replication::requests::meta;
 use shard_api::{KnownUsers, LEASE, ProposeError, Unavailable};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use topology::{Meta, MetaCommand, MetaReply, UserChanges, Users};
+use topology::{Meta, MetaCommand, MetaReply, Users};
 
 use crate::common::CommonParts;
 use crate::local::groups::Groups;
@@ -157,16 +157,16 @@ impl UserSync {
         Ok(if is_known { Bytes::new() } else { meta.users().encode().into() })
     }
 
-    /// Changes users. Returns false if their revision is no longer `based_on`.
+    /// Changes users or their token key. Returns false if another change has outdated the command.
     pub(crate) async fn change(
         &self,
-        based_on: u64,
-        changes: UserChanges,
+        needed: Feature,
+        command: MetaCommand,
     ) -> Result<bool, ProposeError> {
         self.groups.check_fence()?;
-        self.groups.check_format(Feature::Users)?;
+        self.groups.check_format(needed)?;
         let group = self.groups.meta_group().map_err(|_| ProposeError::Expired)?;
-        let command = MetaCommand::ChangeUsers { based_on, changes };
+
         let here = |command| self.propose_here(command);
         match meta::propose_with(&self.router, &group, &command, self.request_timeout, here).await {
             Some(MetaReply::Done) => Ok(true),
@@ -182,8 +182,10 @@ impl UserSync {
     /// serves clients with an older revision of the users.
     pub(crate) async fn propose_here(&self, command: Bytes) -> Result<Bytes, Unavailable> {
         let group = self.groups.meta_group()?;
-        let changes_users =
-            matches!(MetaCommand::decode(&command), Ok(MetaCommand::ChangeUsers { .. }));
+        let changes_users = matches!(
+            MetaCommand::decode(&command),
+            Ok(MetaCommand::ChangeUsers { .. } | MetaCommand::SetTokenKey(_))
+        );
         let reply = meta::propose_here(&self.router, &group, command).await?;
         if changes_users && let Some(meta) = self.groups.meta() {
             self.spread(&group, &meta).await;

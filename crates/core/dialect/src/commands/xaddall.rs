@@ -1,15 +1,15 @@
-//! XADDALL: appends several entries to a stream, all or none. Redis doesn't have it.
+//! XADDALL and XADDMULTI: append entries to one stream or to several, all or none. Redis doesn't have them.
 
 use bytes::Bytes;
 use streams::Texts;
-use streams::command::{AddAll, Command};
+use streams::command::{AddAll, AddMulti, Command};
 use streams::limits::ITEMS_MAX;
 
 use super::xadd::producer;
 use super::xgroup_policy::set_once;
 use crate::protocol::arguments::{Args, id, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup, ONLY_WEIR};
+use crate::spec::{Doc, DocGroup, Keys, ONLY_WEIR};
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Appends up to 1,000 entries to a stream, all or none, and returns their consecutive \
@@ -20,10 +20,53 @@ pub(crate) static DOC: Doc = Doc {
     complexity: "O(1) for each entry",
 };
 
+pub(crate) static MULTI_DOC: Doc = Doc {
+    summary: "Appends up to 1,000 entries to up to 16 streams of one slot, all or none, and returns the ids of \
+              all entries in order. Each stream may have its own IFLAST, whose error then ends with its key.",
+    group: DocGroup::Stream,
+    since: ONLY_WEIR,
+    complexity: "O(1) for each entry",
+};
+
 pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
-    let mut add = AddAll { key: args[1].clone(), ..AddAll::default() };
-    let mut rest = &args[2..];
-    while !rest.is_empty() {
+    match of_stream(&args[1], &args[2..])? {
+        (add, []) => Ok(Command::AddAll(add)),
+        _ => Err(SyntaxError::FieldsCountWrong),
+    }
+}
+
+pub(crate) fn parse_multi(args: Args<'_>) -> Result<Command, SyntaxError> {
+    let keys = Keys::Counted { at: 1, step: 1 }.of(args);
+    let (producer, mut rest) = match &args[2 + keys.len()..] {
+        [option, name, request, behind @ ..] if is_word(option, "IDMP") => {
+            (Some(producer(name, request)?), behind)
+        }
+        behind => (None, behind),
+    };
+    let mut appends = Vec::new();
+    for key in keys {
+        let (add, behind) = match rest {
+            [option, named, own @ ..] if is_word(option, "TO") && named == key => {
+                of_stream(key, own)?
+            }
+            _ => return Err(SyntaxError::StreamsNotAsCounted),
+        };
+        if add.producer.is_some() {
+            return Err(SyntaxError::Syntax);
+        }
+        appends.push(AddAll { producer: producer.clone(), ..add });
+        rest = behind;
+    }
+    if !rest.is_empty() {
+        return Err(SyntaxError::StreamsNotAsCounted);
+    }
+    Ok(Command::AddMulti(AddMulti::new(appends)?))
+}
+
+/// Parses the options and entries for one stream. Also returns the arguments from the next TO on.
+fn of_stream<'a>(key: &Bytes, mut rest: Args<'a>) -> Result<(AddAll, Args<'a>), SyntaxError> {
+    let mut add = AddAll { key: key.clone(), ..AddAll::default() };
+    while rest.first().is_some_and(|word| !is_word(word, "TO")) {
         rest = match rest {
             [option, count, texts @ ..] if is_word(option, "FIELDS") => {
                 if add.entries.len() == ITEMS_MAX as usize {
@@ -47,7 +90,7 @@ pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     if add.entries.is_empty() {
         return Err(SyntaxError::FieldsCountWrong);
     }
-    Ok(Command::AddAll(add))
+    Ok((add, rest))
 }
 
 /// Splits `texts` into its first `count` field-value pairs and the remaining arguments.

@@ -362,6 +362,12 @@ pub enum SyntaxError {
     FieldsCountWrong,
     #[error("ERR an atomic append has at most {0} entries")]
     TooManyEntries(u32),
+    #[error(
+        "ERR syntax error, each of the counted keys needs TO <key> and its entries, in the same order"
+    )]
+    StreamsNotAsCounted,
+    #[error("ERR {0}")]
+    Multi(#[from] streams::command::MultiError),
     #[error("ERR At least one parameter must be specified")]
     ParameterMissing,
     #[error("ERR ERR mode must be SILENT, FAIL, or FATAL")]
@@ -492,6 +498,7 @@ impl SyntaxError {
                 | Self::MessageTooBig
                 | Self::StringsTooBig { .. }
                 | Self::TooManyEntries(_)
+                | Self::Multi(_)
                 | Self::CallUnknown(_)
         )
     }

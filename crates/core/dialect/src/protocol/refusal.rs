@@ -100,6 +100,10 @@ pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
              note that when switching between policies at runtime LRU and LFU data will take some \
              time to adjust."
         }
+        Refusal::LastIdDiffersIn { key, last_id } => {
+            return Cow::Owned(format!("IFLAST {last_id} {}", key.escape_ascii()));
+        }
+        Refusal::PartlyRepeated => "ERR only some of these streams remember this request id",
         Refusal::LastIdDiffers(last_id) => return Cow::Owned(format!("IFLAST {last_id}")),
         Refusal::DeadLetterIsSource => "ERR a stream can't be its own dead-letter stream",
         Refusal::DeadLetterElsewhere => {

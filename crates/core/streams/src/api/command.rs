@@ -7,6 +7,7 @@ use super::schedule::{CronTime, Schedule, When};
 use super::scripting::Script;
 use super::string::StringCommand;
 
+mod add_multi;
 mod arguments;
 pub(crate) mod costs;
 pub(crate) mod demands;
@@ -15,6 +16,7 @@ mod legacy;
 pub(crate) mod properties;
 mod table;
 
+pub use add_multi::{AddMulti, MultiError};
 pub use arguments::{
     Add, AddAll, AddId, AutoClaim, Claim, Delivered, GroupStart, Keep, Nack, NackMode, Producer,
     References, Trim,
@@ -41,6 +43,8 @@ pub enum Command {
     AddEach(Appends),
     /// XADDALL. The reply has the ids of the entries.
     AddAll(AddAll),
+    /// XADDMULTI. The reply has the ids of all entries, in their order.
+    AddMulti(AddMulti),
     Schedule(ScheduleCommand),
     Stream(StreamCommand),
     Group(GroupCommand),

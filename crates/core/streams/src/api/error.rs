@@ -96,6 +96,10 @@ pub enum Refusal {
     NoFrequency,
     /// XADD with IFLAST: the stream has this last id instead.
     LastIdDiffers(EntryId),
+    /// XADDMULTI: the first stream whose condition fails, with its last id.
+    LastIdDiffersIn { key: Bytes, last_id: EntryId },
+    /// XADDMULTI: some of the streams remember the request id, and others don't.
+    PartlyRepeated,
     /// XGROUP SETPOLICY: the group's own stream is to be its dead-letter stream.
     DeadLetterIsSource,
     /// XGROUP SETPOLICY and RENAME: a stream and its dead-letter stream would have different slots.
@@ -203,6 +207,8 @@ impl Refusal {
             | Self::NotRestorable
             | Self::NoFrequency
             | Self::LastIdDiffers(_)
+            | Self::LastIdDiffersIn { .. }
+            | Self::PartlyRepeated
             | Self::DeadLetterIsSource
             | Self::DeadLetterElsewhere
             | Self::NoPolicy

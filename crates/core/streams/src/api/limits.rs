@@ -360,3 +360,6 @@ pub const NUMBERED_ID_MS: u64 = 600_000;
 
 /// The most numbered ids of a stream: full batches of 250 producers, in 24 MB.
 pub const NUMBERED_IDS_MAX: usize = 250_000;
+
+/// The most streams of one XADDMULTI. Each may have to be loaded from the store while the shard waits.
+pub const MULTI_STREAMS_MAX: usize = 16;

@@ -217,6 +217,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::NoGroup { key, group }
         | Refusal::BacklogFull { key, group }
         | Refusal::NoGroupForKey { key, group } => key.len() + group.len(),
+        Refusal::LastIdDiffersIn { key, .. } => key.len(),
         Refusal::Script(ScriptRefusal::UndeclaredKey(key) | ScriptRefusal::CommandDenied(key)) => {
             key.len()
         }
@@ -254,6 +255,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::NotRestorable
         | Refusal::NoFrequency
         | Refusal::LastIdDiffers(_)
+        | Refusal::PartlyRepeated
         | Refusal::DeadLetterIsSource
         | Refusal::DeadLetterElsewhere
         | Refusal::NoPolicy

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use super::collection::{Change, MemberRange, Reading};
-use super::command::{AddAll, Producer, Step};
+use super::command::{AddAll, AddMulti, Producer, Step};
 use super::defaults::Defaults;
 use super::delivery::{Action, Token};
 use super::named_keys::Keys;
@@ -30,6 +30,12 @@ pub(super) trait List {
 impl List for AddAll {
     fn list_bytes(&self) -> usize {
         self.entries.iter().map(|fields| size_of_val(fields) + fields.encoded_bytes()).sum()
+    }
+}
+
+impl List for AddMulti {
+    fn list_bytes(&self) -> usize {
+        self.appends().map(|it| it.list_bytes() + producer_bytes(it.producer.as_ref())).sum()
     }
 }
 

@@ -1,47 +1,82 @@
-//! XADDALL. Everything that could refuse an entry is checked before the first is added.
+//! XADDALL and XADDMULTI. Everything that could refuse an entry is checked before the first is added.
 
 use base::EntryId;
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
-use crate::api::command::{Add, AddAll, AddId, Producer};
+use crate::api::command::{Add, AddAll, AddId, AddMulti, Producer};
 use crate::api::error::Refusal;
+use crate::api::limits::NAME_BYTES_MAX;
 use crate::api::reply::Reply;
 use crate::api::rules::{Behaviour, Rules};
-use crate::api::texts::Texts;
 
 use super::add::next_id;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    /// Applies XADDALL: appends all entries or none. Their ids are consecutive, so the stream remembers
-    /// only the first id to answer a repeated request.
+    /// Applies XADDALL: appends all entries or none.
     pub(super) fn add_all(&mut self, all: &AddAll) -> Outcome {
-        let Some((first, others)) = all.entries.split_first() else {
-            return Ok(Reply::Ids(Vec::new()));
-        };
-        let count = all.entries.len();
-        let entry =
-            |fields: &Texts| Add { key: all.key.clone(), fields: fields.clone(), ..Add::default() };
-        let producer = all.producer.as_ref().map(|producer| for_count(producer, count));
-        let first = Add { producer, ..entry(first) };
-        if let Some(id) = self.added_before(&first) {
-            return Ok(Reply::Ids(consecutive(id, count)?));
+        if let Some(ids) = self.earlier_ids(all)? {
+            return Ok(Reply::Ids(ids));
         }
+        if is_planted(Bug::AppendTorn) && self.new_ids(all).is_err() {
+            all.singles().skip(1).try_for_each(|add| self.add(&add).map(drop))?;
+        }
+        let ids = self.new_ids(all)?;
+        all.singles().try_for_each(|add| self.add(&add).map(drop))?;
+        Ok(Reply::Ids(ids))
+    }
 
+    /// Applies XADDMULTI. Each stream remembers the request id by itself, so one may forget it before another.
+    pub(super) fn add_multi(&mut self, multi: &AddMulti) -> Outcome {
+        if multi.keys().iter().any(|key| key.len() > NAME_BYTES_MAX) {
+            return Err(Refusal::NameTooLong.into());
+        }
+        let earlier: Vec<_> =
+            multi.appends().map(|all| self.earlier_ids(all)).collect::<Result<_, _>>()?;
+        if earlier.iter().any(Option::is_some) {
+            let of_all: Option<Vec<_>> = earlier.into_iter().collect();
+            return Ok(Reply::Ids(of_all.ok_or(Refusal::PartlyRepeated)?.concat()));
+        }
+        let mut ids = Vec::new();
+        for all in multi.appends() {
+            ids.extend(self.new_ids(all).map_err(|refusal| match refusal {
+                Refusal::LastIdDiffers(last_id) => {
+                    Refusal::LastIdDiffersIn { key: all.key.clone(), last_id }
+                }
+                other => other,
+            })?);
+        }
+        multi.appends().flat_map(AddAll::singles).try_for_each(|add| self.add(&add).map(drop))?;
+        Ok(Reply::Ids(ids))
+    }
+
+    /// The ids that the same request has got before. They are consecutive, so the stream remembers only the first.
+    fn earlier_ids(&mut self, all: &AddAll) -> Result<Option<Vec<EntryId>>, Refusal> {
+        let Some(first) = all.singles().next() else { return Ok(Some(Vec::new())) };
+        self.added_before(&first).map(|id| consecutive(id, all.entries.len())).transpose()
+    }
+
+    /// The ids that the entries will get, if their condition holds.
+    fn new_ids(&self, all: &AddAll) -> Result<Vec<EntryId>, Refusal> {
         let last_id = self.last_id(&all.key);
         if all.last_id.is_some_and(|expected| expected != last_id) {
-            if is_planted(Bug::AppendTorn) {
-                others.iter().try_for_each(|fields| self.add(&entry(fields)).map(drop))?;
-            }
-            return Err(Refusal::LastIdDiffers(last_id).into());
+            return Err(Refusal::LastIdDiffers(last_id));
         }
-        let ids = consecutive(next_id(last_id, self.now_ms, AddId::Auto)?, count)?;
-        self.add(&first)?;
-        for fields in others {
-            self.add(&entry(fields))?;
-        }
-        Ok(Reply::Ids(ids))
+        consecutive(next_id(last_id, self.now_ms, AddId::Auto)?, all.entries.len())
+    }
+}
+
+impl AddAll {
+    /// One append for each entry. The first has the request id.
+    fn singles(&self) -> impl Iterator<Item = Add> {
+        let mut producer = self.producer.as_ref().map(|it| for_count(it, self.entries.len()));
+        self.entries.iter().map(move |fields| Add {
+            key: self.key.clone(),
+            fields: fields.clone(),
+            producer: producer.take(),
+            ..Add::default()
+        })
     }
 }
 

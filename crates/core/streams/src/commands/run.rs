@@ -19,6 +19,7 @@ impl ApplyContext<'_> {
         match command {
             Command::Add(add) => self.add_if_conditions_hold(add),
             Command::AddAll(all) => self.add_all(all),
+            Command::AddMulti(multi) => self.add_multi(multi),
             Command::Schedule(command) => self.run_schedule(command),
             Command::Stream(command) => self.run_stream(command),
             Command::Group(command) => self.run_group(command),

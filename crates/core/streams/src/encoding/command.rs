@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use crate::api::command::{
-    Add, CollectionCommand, Command, DeliveryCommand, GroupCommand, KeyCommand, Nack, Receiver,
-    ScheduleCommand, SettlementCommand, ShardCommand, Step, StreamCommand, Transaction,
+    Add, AddMulti, CollectionCommand, Command, DeliveryCommand, GroupCommand, KeyCommand, Nack,
+    Receiver, ScheduleCommand, SettlementCommand, ShardCommand, Step, StreamCommand, Transaction,
 };
 use crate::api::error::Fault;
 use crate::api::policy::{Policy, PolicyPatch, ReleasedPatch};
@@ -114,6 +114,10 @@ tagged! {
         WriteOff => WriteOff(lost),
     }
     put(to) {
+        Self::AddMulti(multi) => {
+            to.put_tag(Tag::AddMulti);
+            Vec::from_iter(multi.appends().cloned()).put(to);
+        },
         Self::AddEach(appends) => put_appends(to, appends),
         Self::Add(add) => {
             if let Some(last_id) = add.last_id {
@@ -156,6 +160,10 @@ tagged! {
     }
     read(from) {
         Tag::Add => Self::Add(Add::read(from)?),
+        Tag::AddMulti => {
+            let multi = AddMulti::new(Encoded::read(from)?);
+            Self::AddMulti(multi.map_err(|_| from.damaged("appends that don't belong together"))?)
+        },
         Tag::ScheduleDue => read_due(from, false)?,
         Tag::CronsDue => read_due(from, true)?,
         Tag::ConfigureProducers => read_configuration(from, false)?,

@@ -30,6 +30,8 @@ tagged! {
         IdsAreNoTimes,
         IdsExhausted,
         LastIdDiffers(last_id),
+        LastIdDiffersIn { key, last_id },
+        PartlyRepeated,
         Misplaced,
         NameTooLong,
         NoFrequency,

@@ -116,6 +116,7 @@ tags! {
         ScriptFifthEdition = 222,
         StoreRange = 223,
         ScriptSixthEdition = 230,
+        AddMulti = 231,
     }
 }
 
@@ -322,6 +323,8 @@ tags! {
         TooManyIds = 230,
         ReplyNeedsMemory = 231,
         OutOfTurn = 232,
+        LastIdDiffersIn = 233,
+        PartlyRepeated = 234,
     }
 }
 

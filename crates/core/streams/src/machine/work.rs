@@ -17,7 +17,8 @@ const APPENDS_PER_ITEM: usize = 8;
 pub(super) fn base_items(command: &Command) -> u64 {
     match command {
         Command::AddEach(appends) => appends.count().div_ceil(APPENDS_PER_ITEM) as u64,
-        _ => command.with_steps().count() as u64,
+        Command::Transaction(_) | Command::AddMulti(_) => command.with_steps().count() as u64,
+        _ => 1,
     }
 }
 

@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "in a test it is an assertion")]
 
+mod add_multi;
 mod admission;
 mod backlogs;
 mod clock;

@@ -2,7 +2,7 @@
 //! fails with [`Malformed`].
 //!
 //! ```text
-//! state    1 to 8, shards at forming u16, next node u64, count u32, nodes by id: id u64, node, addresses
+//! state    1 to 9, shards at forming u16, next node u64, count u32, nodes by id: id u64, node, addresses
 //!          from 2 on: revision u64, count u32, settings by name: text, u64
 //!          from 3 on: users, count u32, placements by shard: shard u16, revision u64, voters,
 //!          wanted and holders as ids, term u64, index u64
@@ -12,11 +12,13 @@
 //!          from 6 on: 0 | 1 and defaults; count u32, zones by node: id u64, text
 //!          from 7 on: count u32, write-offs: shard u16, index u64, count u32, each: stream, first and
 //!          last block as u64
-//!          in 8: standbys and switching nodes as ids; the zone of leaders: 0 | 1 and text
+//!          from 8 on: standbys and switching nodes as ids; the zone of leaders: 0 | 1 and text
+//!          in 9: token key
 //! node     1 active | 2 joining, replaces u64 | 3 leaving, replaced by u64 | 4 gone | 5 added
 //!          | 6 draining | 7 removing, successor u64 or 0
 //! ids      count u32, each: id u64
 //! users    revision u64, count u32, by name: text, created u64, rules as text
+//! token key  generation u64, secret as text
 //! command  1, tag: 1 form, shards u16, count u32, each: id u64, addresses
 //!                  2 replace, lost u64, addresses · 3 replaced, lost u64
 //!                  4 configure, count u32, each: text, u64
@@ -31,7 +33,7 @@
 //!                  18 zone, id u64, 0 | 1 and text · 19 addresses, id u64, addresses
 //!                  20 renew, lost u64 · 21 write-off, as in the state
 //!                  22 add standby, id u64, addresses · 23 switch, ids · 24 zone of leaders, as in the state
-//!                  25 switched, ids
+//!                  25 switched, ids · 26 token key
 //! reply    1, tag: 1 done · 2 node, id u64 · 3 refused, text · 4 configured, revision u64
 //!                  5 outdated
 //! ```
@@ -47,7 +49,7 @@ use base::{Fields, NodeId, ShardId};
 use super::members::{MemberChange, Nodes, Placement};
 use super::{Addresses, ClusterSettings, Malformed, Meta, MetaCommand, MetaReply, Node, NodeState};
 use crate::map::ShardMap;
-use crate::users::{StoredUser, Users};
+use crate::users::{StoredUser, TokenKey, TokenSecret, Users};
 
 mod defaults;
 mod fields;
@@ -75,6 +77,8 @@ const VERSION_ZONES: u8 = 6;
 const VERSION_WRITE_OFFS: u8 = 7;
 /// The version of a state with standbys, or with a zone for leaders.
 const VERSION_STANDBYS: u8 = 8;
+/// The version of a state with a key for access tokens.
+const VERSION_TOKEN_KEY: u8 = 9;
 
 impl Writer {
     fn settings(&mut self, values: &BTreeMap<String, u64>) {
@@ -93,6 +97,11 @@ impl Writer {
             self.u64(user.created);
             self.text(&user.rules);
         }
+    }
+
+    fn token_key(&mut self, key: &TokenKey) {
+        self.u64(key.generation);
+        self.text(&key.secret.0);
     }
 
     fn addresses(&mut self, addresses: &Addresses) {
@@ -192,7 +201,11 @@ fn read_users(from: &mut MetaFields<'_>) -> Result<Users, Malformed> {
     let by_name = read_all(from, |from| {
         Ok((read_bytes(from)?, StoredUser { created: from.u64()?, rules: read_bytes(from)? }))
     })?;
-    Ok(Users { revision, by_name })
+    Ok(Users { revision, by_name, token_key: None })
+}
+
+fn read_token_key(from: &mut MetaFields<'_>) -> Result<TokenKey, Malformed> {
+    Ok(TokenKey { generation: from.u64()?, secret: TokenSecret(read_bytes(from)?) })
 }
 
 fn read_addresses(from: &mut MetaFields<'_>) -> Result<Addresses, Malformed> {
@@ -274,7 +287,12 @@ fn read_node_state(from: &mut MetaFields<'_>) -> Result<NodeState, Malformed> {
 impl Meta {
     /// The lowest version that can hold the state.
     fn version(&self) -> u8 {
-        if !self.standbys.is_empty() || !self.switching.is_empty() || self.leader_zone.is_some() {
+        if self.users.token_key.is_some() {
+            VERSION_TOKEN_KEY
+        } else if !self.standbys.is_empty()
+            || !self.switching.is_empty()
+            || self.leader_zone.is_some()
+        {
             VERSION_STANDBYS
         } else if !self.write_offs.is_empty() {
             VERSION_WRITE_OFFS
@@ -345,6 +363,7 @@ impl Meta {
             out.nodes(&self.switching);
             out.optional_zone(self.leader_zone());
         }
+        self.users.token_key.iter().for_each(|key| out.token_key(key));
         out.0
     }
 
@@ -354,7 +373,7 @@ impl Meta {
     /// The bytes are anything else.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut from = Fields::new(bytes, Malformed("the state"));
-        let version @ VERSION..=VERSION_STANDBYS = from.u8()? else {
+        let version @ VERSION..=VERSION_TOKEN_KEY = from.u8()? else {
             return Err(from.end_error());
         };
         let shards = from.u16()?;
@@ -396,6 +415,9 @@ impl Meta {
             meta.switching = read_all(&mut from, read_node)?;
             meta.leader_zone = read_optional(&mut from, zones::read_zone)?;
         }
+        if version >= VERSION_TOKEN_KEY {
+            Arc::make_mut(&mut meta.users).token_key = Some(read_token_key(&mut from)?);
+        }
         if meta.splits_begun == 0 && (version == VERSION_SPLITS || meta.split.is_some()) {
             return Err(from.end_error());
         }
@@ -435,6 +457,10 @@ impl MetaCommand {
             }
             Self::Members(change) => out.member_change(change),
             Self::Split { number, change } => out.split_change(*number, *change),
+            Self::SetTokenKey(key) => {
+                out.u8(26);
+                out.token_key(key);
+            }
             Self::WriteOff(write_off) => {
                 out.u8(21);
                 out.write_off(write_off);
@@ -493,6 +519,7 @@ impl MetaCommand {
                 limits: read_optional(&mut from, defaults::read_limits)?,
             },
             21 => Self::WriteOff(write_offs::read_write_off(&mut from)?),
+            26 => Self::SetTokenKey(read_token_key(&mut from)?),
             tag => Self::Members(read_member_change(tag, &mut from)?),
         };
         finish(&from)?;
@@ -543,10 +570,11 @@ impl MetaReply {
 }
 
 impl Users {
-    /// Encodes only the ACL users, preceded by a version number.
+    /// Encodes only the ACL users, preceded by a version number, and followed by the token key if there is one.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Writer::default();
         out.users(self);
+        self.token_key.iter().for_each(|key| out.token_key(key));
         out.0
     }
 
@@ -556,7 +584,10 @@ impl Users {
     /// The bytes are anything else.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut from = open(bytes, "the list of users")?;
-        let users = read_users(&mut from)?;
+        let mut users = read_users(&mut from)?;
+        if !from.rest().is_empty() {
+            users.token_key = Some(read_token_key(&mut from)?);
+        }
         finish(&from)?;
         Ok(users)
     }

@@ -248,3 +248,33 @@ fn a_replaced_node_cannot_change_its_addresses() {
     assert_eq!(meta.nodes()[&NodeId(1)].addresses, addresses("new"));
     assert_eq!(meta.nodes()[&NodeId(2)].addresses, addresses("n2"));
 }
+
+#[test]
+fn a_token_key_is_replaced_only_by_its_successor_and_sets_up_no_users() {
+    let set = |generation, secret: &str| {
+        MetaCommand::SetTokenKey(TokenKey { generation, secret: crate::TokenSecret(secret.into()) })
+    };
+    let mut meta = Meta::default();
+    for (command, reply) in [
+        (set(1, "first"), MetaReply::Done),
+        (set(1, "first"), MetaReply::Done),
+        (set(1, "rival"), MetaReply::Outdated),
+        (set(2, "second"), MetaReply::Done),
+        // A late copy must not revive the tokens that were revoked.
+        (set(1, "first"), MetaReply::Outdated),
+    ] {
+        assert_eq!(meta.apply(MetaCommand::decode(&command.encode()).unwrap()), reply);
+    }
+    assert!(!meta.users().are_set_up());
+    assert!(meta.encode().ends_with(b"\x02\0\0\0\0\0\0\0\x06\0\0\0second"));
+
+    meta.apply(MetaCommand::ChangeUsers {
+        based_on: 2,
+        changes: [("ann".into(), Some(Vec::new()))].into(),
+    });
+    assert!(meta.users().are_set_up());
+    assert_eq!(meta.users().token_generation(), 2);
+    assert_eq!(Meta::decode(&meta.encode()).unwrap(), meta);
+    assert_eq!(Users::decode(&meta.users().encode()).unwrap(), **meta.users());
+    assert!(!format!("{meta:?}").contains(&format!("{:?}", b"second")));
+}

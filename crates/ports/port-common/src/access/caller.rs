@@ -11,6 +11,8 @@ use shard_api::problem::{Problem, ProblemRecord};
 use super::audit;
 use super::denials::FAILED_LOGIN;
 use super::directory::{Access, Login};
+use super::tokens::{AccessToken, TokenError};
+use crate::failure::{CallFailure, Code};
 
 /// Why a call is not served.
 #[derive(Debug)]
@@ -19,13 +21,30 @@ pub enum Rejection {
     WrongPassword,
     /// The user lacks a permission; the text describes the denial.
     Denied(String),
+    Token(TokenError),
+}
+
+impl From<Rejection> for CallFailure {
+    fn from(rejection: Rejection) -> Self {
+        let unauthenticated = |text| Self::refused(Code::Unauthenticated, "UNAUTHENTICATED", text);
+        match rejection {
+            Rejection::NoPassword => unauthenticated(
+                "the call has no password: send the metadata `authorization: Bearer <password>`",
+            ),
+            Rejection::WrongPassword => unauthenticated("wrong password"),
+            Rejection::Denied(why) => Self::refused(Code::PermissionDenied, "NO_PERMISSION", why),
+            Rejection::Token(error) => error.into(),
+        }
+    }
 }
 
 /// An authenticated caller.
 #[derive(Debug)]
 pub struct Caller {
     pub access: Arc<Access>,
-    login: Login,
+    pub(super) login: Login,
+    /// What the caller may do as the holder of a token. `login` is then its issuer.
+    pub token: Option<AccessToken>,
     from: String,
     /// `grpc`, `http` or [`CONSOLE`].
     port: &'static str,
@@ -58,7 +77,7 @@ impl Caller {
                 let mut login = access.log_in(&name, Some(&password));
                 // A cluster without users and passwords ignores the header, which a proxy may have
                 // added.
-                if login.is_none() && access.revision() == 0 {
+                if login.is_none() && !access.has_users() {
                     login = access.anonymous();
                 }
                 let Some(login) = login else {
@@ -68,7 +87,22 @@ impl Caller {
                 login
             }
         };
-        Ok(Self { access: Arc::clone(access), login, from, port })
+        Ok(Self { access: Arc::clone(access), login, token: None, from, port })
+    }
+
+    /// Authenticates the holder of an access token.
+    pub fn with_token(access: &Arc<Access>, text: &str, from: String) -> Result<Self, TokenError> {
+        let token = AccessToken::verify(access, text)?;
+        let login = token.issuer(access)?;
+        Ok(Self { access: Arc::clone(access), login, token: Some(token), from, port: "http" })
+    }
+
+    /// Completes once the caller's token is no longer valid, and never without a token.
+    pub async fn token_ended(&self) -> TokenError {
+        match &self.token {
+            Some(token) => token.ended(&self.access).await,
+            None => std::future::pending().await,
+        }
     }
 
     pub fn name(&self) -> &[u8] {
@@ -86,7 +120,9 @@ impl Caller {
 
     /// Whether the user's newest rules allow every request.
     pub fn may_do_everything(&self) -> bool {
-        self.login.user.may_do_everything() && !self.access.is_outdated(&self.login)
+        self.token.is_none()
+            && self.login.user.may_do_everything()
+            && !self.access.is_outdated(&self.login)
     }
 
     /// Checks a request by the user's newest rules.
@@ -98,10 +134,12 @@ impl Caller {
         if self.may_do_everything() {
             return Ok(());
         }
-        let Login { name, user, .. } =
-            self.access.refreshed(&self.login).ok_or(Rejection::WrongPassword)?;
         let request =
             Request { command, first_argument: None, objects: objects.into_iter().collect() };
+        let Login { name, user, .. } = match &self.token {
+            Some(token) => token.admit(&self.access, &request).map_err(Rejection::Token)?,
+            None => self.access.refreshed(&self.login).ok_or(Rejection::WrongPassword)?,
+        };
         let Err(denial) = user.check(&request) else { return Ok(()) };
         let client = format!("addr={}", self.from);
         self.access.denials.record(denial.parts(), self.port, &name, client);

@@ -6,14 +6,15 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use acl::{DEFAULT, RuleError, User};
-use base::{Clock, SystemClock};
+use base::{Clock, ShardId, SystemClock};
 use bytes::Bytes;
 use node_config::Password;
 use parking_lot::Mutex;
-use shard_api::{KnownUsers, ProposeError};
-use topology::UserChanges;
+use shard_api::{KnownUsers, ProposeError, Shards};
+use topology::{TokenKey, TokenSecret, UserChanges};
 
 use super::denials::Denials;
+use crate::failure::{CallFailure, Effect, LazyStatus, propose_failure};
 
 /// How long a request waits until this node's users are current. It is below the time in which a
 /// client must authenticate, so that the client gets an error and not a closed connection.
@@ -22,6 +23,9 @@ pub const CURRENT_WITHIN: Duration = Duration::from_secs(4);
 /// The most attempts to change the users. A change is recalculated and retried if another node changed the
 /// users first.
 const ATTEMPTS_MAX: usize = 100;
+
+/// The key for access tokens has 256 random bits.
+const TOKEN_SECRET_DIGITS: usize = 64;
 
 /// The users of a node.
 pub struct Access {
@@ -32,6 +36,7 @@ pub struct Access {
     /// Changes from this node run one after another, so that they don't outdate each other.
     changing: tokio::sync::Mutex<()>,
     pub denials: Denials,
+    pub(super) clock: Arc<dyn Clock>,
 }
 
 /// The users of one revision, `default` included.
@@ -45,7 +50,7 @@ struct Decoded {
 pub struct Login {
     pub name: Bytes,
     pub user: Arc<User>,
-    created: u64,
+    pub(super) created: u64,
     revision: u64,
 }
 
@@ -54,6 +59,17 @@ pub struct Login {
 pub enum ChangeError {
     Rule(RuleError),
     Propose(ProposeError),
+}
+
+impl ChangeError {
+    pub fn failure(self, shards: &dyn Shards) -> CallFailure {
+        match self {
+            Self::Rule(error) => CallFailure::invalid("INVALID_RULE", error.to_string()),
+            Self::Propose(error) => {
+                propose_failure(&error, Effect::Write, &LazyStatus::of(shards), ShardId::META)
+            }
+        }
+    }
 }
 
 impl Decoded {
@@ -83,7 +99,8 @@ impl Access {
             node: OnceLock::new(),
             decoded,
             changing: tokio::sync::Mutex::default(),
-            denials: Denials::new(clock),
+            denials: Denials::new(clock.clone()),
+            clock,
         }
     }
 
@@ -101,6 +118,40 @@ impl Access {
     /// changed.
     pub fn revision(&self) -> u64 {
         self.known().map_or(0, KnownUsers::revision)
+    }
+
+    /// Whether an operator has ever changed the users.
+    pub fn has_users(&self) -> bool {
+        self.known().is_some_and(|known| known.get().are_set_up())
+    }
+
+    /// The secret that signs access tokens; `None` before the first token.
+    pub(super) fn token_secret(&self) -> Option<TokenSecret> {
+        Some(self.known()?.get().token_key.as_ref()?.secret.clone())
+    }
+
+    /// Returns once no node accepts an access token that was issued before.
+    pub async fn revoke_tokens(&self) -> Result<(), ChangeError> {
+        for _ in 0..ATTEMPTS_MAX {
+            let generation = self.known().map_or(0, |known| known.get().token_generation());
+            if self.try_replace_token_key(generation).await? {
+                return Ok(());
+            }
+        }
+        Err(ChangeError::Propose(ProposeError::Overloaded("other clients keep revoking tokens")))
+    }
+
+    /// Replaces the token key of this generation by a random one. Returns false if another node has done so first.
+    pub(super) async fn try_replace_token_key(&self, generation: u64) -> Result<bool, ChangeError> {
+        let node = self.node.get().ok_or(ChangeError::Propose(ProposeError::Expired))?;
+        let _turn = self.changing.lock().await;
+        if node.users().get().token_generation() != generation {
+            return Ok(false);
+        }
+        let secret = TokenSecret(base::random_hex(TOKEN_SECRET_DIGITS).into());
+        node.set_token_key(TokenKey { generation: generation + 1, secret })
+            .await
+            .map_err(ChangeError::Propose)
     }
 
     /// Whether this node may serve clients: it knows every acknowledged change.

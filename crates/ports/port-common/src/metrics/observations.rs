@@ -139,7 +139,7 @@ impl Histogram {
 /// Counts the outcome of a command once it is known.
 pub(super) fn observer_of(command: &Command) -> Observer {
     match command {
-        Command::AddAll(_) => atomic_append_done,
+        Command::AddAll(_) | Command::AddMulti(_) => atomic_append_done,
         Command::AddEach(_) => appends_done,
         Command::Settlement(SettlementCommand::Extend { .. }) => extension_done,
         Command::Script(_) => script_done,

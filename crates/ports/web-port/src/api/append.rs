@@ -45,8 +45,15 @@ pub(super) async fn run(
     let body = request.site.receive(body).await?;
     let entries = Entries::of_json(&body.bytes, request.site.settings.entry_bytes_max)?;
     let format = backend.shards.format();
-    let user = request.client.caller.name();
-    let producer = idempotency_key.map(|it| producer(format, user, it, entries.all.len()));
+    let caller = &request.client.caller;
+    let count = entries.all.len();
+    let producer = idempotency_key.map(|it| match &caller.token {
+        Some(token) => RequestName {
+            former_name: None,
+            ..producer(format, token.holder().as_bytes(), it, count)
+        },
+        None => producer(format, caller.name(), it, count),
+    });
     let key = request.names.key;
     if let Some(when) = when {
         let naming = match producer {

@@ -1,18 +1,21 @@
-//! `GET /v1/streams/{name}/events`: a stream's entries as server-sent events, without end.
+//! `GET /v1/streams/{name}/events`: a stream's entries as server-sent events.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderName, header};
+use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base::EntryId;
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
+use port_common::access::caller::Caller;
 use port_common::backend::Backend;
 use port_common::entry_json;
 use port_common::failure::{CallFailure, Code};
-use port_common::range::{Cursor, Page};
+use port_common::follower::{Follower, News, Start};
+use port_common::range::Page;
 use port_common::rights::Operation;
 use port_common::search::Search;
 use tokio::sync::OwnedSemaphorePermit;
@@ -25,13 +28,18 @@ use crate::site::{Client, Site};
 
 const MEDIA_TYPE: &str = "text/event-stream";
 
-/// The query parameters that the events endpoint accepts. All but the first three are added by polyfills of
+/// The query parameters that the events endpoint accepts. Those from `lastEventId` on are added by polyfills of
 /// `EventSource`. Those that name no position in the stream only defeat caches and buffers, and are
 /// ignored.
 pub(super) const PARAMS: &[&str] = &[
     "after",
     "since",
     "where",
+    "having",
+    "token",
+    "until",
+    "end_at_last",
+    "caught_up",
     "lastEventId",
     "evs_last_event_id",
     "r",
@@ -46,12 +54,24 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// An empty comment that keeps an event stream alive. Clients ignore it.
 const COMMENT: &str = ":\n\n";
 
+const END: &str = "event: end\ndata: {}\n\n";
+
 /// A browser reconnects after this time, instead of its own three seconds.
 const RETRY_MS: u64 = 500;
 
-struct Follower {
+/// The last event id of a response that has ended for good, but not at an entry. A browser sends it when it
+/// reconnects, and gets the status 204, which stops it.
+const FINAL_ID: EntryId = EntryId::MAX;
+
+/// An open response.
+struct Events {
     backend: Backend,
-    search: Search,
+    caller: Arc<Caller>,
+    follower: Follower,
+    /// Whether the client has asked for an end, and so must not wait for ever.
+    has_end: bool,
+    ends_at_last: bool,
+    reports_caught_up: bool,
     _place: OwnedSemaphorePermit,
 }
 
@@ -63,20 +83,40 @@ pub(super) async fn follow(
     headers: &HeaderMap,
 ) -> Result<Response, CallFailure> {
     let backend = client.doing(Operation::Follow)?;
-    let given = position(params, headers)?.or(read::start(site, params)?);
+    let ends_at_last = params.flag("end_at_last")?;
+    let reports_caught_up = params.flag("caught_up")?;
+    let has_end = ends_at_last || params.has("until");
+    let since = read::start(site, params)?.map(Start::AfterTime);
+    let start = position(params, headers)?.or(since).unwrap_or(Start::Now);
     let place = site.take_place()?;
-    let after = match given {
-        Some(id) => id,
-        None => backend.last_id(&key).await?,
+    let mut follower = Follower::start(&backend, key, start, read::selection(params)).await?;
+    if follower.has_ended() || has_end && follower.after == FINAL_ID {
+        return Ok(StatusCode::NO_CONTENT.into_response());
+    }
+    let after = match start {
+        // As an id, it would count as a lost position when the client reconnects.
+        Start::AfterTime(EntryId { ms, seq: 0 }) if follower.begins_beyond_end() => ms.to_string(),
+        _ => follower.after.to_string(),
     };
-    let mut search =
-        Search::new(Cursor::after(key, after), params.get("where").unwrap_or_default(), None);
+    if ends_at_last {
+        follower.search.cursor.end_at_last(&backend).await?;
+    }
+    let events = Events {
+        backend,
+        caller: client.caller.clone(),
+        follower,
+        has_end,
+        ends_at_last,
+        reports_caught_up,
+        _place: place,
+    };
     // Before the response begins, so that a failure of this read gets its status code.
-    let found = search.read(&backend).await?.unwrap_or_default();
-
+    let (found, rest) = events.next().await?;
     // An id without data is no event. It lets a client resume that has received none yet.
-    let first = format!("retry: {RETRY_MS}\nid: {after}\n\n{}", events_of(&search, &found));
-    let rest = Follower { backend, search, _place: place }.events();
+    let first = format!("retry: {RETRY_MS}\nid: {after}\n\n{found}");
+    let rest = stream::unfold(rest, async |events| {
+        Some(events?.next().await.unwrap_or_else(|failure| (failure_event(&failure), None)))
+    });
     let texts = stream::iter([first]).chain(kept_alive(rest));
     Ok(respond(Body::from_stream(texts.map(Ok::<_, Infallible>))))
 }
@@ -94,19 +134,21 @@ pub(super) fn refuse(headers: &HeaderMap, failure: &CallFailure) -> Response {
 }
 
 /// The id after which the client wants to begin. The last event id that the client has seen takes precedence
-/// over `after`, because a browser reconnects with the same URL.
-fn position(params: &Params, headers: &HeaderMap) -> Result<Option<EntryId>, CallFailure> {
-    let last_seen = [
+/// over `after`, because a browser reconnects with the same URL. Milliseconds alone are a time.
+fn position(params: &Params, headers: &HeaderMap) -> Result<Option<Start>, CallFailure> {
+    let positions = [
         ("Last-Event-ID", guard::text(headers, "last-event-id")),
         ("lastEventId", params.get("lastEventId")),
         ("evs_last_event_id", params.get("evs_last_event_id")),
+        ("after", params.get("after")),
     ];
-    for (name, text) in last_seen {
+    for (name, text) in positions {
         if let Some(text) = text.filter(|text| !text.is_empty()) {
-            return params::id(name, text).map(Some);
+            let start = if text.contains('-') { Start::after } else { Start::AfterTime };
+            return params::id(name, text).map(start).map(Some);
         }
     }
-    params.id("after")
+    Ok(None)
 }
 
 fn respond(body: Body) -> Response {
@@ -115,17 +157,31 @@ fn respond(body: Body) -> Response {
     ([(header::CONTENT_TYPE, MEDIA_TYPE), unbuffered], body).into_response()
 }
 
-impl Follower {
-    /// The stream of server-sent events. It ends after a failure, or at the end of the id range. Each read
-    /// checks the user's current permissions.
-    fn events(self) -> impl Stream<Item = String> {
-        stream::unfold(Some(self), async |follower| {
-            let mut follower = follower?;
-            match follower.search.follow(&follower.backend).await {
-                Ok(found) => Some((events_of(&follower.search, &found?), Some(follower))),
-                Err(failure) => Some((failure_event(&failure), None)),
+impl Events {
+    /// The next events, and the response unless they end it. Each read checks the user's current permissions.
+    async fn next(mut self) -> Result<(String, Option<Self>), CallFailure> {
+        let news = tokio::select! {
+            biased;
+            ended = self.caller.token_ended() => return Err(ended.into()),
+            news = self.follower.next(&self.backend) => news?,
+        };
+        let last = |event: &str| Ok((format!("{event}id: {FINAL_ID}\n\n"), None));
+        let text = match news {
+            News::Entries(page) => events_of(&self.follower.search, &page),
+            News::CaughtUp if self.ends_at_last => return last(END),
+            News::CaughtUp if self.reports_caught_up => "event: caught_up\ndata: {}\n\n".to_owned(),
+            News::CaughtUp => COMMENT.to_owned(),
+            News::PositionLost { last_id } => {
+                let event =
+                    format!("event: position_lost\ndata: {{\"last_id\":\"{last_id}\"}}\n\n");
+                if self.has_end {
+                    return last(&event);
+                }
+                event
             }
-        })
+            News::End => return Ok((END.to_owned(), None)),
+        };
+        Ok((text, Some(self)))
     }
 }
 
@@ -161,8 +217,6 @@ fn failure_event(failure: &CallFailure) -> String {
 
 #[cfg(test)]
 mod tests {
-    use axum::http::StatusCode;
-
     use super::*;
 
     #[tokio::test(start_paused = true)]
@@ -178,9 +232,15 @@ mod tests {
     #[test]
     fn the_last_id_that_a_polyfill_has_seen_counts_before_after() {
         let of = |query| position(&Params::of_query(Some(query)), &HeaderMap::new()).unwrap();
-        assert_eq!(of("after=1-0&lastEventId=7-1&r=123"), Some(EntryId::new(7, 1)));
-        assert_eq!(of("after=1-0&evs_last_event_id=7-1"), Some(EntryId::new(7, 1)));
-        assert_eq!(of("after=1-0&lastEventId="), Some(EntryId::new(1, 0)));
+        assert_eq!(
+            of("after=1-0&lastEventId=7-1&r=123"),
+            Some(Start::AfterEntry(EntryId::new(7, 1)))
+        );
+        assert_eq!(
+            of("after=1-0&evs_last_event_id=7-1"),
+            Some(Start::AfterEntry(EntryId::new(7, 1)))
+        );
+        assert_eq!(of("after=1-0&lastEventId="), Some(Start::AfterEntry(EntryId::new(1, 0))));
         assert_eq!(of("lastEventId="), None);
     }
 

@@ -10,7 +10,7 @@ use port_common::failure::CallFailure;
 use port_common::limits::ITEMS_MAX;
 use port_common::range::Cursor;
 use port_common::rights::Operation;
-use port_common::search::Search;
+use port_common::search::{Search, Selection};
 use port_common::times;
 
 use super::response;
@@ -22,7 +22,8 @@ const LIMIT_DEFAULT: u64 = 100;
 /// A page ends once it has this size, whatever its limit.
 const PAGE_BYTES_MAX: usize = 4 << 20;
 
-pub(super) const PARAMS: &[&str] = &["after", "since", "where", "before", "reverse", "limit"];
+pub(super) const PARAMS: &[&str] =
+    &["after", "since", "where", "having", "token", "before", "reverse", "limit"];
 
 /// The body of a response.
 #[derive(Default)]
@@ -41,12 +42,12 @@ pub(super) async fn page(
     key: Bytes,
     params: &Params,
 ) -> Result<Response, CallFailure> {
-    let reverse = is_reverse(params)?;
+    let reverse = params.flag("reverse")?;
     let backend = client.doing(if reverse { Operation::RangeBack } else { Operation::Range })?;
     let after = start(site, params)?.unwrap_or(EntryId::MIN);
     let end = params.id("before")?.map_or(EntryId::MAX, EntryId::saturating_previous);
     let cursor = Cursor::new(key, after.next(), end).reversed(reverse);
-    let search = Search::new(cursor, params.get("where").unwrap_or_default(), Some(limit(params)?));
+    let search = Search::new(cursor, selection(params), Some(limit(params)?));
     let Page { list, trimmed_id, next } = read(&backend, search).await?;
     let member = |name, id: Option<EntryId>| {
         id.map(|id| format!(",\"{name}\":\"{id}\"")).unwrap_or_default()
@@ -69,12 +70,9 @@ pub(super) fn start(site: &Site, params: &Params) -> Result<Option<EntryId>, Cal
         .or(since.transpose()?.map(|ms| EntryId::new(ms, 0).saturating_previous())))
 }
 
-fn is_reverse(params: &Params) -> Result<bool, CallFailure> {
-    match params.all("reverse").next() {
-        None | Some("false" | "0") => Ok(false),
-        Some("true" | "1") => Ok(true),
-        Some(other) => Err(params::invalid("reverse", other, "true or false")),
-    }
+pub(super) fn selection(params: &Params) -> Selection<'_> {
+    let text = |name| params.get(name).unwrap_or_default();
+    Selection { containing: text("where"), having: text("having"), until: text("until") }
 }
 
 fn limit(params: &Params) -> Result<u64, CallFailure> {

@@ -30,7 +30,11 @@ pub(super) fn failure(failure: &CallFailure) -> Response {
         headers.insert(header::RETRY_AFTER, delay.as_secs().max(1).into());
     }
     if failure.code() == Code::Unauthenticated {
-        headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"weir\""));
+        // `Basic` would make a browser ask its visitor for a password.
+        let is_for_token = failure.reason().starts_with("TOKEN_");
+        let challenge =
+            if is_for_token { "Bearer error=\"invalid_token\"" } else { "Basic realm=\"weir\"" };
+        headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
     }
     response
 }

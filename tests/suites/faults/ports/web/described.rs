@@ -26,6 +26,16 @@ impl Api {
         Self { address, description }
     }
 
+    /// The method and the path of each route, for the stream `s` and the group `g`.
+    pub(super) fn routes(&self) -> Vec<(String, String)> {
+        let mut routes = Vec::new();
+        for (pattern, methods) in self.description.0["paths"].as_object().unwrap() {
+            let path = pattern.replace("{name}", "s").replace("{group}", "g");
+            routes.extend(methods.as_object().unwrap().keys().map(|it| (it.clone(), path.clone())));
+        }
+        routes
+    }
+
     /// `options` are curl's.
     pub(super) fn get(&self, path: &str, options: &[&str]) -> Reply {
         self.ask("get", path, options)
@@ -61,6 +71,7 @@ impl Api {
 fn pattern_of(path: &str) -> String {
     let path = path.split('?').next().unwrap();
     match path.split('/').collect::<Vec<_>>()[..] {
+        ["", "v1", "streams", _] => "/v1/streams/{name}".to_owned(),
         ["", "v1", "streams", _, rest] => format!("/v1/streams/{{name}}/{rest}"),
         ["", "v1", "streams", _, "groups", _, ref rest @ ..] => {
             [&["/v1/streams/{name}/groups/{group}"], rest].concat().join("/")

@@ -6,10 +6,10 @@ use tests::cluster::{Cluster, Options};
 use tests::patience::HANG_LIMIT;
 use tests::wait;
 
-use super::{ENABLED, Running, curl_command, one_node};
+use super::{ENABLED, Running, curl, curl_command, one_node};
 
 /// A client of the events of the stream `s`.
-struct Follower {
+pub(super) struct Follower {
     curl: Running,
     /// The id after which the node says that it begins.
     after: String,
@@ -17,16 +17,17 @@ struct Follower {
 
 impl Follower {
     /// Tries until the node serves it. `options` are curl's.
-    fn start(address: &str, query: &str, options: &[&str]) -> Self {
+    pub(super) fn start(address: &str, query: &str, options: &[&str]) -> Self {
+        wait::until("events", HANG_LIMIT, || Self::connect(address, query, options)).unwrap()
+    }
+
+    pub(super) fn connect(address: &str, query: &str, options: &[&str]) -> anyhow::Result<Self> {
         let url = format!("http://{address}/v1/streams/s/events{query}");
-        let connect = || {
-            let mut curl = Running::start(curl_command(options).args(["--no-buffer", &url]));
-            let first = curl.line().context("no response")?;
-            ensure!(first.starts_with("retry: "), first);
-            let after = curl.line().context("no id")?.replace("id: ", "");
-            Ok(Self { curl, after })
-        };
-        wait::until("events", HANG_LIMIT, connect).unwrap()
+        let mut curl = Running::start(curl_command(options).args(["--no-buffer", &url]));
+        let first = curl.line().context("no response")?;
+        ensure!(first.starts_with("retry: "), first);
+        let after = curl.line().context("no id")?.replace("id: ", "");
+        Ok(Self { curl, after })
     }
 
     /// The line before the next data, which has its id or its event's name, and the data.
@@ -42,13 +43,13 @@ impl Follower {
     }
 
     #[track_caller]
-    fn assert_entry(&mut self, id: &str, value: &str) {
+    pub(super) fn assert_entry(&mut self, id: &str, value: &str) {
         let entry = json!({ "id": id, "fields": { "f": value } });
         assert_eq!(self.event(), Some((format!("id: {id}"), entry)));
     }
 
     #[track_caller]
-    fn assert_ends_with(&mut self, reason: &str) {
+    pub(super) fn assert_ends_with(&mut self, reason: &str) {
         let (name, error) = self.event().unwrap();
         assert_eq!(name, "event: failure", "{error}");
         assert_eq!(error["reason"], reason);
@@ -85,6 +86,51 @@ fn a_position_that_was_trimmed_away_is_reported_and_continues_with_the_oldest_en
         Some(("event: trimmed".to_owned(), json!({ "trimmed_id": "2-0" })))
     );
     follower.assert_entry("3-0", "c");
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn a_follower_learns_that_its_stream_is_deleted_has_expired_or_ends_before_its_position() {
+    let (cluster, api) = one_node("");
+    let address = cluster.nodes[0].http();
+    let lost =
+        |last_id: &str| Some(("event: position_lost".to_owned(), json!({ "last_id": last_id })));
+    let mut from_start = Follower::start(&address, "?after=0", &[]);
+    api.send("put", "/v1/streams/s/ttl", &json!({ "ttl_ms": 1 }), &[])
+        .assert_refused(404, "STREAM_NOT_FOUND");
+
+    send(&cluster, 0, &["XADD s 1-0 f a"]);
+    from_start.assert_entry("1-0", "a");
+    assert_eq!(Follower::start(&address, "?after=7", &[]).after, "7", "a time stays a time");
+    assert_eq!(Follower::start(&address, "?after=7-0", &[]).event(), lost("1-0"));
+    assert_eq!(api.send("delete", "/v1/streams/s", &json!({}), &[]).ok()["existed"], true);
+    assert_eq!(from_start.event(), lost("0-0"));
+
+    send(&cluster, 0, &["XADD s 2-0 f b"]);
+    from_start.assert_entry("2-0", "b");
+    api.send("put", "/v1/streams/s/ttl", &json!({ "ttl_ms": 1 }), &[]).ok();
+    assert_eq!(from_start.event(), lost("0-0"));
+
+    let mut with_end = Follower::start(&address, "?until=done", &["-H", "Last-Event-ID: 2-0"]);
+    assert_eq!([with_end.event(), with_end.event()], [lost("0-0"), None]);
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn a_response_ends_after_its_last_entry_and_a_resume_there_gets_no_content() {
+    let (cluster, _) = one_node("");
+    let address = cluster.nodes[0].http();
+    let named = |name: &str| Some((format!("event: {name}"), json!({})));
+    send(&cluster, 0, &["XADD s 1-0 f a"]);
+    let mut follower = Follower::start(&address, "?after=0&until=f=last&caught_up=true", &[]);
+    follower.assert_entry("1-0", "a");
+    assert_eq!(follower.event(), named("caught_up"));
+    send(&cluster, 0, &["XADD s 2-0 f last", "XADD s 3-0 f later"]);
+    follower.assert_entry("2-0", "last");
+    assert_eq!([follower.event(), follower.event()], [named("end"), None]);
+
+    let url = format!("http://{address}/v1/streams/s/events?after=0&until=f=last");
+    assert_eq!(curl(&["-H", "Last-Event-ID: 2-0", &url]), (204, String::new()));
 }
 
 #[test]

@@ -76,11 +76,17 @@ impl OwnWaits {
         if events.is_empty() {
             return self.wake_ready(self.by_id.keys().copied().collect());
         }
-        let keys = BTreeSet::from_iter(events.iter().map(Event::key));
+        // A call that follows a stream then tells its client that the stream is gone. An XREAD waits again.
+        self.wake(self.waits_for(events.iter().filter(|it| removes_key(it))));
+        self.wake_ready(self.waits_for(events.iter()));
+    }
+
+    fn waits_for<'a>(&self, events: impl Iterator<Item = &'a Event>) -> BTreeSet<u64> {
+        let keys = BTreeSet::from_iter(events.map(Event::key));
         let waits = keys
             .into_iter()
             .flat_map(|key| self.by_key.range((key.clone(), 0)..=(key.clone(), u64::MAX)));
-        self.wake_ready(waits.map(|(_, id)| *id).collect());
+        waits.map(|(_, id)| *id).collect()
     }
 
     fn wake_ready(&mut self, mut ids: BTreeSet<u64>) {
@@ -88,8 +94,22 @@ impl OwnWaits {
         self.group
             .replica
             .with(|data| ids.retain(|id| data.state().is_ready_at(stamp, &self.by_id[id].query)));
+        self.wake(ids);
+    }
+
+    fn wake(&mut self, ids: BTreeSet<u64>) {
         for sleeper in ids.into_iter().filter_map(|id| self.remove(id)) {
             drop(sleeper.woken.send(Wake::Applied));
         }
     }
+}
+
+fn removes_key(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::Removed { .. }
+            | Event::Expired { .. }
+            | Event::Flushed { .. }
+            | Event::RenamedFrom { .. }
+    )
 }

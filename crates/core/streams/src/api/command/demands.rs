@@ -78,7 +78,7 @@ impl Command {
         }
     }
 
-    /// The command, and the commands among its steps if it is a transaction.
+    /// The command, and the commands among its steps if it is a transaction, each with its parts.
     pub(crate) fn with_steps(&self) -> impl Iterator<Item = &Command> {
         let steps = match self {
             Self::Transaction(transaction) => &transaction.steps[..],
@@ -88,7 +88,7 @@ impl Command {
             Step::Command(command) => Some(command),
             Step::Query(_) => None,
         });
-        std::iter::once(self).chain(commands)
+        std::iter::once(self).chain(commands).flat_map(Self::with_parts)
     }
 }
 

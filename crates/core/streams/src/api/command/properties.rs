@@ -215,8 +215,10 @@ impl Command {
     pub fn count_appends<'a>(&'a self, mut count: impl FnMut(&'a Bytes, u64)) {
         if let Self::AddEach(appends) = self {
             appends.iter().for_each(|(key, _)| count(key, 1));
-        } else if let Some((key, entries)) = self.appends() {
-            count(key, entries);
+        } else {
+            self.with_parts()
+                .filter_map(Self::appends)
+                .for_each(|(key, entries)| count(key, entries));
         }
     }
 

@@ -25,6 +25,7 @@ impl Command {
             Self::Add(add) => add.properties(),
             Self::AddEach(appends) => appends.properties(),
             Self::AddAll(all) => all.properties(),
+            Self::AddMulti(multi) => multi.properties(),
             Self::Schedule(command) => command.properties(),
             Self::Stream(command) => command.properties(),
             Self::Group(command) => command.properties(),

@@ -2,7 +2,7 @@
 
 use base::NodeId;
 use streams::collection::{End, MemberRange, SetOperation, StoreRange};
-use streams::command::{AddAll, Appends, CollectionCommand, Command, Stamp, StreamCommand};
+use streams::command::{Add, AddAll, Appends, CollectionCommand, Command, Stamp, StreamCommand};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::Reply;
@@ -41,6 +41,11 @@ pub(super) fn commands() -> Vec<Command> {
 fn numbered_appends(former_name: Option<&'static str>) -> [Command; 3] {
     let mut add = numbered("p", 8, 7);
     add.producer.as_mut().unwrap().former_name = former_name.map(Into::into);
+    in_each_form(add)
+}
+
+/// An append alone, joined and atomic. Each form encodes the producer in its own way.
+pub(super) fn in_each_form(add: Add) -> [Command; 3] {
     let options = add.options_for_joining().into_iter().collect();
     let joined = Appends::of([(&add.key, add.fields.iter())].into_iter()).with_options(options);
     let atomic = AddAll {

@@ -12,15 +12,25 @@ use crate::scripting::script;
 
 pub(super) fn commands() -> Vec<Command> {
     let grant = Grant { commands: vec!["xadd".into()], key_patterns: vec!["app:*".into()] };
-    vec![
+    let mut all = vec![
         Command::Script(Script {
             edition: Edition::Sixth,
             effect: Effect::Any,
             grants: Some(vec![grant]),
             ..script("return 1")
         }),
-        Command::Add(crate::request_ids::following(3, 2)),
-    ]
+        crate::add_multi::to_both(),
+    ];
+    for former_name in [None, Some("old")] {
+        for answered in [None, Some(1)] {
+            let mut add = crate::request_ids::following(3, 2);
+            let producer = add.producer.as_mut().unwrap();
+            producer.former_name = former_name.map(Into::into);
+            producer.answered = answered;
+            all.extend(super::rules_15::in_each_form(add));
+        }
+    }
+    all
 }
 
 pub(super) fn replies<E>() -> impl Iterator<Item = Reply<E>> {
@@ -31,6 +41,8 @@ pub(super) fn replies<E>() -> impl Iterator<Item = Reply<E>> {
         Refusal::Script(ScriptRefusal::DiskFull),
         Refusal::ReplyNeedsMemory(70_000),
         Refusal::OutOfTurn,
+        Refusal::LastIdDiffersIn { key: "s".into(), last_id: base::EntryId::new(7, 8) },
+        Refusal::PartlyRepeated,
     ];
     refusals.into_iter().map(Reply::Refused)
 }

@@ -4,7 +4,7 @@ use base::Feature;
 
 use crate::api::command::costs::{Adds, Reads, Visits, Work};
 use crate::api::command::properties::{Properties, grows};
-use crate::api::command::{Add, AddAll, Appends, Producer};
+use crate::api::command::{Add, AddAll, AddMulti, Appends, Producer};
 use crate::api::named_keys::Keys::{Many, One};
 use crate::api::request_size::{fields_bytes, producer_bytes};
 
@@ -42,6 +42,16 @@ impl AddAll {
             .appending(&self.entries)
             .with_list(self)
             .with_bytes(producer_bytes(self.producer.as_ref()))
+    }
+}
+
+impl AddMulti {
+    pub(super) fn properties(&self) -> Properties<'_> {
+        // Memory is checked for each stream separately.
+        grows(Feature::MultiAppends, Many(self.keys()))
+            .with_list(self)
+            .adding(Adds::Nothing)
+            .keeping_entries()
     }
 }
 
