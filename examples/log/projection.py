@@ -10,7 +10,7 @@ database.execute("CREATE TABLE IF NOT EXISTS position AS SELECT '0' AS id")
 [(position,)] = database.execute("SELECT id FROM position")
 ADD = "INSERT INTO balances VALUES (?, ?) ON CONFLICT (account) DO UPDATE SET balance = balance + excluded.balance"
 
-for event in weir.Client().follow("example:bank", after=position, raise_if_trimmed=True):
+for event in weir.Client().follow("example:bank", after=position, raise_if_trimmed=True, raise_if_lost=True):
     with database:  # One transaction for the change and the position.
         if not database.execute("UPDATE position SET id = ? WHERE id = ?", (event.id, position)).rowcount:
             raise SystemExit("another copy of this projection is running")

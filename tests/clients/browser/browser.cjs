@@ -17,7 +17,7 @@ const RELOAD_PAUSE_MS = 500;
 const PHONE_WIDTH = 360;
 
 /** The pages of the tests: the console, and a foreign site on the same machine. */
-const LOCAL_URL = /^http:\/\/(127\.0\.0\.1|other\.test):/;
+const LOCAL_URL = /^https?:\/\/(127\.0\.0\.1|other\.test):/;
 
 /** Only those two hosts resolve. Playwright itself turns off the browser's updates and background requests. */
 const CHROMIUM_ARGUMENTS = [

@@ -44,7 +44,7 @@ fn the_examples_of_the_documents_reply_what_is_printed() {
     let pages = PAGES.map(Printed::unchanged);
     let mut examples: Vec<&str> = pages.iter().flat_map(|page| page.blocks("sh")).collect();
     examples.retain(|block| block.contains(REPLY_MARK));
-    assert_eq!(examples.len(), 12);
+    assert_eq!(examples.len(), 13);
 
     for line in examples.into_iter().flat_map(str::lines) {
         let reply = run(line, port);
