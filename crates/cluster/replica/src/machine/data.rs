@@ -381,7 +381,9 @@ impl Data {
             state.refuse_outdated()
         } else {
             let restriction = run.restriction_of(sequence).cloned();
-            blocks.open(|blocks| state.apply_with(*dialect, restriction, blocks, stamp, command))?
+            blocks.open(|blocks| {
+                state.apply_in_log_entry(*dialect, restriction, blocks, stamp, command)
+            })?
         };
         self.collect_messages(&run.origin, &mut applied.reply);
         self.state.keep(&run.origin, sequence, &applied.reply);
@@ -480,6 +482,7 @@ impl Machine for Data {
             let replies = self.apply_run(run, batch.stamp, &mut events, &mut budget, answer)?;
             outcomes.runs.push(replies);
         }
+        self.state.recount();
         if let Some(events) = events.filter(|events| !events.is_empty()) {
             self.wanting_events().for_each(|one| drop(one.events.send(events.clone())));
         }

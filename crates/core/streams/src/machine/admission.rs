@@ -22,6 +22,7 @@ use crate::api::rules::Behaviour;
 use crate::api::scripting::{Effect, Script};
 use crate::commands::restriction::{SCRIPT_GROUPS_MAX, WINDOW_ENTRIES};
 use crate::data::groups::group::Group;
+use crate::shard::listed::Listed;
 use crate::shard::state::State;
 
 /// A group may have this many pending entries at any memory level, so that no queue stands still.
@@ -217,7 +218,9 @@ impl<'a> Judge<'a> {
         self.restriction.admits_surplus_ids &= ceiling.is_some() || !self.has_too_many_ids(key);
         let (bytes, ceiling_of_key) = match self.state.listed(key) {
             None => (bytes + KEY_BYTES + key.len() as u64, Short),
-            Some(_) if self.large_kind(key).is_some() => (bytes, Short),
+            Some(Listed::Loaded(it)) if self.headroom.memory.is_large(&it.footprint()) => {
+                (bytes, Short)
+            }
             Some(_) => (bytes, Full),
         };
         if bytes > 0 && !self.grant(bytes, ceiling.unwrap_or(ceiling_of_key)) {

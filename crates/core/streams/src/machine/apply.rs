@@ -58,6 +58,21 @@ impl State {
         stamp: Stamp,
         command: &Command,
     ) -> Result<Applied, Fault> {
+        let applied = self.apply_in_log_entry(dialect, restriction, blocks, stamp, command)?;
+        self.recount();
+        Ok(applied)
+    }
+
+    /// As [`State::apply_with`], but the caller must call [`State::recount`] after the log entry's last command. The
+    /// joined appends of a log entry often go to the same streams, whose memory is then measured only once.
+    pub fn apply_in_log_entry(
+        &mut self,
+        dialect: Option<&dyn Dialect>,
+        restriction: Option<Restriction>,
+        blocks: &dyn Blocks,
+        stamp: Stamp,
+        command: &Command,
+    ) -> Result<Applied, Fault> {
         let unwatched = std::mem::take(&mut self.running.unwatched);
         self.running = RunningCommand {
             restriction,
@@ -66,7 +81,10 @@ impl State {
             ..RunningCommand::default()
         };
         let done = self.apply_uncounted(dialect, blocks, stamp, command)?;
-        self.recount();
+        if !matches!(command, Command::AddEach(_)) {
+            // This also updates the indexes of groups, without which the next command would search longer.
+            self.recount();
+        }
         Ok(self.finish(done))
     }
 

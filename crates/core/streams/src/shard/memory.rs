@@ -48,7 +48,7 @@ impl State {
     }
 
     /// Measures the memory usage of the keys that have changed since the last call.
-    pub(crate) fn recount(&mut self) {
+    pub fn recount(&mut self) {
         while let Some(number) = self.keys.account.uncounted.pop() {
             if let Some(key) = self.keys.loaded.get_mut(&number) {
                 self.keys.account.recount(key);
