@@ -42,10 +42,8 @@ impl StreamsService {
                 entries: entries(append.entries, self.entry_bytes_max)?,
             });
         }
-        checks::atomic(
-            &Vec::from_iter(appends.iter().flat_map(|it| it.entries.clone())),
-            self.entry_bytes_max,
-        )?;
+        let all_entries = Vec::from_iter(appends.iter().flat_map(|it| it.entries.clone()));
+        checks::atomic(&all_entries, self.entry_bytes_max)?;
         let multi = AddMulti::new(appends)
             .map_err(|why| CallFailure::invalid("BAD_STREAMS", why.to_string()))?;
         Ok(v1::AppendMultiResponse { ids: self.ids_of(Command::AddMulti(multi), deadline).await? })

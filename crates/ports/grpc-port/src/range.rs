@@ -94,18 +94,13 @@ impl Reading {
         } else {
             None
         };
-        let search = Search::new(
-            cursor,
-            Selection { containing: &request.filter, having: &request.having, until: "" },
-            limit,
-        );
+        let selection =
+            Selection { containing: &request.filter, having: &request.having, until: "" };
+        let search = Search::new(cursor, selection, limit);
         let allows_empty_pages = request.allow_empty_pages || search.has_filter();
         let knows_options = request.end_at_last || !request.having.is_empty();
-        Ok(Self::new(
-            Source::Range { search, allows_empty_pages, end },
-            knows_options,
-            request.message_bytes_max,
-        ))
+        let source = Source::Range { search, allows_empty_pages, end };
+        Ok(Self::new(source, knows_options, request.message_bytes_max))
     }
 
     /// A `Tail` call, and the id after which it reads.
@@ -223,9 +218,8 @@ impl Reading {
                         return Ok(Some(v1::TailResponse { position_lost, ..empty }));
                     }
                     News::End => {
-                        return Ok(follower
-                            .has_ended()
-                            .then_some(v1::TailResponse { ended: true, ..empty }));
+                        let ended = v1::TailResponse { ended: true, ..empty };
+                        return Ok(follower.has_ended().then_some(ended));
                     }
                 },
             };

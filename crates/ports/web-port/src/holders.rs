@@ -55,8 +55,9 @@ impl Drop for HolderPlace {
     fn drop(&mut self) {
         let mut open = self.open.lock();
         open.total -= 1;
-        if let Some((holder, count @ 2..)) = open.by_holder.remove_entry(&self.holder) {
-            open.by_holder.insert(holder, count - 1);
+        match open.by_holder.get_mut(&self.holder) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(open.by_holder.remove(&self.holder)),
         }
     }
 }

@@ -76,11 +76,8 @@ impl Claims {
         let mut validation = Validation::new(ALGORITHM);
         // Each use checks the expiry, by the node's own clock.
         validation.validate_exp = false;
-        Some(
-            jsonwebtoken::decode(text, &DecodingKey::from_secret(key).ok()?, &validation)
-                .ok()?
-                .claims,
-        )
+        let key = DecodingKey::from_secret(key).ok()?;
+        Some(jsonwebtoken::decode(text, &key, &validation).ok()?.claims)
     }
 
     fn allows(&self, request: &Request<'_>) -> bool {

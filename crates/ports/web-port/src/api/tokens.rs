@@ -15,10 +15,8 @@ use crate::params::Params;
 pub(super) async fn issue(request: Submission<'_>, body: Body) -> Result<Response, CallFailure> {
     let wanted = request.options(body).await?;
     let issued = issuing::issue(&request.client.caller, &*request.site.node, wanted).await?;
-    Ok(response::json(
-        StatusCode::OK,
-        json!({ "token": issued.token, "expires_ms": issued.expires_ms }).to_string(),
-    ))
+    let body = json!({ "token": issued.token, "expires_ms": issued.expires_ms });
+    Ok(response::json(StatusCode::OK, body.to_string()))
 }
 
 /// Only the routes that read have the parameter `token`. A `Bearer` that is no token is a password.

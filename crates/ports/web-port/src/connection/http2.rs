@@ -118,10 +118,9 @@ impl Connection {
         let number = responses.next_number;
         responses.next_number += 1;
         responses.open.insert(number, None);
-        (
-            OpenResponse { body: Body::empty(), connection: self.clone(), number, _place: place },
-            admission,
-        )
+        let open =
+            OpenResponse { body: Body::empty(), connection: self.clone(), number, _place: place };
+        (open, admission)
     }
 
     /// Completes when the client has long been idle, or has not read a response. It may refuse a response by flow
@@ -169,11 +168,8 @@ impl HttpBody for OpenResponse {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         let frame = Pin::new(&mut self.body).poll_frame(context);
-        self.connection
-            .responses
-            .lock()
-            .open
-            .insert(self.number, frame.is_ready().then(Instant::now));
+        let waits_since = frame.is_ready().then(Instant::now);
+        self.connection.responses.lock().open.insert(self.number, waits_since);
         frame
     }
 

@@ -59,11 +59,8 @@ impl TokenRequest {
         let Self { stream, prefix, read, append, subject, ttl_ms } = self;
         let ttl_ms = ttl_ms.unwrap_or(TTL_MS_DEFAULT);
         at_most("`ttl_ms`", ttl_ms, TTL_MS_MAX)?;
-        at_most(
-            "the length of the names",
-            (stream.len() + prefix.len() + subject.len()) as u64,
-            NAME_BYTES_MAX,
-        )?;
+        let names_bytes = stream.len() + prefix.len() + subject.len();
+        at_most("the length of the names", names_bytes as u64, NAME_BYTES_MAX)?;
         if ttl_ms < 1000 {
             return Err(invalid("a token lasts at least 1,000 ms"));
         }
