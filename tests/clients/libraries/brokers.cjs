@@ -70,14 +70,14 @@ const systems = {
 };
 
 /**
- * Appends for a time, and then works the jobs off. Returns both rates.
- * @type {(queue: Queue, concurrency: number, ms: number) => Promise<number[]>}
+ * Appends for a time or until there are enough jobs, and then works the jobs off. Returns both rates.
+ * @type {(queue: Queue, concurrency: number, limit: { ms?: number, jobs?: number }) => Promise<number[]>}
  */
-async function ratesOf(queue, concurrency, ms) {
+async function ratesOf(queue, concurrency, { ms = Infinity, jobs = Infinity }) {
   const began = performance.now();
   let count = 0;
   async function appendSome() {
-    for (; performance.now() - began < ms; count++) await queue.append();
+    for (; count < jobs && performance.now() - began < ms; count++) await queue.append();
   }
   await Promise.all(Array.from({ length: concurrency }, appendSome));
   const appendedAt = performance.now();
@@ -108,11 +108,13 @@ async function tripMsOf(queue, count) {
 /** @type {() => Promise<number[]>} */
 async function main() {
   const create = await systems[system]();
-  if (!prefix) return await ratesOf(await create(`check${process.pid}`), 1, 100);
+  if (!prefix) return await ratesOf(await create(`check${process.pid}`), 1, { ms: 100 });
   const ms = Number(msText);
-  await ratesOf(await create(`${prefix}-warm-up`), 4, ms / 2);
-  const [appends1, jobs1] = await ratesOf(await create(`${prefix}-one`), 1, ms);
-  const [appends64, jobs64] = await ratesOf(await create(`${prefix}-many`), 64, ms);
+  // Node.js optimises a function after a number of calls, so each library gets the same number, and not the same time.
+  await ratesOf(await create(`${prefix}-warm-many`), 64, { jobs: 10_000 });
+  await ratesOf(await create(`${prefix}-warm-one`), 1, { jobs: 3_000 });
+  const [appends1, jobs1] = await ratesOf(await create(`${prefix}-one`), 1, { ms });
+  const [appends64, jobs64] = await ratesOf(await create(`${prefix}-many`), 64, { ms });
   const tripMs = await tripMsOf(await create(`${prefix}-trips`), ms / 20);
   return [appends1, appends64, jobs1, jobs64, 1000 / tripMs];
 }
