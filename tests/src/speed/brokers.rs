@@ -5,11 +5,12 @@ use std::process::Command;
 
 use anyhow::ensure;
 
-use super::libraries::{install, median, node_program, output_of, source};
+use super::libraries::{install, node_program, output_of, source};
 use super::table::{rate, ratio};
 use super::{Plan, Table, tell};
 use crate::cluster::{Cluster, Node};
 use crate::compared::processes::{IDS, Processes, READY_WAIT};
+use crate::figures::median;
 use crate::wait;
 
 /// In the order in which `brokers.cjs` prints their rates. The last is the inverse of the median time.
@@ -59,8 +60,7 @@ pub fn run(
     let columns = ["load", "system", "per second", "Weir's rate to this"];
     let mut table = Table::new("Brokers, with their libraries for Node.js", &columns);
     for (at, load) in LOADS.into_iter().enumerate() {
-        let medians =
-            Vec::from_iter(rounds.iter().map(|all| median(all.iter().map(|it| it[at]).collect())));
+        let medians = Vec::from_iter(rounds.iter().map(|all| median(all.iter().map(|it| it[at]))));
         for (system, own) in systems.iter().zip(&medians) {
             table.rows.push(vec![
                 load.into(),

@@ -10,6 +10,7 @@ use super::table::{rate, ratio};
 use super::{Plan, Table, tell};
 use crate::cluster::Cluster;
 use crate::compared::redis::Redis;
+use crate::figures::median;
 use crate::shell::clients_dir;
 
 /// The jobs of one run, for each turn of the plan.
@@ -60,7 +61,7 @@ pub fn run(plan: &Plan<'_>, cluster: &Cluster, redis: Option<&Redis>) -> anyhow:
     // In each language, Weir's library comes first.
     let mut of_weir = [None; 2];
     for (runner, rounds) in runners.iter().zip(&rounds) {
-        let medians = [0, 1].map(|at| median(rounds.iter().map(|rates| rates[at]).collect()));
+        let medians = [0, 1].map(|at| median(rounds.iter().map(|rates| rates[at])));
         if runner.client == "weir" {
             of_weir = medians;
         }
@@ -117,9 +118,4 @@ pub(super) fn output_of(command: &mut Command) -> anyhow::Result<String> {
     let output = command.output().with_context(|| format!("cannot run {command:?}"))?;
     ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?)
-}
-
-pub(super) fn median(mut rates: Vec<f64>) -> Option<f64> {
-    rates.sort_by(f64::total_cmp);
-    rates.get(rates.len() / 2).copied()
 }

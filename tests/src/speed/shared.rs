@@ -2,11 +2,12 @@
 
 use anyhow::Context;
 
-use super::libraries::{install, median, node_program, output_of};
+use super::libraries::{install, node_program, output_of};
 use super::table::{rate, ratio};
 use super::{Plan, Table, tell};
 use crate::cluster::Cluster;
 use crate::compared::redis::Redis;
+use crate::figures::median;
 
 /// In the order in which `shared.cjs` prints their rates.
 const LOADS: [&str; 5] =
@@ -34,8 +35,7 @@ pub fn run(plan: &Plan<'_>, cluster: &Cluster, redis: Option<&Redis>) -> anyhow:
     let columns = ["each caller sends", "Weir, calls/s", "Redis, calls/s", "ratio"];
     let mut table = Table::new("One connection with 64 callers", &columns);
     for (at, load) in LOADS.into_iter().enumerate() {
-        let [weir, redis] =
-            rounds.each_ref().map(|all| median(all.iter().map(|it| it[at]).collect()));
+        let [weir, redis] = rounds.each_ref().map(|all| median(all.iter().map(|it| it[at])));
         table.rows.push(vec![load.into(), rate(weir), rate(redis), ratio(weir, redis)]);
     }
     Ok(table)
