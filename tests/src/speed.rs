@@ -66,15 +66,29 @@ impl Plan<'_> {
         what: &str,
         mut measure: impl FnMut(&Side) -> anyhow::Result<Option<Measured>>,
     ) -> anyhow::Result<Vec<Option<Measured>>> {
-        let mut all = vec![Vec::new(); self.sides.len()];
+        let names = Vec::from_iter(self.sides.iter().map(|side| side.name));
+        let all = self.in_rounds(what, &names, |at, _| measure(&self.sides[at]))?;
+        let median = |found: Vec<_>| Measured::median(&Vec::from_iter(found.into_iter().flatten()));
+        Ok(all.into_iter().map(median).collect())
+    }
+
+    /// Lets the systems with these names take turns, and returns the results of each. `measure` gets the system's index
+    /// and the number of the round.
+    fn in_rounds<T>(
+        &self,
+        what: &str,
+        names: &[&str],
+        mut measure: impl FnMut(usize, usize) -> anyhow::Result<T>,
+    ) -> anyhow::Result<Vec<Vec<T>>> {
+        let mut all = Vec::from_iter(names.iter().map(|_| Vec::new()));
         for round in 1..=self.rounds {
-            for (side, found) in self.sides.iter().zip(&mut all) {
-                tell(&format!("{what}, round {round} of {}: {}", self.rounds, side.name));
+            for (at, name) in names.iter().enumerate() {
+                tell(&format!("{what}, round {round} of {}: {name}", self.rounds));
                 self.settle();
-                found.extend(measure(side)?);
+                all[at].push(measure(at, round)?);
             }
         }
-        Ok(all.iter().map(|found| Measured::median(found)).collect())
+        Ok(all)
     }
 
     /// Waits until no side still works on what it was given before, which the next one would pay for.

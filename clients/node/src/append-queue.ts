@@ -110,7 +110,7 @@ export class AppendQueue {
   }
 
   /** Frees the streams of an unanswered batch, if it is small and has been under way for a while. Returns whether it has done so. */
-  letGoAhead(batch: Batch, clusterFormat: number): boolean {
+  unblockStreams(batch: Batch, clusterFormat: number): boolean {
     const count = batch.waiting.length;
     const isDue = performance.now() - batch.madeAt >= Math.max(this.#usualMs / AHEAD_MAX, HOLD_MS_PER_APPEND * count);
     if (!isDue || clusterFormat < FORMAT_OF_FOLLOWING) return false;

@@ -76,7 +76,7 @@ export class Appender {
 
   readonly #sendReady = (): void => {
     this.#isSendingDue = false;
-    if (this.#newest && this.#queue.letGoAhead(this.#newest, this.nodes.format)) this.#newest = undefined;
+    if (this.#newest && this.#queue.unblockStreams(this.#newest, this.nodes.format)) this.#newest = undefined;
     while (this.#queue.hasReady && !this.#newest && this.#batchesCount < BATCHES_MAX) {
       void this.#send(this.#queue.nextBatch(this.nodes.format));
     }

@@ -165,7 +165,7 @@ export class Client {
     return listStreams(this.#nodes, prefix);
   }
 
-  /** Has a stream deleted after this time, whatever is appended meanwhile. The stream must exist. */
+  /** Sets a time to live: the stream is deleted after this time, whatever is appended meanwhile. The stream must exist. */
   expire(stream: string, ttlMs: number): Promise<void> {
     return expireStream(this.#nodes, stream, ttlMs);
   }

@@ -41,9 +41,9 @@ export interface FollowOptions extends ReadOptions {
    * emits a warning.
    */
   throwIfLost?: boolean;
-  /** Called once the loop has had all entries from before its start. */
+  /** Called once the loop has received all entries that existed at its start. */
   onCaughtUp?: () => unknown;
-  /** Called with each id up to which the loop has had all matches. */
+  /** Called with each id up to which the loop has received all matches. */
   onProgress?: (id: string) => unknown;
 }
 

@@ -19,13 +19,13 @@ pub struct EntryPage {
     /// Set if trims or retention have removed entries that the read had yet to return: the greatest id
     /// that they have removed. Clusters report this from format 15 on.
     pub trimmed_id: Option<EntryId>,
-    /// For a follower: it has had all matches up to this id, so a later one can begin after it.
+    /// For a follower: it has received all matches up to this id, so a later one can begin after it.
     pub position: Option<EntryId>,
     /// Set if the followed stream was deleted, has expired, or was restored to an earlier state: its last id now, which
     /// is 0-0 if it is gone. The follower goes on waiting at its position.
-    pub rewound_to: Option<EntryId>,
-    /// With [`Follow::report_caught_up`](crate::Follow::report_caught_up): the follower has now had all entries from
-    /// before its start.
+    pub position_lost: Option<EntryId>,
+    /// With [`Follow::report_caught_up`](crate::Follow::report_caught_up): the follower has now received all entries
+    /// that existed at its start.
     pub is_caught_up: bool,
 }
 
@@ -60,7 +60,7 @@ impl EntryPage {
             entries: response.entries.into_iter().map(Entry::from).collect(),
             trimmed_id: response.trimmed_id.map(EntryId::from),
             position: None,
-            rewound_to: None,
+            position_lost: None,
             is_caught_up: false,
         })
     }
@@ -87,7 +87,7 @@ pub(crate) fn entries(
         if let Some(up_to) = page.trimmed_id {
             tracing::warn!(stream = ?key, %up_to, "entries were trimmed before they were read");
         }
-        if let Some(last_id) = page.rewound_to {
+        if let Some(last_id) = page.position_lost {
             tracing::warn!(stream = ?key, %last_id, "the followed stream was deleted, has expired or was restored");
         }
         stream::iter(page.entries).map(Ok)

@@ -102,7 +102,7 @@ async fn run(client: Client, mut appends: mpsc::UnboundedReceiver<Waiting>) {
     let mut arrived = Vec::new();
     loop {
         if client.0.format.load(Ordering::Relaxed) >= FORMAT_FOLLOWING {
-            queue.let_go_ahead();
+            queue.unblock_streams();
         }
         if attempts.len() < BATCHES_MAX && queue.has_ready() {
             let kind = std::mem::replace(&mut kind, CallKind::WithDeadline);

@@ -160,7 +160,7 @@ impl Client {
         Ok(self.unary(Effect::Write, message, method!(streams, delete_entries)).await?.removed)
     }
 
-    /// Has a stream deleted after this time, whatever is appended meanwhile.
+    /// Sets a time to live: the stream is deleted after this time, whatever is appended meanwhile.
     ///
     /// # Errors
     ///

@@ -125,15 +125,20 @@ impl TailReader {
             v1::RangeResponse { entries, trimmed_id, examined, knows_options, end: None };
         let page =
             EntryPage::new(response, &follow.selection, has_end || follow.reports_caught_up)?;
-        let rewound_to = position_lost.map(|it| EntryId::from(it.last_id.unwrap_or_default()));
-        if has_end && rewound_to.is_some() {
+        let position_lost = position_lost.map(|it| EntryId::from(it.last_id.unwrap_or_default()));
+        if has_end && position_lost.is_some() {
             let detail =
                 Detail::new("the followed stream was deleted, has expired or was restored");
             return Err(Error::NotFound(Detail { reason: "POSITION_LOST".to_owned(), ..detail }));
         }
         follow.after = after.map(EntryId::from).or(follow.after);
         follow.reports_caught_up &= !caught_up;
-        Ok(Some(EntryPage { position: follow.after, rewound_to, is_caught_up: caught_up, ..page }))
+        Ok(Some(EntryPage {
+            position: follow.after,
+            position_lost,
+            is_caught_up: caught_up,
+            ..page
+        }))
     }
 
     async fn next_response(&mut self) -> Result<v1::TailResponse, Error> {

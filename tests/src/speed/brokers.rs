@@ -7,7 +7,7 @@ use anyhow::ensure;
 
 use super::libraries::{install, node_program, output_of, source};
 use super::table::{rate, ratio};
-use super::{Plan, Table, tell};
+use super::{Plan, Table};
 use crate::cluster::{Cluster, Node};
 use crate::compared::processes::{IDS, Processes, READY_WAIT};
 use crate::figures::median;
@@ -44,18 +44,14 @@ pub fn run(
     for (name, program) in brokers {
         systems.push(System::start(name, program)?);
     }
-    let mut rounds = vec![Vec::new(); systems.len()];
-    for round in 1..=plan.rounds {
-        for (system, rounds) in systems.iter_mut().zip(&mut rounds) {
-            tell(&format!("brokers, round {round} of {}: {}", plan.rounds, system.name));
-            plan.settle();
-            // Each round begins at another node.
-            system.addresses.rotate_left(1);
-            let printed =
-                system.ask(&[&format!("race{round}"), &plan.limit.as_millis().to_string()])?;
-            rounds.push(serde_json::from_str::<[f64; LOADS.len()]>(&printed)?);
-        }
-    }
+    let names = Vec::from_iter(systems.iter().map(|system| system.name));
+    let ms = plan.limit.as_millis().to_string();
+    let rounds = plan.in_rounds("brokers", &names, |at, round| {
+        // Each round begins at another node.
+        systems[at].addresses.rotate_left(1);
+        let printed = systems[at].ask(&[&format!("race{round}"), &ms])?;
+        Ok(serde_json::from_str::<[f64; LOADS.len()]>(&printed)?)
+    })?;
 
     let columns = ["load", "system", "per second", "Weir's rate to this"];
     let mut table = Table::new("Brokers, with their libraries for Node.js", &columns);

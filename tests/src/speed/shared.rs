@@ -4,7 +4,7 @@ use anyhow::Context;
 
 use super::libraries::{install, node_program, output_of};
 use super::table::{rate, ratio};
-use super::{Plan, Table, tell};
+use super::{Plan, Table};
 use crate::cluster::Cluster;
 use crate::compared::redis::Redis;
 use crate::figures::median;
@@ -20,22 +20,17 @@ const LOADS: [&str; 5] =
 pub fn run(plan: &Plan<'_>, cluster: &Cluster, redis: Option<&Redis>) -> anyhow::Result<Table> {
     install()?;
     let leader = &cluster.nodes[cluster.leader_of_most().context("the cluster has no leader")?];
-    let mut systems = vec![("weir", leader.resp())];
-    systems.extend(redis.map(|redis| ("redis", redis.primary())));
-    let mut rounds = [Vec::new(), Vec::new()];
-    for round in 1..=plan.rounds {
-        for ((name, address), rounds) in systems.iter().zip(&mut rounds) {
-            tell(&format!("a shared connection, round {round} of {}: {name}", plan.rounds));
-            plan.settle();
-            let ms = plan.limit.as_millis().to_string();
-            let printed = output_of(node_program("shared.cjs").arg(name).arg(address).arg(ms))?;
-            rounds.push(serde_json::from_str::<[f64; LOADS.len()]>(&printed)?);
-        }
-    }
+    let names: &[&str] = if redis.is_some() { &["weir", "redis"] } else { &["weir"] };
+    let addresses = Vec::from_iter([leader.resp()].into_iter().chain(redis.map(Redis::primary)));
+    let ms = plan.limit.as_millis().to_string();
+    let rounds = plan.in_rounds("a shared connection", names, |at, _| {
+        let printed = output_of(node_program("shared.cjs").args([names[at], &addresses[at], &ms]))?;
+        Ok(serde_json::from_str::<[f64; LOADS.len()]>(&printed)?)
+    })?;
     let columns = ["each caller sends", "Weir, calls/s", "Redis, calls/s", "ratio"];
     let mut table = Table::new("One connection with 64 callers", &columns);
     for (at, load) in LOADS.into_iter().enumerate() {
-        let [weir, redis] = rounds.each_ref().map(|all| median(all.iter().map(|it| it[at])));
+        let [weir, redis] = [0, 1].map(|side| median(rounds.get(side)?.iter().map(|it| it[at])));
         table.rows.push(vec![load.into(), rate(weir), rate(redis), ratio(weir, redis)]);
     }
     Ok(table)

@@ -197,7 +197,7 @@ fn in_rust_an_append_goes_to_several_streams_and_readers_learn_of_the_present_an
             .try_skip_while(|it| std::future::ready(Ok(!it.is_caught_up)));
         assert_eq!(pages.try_next().await.unwrap().unwrap().position, Some(ids[0][1]));
         client.expire_stream("{a}feed", Duration::from_millis(1)).await.unwrap();
-        assert_eq!(pages.try_next().await.unwrap().unwrap().rewound_to, Some(EntryId::MIN));
+        assert_eq!(pages.try_next().await.unwrap().unwrap().position_lost, Some(EntryId::MIN));
         let waited =
             client.follow(follow.after(ids[0][1]).until("done")).try_collect::<Vec<_>>().await;
         assert!(matches!(waited, Err(Error::NotFound(it)) if it.reason == "POSITION_LOST"));

@@ -113,7 +113,7 @@ class AppendQueue:
             self._by_stream[append.stream] = deque([append])
             self._free(append.stream)
 
-    def let_go_ahead(self, batch: Batch, cluster_format: int) -> bool:
+    def unblock_streams(self, batch: Batch, cluster_format: int) -> bool:
         """Frees the streams of an unanswered batch, if it is small and has been under way for a while. Returns whether it has done so."""
         count = len(batch.appends)
         is_due = time.monotonic() - batch.made_at >= max(self._usual_time / _AHEAD_MAX, _HOLD_PER_APPEND * count)

@@ -70,7 +70,7 @@ class Appender:
         raise error
 
     def _take_batch(self) -> Batch | None:
-        if self._newest and self._queue.let_go_ahead(self._newest, self._nodes.format):
+        if self._newest and self._queue.unblock_streams(self._newest, self._nodes.format):
             self._newest = None
         if self._newest or len(self._batches) == _BATCHES_MAX or not self._queue.has_ready:
             return None

@@ -126,7 +126,7 @@ class Client:
 
         It ends after the first entry with the field that `until` names. If the stream is deleted, expires or is restored to an
         earlier state, it logs a warning, or with `raise_if_lost` or `until` raises `PositionLost`. `on_caught_up` is called once the
-        loop has had all entries from before its start, and `on_progress` with each id up to which it has had all matches.
+        loop has received all entries that existed at its start, and `on_progress` with each id up to which it has received all matches.
         """
         return Entries(self._transport, follow_cursor(stream, **options), lambda entry: entry)
 
@@ -137,7 +137,7 @@ class Client:
             yield from self._transport.run(listing.next_page())
 
     def expire(self, stream: str, ttl: Seconds) -> None:
-        """Has a stream deleted after this time, whatever is appended meanwhile. The stream must exist."""
+        """Sets a time to live: the stream is deleted after this time, whatever is appended meanwhile. The stream must exist."""
         self._transport.run(expire(stream, ttl))
 
     def delete(self, stream: str) -> bool:

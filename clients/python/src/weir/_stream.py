@@ -1,19 +1,18 @@
 """`Stream`: a stream whose entries have a type."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Generic, TypeVar, Unpack
+from typing import TYPE_CHECKING, TypeVar, Unpack
 
 from typing_extensions import TypeForm
 
-from ._append_multi import StreamAppend
 from ._cursor import FollowOptions, ReadOptions, follow_cursor, read_cursor
 from ._entry import TypedEntry
 from ._group import Group
 from ._job import TypedJob
-from ._payload import Codec, codec_of
 from ._reading import Entries
-from ._requests import ANY_ID, AppendOptions
+from ._requests import AppendOptions
 from ._schedule import When
+from ._typed_stream import TypedStream
 
 if TYPE_CHECKING:
     from ._client import Client
@@ -21,26 +20,21 @@ if TYPE_CHECKING:
 _T = TypeVar("_T")
 
 
-class Stream(Generic[_T]):
+class Stream(TypedStream[_T]):
     """From `Client.stream`. Its methods are those of the client, with data in place of fields.
 
     They raise `InvalidPayload` for data that would not read back equal, and for an entry that doesn't fit the type.
     """
 
     def __init__(self, client: "Client", name: str, model: TypeForm[_T]) -> None:
-        self.name = name
+        super().__init__(name, model)
         self._client = client
-        self._codec: Codec[_T] = codec_of(model)  # type: ignore[arg-type]
 
     def append(self, data: _T, **options: Unpack[AppendOptions]) -> str:
         return self._client.append(self.name, self._codec.encode(data), **options)
 
     def append_all(self, entries: Iterable[_T], **options: Unpack[AppendOptions]) -> list[str]:
         return self._client.append_all(self.name, map(self._codec.encode, entries), **options)
-
-    def to_append(self, entries: Iterable[_T], *, last_id: str = ANY_ID) -> StreamAppend:
-        """This stream's part of an `append_multi`."""
-        return StreamAppend(self.name, [self._codec.encode(data) for data in entries], last_id)
 
     def schedule(self, data: _T, **when: Unpack[When]) -> str:
         return self._client.schedule(self.name, self._codec.encode(data), **when)

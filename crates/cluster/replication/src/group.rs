@@ -2,11 +2,11 @@
 
 pub mod append;
 pub(crate) mod commit_notice;
+pub mod continuation;
 pub mod copies;
 pub(crate) mod elections;
 pub mod error;
 pub mod feed;
-pub mod freshness;
 pub mod history;
 pub mod leadership;
 pub mod loss;

@@ -34,8 +34,8 @@ pub struct Cursor {
     /// The number of entries to request in the next query; `None` before the first entries.
     query_count: Option<u64>,
     barrier: Barrier,
-    /// Whether the last page has reached the end of the stream or the range, so that the next one is empty.
-    is_caught_up: bool,
+    /// Set when a page has reached the end of the stream or the range, which saves the next query.
+    is_next_page_empty: bool,
     /// Trims up to this id need no further report. `None` before the first read.
     known_trim: Option<EntryId>,
     kind: ReplyKind,
@@ -69,7 +69,7 @@ impl Cursor {
             reverse: false,
             query_count: None,
             barrier: Barrier::Needed,
-            is_caught_up: false,
+            is_next_page_empty: false,
             known_trim: None,
             kind: ReplyKind::Page(PAGE_READ_BYTES_MAX),
         }
@@ -125,7 +125,7 @@ impl Cursor {
             .max(self.known_trim)
             .filter(|_| backend.shards.format().has(Feature::TrimmedIds));
         let must_look_for_trims = self.reverse && !ignores_trims;
-        if std::mem::take(&mut self.is_caught_up) && !must_look_for_trims {
+        if std::mem::take(&mut self.is_next_page_empty) && !must_look_for_trims {
             return Ok(Page::default());
         }
         // Backwards, a reader meets the trimmed entries only at its end.
@@ -179,7 +179,7 @@ impl Cursor {
         }
         let (reply, room) = backend.read_and_hold(query, self.kind, self.barrier).await?;
         self.barrier = Barrier::Passed;
-        self.is_caught_up =
+        self.is_next_page_empty =
             is_bounded && matches!(&reply, Reply::Entries(entries) if is_last_page(entries, count));
         match reply {
             Reply::Entries(entries) | Reply::LongRange { entries, .. } => {

@@ -171,7 +171,7 @@ impl Queue {
     }
 
     /// Frees the streams of the newest batch, if it is small and has been under way for a while.
-    pub(super) fn let_go_ahead(&mut self) {
+    pub(super) fn unblock_streams(&mut self) {
         if self.ahead.len() == AHEAD_MAX || self.ahead.values().any(|it| it.has_failed) {
             return;
         }
@@ -336,7 +336,7 @@ mod tests {
             queue.push(Waiting::new(Append::to(*stream), oneshot::channel().0));
         }
         tokio::time::advance(Duration::from_millis(100)).await;
-        queue.let_go_ahead();
+        queue.unblock_streams();
         assert!(queue.has_ready());
         queue.next_batch()
     }

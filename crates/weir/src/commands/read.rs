@@ -102,7 +102,7 @@ async fn follow(client: &Client, args: &cli::Read, range: Range) -> Result<(), C
         && let Some(mut page) =
             pages.try_next().await.map_err(|error| cluster::failed(&args.cluster, &error))?
     {
-        match page.rewound_to {
+        match page.position_lost {
             Some(EntryId::MIN) => out::note("warning: the stream was deleted or has expired"),
             Some(id) => out::note(format!(
                 "warning: the stream ends at {id}, before the position of this read"

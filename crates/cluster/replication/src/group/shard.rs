@@ -21,10 +21,10 @@ use shard_api::tasks::Thread;
 use tokio::time::Instant;
 use topology::ShardMap;
 
+use crate::group::continuation::Continuation;
 use crate::group::elections::Elector;
 use crate::group::error::StartError;
 use crate::group::feed::Feed;
-use crate::group::freshness::Freshness;
 use crate::group::history::HistoryCheck;
 use crate::group::leadership::Leadership;
 use crate::group::network::Network;
@@ -73,7 +73,7 @@ pub struct RaftGroup {
     pub elector: Elector,
     pub history: Arc<HistoryCheck>,
     pub(crate) followers: Followers,
-    pub freshness: Freshness,
+    pub continuation: Continuation,
     /// The thread on which the group was started. Tasks that serve it run there.
     pub thread: Thread,
 }
@@ -170,7 +170,7 @@ impl RaftGroup {
             elector,
             history,
             followers,
-            freshness: Freshness::default(),
+            continuation: Continuation::default(),
             thread,
         })
     }

@@ -89,7 +89,7 @@ impl<'a> Answerer<'a> {
     /// Creates an answerer for a replica that need not be the leader. It uses the time of the last applied log entry
     /// or of the last barrier, because only the leader's clock counts.
     pub fn without_barrier(group: &'a DataGroup) -> Self {
-        let stamp = group.freshness.confirmation().map(|it| it.stamp).unwrap_or_default();
+        let stamp = group.continuation.confirmation().map(|it| it.stamp).unwrap_or_default();
         Self { group, stamp, splits: u16::MAX }
     }
 

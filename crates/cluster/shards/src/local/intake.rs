@@ -190,7 +190,7 @@ impl Intake {
         room: ReplyRoom,
     ) -> Pending {
         let is_fresh = |group: &DataGroup| {
-            group.freshness.confirmation().is_some() && !group.replica.is_closed()
+            group.continuation.confirmation().is_some() && !group.replica.is_closed()
         };
         match self.groups.data(shard).filter(is_fresh) {
             Some(group) => self.ask_replica(group, query, room),

@@ -6,7 +6,6 @@ use bytes::Bytes;
 
 use crate::api::command::{Add, AddAll, AddId, AddMulti, Producer};
 use crate::api::error::Refusal;
-use crate::api::limits::NAME_BYTES_MAX;
 use crate::api::reply::Reply;
 use crate::api::rules::{Behaviour, Rules};
 
@@ -29,9 +28,6 @@ impl ApplyContext<'_> {
 
     /// Applies XADDMULTI. Each stream remembers the request id by itself, so one may forget it before another.
     pub(super) fn add_multi(&mut self, multi: &AddMulti) -> Outcome {
-        if multi.keys().iter().any(|key| key.len() > NAME_BYTES_MAX) {
-            return Err(Refusal::NameTooLong.into());
-        }
         let earlier: Vec<_> =
             multi.appends().map(|all| self.earlier_ids(all)).collect::<Result<_, _>>()?;
         if earlier.iter().any(Option::is_some) {

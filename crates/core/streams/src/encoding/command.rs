@@ -116,7 +116,7 @@ tagged! {
     put(to) {
         Self::AddMulti(multi) => {
             to.put_tag(Tag::AddMulti);
-            Vec::from_iter(multi.appends().cloned()).put(to);
+            to.put_list(&Vec::from_iter(multi.appends()), |to, all| all.put(to));
         },
         Self::AddEach(appends) => put_appends(to, appends),
         Self::Add(add) => {

@@ -1,6 +1,7 @@
 //! One append to several streams meets the limits of all of them before it changes any.
 
 use base::NodeId;
+use bytes::Bytes;
 use streams::command::{
     Add, AddAll, AddMulti, Command, GroupCommand, GroupStart, Producer, Stamp, Step, Transaction,
 };
@@ -13,13 +14,24 @@ use streams::{NoBlocks, Rules, State, Texts};
 use crate::stored::Stored;
 
 pub(crate) fn to_both() -> Command {
-    let to = |key: &'static str| AddAll {
-        key: key.into(),
+    to_first_and("s".into())
+}
+
+fn to_first_and(second: Bytes) -> Command {
+    let to = |key| AddAll {
+        key,
         last_id: None,
         producer: Some(Producer::new("p".into(), "1".into())),
         entries: vec![Texts::of(["f", "v"])],
     };
-    Command::AddMulti(AddMulti::new(vec![to("{s}first"), to("s")]).unwrap())
+    Command::AddMulti(AddMulti::new(vec![to("{s}first".into()), to(second)]).unwrap())
+}
+
+#[test]
+fn a_name_that_is_too_long_refuses_all_entries() {
+    let command = to_first_and(format!("{{s}}{}", "x".repeat(1 << 20)).into());
+    let reply = Stored::default().apply(Stamp::default(), &command);
+    assert_eq!(reply, Reply::Refused(Refusal::NameTooLong));
 }
 
 #[test]

@@ -20,7 +20,7 @@ use crate::table::{Control, Handler, Row};
 pub(super) enum Admission {
     Usual,
     /// A small read beyond the number of reads of any size that the connection may have.
-    FurtherRead(Query, OwnedSemaphorePermit),
+    ExtraSmallRead(Query, OwnedSemaphorePermit),
     LoggedRead(Query),
     HeldMessage,
 }
@@ -102,7 +102,7 @@ impl<S: Socket> Connection<S> {
         }
         let permit = self.port.further_reads.clone().try_acquire_owned().ok()?;
         (shards.read_size(shard, &query) != ReadSize::Large)
-            .then_some(Admission::FurtherRead(query, permit))
+            .then_some(Admission::ExtraSmallRead(query, permit))
     }
 
     /// The query of the read in `args`, unless it is malformed, may block, or has keys that a split could part.

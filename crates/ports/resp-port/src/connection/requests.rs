@@ -292,7 +292,7 @@ impl<S: Socket> Connection<S> {
         }
         let request = match (route(&self.port, &self.session, row, &self.args), admission) {
             (Err(error), _) => Err(error),
-            (Ok(route), Admission::FurtherRead(query, permit)) => {
+            (Ok(route), Admission::ExtraSmallRead(query, permit)) => {
                 Ok(Some(ShardRequest { permit: Some(permit), ..self.read(query, route) }))
             }
             (Ok(_), Admission::LoggedRead(query)) => Ok(Some(self.logged_read(query))),

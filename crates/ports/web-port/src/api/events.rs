@@ -63,14 +63,34 @@ const RETRY_MS: u64 = 500;
 /// reconnects, and gets the status 204, which stops it.
 const FINAL_ID: EntryId = EntryId::MAX;
 
+/// Where the client wants a response to end. With an end, it must not wait for ever.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum End {
+    Never,
+    /// After the entry that `until` describes.
+    AtMatch,
+    /// After the entries that the stream had at the start, or earlier at a match.
+    AtLastEntry,
+}
+
+impl End {
+    fn of(params: &Params) -> Result<Self, CallFailure> {
+        Ok(if params.flag("end_at_last")? {
+            Self::AtLastEntry
+        } else if params.has("until") {
+            Self::AtMatch
+        } else {
+            Self::Never
+        })
+    }
+}
+
 /// An open response.
 struct Events {
     backend: Backend,
     caller: Arc<Caller>,
     follower: Follower,
-    /// Whether the client has asked for an end, and so must not wait for ever.
-    has_end: bool,
-    ends_at_last: bool,
+    end: End,
     reports_caught_up: bool,
     _place: OwnedSemaphorePermit,
 }
@@ -83,14 +103,13 @@ pub(super) async fn follow(
     headers: &HeaderMap,
 ) -> Result<Response, CallFailure> {
     let backend = client.doing(Operation::Follow)?;
-    let ends_at_last = params.flag("end_at_last")?;
+    let end = End::of(params)?;
     let reports_caught_up = params.flag("caught_up")?;
-    let has_end = ends_at_last || params.has("until");
     let since = read::start(site, params)?.map(Start::AfterTime);
     let start = position(params, headers)?.or(since).unwrap_or(Start::Now);
     let place = site.take_place()?;
     let mut follower = Follower::start(&backend, key, start, read::selection(params)).await?;
-    if follower.has_ended() || has_end && follower.after == FINAL_ID {
+    if follower.has_ended() || end != End::Never && follower.after == FINAL_ID {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     let after = match start {
@@ -98,15 +117,14 @@ pub(super) async fn follow(
         Start::AfterTime(EntryId { ms, seq: 0 }) if follower.begins_beyond_end() => ms.to_string(),
         _ => follower.after.to_string(),
     };
-    if ends_at_last {
+    if end == End::AtLastEntry {
         follower.search.cursor.end_at_last(&backend).await?;
     }
     let events = Events {
         backend,
         caller: client.caller.clone(),
         follower,
-        has_end,
-        ends_at_last,
+        end,
         reports_caught_up,
         _place: place,
     };
@@ -168,13 +186,13 @@ impl Events {
         let last = |event: &str| Ok((format!("{event}id: {FINAL_ID}\n\n"), None));
         let text = match news {
             News::Entries(page) => events_of(&self.follower.search, &page),
-            News::CaughtUp if self.ends_at_last => return last(END),
+            News::CaughtUp if self.end == End::AtLastEntry => return last(END),
             News::CaughtUp if self.reports_caught_up => "event: caught_up\ndata: {}\n\n".to_owned(),
             News::CaughtUp => COMMENT.to_owned(),
             News::PositionLost { last_id } => {
                 let event =
                     format!("event: position_lost\ndata: {{\"last_id\":\"{last_id}\"}}\n\n");
-                if self.has_end {
+                if self.end != End::Never {
                     return last(&event);
                 }
                 event

@@ -41,7 +41,7 @@ impl Gateway {
         }
         self.note_reply_sizes(replies.iter().flatten());
         if self.reads.may_be_continued {
-            confirmed.shard.group.freshness.note_answered_here(confirmed.stamp);
+            confirmed.shard.group.continuation.note_answered_here(confirmed.stamp);
         }
         for (caller, reads) in self.reads.deliver(replies.into_iter()) {
             if self.next_map.is_some() {

@@ -26,14 +26,14 @@ const ENTRIES_AWAITED_MAX: u64 = 8;
 /// may hold back a commit for 25 ms.
 const APPLY_TIMEOUT: Duration = Duration::from_millis(40);
 
-/// How long a follower waits for its own replica, rather than have the leader answer.
+/// The log entries that a follower waits to apply, so that it can answer a read in place of the leader.
 #[derive(Clone, Copy)]
-pub(super) enum Patience {
-    None,
-    /// For the log entries that it has received, because the replies are probably above [`LARGE_BYTES`].
-    Received,
-    /// For any log entry, because the replica is to [continue](crate::group::freshness) one of the reads.
-    Committed,
+pub(super) enum WaitFor {
+    Nothing,
+    /// Those that it has received, because the replies are probably above [`LARGE_BYTES`].
+    ReceivedEntries,
+    /// Any, because the replica is to [continue](crate::group::continuation) one of the reads.
+    AnyEntry,
 }
 
 /// Describes this node's replica to the leader that gets `queries`: its term, and up to which log index
@@ -42,14 +42,14 @@ pub(super) fn describe(
     node: NodeId,
     group: &RaftGroup,
     queries: &[Query],
-    patience: Patience,
+    wait_for: WaitFor,
 ) -> Option<Follower> {
     let applied = group.replica.applied()?.index;
-    let up_to = match patience {
-        _ if group.freshness.is_lagging(applied) => applied,
-        Patience::None => applied,
-        Patience::Received => group.replica.last_index().min(applied + ENTRIES_AWAITED_MAX),
-        Patience::Committed => Follower::ANY_INDEX,
+    let up_to = match wait_for {
+        _ if group.continuation.is_lagging(applied) => applied,
+        WaitFor::Nothing => applied,
+        WaitFor::ReceivedEntries => group.replica.last_index().min(applied + ENTRIES_AWAITED_MAX),
+        WaitFor::AnyEntry => Follower::ANY_INDEX,
     };
     let answers_up_to = queries.iter().all(Query::is_for_followers).then_some(up_to);
     Some(Follower { node, term: group.term()?, answers_up_to })
@@ -67,7 +67,7 @@ pub(super) async fn await_applied(group: &RaftGroup, index: u64) -> Result<(), R
     if is_applied() && !group.feed.is_stopped() {
         return Ok(());
     }
-    group.freshness.note_missed(index);
+    group.continuation.note_missed(index);
     Err(RequestError::OutcomeUnknown)
 }
 

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use super::calls::{ask_own_leader, call_reads};
 use super::handle::Request;
-use super::own_replica::{Answered, Patience, ReadCall};
+use super::own_replica::{Answered, ReadCall, WaitFor};
 use super::{CallResult, Gateway, GatewaySetup, own_replica};
 use crate::limits::MESSAGE_BYTES;
 use crate::requests::answer::ANSWER_BYTES;
@@ -292,14 +292,14 @@ impl Gateway {
             return None;
         }
         let replica = route.replica()?;
-        let patience = if self.reads.may_be_continued {
-            Patience::Committed
+        let wait_for = if self.reads.may_be_continued {
+            WaitFor::AnyEntry
         } else if self.reads.has_large_replies && queries.list.len() > 1 {
-            Patience::Received
+            WaitFor::ReceivedEntries
         } else {
-            Patience::None
+            WaitFor::Nothing
         };
-        let follower = own_replica::describe(origin.node, &replica.group, &queries.list, patience)?;
+        let follower = own_replica::describe(origin.node, &replica.group, &queries.list, wait_for)?;
         Some((follower, replica.clone()))
     }
 
@@ -322,7 +322,7 @@ impl Gateway {
                 if self.reads.may_be_continued
                     && let Some(replica) = self.setup.route.replica()
                 {
-                    replica.group.freshness.note_answered_by_leader();
+                    replica.group.continuation.note_answered_by_leader();
                 }
                 // If the replies are large, the leader answers only the first queries.
                 self.reads.deliver(replies.into_iter().map(Some));

@@ -12,7 +12,7 @@ use streams::event::Event;
 use streams::query::Query;
 use tokio::sync::oneshot;
 
-use crate::group::freshness::Confirmation;
+use crate::group::continuation::Confirmation;
 use crate::group::typed::DataGroup;
 use crate::requests::answer::Answerer;
 
@@ -44,7 +44,7 @@ impl OwnWaits {
 
     /// `None` unless the replica may continue reads.
     pub(super) fn confirmation(&self) -> Option<Confirmation> {
-        self.group.freshness.confirmation()
+        self.group.continuation.confirmation()
     }
 
     pub(super) fn add(&mut self, id: u64, sleeper: Sleeper) {

@@ -64,7 +64,11 @@ impl AddMulti {
 impl Command {
     /// The command, followed by its append to each stream if it is an [`AddMulti`].
     pub fn with_parts(&self) -> impl Iterator<Item = &Command> {
-        let parts = if let Self::AddMulti(multi) = self { &multi.commands[..] } else { &[] };
-        std::iter::once(self).chain(parts)
+        std::iter::once(self).chain(self.parts())
+    }
+
+    /// The append to each stream of an [`AddMulti`]. Other commands have no parts.
+    pub(super) fn parts(&self) -> &[Command] {
+        if let Self::AddMulti(multi) = self { &multi.commands } else { &[] }
     }
 }

@@ -283,7 +283,9 @@ impl Command {
         has_other_type: impl Fn(&Bytes) -> bool,
     ) -> Result<(), Refusal> {
         let row = self.properties();
-        if row.new_names.iter().flatten().any(|name| name.len() > NAME_BYTES_MAX) {
+        let of_parts = self.parts().iter().flat_map(Self::new_names);
+        let mut new_names = row.new_names.into_iter().flatten().chain(of_parts);
+        if new_names.any(|name| name.len() > NAME_BYTES_MAX) {
             return Err(Refusal::NameTooLong);
         }
         if row.needs_streams && row.keys.iter().any(has_other_type) {

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 /// What the reads of a node have shown about one replica. Clones share it.
 #[derive(Clone, Default)]
-pub struct Freshness(Arc<Mutex<Findings>>);
+pub struct Continuation(Arc<Mutex<Findings>>);
 
 #[derive(Default)]
 struct Findings {
@@ -29,13 +29,13 @@ pub struct Confirmation {
     pub(crate) at: Instant,
 }
 
-impl Freshness {
+impl Continuation {
     /// `None` unless the replica may continue reads.
     pub fn confirmation(&self) -> Option<Confirmation> {
         self.0.lock().confirmation
     }
 
-    /// Must be called before the replies are passed on, as must [`Freshness::note_answered_by_leader`].
+    /// Must be called before the replies are passed on, as must [`Continuation::note_answered_by_leader`].
     pub(crate) fn note_answered_here(&self, stamp: Stamp) {
         self.0.lock().confirmation = Some(Confirmation { stamp, at: Instant::now() });
     }
