@@ -9,6 +9,7 @@ pub(crate) mod defaults;
 mod error;
 pub(crate) mod group;
 mod health;
+pub(crate) mod help;
 mod import;
 pub(crate) mod node;
 #[cfg(test)]

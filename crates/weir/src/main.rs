@@ -16,7 +16,7 @@ mod runtime;
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::FromArgMatches;
 
 const _: () = assert!(
     !base::planted::POSSIBLE || cfg!(debug_assertions),
@@ -31,7 +31,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     names::use_files_and_dns_only();
-    match cli::Cli::try_parse() {
+    let matches = cli::help::grouped().try_get_matches();
+    match matches.and_then(|mut matches| cli::Cli::from_arg_matches_mut(&mut matches)) {
         Ok(cli) => run(cli),
         Err(error) => {
             // clap reports help and version as errors, too. They go to stdout and end with 0.
