@@ -18,7 +18,7 @@
 #
 # Standby: with `--profile standby` before each command, node-4 runs too, at the ports 6409 to 6413. Admit it with
 # `exec node-1 /weir node add --standby --config /etc/weir/node-4.toml`. To lose the other three for good: `stop`,
-# `run --rm node-4 promote --fence --config /etc/weir/node-4.toml`, and `up node-4`. See docs/regions.md.
+# `run --rm node-4 promote --fence --config /etc/weir/node-4.toml`, and `up node-4`. See docs/operations/regions.md.
 #
 # Password: the nodes run as user 65532. Run `chown 65532 password && chmod 400 password`, mount the file into each node
 # (`./password:/password:ro`), and set WEIR_SECURITY__PASSWORD_FILE and WEIR_PASSWORD_FILE to /password. If you mount a host

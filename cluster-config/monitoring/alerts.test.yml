@@ -12,7 +12,7 @@ tests:
           - exp_labels: {severity: "critical", job: "weir", instance: "a"}
             exp_annotations:
               summary: 'a does not answer.'
-              runbook: docs/recovery.md#a-node-is-down
+              runbook: docs/operations/recovery.md#a-node-is-down
   - input_series:
       - {series: 'weir_node_ready{job="weir",instance="a"}', values: '1 0x20'}
     interval: 1m
@@ -24,7 +24,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", instance: "a"}
             exp_annotations:
               summary: 'a runs, but is not ready.'
-              runbook: docs/recovery.md#a-node-is-down
+              runbook: docs/operations/recovery.md#a-node-is-down
   - input_series:
       - {series: 'weir_shard_leader{job="weir",instance="a",shard="0"}', values: '1 0x20'}
       - {series: 'weir_shard_leader{job="weir",instance="a",shard="1"}', values: '0x21'}
@@ -38,7 +38,7 @@ tests:
           - exp_labels: {severity: "critical", job: "weir", shard: "0"}
             exp_annotations:
               summary: 'Shard 0 has no leader.'
-              runbook: docs/recovery.md#a-node-is-down
+              runbook: docs/operations/recovery.md#a-node-is-down
   - input_series:
       - {series: 'weir_shard_replicas_wanted_count{job="weir",instance="a",shard="0"}', values: '3x21'}
       - {series: 'weir_shard_replicas_live_count{job="weir",instance="a",shard="0"}', values: '3 2x20'}
@@ -51,7 +51,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", shard: "0"}
             exp_annotations:
               summary: 'Shard 0 lacks a replica.'
-              runbook: docs/recovery.md#replace-a-lost-node
+              runbook: docs/operations/recovery.md#replace-a-lost-node
   - input_series:
       - {series: 'weir_shard_elections_total{job="weir",instance="a",shard="0"}', values: '1+1x21'}
     interval: 1m
@@ -63,7 +63,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", shard: "0"}
             exp_annotations:
               summary: 'Shard 0 keeps changing its leader.'
-              runbook: docs/recovery.md#writes-are-slow-or-refused
+              runbook: docs/operations/recovery.md#writes-are-slow-or-refused
   - input_series:
       - {series: 'weir_refusals_total{job="weir",instance="a",reason="overloaded"}', values: '0+9x21'}
     interval: 1m
@@ -75,7 +75,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", instance: "a", reason: "overloaded"}
             exp_annotations:
               summary: 'a refuses writes: overloaded.'
-              runbook: docs/recovery.md#writes-are-slow-or-refused
+              runbook: docs/operations/recovery.md#writes-are-slow-or-refused
   - input_series:
       - {series: 'weir_writes_unknown_total{job="weir",instance="a"}', values: '0x15 1x5'}
     interval: 1m
@@ -87,7 +87,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", instance: "a"}
             exp_annotations:
               summary: 'Clients of a do not know whether writes have happened.'
-              runbook: docs/recovery.md#writes-are-slow-or-refused
+              runbook: docs/operations/recovery.md#writes-are-slow-or-refused
   - input_series:
       - {series: 'weir_journal_sync_seconds_bucket{job="weir",instance="a",le="0.25"}', values: '0+1x21'}
       - {series: 'weir_journal_sync_seconds_bucket{job="weir",instance="a",le="1"}', values: '0+9x21'}
@@ -101,7 +101,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", instance: "a"}
             exp_annotations:
               summary: 'The disk of a syncs slowly.'
-              runbook: docs/recovery.md#writes-are-slow-or-refused
+              runbook: docs/operations/recovery.md#writes-are-slow-or-refused
   - input_series:
       - {series: 'weir_disk_free_bytes{job="weir",instance="a"}', values: '16 14x20'}
       - {series: 'weir_disk_size_bytes{job="weir",instance="a"}', values: '100x21'}
@@ -114,7 +114,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", instance: "a"}
             exp_annotations:
               summary: 'a has less than 15 % of its disk left.'
-              runbook: docs/recovery.md#free-disk-space
+              runbook: docs/operations/recovery.md#free-disk-space
   - input_series:
       - {series: 'weir_problems_count{job="weir",instance="a",kind="disk_full"}', values: '0 1x20'}
     interval: 1m
@@ -126,7 +126,7 @@ tests:
           - exp_labels: {severity: "critical", job: "weir", kind: "disk_full"}
             exp_annotations:
               summary: 'A disk is full: disk_full.'
-              runbook: docs/recovery.md#free-disk-space
+              runbook: docs/operations/recovery.md#free-disk-space
   - input_series:
       - {series: 'weir_archive_damaged_files_total{job="weir",instance="a"}', values: '0x15 1x5'}
       - {series: 'weir_archive_lost_blocks{job="weir",instance="a"}', values: '0x21'}
@@ -139,7 +139,7 @@ tests:
           - exp_labels: {severity: "critical", job: "weir", instance: "a"}
             exp_annotations:
               summary: 'The archive of a has a damaged file.'
-              runbook: docs/recovery.md#a-file-of-the-archive-is-damaged
+              runbook: docs/operations/recovery.md#a-file-of-the-archive-is-damaged
   - input_series:
       - {series: 'weir_problems_count{job="weir",instance="a",kind="clock"}', values: '0 1x20'}
       - {series: 'weir_problems_count{job="weir",instance="a",kind="unreachable"}', values: '1x21'}
@@ -152,7 +152,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", instance: "a", kind: "clock"}
             exp_annotations:
               summary: 'a sees a problem: clock.'
-              runbook: docs/recovery.md#recovery
+              runbook: docs/operations/recovery.md#recovery
   - input_series:
       - {series: 'weir_certificate_expiry_timestamp_seconds{job="weir",instance="a"}', values: '2592100x21'}
       - {series: 'weir_certificate_expiry_timestamp_seconds{job="weir",instance="plain"}', values: '0x21'}
@@ -165,7 +165,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", instance: "a"}
             exp_annotations:
               summary: 'A certificate of a expires within 30 days.'
-              runbook: docs/recovery.md#a-certificate-expires
+              runbook: docs/operations/recovery.md#a-certificate-expires
   - input_series:
       - {series: 'weir_backup_success_timestamp_seconds{job="weir",instance="a"}', values: '60x10 0x1700'}
       - {series: 'weir_backup_success_timestamp_seconds{job="weir",instance="b"}', values: '0x1710'}
@@ -178,7 +178,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir"}
             exp_annotations:
               summary: 'The last good backup is more than a day old.'
-              runbook: docs/recovery.md#the-last-backup-is-old
+              runbook: docs/operations/recovery.md#the-last-backup-is-old
   - input_series:
       - {series: 'weir_shard_clock_ahead_milliseconds{job="weir",instance="a",shard="0"}', values: '0 0 86400000x20'}
     interval: 1m
@@ -190,7 +190,7 @@ tests:
           - exp_labels: {severity: "critical", job: "weir", shard: "0"}
             exp_annotations:
               summary: "The time of shard 0 stands still, because it is ahead of the nodes' clocks."
-              runbook: docs/recovery.md#a-clock-was-wrong
+              runbook: docs/operations/recovery.md#a-clock-was-wrong
   - input_series:
       - {series: 'weir_group_oldest_unacknowledged_milliseconds{job="weir",instance="a",stream="s",group="g"}', values: '0+60000x21'}
     interval: 1m
@@ -202,7 +202,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", stream: "s", group: "g"}
             exp_annotations:
               summary: 'Group g of s has an entry that waits for more than 15 minutes.'
-              runbook: docs/recovery.md#a-group-is-stuck
+              runbook: docs/operations/recovery.md#a-group-is-stuck
   - input_series:
       - {series: 'weir_group_dead_letter_entries{job="weir",instance="a",stream="s",group="g"}', values: '0 2x20'}
       - {series: 'weir_group_dead_letter_blocked{job="weir",instance="a",stream="s",group="g"}', values: '0x21'}
@@ -215,7 +215,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", stream: "s", group: "g"}
             exp_annotations:
               summary: 'Group g of s has given up entries.'
-              runbook: docs/recovery.md#a-group-is-stuck
+              runbook: docs/operations/recovery.md#a-group-is-stuck
   - input_series:
       - {series: 'weir_group_lost_entries{job="weir",instance="a",stream="s",group="g"}', values: '0x15 5x5'}
     interval: 1m
@@ -227,7 +227,7 @@ tests:
           - exp_labels: {severity: "critical", job: "weir", instance: "a", stream: "s", group: "g"}
             exp_annotations:
               summary: 'Entries of s were removed before group g had handled them.'
-              runbook: docs/recovery.md#a-group-is-stuck
+              runbook: docs/operations/recovery.md#a-group-is-stuck
   - input_series:
       - {series: 'weir_shard_scheduled_overdue_milliseconds{job="weir",instance="a",shard="0"}', values: '0+60000x20'}
       - {series: 'weir_shard_scheduled_overdue_milliseconds{job="weir",instance="b",shard="1"}', values: '900x20'}
@@ -240,7 +240,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", shard: "0"}
             exp_annotations:
               summary: 'Scheduled entries of shard 0 are more than a minute late.'
-              runbook: docs/recovery.md#scheduled-entries-are-late
+              runbook: docs/operations/recovery.md#scheduled-entries-are-late
   - input_series:
       - {series: 'weir_standby_lag_seconds{job="weir",instance="a",node="4"}', values: '0.3 0.3 60+60x10'}
       - {series: 'weir_standby_lag_seconds{job="weir",instance="d",node="4"}', values: '0.3 0.3 stale'}
@@ -253,7 +253,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", node: "4"}
             exp_annotations:
               summary: 'The standby node 4 is behind, or silent.'
-              runbook: docs/recovery.md#a-standby-is-behind
+              runbook: docs/operations/recovery.md#a-standby-is-behind
   - input_series:
       - {series: 'weir_problems_count{job="weir",instance="a",kind="other_cluster"}', values: '0 0 1x10'}
     interval: 1m
@@ -265,7 +265,7 @@ tests:
           - exp_labels: {severity: "critical", job: "weir"}
             exp_annotations:
               summary: 'A promoted cluster and its former one both run.'
-              runbook: docs/recovery.md#two-clusters-run
+              runbook: docs/operations/recovery.md#two-clusters-run
   - input_series:
       - {series: 'weir_state_memory_bytes{job="weir",instance="a"}', values: '10x4 70x9 80x9'}
       - {series: 'weir_state_memory_limit_bytes{job="weir",instance="a"}', values: '100x24'}
@@ -279,14 +279,14 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", instance: "a"}
             exp_annotations:
               summary: 'The shards of a hold over 60 % of their memory. `weir status` names the largest keys.'
-              runbook: docs/recovery.md#free-memory
+              runbook: docs/operations/recovery.md#free-memory
       - alertname: WeirMemoryFull
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: "critical", job: "weir", instance: "a"}
             exp_annotations:
               summary: 'a is so short of memory that writes are refused. `weir status` names the largest keys.'
-              runbook: docs/recovery.md#free-memory
+              runbook: docs/operations/recovery.md#free-memory
   - input_series:
       - {series: 'weir_retention_held{job="weir",instance="a",stream="s",group="g",entry="7-0"}', values: '1x10'}
       - {series: 'weir_retention_held{job="weir",instance="b",stream="s",group="g",entry="7-0"}', values: '1x10'}
@@ -299,7 +299,7 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", stream: "s", group: "g", entry: "7-0"}
             exp_annotations:
               summary: 'Entry 7-0 of group g keeps the finished entries of s on disk. Set MAXDELIVER.'
-              runbook: docs/recovery.md#a-group-is-stuck
+              runbook: docs/operations/recovery.md#a-group-is-stuck
   - input_series:
       - {series: 'weir_node_sick{job="weir",instance="a",cause="processor"}', values: '0 0 1x40'}
       - {series: 'weir_journal_sync_seconds_bucket{job="weir",instance="a",le="1"}', values: '0+10x40'}
@@ -317,14 +317,14 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", instance: "a", cause: "processor"}
             exp_annotations:
               summary: 'a is sick: it waits for its processor.'
-              runbook: docs/recovery.md#a-node-or-a-link-is-sick
+              runbook: docs/operations/recovery.md#a-node-or-a-link-is-sick
       - alertname: WeirLinkSick
         eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: "warning", job: "weir", instance: "a", node: "2"}
             exp_annotations:
               summary: 'Messages between a and node 2 do not arrive.'
-              runbook: docs/recovery.md#a-node-or-a-link-is-sick
+              runbook: docs/operations/recovery.md#a-node-or-a-link-is-sick
   - input_series:
       - {series: 'weir_unsupported_requests_count{job="weir",instance="a",request="the command BLPOP"}', values: '0 0 1x10'}
     interval: 1m
@@ -336,4 +336,4 @@ tests:
           - exp_labels: {severity: "warning", job: "weir", instance: "a", request: "the command BLPOP"}
             exp_annotations:
               summary: 'a has refused the command BLPOP.'
-              runbook: docs/recovery.md#a-client-needs-what-weir-lacks
+              runbook: docs/operations/recovery.md#a-client-needs-what-weir-lacks

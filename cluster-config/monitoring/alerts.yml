@@ -9,128 +9,128 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not answer."
-          runbook: docs/recovery.md#a-node-is-down
+          runbook: docs/operations/recovery.md#a-node-is-down
       - alert: WeirNodeNotReady
         expr: weir_node_ready == 0
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} runs, but is not ready."
-          runbook: docs/recovery.md#a-node-is-down
+          runbook: docs/operations/recovery.md#a-node-is-down
       - alert: WeirNodeSick
         # A slow node may look healthy again as soon as it leads nothing.
         expr: max_over_time(weir_node_sick[5m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is sick: it waits for its {{ $labels.cause }}."
-          runbook: docs/recovery.md#a-node-or-a-link-is-sick
+          runbook: docs/operations/recovery.md#a-node-or-a-link-is-sick
       - alert: WeirLinkSick
         expr: avg_over_time(weir_link_sick[1m]) > 0.5
         for: 30s
         labels: {severity: warning}
         annotations:
           summary: "Messages between {{ $labels.instance }} and node {{ $labels.node }} do not arrive."
-          runbook: docs/recovery.md#a-node-or-a-link-is-sick
+          runbook: docs/operations/recovery.md#a-node-or-a-link-is-sick
       - alert: WeirShardWithoutLeader
         expr: max by (job, shard) (weir_shard_leader) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "Shard {{ $labels.shard }} has no leader."
-          runbook: docs/recovery.md#a-node-is-down
+          runbook: docs/operations/recovery.md#a-node-is-down
       - alert: WeirReplicaMissing
         expr: min by (job, shard) (weir_shard_replicas_wanted_count - weir_shard_replicas_live_count) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Shard {{ $labels.shard }} lacks a replica."
-          runbook: docs/recovery.md#replace-a-lost-node
+          runbook: docs/operations/recovery.md#replace-a-lost-node
       - alert: WeirFrequentElections
         expr: max by (job, shard) (increase(weir_shard_elections_total[10m])) > 5
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Shard {{ $labels.shard }} keeps changing its leader."
-          runbook: docs/recovery.md#writes-are-slow-or-refused
+          runbook: docs/operations/recovery.md#writes-are-slow-or-refused
       - alert: WeirWritesRefused
         expr: rate(weir_refusals_total[5m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses writes: {{ $labels.reason }}."
-          runbook: docs/recovery.md#writes-are-slow-or-refused
+          runbook: docs/operations/recovery.md#writes-are-slow-or-refused
       - alert: WeirWritesUnknown
         expr: increase(weir_writes_unknown_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "Clients of {{ $labels.instance }} do not know whether writes have happened."
-          runbook: docs/recovery.md#writes-are-slow-or-refused
+          runbook: docs/operations/recovery.md#writes-are-slow-or-refused
       - alert: WeirSlowSyncs
         expr: (histogram_quantile(0.99, rate(weir_journal_sync_seconds_bucket[5m])) unless on (job, instance) max_over_time(weir_node_sick{cause="processor"}[5m]) == 1) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} syncs slowly."
-          runbook: docs/recovery.md#writes-are-slow-or-refused
+          runbook: docs/operations/recovery.md#writes-are-slow-or-refused
       - alert: WeirDiskFilling
         expr: weir_disk_free_bytes / weir_disk_size_bytes < 0.15
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has less than 15 % of its disk left."
-          runbook: docs/recovery.md#free-disk-space
+          runbook: docs/operations/recovery.md#free-disk-space
       - alert: WeirDiskFull
         expr: max by (job, kind) (weir_problems_count{kind=~"disk_full|appends_refused"}) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "A disk is full: {{ $labels.kind }}."
-          runbook: docs/recovery.md#free-disk-space
+          runbook: docs/operations/recovery.md#free-disk-space
       - alert: WeirMemoryFilling
         expr: weir_state_memory_bytes / weir_state_memory_limit_bytes > 0.6
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The shards of {{ $labels.instance }} hold over 60 % of their memory. `weir status` names the largest keys."
-          runbook: docs/recovery.md#free-memory
+          runbook: docs/operations/recovery.md#free-memory
       - alert: WeirMemoryFull
         expr: max_over_time(weir_state_memory_bytes[2m]) / weir_state_memory_limit_bytes > 0.79
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is so short of memory that writes are refused. `weir status` names the largest keys."
-          runbook: docs/recovery.md#free-memory
+          runbook: docs/operations/recovery.md#free-memory
       - alert: WeirArchiveDamaged
         expr: increase(weir_archive_damaged_files_total[1h]) + weir_archive_lost_blocks > 0
         labels: {severity: critical}
         annotations:
           summary: "The archive of {{ $labels.instance }} has a damaged file."
-          runbook: docs/recovery.md#a-file-of-the-archive-is-damaged
+          runbook: docs/operations/recovery.md#a-file-of-the-archive-is-damaged
       - alert: WeirUnsupportedRequests
         expr: weir_unsupported_requests_count > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has refused {{ $labels.request }}."
-          runbook: docs/recovery.md#a-client-needs-what-weir-lacks
+          runbook: docs/operations/recovery.md#a-client-needs-what-weir-lacks
       - alert: WeirProblem
         expr: weir_problems_count{kind!~"unreachable|link_stalled|disk_hung|node_slow|no_leader|disk_full|appends_refused|memory_low|memory_full|archive_damage|shard_clock|standby_behind|fenced|other_cluster|retention_held|unsupported"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} sees a problem: {{ $labels.kind }}."
-          runbook: docs/recovery.md#recovery
+          runbook: docs/operations/recovery.md#recovery
       - alert: WeirCertificateExpiring
         expr: ((weir_certificate_expiry_timestamp_seconds > 0) - time()) / 86400 < 30
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within 30 days."
-          runbook: docs/recovery.md#a-certificate-expires
+          runbook: docs/operations/recovery.md#a-certificate-expires
       - alert: WeirBackupOld
         expr: (time() - (max by (job) (max_over_time(weir_backup_success_timestamp_seconds[14d])) > 0)) / 3600 > 26
         labels: {severity: warning}
         annotations:
           summary: "The last good backup is more than a day old."
-          runbook: docs/recovery.md#the-last-backup-is-old
+          runbook: docs/operations/recovery.md#the-last-backup-is-old
       - alert: WeirStandbyBehind
         # Every node reports the lag, so this also fires while the standby is silent.
         expr: min by (job, node) (weir_standby_lag_seconds) > 30
@@ -138,52 +138,52 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The standby node {{ $labels.node }} is behind, or silent."
-          runbook: docs/recovery.md#a-standby-is-behind
+          runbook: docs/operations/recovery.md#a-standby-is-behind
       - alert: WeirTwoClusters
         expr: max by (job) (weir_problems_count{kind=~"fenced|other_cluster"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "A promoted cluster and its former one both run."
-          runbook: docs/recovery.md#two-clusters-run
+          runbook: docs/operations/recovery.md#two-clusters-run
       - alert: WeirShardClockAhead
         expr: max by (job, shard) (weir_shard_clock_ahead_milliseconds) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "The time of shard {{ $labels.shard }} stands still, because it is ahead of the nodes' clocks."
-          runbook: docs/recovery.md#a-clock-was-wrong
+          runbook: docs/operations/recovery.md#a-clock-was-wrong
       - alert: WeirScheduledOverdue
         expr: max by (job, shard) (weir_shard_scheduled_overdue_milliseconds) / 1000 > 60
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Scheduled entries of shard {{ $labels.shard }} are more than a minute late."
-          runbook: docs/recovery.md#scheduled-entries-are-late
+          runbook: docs/operations/recovery.md#scheduled-entries-are-late
       - alert: WeirGroupStuck
         expr: max by (job, stream, group) (weir_group_oldest_unacknowledged_milliseconds) / 60000 > 15
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} of {{ $labels.stream }} has an entry that waits for more than 15 minutes."
-          runbook: docs/recovery.md#a-group-is-stuck
+          runbook: docs/operations/recovery.md#a-group-is-stuck
       - alert: WeirRetentionHeld
         expr: max by (job, stream, group, entry) (weir_retention_held) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Entry {{ $labels.entry }} of group {{ $labels.group }} keeps the finished entries of {{ $labels.stream }} on disk. Set MAXDELIVER."
-          runbook: docs/recovery.md#a-group-is-stuck
+          runbook: docs/operations/recovery.md#a-group-is-stuck
       - alert: WeirDeadLetters
         expr: max by (job, stream, group) (weir_group_dead_letter_entries + weir_group_dead_letter_blocked) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} of {{ $labels.stream }} has given up entries."
-          runbook: docs/recovery.md#a-group-is-stuck
+          runbook: docs/operations/recovery.md#a-group-is-stuck
       - alert: WeirEntriesLost
         expr: delta(weir_group_lost_entries[10m]) > 0
         labels: {severity: critical}
         annotations:
           summary: "Entries of {{ $labels.stream }} were removed before group {{ $labels.group }} had handled them."
-          runbook: docs/recovery.md#a-group-is-stuck
+          runbook: docs/operations/recovery.md#a-group-is-stuck

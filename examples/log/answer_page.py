@@ -1,6 +1,6 @@
 """Streams an answer to a browser, word by word. It survives a reload and a lost node, and only its visitor can read it.
 
-The browser reads from Weir itself, so the nodes need this server's origin in `web.origins`: see docs/browsers.md.
+The browser reads from Weir itself, so the nodes need this server's origin in `web.origins`: see docs/guides/browsers.md.
 """
 
 import hashlib

@@ -1,4 +1,4 @@
-// Spans after OpenTelemetry's conventions for messaging. `docs/tracing.md` describes them.
+// Spans after OpenTelemetry's conventions for messaging. `docs/guides/traces.md` describes them.
 
 import type * as OpenTelemetry from "@opentelemetry/api";
 import { fieldMessages } from "./entry";

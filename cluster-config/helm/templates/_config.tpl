@@ -1,4 +1,4 @@
-{{/* The two files of docs/configuration.md. They are the same for all pods. */}}
+{{/* The two files of docs/reference/configuration.md. They are the same for all pods. */}}
 {{- define "weir.configFiles" -}}
 cluster.toml: |
   [cluster]

@@ -39,7 +39,7 @@ spec:
 {{- if $.Values.backup.enabled }}
 {{- $missing := dict "alert" "WeirBackupMissing" "for" "26h" "labels" (dict "severity" "warning") }}
 {{- $_ := set $missing "expr" "max by (job) (max_over_time(weir_backup_success_timestamp_seconds[14d])) == 0" }}
-{{- $_ = set $missing "annotations" (dict "summary" "No backup has succeeded." "runbook" "docs/recovery.md#the-last-backup-is-old") }}
+{{- $_ = set $missing "annotations" (dict "summary" "No backup has succeeded." "runbook" "docs/operations/recovery.md#the-last-backup-is-old") }}
 {{- $group := first $file.groups }}
 {{- $_ = set $group "rules" (append $group.rules $missing) }}
 {{- end }}

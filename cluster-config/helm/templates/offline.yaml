@@ -1,4 +1,4 @@
-{{- /* A Job that runs a command on the volume of a stopped node. Only for `helm template`: see docs/kubernetes.md. */}}
+{{- /* A Job that runs a command on the volume of a stopped node. Only for `helm template`: see docs/operations/kubernetes.md. */}}
 {{- with .Values.offline }}
 {{- if .pod }}
 {{- if lookup "v1" "ConfigMap" $.Release.Namespace "kube-root-ca.crt" }}

@@ -1,4 +1,4 @@
-//! `Producer`: appends that are stored once and in order, through any failure. `docs/design/producers.md` has
+//! `Producer`: appends that are stored once and in order, through any failure. `docs/internals/design/producers.md` has
 //! the design, which the libraries for other languages share.
 
 mod attempt;

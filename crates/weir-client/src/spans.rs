@@ -1,4 +1,4 @@
-//! Spans after OpenTelemetry's conventions for messaging. `docs/tracing.md` describes them.
+//! Spans after OpenTelemetry's conventions for messaging. `docs/guides/traces.md` describes them.
 
 use opentelemetry::context::FutureExt;
 use opentelemetry::trace::{

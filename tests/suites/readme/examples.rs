@@ -8,11 +8,11 @@ use crate::Printed;
 
 const PAGES: [&str; 6] = [
     "README.md",
-    "docs/groups.md",
-    "docs/tenants.md",
-    "docs/schedules.md",
-    "docs/retention.md",
-    "docs/atomic-appends.md",
+    "docs/reference/groups.md",
+    "docs/guides/tenants.md",
+    "docs/guides/schedules.md",
+    "docs/guides/retention.md",
+    "docs/reference/appends.md",
 ];
 
 /// Begins the comment that has the words of a reply.

@@ -1,4 +1,4 @@
-//! Runs the commands and programs of docs/getting-started.md as they are printed, on other ports: a failed order, then the
+//! Runs the commands and programs of docs/start/tutorial.md as they are printed, on other ports: a failed order, then the
 //! producer and the worker in each language, while the leader that they are connected to is killed. The Python programs always run, the
 //! others where `tests/clients/install` has installed their libraries. Also asks `weir` for each of its commands in documents.
 #![expect(clippy::unwrap_used, reason = "a test ends at what it did not expect")]
@@ -231,7 +231,7 @@ fn the_printed_programs_lose_and_double_nothing_though_their_leader_is_killed() 
         Cluster::start(&Options::one_shard().with("\n[web]\nenabled = true\n")).unwrap();
     let leader = cluster.leader_of_most().unwrap();
     let mut client = cluster.nodes[(leader + 1) % 3].client().unwrap();
-    let pages = ["docs/getting-started.md", "docs/other-languages.md"];
+    let pages = ["docs/start/tutorial.md", "docs/guides/redis-workers.md"];
     let printed = Printed::new(&cluster, leader, pages);
     let [_, producer] = printed.blocks("python")[..] else { panic!("two programs") };
     let worker = fail_and_redrive(&printed, &cluster);

@@ -1,4 +1,4 @@
-//! The programs of docs/grpc.md as they are printed, while the node that they use is frozen or cut off from the others.
+//! The programs of docs/reference/grpc.md as they are printed, while the node that they use is frozen or cut off from the others.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -57,7 +57,7 @@ impl Shop {
 fn survive(nodes: &[Node], login: Login, variables: &[(&str, String)], fault: impl FnOnce()) {
     let addresses: Vec<_> = nodes.iter().map(Node::grpc).collect();
     let by_name = ("WEIR_NODE", addresses.join(",").replace("127.0.0.1", "localhost"));
-    let printed = Printed::unchanged("docs/grpc.md");
+    let printed = Printed::unchanged("docs/reference/grpc.md");
     let workers = start_grpc_workers(&printed, &[variables, &[by_name]].concat());
     let mut shop = Shop { login, nodes: addresses[1..].to_vec(), item: 10 };
     shop.feed(&workers, HANG_LIMIT);

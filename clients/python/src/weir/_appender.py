@@ -1,4 +1,4 @@
-"""Sends appends in batches, so that they are stored once and in order. `docs/design/producers.md` has the design."""
+"""Sends appends in batches, so that they are stored once and in order. `docs/internals/design/producers.md` has the design."""
 
 import asyncio
 import itertools

@@ -1,5 +1,5 @@
 //! The table of configuration keys: for each its name, allowed values, default and description.
-//! The parser, its error messages and docs/configuration.md read this table, so a key cannot exist
+//! The parser, its error messages and docs/reference/configuration.md read this table, so a key cannot exist
 //! without its line on that page.
 
 mod by_name;
@@ -45,7 +45,7 @@ pub(super) struct KeySpec {
     pub(super) name: &'static str,
     pub(super) allowed: Allowed,
     pub(super) fallback: Fallback,
-    /// The key's description for docs/configuration.md, in Markdown.
+    /// The key's description for docs/reference/configuration.md, in Markdown.
     pub(super) doc: &'static str,
 }
 
@@ -122,7 +122,7 @@ pub(super) static CLUSTER: SectionSpec = SectionSpec {
             "sentinel_names",
             Names,
             Computed("none"),
-            "More names by which [Sentinel's clients](coming-from-redis.md#sentinel) find the \
+            "More names by which [Sentinel's clients](../guides/coming-from-redis.md#sentinel) find the \
              cluster. `name` and `mymaster` always work. Each node reads them when it starts.",
         ),
         key(
@@ -175,7 +175,7 @@ pub(super) static MEMBER: SectionSpec = SectionSpec {
     is_list: true,
     doc: "One for each node that forms the cluster, and for each that joins later. The addresses \
           are those by which other nodes and clients reach the node. A member whose own entry has \
-          [other addresses](scaling.md#change-a-nodes-addresses) than before tells the cluster.",
+          [other addresses](../operations/scaling.md#change-a-nodes-addresses) than before tells the cluster.",
     keys: &[
         key("id", Id, Required, "Unique in the cluster, and never used again."),
         key("peer", PublicAddress, Required, "For the other nodes."),
@@ -216,7 +216,7 @@ pub(super) static NODE: SectionSpec = SectionSpec {
             Text,
             Computed("none"),
             "The machines that may fail together with this one, such as `eu-west-1a` or `rack-7`. \
-             The replicas of a shard are [spread over zones](scaling.md#spread-over-zones).",
+             The replicas of a shard are [spread over zones](../operations/scaling.md#spread-over-zones).",
         ),
         key("cluster", Path, Default("cluster.toml"), "The cluster's file."),
         key(
@@ -401,7 +401,7 @@ pub(super) static ARCHIVE: SectionSpec = SectionSpec {
 pub(super) static WEB: SectionSpec = SectionSpec {
     name: "web",
     is_list: false,
-    doc: "The [console](console.md) and the [HTTP API](http.md), on the port `listen.http`.",
+    doc: "The [console](../operations/console.md) and the [HTTP API](http.md), on the port `listen.http`.",
     keys: &[
         key(
             "enabled",
@@ -414,13 +414,13 @@ pub(super) static WEB: SectionSpec = SectionSpec {
             Names,
             Computed("none"),
             "More host names under which browsers reach this node, such as that of a proxy. Needed \
-             for [users without a password](security.md#browsers).",
+             for [users without a password](../operations/security.md#browsers).",
         ),
         key(
             "origins",
             Names,
             Computed("none"),
-            "The origins whose [pages may use the HTTP API](browsers.md#allow-your-origin), such as \
+            "The origins whose [pages may use the HTTP API](../guides/browsers.md#allow-your-origin), such as \
              `https://shop.example.com`.",
         ),
     ],

@@ -18,7 +18,7 @@ const PROGRAM_BYTES: u64 = 64 * MIB;
 /// The smallest `limits.process_memory`.
 pub(crate) const PROCESS_BYTES_MIN: u64 = BYTES_MIN + PROGRAM_BYTES;
 
-/// The memory that an overloaded node uses beyond `limits.memory`: see docs/limits.md.
+/// The memory that an overloaded node uses beyond `limits.memory`: see docs/reference/limits.md.
 const OVERHEAD_BYTES: u64 = 384 * MIB;
 
 /// Version 1 of control groups has no word for "no limit", and shows a number close to 2^63.

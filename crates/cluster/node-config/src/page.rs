@@ -1,4 +1,4 @@
-//! The table of keys as docs/configuration.md shows it.
+//! The table of keys as docs/reference/configuration.md shows it.
 
 use std::fmt::Write;
 

@@ -300,7 +300,7 @@ pub fn of_departed(node: NodeId, cluster: impl Display) -> Problem {
     );
     let next_step = format!(
         "if that cluster has replaced this one, stop all nodes of this one: see \"When the old region \
-         returns\" in regions.md. If it is a drill, run `weir node remove {node}` here"
+         returns\" in docs/operations/regions.md. If it is a drill, run `weir node remove {node}` here"
     );
     ProblemKind::OtherCluster.at(node, cause, next_step)
 }

@@ -1,4 +1,4 @@
-//! Keeps this node's cluster apart from those before and after it: see `docs/design/promotion.md`.
+//! Keeps this node's cluster apart from those before and after it: see `docs/internals/design/promotion.md`.
 //!
 //! ```text
 //! a member without a connection   is asked which cluster it belongs to. It may have fenced this one

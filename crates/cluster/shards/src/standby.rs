@@ -1,5 +1,5 @@
 //! What a node does only as a standby. Its replicas are copied, repaired and fed like any others. See
-//! `docs/design/standbys.md`.
+//! `docs/internals/design/standbys.md`.
 //!
 //! ```text
 //! lag     measures how far behind it is

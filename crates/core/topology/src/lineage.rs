@@ -1,6 +1,6 @@
 //! What a cluster knows of the clusters before and after it. A promotion makes a new cluster out of one
 //! node of a *former* cluster, and may *fence* that one: declare it replaced, so that it accepts no more
-//! writes. See `docs/design/promotion.md`.
+//! writes. See `docs/internals/design/promotion.md`.
 //!
 //! This record, the lineage, is not part of any Raft log, because a fence must reach a node without the
 //! help of a majority. Instead, nodes merge each other's lineages, in any order.

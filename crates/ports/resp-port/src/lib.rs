@@ -14,7 +14,7 @@
 //! | `session` | the state of one client, its transaction included |
 //! | `commands` | the commands that need the state of the port or of a client |
 //! | `table` | every command with the function that handles it |
-//! | `manual` | generation of docs/commands.md from the table |
+//! | `manual` | generation of docs/reference/commands.md from the table |
 //! | `connection` | sockets, and the loop that serves one client |
 
 mod address;

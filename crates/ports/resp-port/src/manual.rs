@@ -1,4 +1,4 @@
-//! The reference of all commands in docs/commands.md: syntax, cost, and differences from Redis.
+//! The reference of all commands in docs/reference/commands.md: syntax, cost, and differences from Redis.
 
 mod notes;
 

@@ -1,4 +1,4 @@
-//! Checks that docs/command-line.md ends in what the help of each command says. `scripts/fix` has the
+//! Checks that docs/reference/command-line.md ends in what the help of each command says. `scripts/fix` has the
 //! test write that part. It is built from the definitions, because rendered help depends on the terminal
 //! and shows the values of environment variables.
 

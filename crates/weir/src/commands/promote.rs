@@ -59,7 +59,7 @@ pub(crate) fn run(args: &Promote) -> Result<(), CommandError> {
     fate.into_iter().for_each(out::print);
     out::print(format!("start it: weir server --config {}", args.config.display()));
     out::print(
-        "it has the only copy, so add two empty nodes: see \"Promote a survivor\" in recovery.md",
+        "it has the only copy, so add two empty nodes: see \"Promote a survivor\" in docs/operations/recovery.md",
     );
     Ok(())
 }

@@ -1,5 +1,5 @@
 //! The simulation of faults that never end, with `--liveness`. It picks a majority that stays healthy, breaks
-//! the other nodes and their links, and judges the rule in `docs/guarantees.md`. Some seeds make all nodes
+//! the other nodes and their links, and judges the rule in `docs/reference/guarantees.md`. Some seeds make all nodes
 //! slow instead, which must change nothing, and some give one node a fault that is too mild to count as sickness.
 
 mod clients;

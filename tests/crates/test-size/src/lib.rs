@@ -25,19 +25,20 @@ pub fn updates_files() -> bool {
     std::env::var_os("WEIR_TEST_UPDATE").is_some()
 }
 
-/// Checks that a page under docs/ ends in this generated reference, or writes it there if tests
+/// Checks that a page under docs/reference ends in this generated reference, or writes it there if tests
 /// [update files](updates_files). What people wrote above the page's mark stays.
 ///
 /// # Panics
 /// The page is out of date, lacks the mark, or cannot be read or written.
 pub fn check_reference(name: &str, reference: &str) {
     const MARK: &str = "<!-- scripts/fix writes everything below this line from the code -->\n";
-    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs").join(name);
+    let path =
+        std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference").join(name);
     let page = std::fs::read_to_string(&path).expect("the page exists");
     let (head, written) = page.split_once(MARK).expect("the page has its mark");
     if updates_files() {
         std::fs::write(path, format!("{head}{MARK}{reference}")).expect("the page is writable");
     } else {
-        assert!(written == reference, "docs/{name} is out of date: run scripts/fix");
+        assert!(written == reference, "docs/reference/{name} is out of date: run scripts/fix");
     }
 }

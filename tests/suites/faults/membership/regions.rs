@@ -96,7 +96,7 @@ fn a_fenced_cluster_refuses_writes_gives_up_its_last_ones_and_can_be_unfenced() 
     wait_for_reply(&deployment, 2, "DEL none", ":0");
 }
 
-/// The commands of regions.md. The lost entry has the same id as a new one.
+/// The commands of docs/operations/regions.md. The lost entry has the same id as a new one.
 fn bring_back_the_lost_entry(deployment: &Deployment) {
     let compared =
         deployment.command("restore rescued --resume --dry-run").unwrap().output().unwrap();

@@ -1,4 +1,4 @@
-//! A node starts from an old copy of its data, and the operator follows "Two histories" in recovery.md.
+//! A node starts from an old copy of its data, and the operator follows "Two histories" in docs/operations/recovery.md.
 //! The simulation has the other orders of events.
 
 use std::fs;

@@ -1,4 +1,4 @@
-//! Generates `src/generated` of `peer-proto` and `weir-proto`, and the reference in docs/grpc-reference.md, from
+//! Generates `src/generated` of `peer-proto` and `weir-proto`, and the reference in docs/reference/grpc-reference.md, from
 //! `proto/` and without protoc.
 //!
 //! It writes the messages and services of every package, and the descriptors of the public package
@@ -15,7 +15,7 @@ use crate::page;
 
 /// The page with the reference of the public API.
 pub(crate) const PAGE: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/grpc-reference.md");
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/grpc-reference.md");
 
 /// The line of the page below which the reference is written.
 pub(crate) const MARK: &str =

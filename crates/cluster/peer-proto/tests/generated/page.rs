@@ -1,4 +1,4 @@
-//! The reference in docs/grpc-reference.md: services, methods, messages and fields, with the comments of the
+//! The reference in docs/reference/grpc-reference.md: services, methods, messages and fields, with the comments of the
 //! protos. Never a text of its own about what a call does.
 
 use std::collections::HashMap;

@@ -82,7 +82,7 @@ impl Reports {
                 "the replicas of {} have different states",
                 named("shard", &self.differing)
             );
-            let next_step = "write nothing more, and see \"Two histories\" in recovery.md. Unless a node \
+            let next_step = "write nothing more, and see \"Two histories\" in docs/operations/recovery.md. Unless a node \
                              has started from an old copy of its data, please report this bug";
             problems.push(ProblemKind::StatesDiffer.at(None, cause, next_step));
         }

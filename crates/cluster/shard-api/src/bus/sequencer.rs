@@ -1,5 +1,5 @@
 //! Chooses the order in which one node delivers notices. It does no I/O: its methods return the notices
-//! to deliver. `docs/design/scripts.md` has the design.
+//! to deliver. `docs/internals/design/scripts.md` has the design.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Turns the directory of a stopped node into a new cluster of one voter. See `docs/design/promotion.md`.
+//! Turns the directory of a stopped node into a new cluster of one voter. See `docs/internals/design/promotion.md`.
 //!
 //! ```text
 //! lineage ─▶ identity: promoting ─▶ each data shard's checkpoint ─▶ the meta group's ─▶ the logs ─▶ identity: formed

@@ -38,7 +38,7 @@ pub(super) fn problems(
 fn fenced(successor: &Successor) -> Problem {
     let cause = ProposeError::Fenced(Arc::new(successor.clone())).to_string();
     let next_step = "save its last writes with `weir backup`, then stop its nodes: see \"When the old \
-                     region returns\" in regions.md. If the fence is a mistake, run `weir unfence`";
+                     region returns\" in docs/operations/regions.md. If the fence is a mistake, run `weir unfence`";
     ProblemKind::Fenced.at(None, cause, next_step)
 }
 
@@ -57,7 +57,7 @@ fn at_former_nodes(lineage: &Lineage, foreign_node: ForeignNode, nodes: &[NodeId
     let state = if is_fenced { "is fenced" } else { "is not fenced, so it may accept writes" };
     let cause = format!("the former cluster {cluster} runs on {nodes}, and {state}");
     let next_step = "unless this cluster is a drill, save the last writes of that one, and stop its \
-                     nodes: see \"When the old region returns\" in regions.md";
+                     nodes: see \"When the old region returns\" in docs/operations/regions.md";
     ProblemKind::OtherCluster.at(None, cause, next_step)
 }
 

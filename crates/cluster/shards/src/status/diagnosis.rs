@@ -382,7 +382,7 @@ fn standby_behind(peer: &PeerStatus) -> Option<Problem> {
         None => "this standby is not known to have caught up, and may lack whole shards".to_owned(),
     };
     let next_step = if peer.connected {
-        "wait while it copies shards; otherwise see \"A standby is behind\" in recovery.md"
+        "wait while it copies shards; otherwise see \"A standby is behind\" in docs/operations/recovery.md"
     } else {
         "bring it back, or remove it"
     };

@@ -64,7 +64,9 @@ fn way_out(main_kind: MemoryKind) -> String {
         | MemoryKind::Collections
         | MemoryKind::Buffers => "delete what is not needed",
     };
-    format!("{remedy}, or give the node more memory: see \"Free memory\" in recovery.md")
+    format!(
+        "{remedy}, or give the node more memory: see \"Free memory\" in docs/operations/recovery.md"
+    )
 }
 
 fn largest_keys(node: NodeId, keys: &[LargeKey]) -> Cause {

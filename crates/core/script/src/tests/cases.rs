@@ -46,7 +46,7 @@ fn the_subset_gives_the_results_of_redis() {
 
 #[test]
 fn the_examples_of_the_manual_compile() {
-    let manual = include_str!("../../../../../docs/scripts.md");
+    let manual = include_str!("../../../../../docs/reference/scripts.md");
     let examples: Vec<&str> = manual.split("```lua").skip(1).collect();
     assert!(!examples.is_empty());
     for example in examples {

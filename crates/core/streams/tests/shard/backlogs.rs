@@ -27,7 +27,7 @@ enum Cost {
     Bounded,
     /// In proportion to the groups or the consumers, which it lists.
     Listing(&'static [Many]),
-    /// In proportion to the state. `docs/limits.md` names these commands.
+    /// In proportion to the state. `docs/reference/limits.md` names these commands.
     Rare,
 }
 

@@ -1,5 +1,5 @@
 //! The life of a node that is configured by name: it learns its id, serves once its cluster is on
-//! record, and notices its removal. docs/design/enrolment.md has the reasons.
+//! record, and notices its removal. docs/internals/design/enrolment.md has the reasons.
 //!
 //! ```text
 //! kubernetes  the API of Kubernetes

@@ -1,4 +1,4 @@
-//! The table of metrics as docs/metrics.md shows it.
+//! The table of metrics as docs/reference/metrics.md shows it.
 
 use super::observations::LATENCY_BOUNDS;
 use super::table::METRICS;

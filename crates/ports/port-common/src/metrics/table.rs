@@ -1,5 +1,5 @@
 //! The table of metrics: for each its name, its help text and its source. `/metrics` and
-//! docs/metrics.md are written from this table, so a metric cannot exist without its line on that
+//! docs/reference/metrics.md are written from this table, so a metric cannot exist without its line on that
 //! page. Names are `weir_<noun>_<unit>[_total]`.
 
 use streams::controls::ObstacleKind;

@@ -35,7 +35,7 @@ pub enum GuardError {
     #[error(
         "{0} has another history of shard {shard} than its leader, node {leader}: some node has started from an old \
          copy of its data. Only this node may have some acknowledged entries: save them with `weir backup rescued \
-         --data-dir {0}`, then replace this node; see \"Two histories\" in recovery.md",
+         --data-dir {0}`, then replace this node; see \"Two histories\" in docs/operations/recovery.md",
         dir.display()
     )]
     Contradicted { dir: PathBuf, shard: ShardId, leader: NodeId },

@@ -17,7 +17,8 @@ use crate::cluster::Cluster;
 use crate::options::Options;
 use operations::{OPERATIONS, Operation};
 
-const GOLDEN_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/round-trips.md");
+const GOLDEN_FILE: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/round-trips.md");
 const TABLE_HEAD: &str = "|---|--:|--:|--:|--:|--:|--:|\n";
 
 const ROUND_TRIP: Duration = Duration::from_millis(40);

@@ -267,7 +267,7 @@ async fn refuse(cluster: &Cluster, nodes: &[NodeId], refusal: Refusal, time_ms: 
     nodes.iter().for_each(|id| cluster.net.admit(*id));
 }
 
-/// Prints the table of docs/design/replication.md. The last two disturbances can't be told from a
+/// Prints the table of docs/internals/design/replication.md. The last two disturbances can't be told from a
 /// frozen and a killed leader.
 #[test]
 fn needless_elections_are_only_those_that_no_follower_can_avoid() {

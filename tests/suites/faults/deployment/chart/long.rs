@@ -1,4 +1,4 @@
-//! The tasks of docs/kubernetes.md, with real nodes under Kubernetes's own controllers. Only in the
+//! The tasks of docs/operations/kubernetes.md, with real nodes under Kubernetes's own controllers. Only in the
 //! long form: each test starts a control plane.
 
 use std::time::Duration;

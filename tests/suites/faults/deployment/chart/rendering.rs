@@ -97,7 +97,7 @@ const NO_BACKUP: &str = r#"
           - exp_labels: {job: "weir", severity: warning}
             exp_annotations:
               summary: No backup has succeeded.
-              runbook: docs/recovery.md#the-last-backup-is-old
+              runbook: docs/operations/recovery.md#the-last-backup-is-old
       - {alertname: WeirBackupMissing, eval_time: 27h5m}
 "#;
 

@@ -122,7 +122,7 @@ fn the_examples_of_the_manual_print_what_it_shows() {
     const SHOWN_ADDRESS: &str = "127.0.0.1:6383";
     const SHOWN_ID: &str = "1798437020302-0";
     let (cluster, api) = one_node("");
-    let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/http.md");
+    let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/http.md");
     let manual = fs::read_to_string(manual).unwrap();
     let examples = examples(&manual);
     assert_eq!(examples.len(), 7);

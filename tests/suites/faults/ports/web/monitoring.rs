@@ -99,8 +99,8 @@ fn every_alert_has_a_passing_test() {
 
 #[test]
 fn every_alert_links_to_a_heading_of_the_manual() {
-    let manual = text_of("../../docs/recovery.md").to_lowercase();
-    let anchors = of_rules("runbook: docs/recovery.md#");
+    let manual = text_of("../../docs/operations/recovery.md").to_lowercase();
+    let anchors = of_rules("runbook: docs/operations/recovery.md#");
     assert_eq!(anchors.len(), of_rules("- alert: ").len());
     for anchor in anchors {
         let heading = format!("# {}\n", anchor.replace('-', " "));

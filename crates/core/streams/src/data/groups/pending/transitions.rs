@@ -1,5 +1,5 @@
 //! Every way in which a pending entry begins or changes. Each function returns the entry as it is
-//! afterwards, and the group then updates its indexes. `docs/design/failures.md` has them in one table.
+//! afterwards, and the group then updates its indexes. `docs/internals/design/failures.md` has them in one table.
 
 use std::num::NonZeroU64;
 
