@@ -19,8 +19,8 @@ const FOR_DATABASES: &str = "give the client database 0 and a prefix for its key
 const FOR_SCRIPTS: &str = "change the script: docs/reference/scripts.md says what Weir runs";
 const FOR_SIZES: &str =
     "send smaller values, or see docs/reference/limits.md for the limits that you can raise";
-const FOR_KEYS: &str = "declare the key in KEYS. Other keys need a user with rights to all keys, and \
-                        one shard or a common hash tag: see docs/reference/scripts.md";
+const FOR_KEYS: &str =
+    "declare the key in KEYS: docs/reference/scripts.md says when a script may use other keys";
 
 impl PortState {
     /// Records a client's use of something that Weir doesn't support, if `error` shows one. Unsupported
