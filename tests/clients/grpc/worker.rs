@@ -1,4 +1,4 @@
-//! The Rust program of docs/reference/grpc.md. A test checks that both are the same.
+//! The Rust program of docs/guides/workers.md. A test checks that both are the same.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "the program prints its results")]
 
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! One list of scenarios for the libraries in Python, Node.js and Rust, whose workers run side by side, each in its own
-//! group. Also runs the tests and the READMEs of the first two. See `tests/clients/libraries`.
+//! group. Also runs the tests of the first two, and the program of the README. See `tests/clients/libraries`.
 
 mod defaults;
 mod log;
@@ -18,7 +18,7 @@ use tests::program::Program;
 use tests::wait;
 
 use crate::installed::{self, has_libraries};
-use crate::{Printed, top, value};
+use crate::{Printed, assert_success, top, value};
 
 /// That of each worker.
 const CONCURRENCY: usize = 3;
@@ -37,12 +37,6 @@ fn said(worker: &Program, word: &str) -> Vec<usize> {
         .lines()
         .filter_map(|line| line.strip_prefix(word)?.trim().parse().ok())
         .collect()
-}
-
-fn assert_success(program: &mut Program) {
-    let ended =
-        wait::until("its end", HANG_LIMIT, || program.child.try_wait()?.context(program.output()));
-    assert!(ended.unwrap().success(), "{}", program.output());
 }
 
 struct Scene {
@@ -252,12 +246,12 @@ fn at_sigterm_a_worker_finishes_what_it_has_begun_and_strands_nothing() {
     }
 }
 
-/// Runs a library's tests outside the checkout: those of its folder `tests`, and the last program of its README.
-fn run_tests(mut command: Command, library: &str, language: &str, readme_test: &str) {
+/// Runs a library's tests outside the checkout: those of its folder `tests`, and those that the guide to testing prints.
+fn run_tests(mut command: Command, library: &str, language: &str, guide_test: &str) {
     if !has_libraries() {
         return;
     }
-    let printed = Printed::unchanged(&format!("clients/{library}/README.md"));
+    let printed = Printed::unchanged("docs/guides/testing.md");
     let temporary = tempfile::tempdir().unwrap();
     installed::link_modules(printed.dir.path());
     let folder = format!("{library}/tests");
@@ -277,7 +271,7 @@ fn run_tests(mut command: Command, library: &str, language: &str, readme_test: &
     command.env("WEIR_PROGRAM", tests::cluster::weir().unwrap());
     assert_success(&mut printed.start(
         command,
-        readme_test,
+        guide_test,
         printed.blocks(language).pop().unwrap(),
     ));
     assert_eq!(fs::read_dir(&temporary).unwrap().count(), 0, "a throwaway Weir has left files");
@@ -288,7 +282,7 @@ fn run_tests(mut command: Command, library: &str, language: &str, readme_test: &
 fn the_python_library_passes_its_tests() {
     let mut pytest = installed::python();
     pytest.args(["-m", "pytest", "-v", "--basetemp=temporary"]);
-    run_tests(pytest, "python", "python", "test_readme.py");
+    run_tests(pytest, "python", "python", "test_guide.py");
 }
 
 #[test]
@@ -296,7 +290,7 @@ fn the_python_library_passes_its_tests() {
 fn the_node_library_passes_its_tests() {
     let mut node = installed::node();
     node.arg("--test");
-    run_tests(node, "node", "js", "readme.test.mjs");
+    run_tests(node, "node", "js", "guide.test.mjs");
 }
 
 #[test]

@@ -1,16 +1,17 @@
-//! Runs the commands and programs of docs/start/tutorial.md as they are printed, on other ports: a failed order, then the
-//! producer and the worker in each language, while the leader that they are connected to is killed. The Python programs always run, the
-//! others where `tests/clients/install` has installed their libraries. Also asks `weir` for each of its commands in documents.
+//! Runs the commands and programs of docs/start/tutorial.md and docs/guides/redis-workers.md as they are printed, on other
+//! ports: a failed order, then the producers and the workers, while the leader that they are connected to is killed. The Python
+//! programs always run, the others where `tests/clients/install` has installed their libraries. Also asks `weir` for each of
+//! its commands in documents.
 #![expect(clippy::unwrap_used, reason = "a test ends at what it did not expect")]
 
 mod dependents;
-mod examples;
+mod guides;
 mod installed;
 mod libraries;
 mod outage;
 mod queue;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -25,11 +26,10 @@ use tests::program::Program;
 use tests::shell::clients_dir;
 use tests::{patience, shell, skips, wait};
 
-/// Entries added by the lines for redis-cli, and by the producer.
-const BEFORE: i64 = 2;
-const ITEMS: i64 = 200;
-/// The producer's entries that are stored when the leader is killed.
-const BEFORE_KILL: i64 = 20;
+/// The orders that each producer appends.
+const ORDERS: usize = 200;
+/// The orders of each producer that are stored when the leader is killed.
+const BEFORE_KILL: usize = 20;
 
 /// The documents' text, with the ports of this cluster.
 struct Printed {
@@ -64,11 +64,16 @@ impl Printed {
         Self { text, dir: tempfile::tempdir().unwrap() }
     }
 
+    /// The code blocks, each with its language.
+    fn all_blocks(&self) -> Vec<(&str, &str)> {
+        let fenced = self.text.split("```").skip(1).step_by(2);
+        fenced.map(|block| block.split_once('\n').unwrap()).collect()
+    }
+
     /// The code blocks of a language.
     fn blocks(&self, language: &str) -> Vec<&str> {
-        let mark = format!("```{language}\n");
-        let blocks: Vec<_> =
-            self.text.split(&mark).skip(1).map(|it| it.split("```").next().unwrap()).collect();
+        let blocks = self.all_blocks().into_iter().filter(|(own, _)| *own == language);
+        let blocks: Vec<_> = blocks.map(|(_, block)| block).collect();
         assert!(!blocks.is_empty(), "the documents have no {language}");
         blocks
     }
@@ -81,7 +86,15 @@ impl Printed {
         Program::start(command, file.with_extension("out"))
     }
 
-    fn python(&self, name: &str, block: &str) -> Program {
+    /// Starts a program that uses Weir's library for Python. It connects to node `first` before the others.
+    fn with_library(&self, cluster: &Cluster, first: usize, name: &str, block: &str) -> Program {
+        let nodes = [0, 1, 2].map(|at| cluster.nodes[(first + at) % 3].grpc());
+        let mut python = installed::python();
+        python.env("WEIR_NODE", nodes.join(","));
+        self.start(python, name, block)
+    }
+
+    fn with_redis_py(&self, name: &str, block: &str) -> Program {
         let python = std::env::var_os("WEIR_TEST_PYTHON").unwrap_or_else(|| "python3".into());
         self.start(Command::new(python), name, block)
     }
@@ -157,6 +170,23 @@ fn top() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
+/// Waits for the end of a program.
+fn assert_success(program: &mut Program) {
+    let ended =
+        wait::until("its end", HANG_LIMIT, || program.child.try_wait()?.context(program.output()));
+    assert!(ended.unwrap().success(), "{}", program.output());
+}
+
+/// The pages of a folder, by their paths from the top of the project.
+fn pages_in(folder: &str) -> Vec<String> {
+    let files = std::fs::read_dir(top().join(folder)).unwrap();
+    let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
+    let pages = names.filter(|name| name.ends_with(".md"));
+    let mut pages: Vec<_> = pages.map(|name| format!("{folder}/{name}")).collect();
+    pages.sort();
+    pages
+}
+
 /// The value of `name` in a flat list of names and values.
 fn value<'a>(row: &'a Value, name: &str) -> &'a Value {
     let row = row.as_items().unwrap();
@@ -189,26 +219,24 @@ fn has_worked(client: &mut Client, consumer: &str, ago: Duration) -> anyhow::Res
     }
 }
 
-/// Runs the lines for redis-cli and `weir` in the section with this heading, but no line of a program.
+/// Runs the commands of `weir` in the section with this heading.
 fn run_section(printed: &Printed, cluster: &Cluster, heading: &str) {
     let (_, rest) = printed.text.split_once(&format!("\n## {heading}\n")).expect(heading);
-    for line in rest.lines().take_while(|line| !line.starts_with("## ")) {
-        if let Some(words) = line.strip_prefix("weir ").filter(|rest| !rest.starts_with('=')) {
-            let words: Vec<&str> = words.split(' ').map(|word| word.trim_matches('\'')).collect();
-            shell::printed(cluster, &words, "");
-        } else if line.starts_with("redis-cli ") {
-            let output = Command::new("sh").args(["-c", line]).output().unwrap();
-            let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-            assert!(output.status.success() && !said.contains("ERR"), "{line}: {said}");
-        }
+    let section = rest.lines().take_while(|line| !line.starts_with("## "));
+    for words in section.filter_map(|line| line.strip_prefix("weir ")) {
+        let words: Vec<&str> = words.split(' ').map(|word| word.trim_matches('\'')).collect();
+        shell::printed(cluster, &words, "");
     }
 }
 
-/// Follows the page up to its last step, and returns the worker.
-fn fail_and_redrive(printed: &Printed, cluster: &Cluster) -> Program {
-    run_section(printed, cluster, "Append");
-    run_section(printed, cluster, "Work");
-    let worker = printed.python("worker.py", printed.blocks("python")[0]);
+/// Follows the tutorial up to its last step, and returns the worker.
+fn fail_and_redrive(printed: &Printed, cluster: &Cluster, leader: usize) -> Program {
+    let programs = printed.blocks("python");
+    let mut shop = printed.with_library(cluster, leader, "shop.py", programs[0]);
+    assert_success(&mut shop);
+    assert!(shop.output().ends_with(" {'order': '1000', 'item': 'mug'}\n"), "{}", shop.output());
+
+    let worker = printed.with_library(cluster, leader, "worker.py", programs[1]);
     let until_printed = |text: &str| {
         let has_printed = || worker.output().contains(text).then_some(()).context(worker.output());
         wait::until(text, HANG_LIMIT, has_printed).unwrap();
@@ -224,41 +252,62 @@ fn fail_and_redrive(printed: &Printed, cluster: &Cluster) -> Program {
     worker
 }
 
+/// Stops a producer once it has appended some of its orders.
+fn stop_halfway(producer: &Program) {
+    let appended = || producer.output().lines().count();
+    let has_begun = || (appended() >= BEFORE_KILL).then_some(()).context(producer.output());
+    wait::until_with_pause(Duration::from_millis(1), "the producer", HANG_LIMIT, has_begun)
+        .unwrap();
+    kill_process(Pid::from_child(&producer.child), Signal::STOP).unwrap();
+    assert!(appended() < ORDERS || !patience::is_strict(), "too fast: {}", producer.output());
+}
+
+/// How often the stream has each of the producers' orders.
+fn count_orders(client: &mut Client) -> Vec<usize> {
+    let stored = client.call(&["XRANGE", "orders", "-", "+"]).unwrap();
+    let mut counts = vec![0; ORDERS];
+    for entry in stored.as_items().unwrap() {
+        let order = value(&entry.as_items().unwrap()[1], "order").as_text().unwrap();
+        if let Some(count) = order.parse().ok().and_then(|at: usize| counts.get_mut(at)) {
+            *count += 1;
+        }
+    }
+    counts
+}
+
 #[test]
 #[ignore = "needs client libraries"]
 fn the_printed_programs_lose_and_double_nothing_though_their_leader_is_killed() {
+    if !installed::has_libraries() {
+        return;
+    }
     let mut cluster =
         Cluster::start(&Options::one_shard().with("\n[web]\nenabled = true\n")).unwrap();
     let leader = cluster.leader_of_most().unwrap();
     let mut client = cluster.nodes[(leader + 1) % 3].client().unwrap();
     let pages = ["docs/start/tutorial.md", "docs/guides/redis-workers.md"];
     let printed = Printed::new(&cluster, leader, pages);
-    let [_, producer] = printed.blocks("python")[..] else { panic!("two programs") };
-    let worker = fail_and_redrive(&printed, &cluster);
+    let [_, _, producer, redis_worker, redis_producer] = printed.blocks("python")[..] else {
+        panic!("five programs")
+    };
+    let worker = fail_and_redrive(&printed, &cluster, leader);
     let mut workers = printed.other_workers(&clients_dir());
-    workers.push(("ann", worker));
+    workers.push(("ann", printed.with_redis_py("ann.py", redis_worker)));
+    workers.push(("clerk", worker));
 
-    let mut producer = printed.python("producer.py", producer);
-    let mut length = || client.call(&["XLEN", "orders"]).ok()?.as_integer();
-    wait::until_with_pause(Duration::from_millis(1), "the producer", HANG_LIMIT, || {
-        match length() {
-            Some(length) if length >= BEFORE + BEFORE_KILL => Ok(()),
-            _ => Err(anyhow!(producer.output())),
-        }
-    })
-    .unwrap();
-    // It stands still until the leader is dead, however long the kill takes.
-    kill_process(Pid::from_child(&producer.child), Signal::STOP).unwrap();
-    let was_at_work = length() < Some(BEFORE + ITEMS);
-    assert!(was_at_work || !patience::is_strict(), "it was too fast: {}", producer.output());
+    // The producers stand still until the leader is dead, however long the kill takes.
+    let with_library = printed.with_library(&cluster, leader, "producer.py", producer);
+    stop_halfway(&with_library);
+    let with_redis_py = printed.with_redis_py("redis_producer.py", redis_producer);
+    stop_halfway(&with_redis_py);
+    let mut producers = [with_library, with_redis_py];
     cluster.nodes[leader].kill();
     let killed = wait::now();
-    kill_process(Pid::from_child(&producer.child), Signal::CONT).unwrap();
-    let ended = wait::until("the producer to end", HANG_LIMIT, || {
-        producer.child.try_wait().ok().flatten().with_context(|| producer.output())
-    });
-    assert!(ended.unwrap().success(), "{}", producer.output());
-    assert_eq!(length(), Some(BEFORE + ITEMS), "an entry was lost, or added twice");
+    for producer in &producers {
+        kill_process(Pid::from_child(&producer.child), Signal::CONT).unwrap();
+    }
+    producers.iter_mut().for_each(assert_success);
+    assert_eq!(count_orders(&mut client), [producers.len(); ORDERS], "lost, or added twice");
 
     for (consumer, program) in &workers {
         let worked = wait::until("a worker to go on", HANG_LIMIT, || {
@@ -267,13 +316,6 @@ fn the_printed_programs_lose_and_double_nothing_though_their_leader_is_killed() 
         assert!(worked.is_ok(), "{consumer}: {worked:?}\n{}", program.output());
     }
     wait::until("everything to be acknowledged", HANG_LIMIT, || is_done(&mut client)).unwrap();
-    let stored = client.call(&["XRANGE", "orders", "-", "+"]).unwrap();
-    let items =
-        stored.as_items().unwrap().iter().map(|entry| {
-            value(&entry.as_items().unwrap()[1], "order").as_text().unwrap().to_owned()
-        });
-    let items: BTreeSet<String> = items.collect();
-    assert!((0..ITEMS).all(|item| items.contains(&item.to_string())), "{items:?}");
 }
 
 /// The commands of `weir` in a document: its lines and pieces of code that begin with the program's name.
@@ -289,9 +331,9 @@ fn commands_in(text: &str) -> Vec<Vec<&str>> {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn every_weir_command_in_the_documents_exists() {
-    let docs = std::fs::read_dir(top().join("docs")).unwrap().map(|entry| entry.unwrap().path());
-    for path in docs.chain([top().join("README.md")]).filter(|path| path.is_file()) {
-        let text = std::fs::read_to_string(&path).unwrap();
+    let folders = ["docs/start", "docs/guides", "docs/operations", "docs/reference"];
+    for path in folders.into_iter().flat_map(pages_in).chain(["README.md".to_owned()]) {
+        let text = std::fs::read_to_string(top().join(&path)).unwrap();
         for words in commands_in(&text) {
             let is_name = |word: &&&str| word.chars().all(|char| char.is_ascii_lowercase());
             let mut asked: Vec<&str> = words.iter().take_while(is_name).take(3).copied().collect();
@@ -300,7 +342,7 @@ fn every_weir_command_in_the_documents_exists() {
             let help = String::from_utf8_lossy(&output.stdout);
             let known = |word: &&str| !word.starts_with("--") || help.contains(*word);
             let is_there = output.status.success() && words.iter().all(known);
-            assert!(is_there, "{}: weir {}: {help}", path.display(), words.join(" "));
+            assert!(is_there, "{path}: weir {}: {help}", words.join(" "));
         }
     }
 }

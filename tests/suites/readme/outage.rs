@@ -1,4 +1,4 @@
-//! The programs of docs/reference/grpc.md as they are printed, while the node that they use is frozen or cut off from the others.
+//! The programs of docs/guides/workers.md as they are printed, while the node that they use is frozen or cut off from the others.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -57,7 +57,7 @@ impl Shop {
 fn survive(nodes: &[Node], login: Login, variables: &[(&str, String)], fault: impl FnOnce()) {
     let addresses: Vec<_> = nodes.iter().map(Node::grpc).collect();
     let by_name = ("WEIR_NODE", addresses.join(",").replace("127.0.0.1", "localhost"));
-    let printed = Printed::unchanged("docs/reference/grpc.md");
+    let printed = Printed::unchanged("docs/guides/workers.md");
     let workers = start_grpc_workers(&printed, &[variables, &[by_name]].concat());
     let mut shop = Shop { login, nodes: addresses[1..].to_vec(), item: 10 };
     shop.feed(&workers, HANG_LIMIT);
@@ -88,7 +88,7 @@ fn the_grpc_programs_go_on_while_their_node_is_cut_off_from_the_others() {
     let options = Options::one_shard().with_configured_elections();
     let (mut cluster, proxies) = Cluster::prepare_proxied(&options).unwrap();
     cluster.start_all().unwrap();
-    // As after Getting started, the group has another policy than the programs state.
+    // As after the tutorial, the group has another policy than the programs state.
     cluster.client(1).ask("XGROUP CREATE orders billing 0 MKSTREAM");
     cluster.client(1).ask("XGROUP SETPOLICY orders billing ACKWAIT 4000");
     // Both other nodes dial the first one, so its proxy carries all of its links.

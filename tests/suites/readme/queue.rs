@@ -1,4 +1,5 @@
-//! The workers of docs/reference/groups.md and docs/reference/grpc.md as they are printed, in one group, while the leader and two of them are killed.
+//! The workers of docs/guides/coming-from-redis.md and docs/guides/workers.md as they are printed, in one group,
+//! while the leader and two of them are killed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
@@ -12,7 +13,7 @@ use tests::wait;
 use crate::installed::{self, has_libraries};
 use crate::{Printed, Program, is_done, value};
 
-/// Starts the programs of docs/reference/grpc.md, which is the last page of `printed`.
+/// Starts the programs of docs/guides/workers.md, which is the last page of `printed`.
 pub(crate) fn start_grpc_workers(
     printed: &Printed,
     variables: &[(&str, String)],
@@ -45,7 +46,7 @@ fn start_workers(
     let nodes = [0, 1, 2].map(|at| cluster.nodes[(leader + at) % 3].grpc()).join(",");
     let mut workers = start_grpc_workers(printed, &[("WEIR_NODE", nodes)]);
     let [redis_py, _] = printed.blocks("python")[..] else { panic!("two programs") };
-    workers.insert("ann", printed.python("ann.py", redis_py));
+    workers.insert("ann", printed.with_redis_py("ann.py", redis_py));
     workers
 }
 
@@ -109,8 +110,11 @@ fn workers_of_both_protocols_handle_every_entry_though_the_leader_and_two_of_the
     }
     let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
     let leader = cluster.leader_of_most().unwrap();
-    let printed =
-        Printed::new(&cluster, leader + 1, ["docs/reference/groups.md", "docs/reference/grpc.md"]);
+    let printed = Printed::new(
+        &cluster,
+        leader + 1,
+        ["docs/guides/coming-from-redis.md", "docs/guides/workers.md"],
+    );
     let items = [7, 10].into();
     let poison = ["poison".to_owned()].into();
     let mut shop = Shop { client: cluster.client((leader + 2) % 3), items, poison };

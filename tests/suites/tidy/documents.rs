@@ -100,6 +100,26 @@ pub(crate) fn broken_links(document: &Document, root: &Path) -> Vec<String> {
     broken
 }
 
+/// The pages of the manual that its index doesn't list. The site would lack them.
+pub(crate) fn missing_from_index(documents: &[Document]) -> Vec<String> {
+    let index = documents.iter().find(|it| it.path == "docs/README.md").expect("there is an index");
+    let listed = index.links();
+    let pages = documents.iter().filter_map(|it| it.path.strip_prefix("docs/"));
+    let missing = pages.filter(|page| *page != "README.md" && !listed.contains(page));
+    missing.map(|page| format!("docs/README.md doesn't list {page}")).collect()
+}
+
+/// Pages and headings of the manual that don't exist, although a message, an alert or a comment in `text` names them.
+pub(crate) fn broken_mentions(path: &str, text: &str, root: &Path) -> Vec<String> {
+    let is_in_link = |char: char| char.is_ascii_alphanumeric() || "/-.#".contains(char);
+    let words = text.split(|char| !is_in_link(char));
+    let mentions = words.filter_map(|word| Some(word[word.find("docs/")?..].trim_end_matches('.')));
+    let is_page = |mention: &&str| mention.ends_with(".md") || mention.contains(".md#");
+    let links: String = mentions.filter(is_page).map(|it| format!("[]({it})\n")).collect();
+    let broken = broken_links(&Document::new("README.md", &links), root);
+    broken.into_iter().map(|line| line.replacen("README.md", path, 1)).collect()
+}
+
 /// Functions that are named after a link to the Rust file that no longer has them.
 pub(crate) fn broken_functions(document: &Document, root: &Path) -> Vec<String> {
     let prose: String = document

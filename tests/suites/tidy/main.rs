@@ -239,6 +239,33 @@ fn links_and_commands_in_documents_exist() {
 }
 
 #[test]
+fn the_index_lists_every_page_of_the_manual() {
+    assert_none(documents::missing_from_index(&documents::all(&source::root())));
+    let index = documents::Document::new("docs/README.md", "[a](a.md)");
+    let pages = ["docs/a.md", "docs/b.md"].map(|path| documents::Document::new(path, ""));
+    let documents = Vec::from_iter(pages.into_iter().chain([index]));
+    assert_eq!(documents::missing_from_index(&documents), ["docs/README.md doesn't list b.md"]);
+}
+
+#[test]
+fn the_pages_that_messages_alerts_and_comments_name_exist() {
+    // These files have made-up paths.
+    const EXEMPT: [&str; 2] = ["crates/weir/src/demo/generated.rs", "tests/suites/tidy/main.rs"];
+    let root = source::root();
+    let mut broken = Vec::new();
+    for file in source::files(&root, "") {
+        let path = source::relative(&file, &root);
+        if !path.ends_with(".md") && !EXEMPT.contains(&path.as_str()) {
+            let text = std::fs::read_to_string(&file).unwrap_or_default();
+            broken.extend(documents::broken_mentions(&path, &text, &root));
+        }
+    }
+    assert_none(broken);
+    let text = "see docs/README.md, docs/gone.md and docs/README.md#gone.";
+    assert_eq!(documents::broken_mentions("a.rs", text, &root).len(), 2);
+}
+
+#[test]
 fn a_broken_link_or_command_is_found() {
     let root = source::root();
     let check = |text: &str| {

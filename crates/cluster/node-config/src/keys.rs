@@ -129,9 +129,8 @@ pub(super) static CLUSTER: SectionSpec = SectionSpec {
             "shards",
             Number(1, FORMING_SHARDS_MAX),
             DefaultNumber(SHARDS_DEFAULT),
-            "Raft groups that share the keys. To use all cores and nodes, take `node.threads` times \
-             the number of nodes, divided by `replicas`. MULTI, RENAME and COPY need their keys in \
-             one shard. Read when the cluster forms; `weir shards split` adds more.",
+            "Raft groups that share the keys: see [how many to choose](../operations/scaling.md#how-many-shards). \
+             Read when the cluster forms. `weir shards split` adds more, and shards are never merged.",
         ),
         key(
             "replicas",
@@ -414,7 +413,7 @@ pub(super) static WEB: SectionSpec = SectionSpec {
             Names,
             Computed("none"),
             "More host names under which browsers reach this node, such as that of a proxy. Needed \
-             for [users without a password](../operations/security.md#browsers).",
+             for [users without a password](security.md#browsers).",
         ),
         key(
             "origins",

@@ -1,4 +1,4 @@
-//! The programs of docs/guides/log.md and docs/guides/browsers.md, through killed workers and a killed leader.
+//! The programs of `examples/log`, through killed workers and a killed leader.
 
 use std::collections::BTreeSet;
 use std::process::Command;

@@ -7,7 +7,7 @@ use super::{SectionSpec, key};
 pub(crate) static ENROLMENT: SectionSpec = SectionSpec {
     name: "enrolment",
     is_list: false,
-    doc: "Takes the place of `[[node]]` and `node.id`, for [nodes by name](../operations/scaling.md#nodes-by-name). \
+    doc: "Takes the place of `[[node]]` and `node.id`, for [nodes by name](../operations/nodes-by-name.md). \
           It needs `peers`, and one of the two `record_` keys.",
     keys: &[
         key(
@@ -28,7 +28,7 @@ pub(crate) static ENROLMENT: SectionSpec = SectionSpec {
             "former_domain",
             Text,
             Computed("none"),
-            "Set it to the earlier `domain` when all nodes [have moved](../operations/scaling.md#nodes-by-name) to a \
+            "Set it to the earlier `domain` when all nodes [have moved](../operations/nodes-by-name.md) to a \
              new one, or to `.` if they had none. Otherwise a node refuses data from another domain, \
              which may be a copy.",
         ),

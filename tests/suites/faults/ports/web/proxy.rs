@@ -1,4 +1,4 @@
-//! The lines for nginx in `docs/operations/console.md`, in a real nginx.
+//! The lines for nginx in `docs/operations/proxies.md`, in a real nginx.
 
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
@@ -19,7 +19,7 @@ const AROUND: &str = "daemon off; master_process off; pid nginx.pid; error_log s
 
 /// Starts nginx in front of a cluster. Returns it, and the URL of its location.
 fn start_nginx(cluster: &Cluster) -> (Program, String) {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/console.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/proxies.md");
     let page = fs::read_to_string(page).unwrap();
     let (_, rest) = page.split_once("```nginx\n").unwrap();
     let mut lines = rest.split_once("```").unwrap().0.to_owned();
