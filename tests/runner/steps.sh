@@ -113,5 +113,6 @@ interfaces() {
         --config 'profile.dev.package."*".opt-level=0' --config profile.dev.debug=false
     "$tools/bin/cargo-semver-checks" semver-checks -p weir-client --default-features --release-type minor --baseline-rev "$release"
 }
+site() { scripts/site; }
 suites() { WEIR_TRIALS=$built/trials WEIR_TEST_BINARY=$built/weir scripts/conformance; }
 containers() { tests/runner/containers.sh; }
