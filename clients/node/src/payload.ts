@@ -1,4 +1,4 @@
-// Typed payloads, to and from the fields of an entry. `docs/guides/payloads.md` has the mapping, which all libraries share.
+// Typed payloads, to and from the fields of an entry. `docs/reference/payloads.md` has the mapping, which all libraries share.
 //
 // A field doesn't say whether `7` is a text or a number, and a schema shows only what it refuses. So each value has a few
 // readings, and a value that the schema refuses gets its next one.

@@ -1,4 +1,4 @@
-//! Streams whose entries have a type. `docs/guides/payloads.md` has the mapping, which all libraries share.
+//! Streams whose entries have a type. `docs/reference/payloads.md` has the mapping, which all libraries share.
 
 mod decode;
 mod encode;

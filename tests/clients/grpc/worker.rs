@@ -22,6 +22,9 @@ async fn bill(order: Entry, deliveries: u64) -> Verdict {
 async fn main() -> Result<(), Error> {
     let nodes = std::env::var("WEIR_NODE").expect("WEIR_NODE names the nodes");
     let mut builder = Client::builder(nodes.split(','));
+    if let Ok(user) = std::env::var("WEIR_USER") {
+        builder = builder.user(user);
+    }
     if let Ok(password) = std::env::var("WEIR_PASSWORD") {
         builder = builder.password(password);
     }

@@ -1,4 +1,4 @@
-"""Typed payloads, to and from the fields of an entry. `docs/guides/payloads.md` has the mapping, which all libraries share."""
+"""Typed payloads, to and from the fields of an entry. `docs/reference/payloads.md` has the mapping, which all libraries share."""
 
 import dataclasses
 import functools

@@ -122,7 +122,7 @@ pub(super) static CLUSTER: SectionSpec = SectionSpec {
             "sentinel_names",
             Names,
             Computed("none"),
-            "More names by which [Sentinel's clients](../guides/coming-from-redis.md#sentinel) find the \
+            "More names by which [Sentinel's clients](redis.md#sentinel) find the \
              cluster. `name` and `mymaster` always work. Each node reads them when it starts.",
         ),
         key(

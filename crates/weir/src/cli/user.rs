@@ -29,7 +29,8 @@ pub(crate) struct Add {
     /// Allow it to read these keys, also as a consumer of a group. May be repeated.
     #[arg(long, value_name = "PATTERN", group = "rights", value_parser = pattern)]
     pub(crate) read: Vec<String>,
-    /// Allow it to append to these keys, and to change and delete them. May be repeated.
+    /// Allow it to append to these keys, and to change and delete them. A worker that declares its group
+    /// needs this for its stream and for `{STREAM}:dead`. May be repeated.
     #[arg(long, value_name = "PATTERN", group = "rights", value_parser = pattern)]
     pub(crate) write: Vec<String>,
     /// Allow it to publish and subscribe on these channels. May be repeated.
