@@ -2,7 +2,6 @@
 #![expect(clippy::unwrap_used, reason = "a test ends at what it did not expect")]
 
 use std::io::{BufRead, BufReader};
-use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 
 use tests::client::http_get;
@@ -72,8 +71,7 @@ fn every_example_does_what_it_says() {
 }
 
 fn assert_live_page_shows_a_line(cluster: &Cluster) {
-    // Each node has ten ports, and leaves the last ones unused.
-    let port = cluster.nodes[0].resp().parse::<SocketAddr>().unwrap().port() + 9;
+    let port = cluster.nodes[0].spare_port();
     let address = format!("127.0.0.1:{port}");
     let mut node = command(cluster, "node");
     node.arg("live_page.cjs").env("PORT", port.to_string());

@@ -145,6 +145,11 @@ impl Node {
         self.environment.peer_address.clone().unwrap_or_else(|| self.address(PEER))
     }
 
+    /// A port for a server of the test's own. Each node has ten ports, and leaves the last one unused.
+    pub fn spare_port(&self) -> u16 {
+        self.port + 9
+    }
+
     /// Connects to its RESP port.
     ///
     /// # Errors

@@ -1,7 +1,6 @@
 //! Runs the programs and commands of the guides as they are printed, and compares their output with the printed one.
 //! All pages share one node, as they do for a reader who tries one after the other.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
@@ -161,8 +160,7 @@ fn the_page_of_the_guide_to_browsers_shows_an_entry_that_is_appended_while_it_is
     }
     let options = Options::one_node().with("\n[web]\nenabled = true\n");
     let mut cluster = Cluster::prepare(&options).unwrap();
-    // Each node has ten ports, and leaves the last ones unused.
-    let port = cluster.nodes[0].resp().parse::<SocketAddr>().unwrap().port() + 9;
+    let port = cluster.nodes[0].spare_port();
     let address = format!("127.0.0.1:{port}");
     let origins = format!("[web]\norigins = [\"http://{address}\"]\n");
     edit(&cluster.nodes[0].file, |text| text.replace("[web]\n", &origins)).unwrap();

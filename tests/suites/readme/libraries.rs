@@ -18,7 +18,7 @@ use tests::program::Program;
 use tests::wait;
 
 use crate::installed::{self, has_libraries};
-use crate::{Printed, assert_success, top, value};
+use crate::{Printed, assert_success, nodes_from, top, value};
 
 /// That of each worker.
 const CONCURRENCY: usize = 3;
@@ -93,10 +93,8 @@ impl Scene {
             "node" => (installed::node(), Some("worker.cjs")),
             _ => (installed::python(), Some("worker.py")),
         };
-        let mut nodes = Vec::from_iter(self.cluster.nodes.iter().map(|node| node.grpc()));
-        nodes.rotate_left(self.leader);
         command.args(file.map(source)).args([group, "gate"]);
-        command.current_dir(&self.dir).env("WEIR_NODE", nodes.join(","));
+        command.current_dir(&self.dir).env("WEIR_NODE", nodes_from(&self.cluster, self.leader));
         command.envs(variables.iter().copied());
         self.workers.push((group, Program::start(command, self.dir.path().join(group))));
     }
@@ -309,6 +307,6 @@ fn the_first_program_of_the_readme_runs_twice_as_it_is_printed() {
         .unwrap();
         kill_process(Pid::from_child(&program.child), Signal::INT).unwrap();
         assert_success(&mut program);
-        assert_eq!(program.output(), "tea\n".repeat(run) + "sending to ada\n");
+        assert_eq!(program.output(), "tea\n".repeat(run - 1) + printed.blocks("text")[0]);
     }
 }

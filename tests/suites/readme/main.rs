@@ -20,7 +20,7 @@ use anyhow::{Context, anyhow};
 use resp::Value;
 use rustix::process::{Pid, Signal, kill_process};
 use tests::client::Client;
-use tests::cluster::{Cluster, Options, run};
+use tests::cluster::{Cluster, Node, Options, run};
 use tests::patience::HANG_LIMIT;
 use tests::program::Program;
 use tests::shell::clients_dir;
@@ -88,9 +88,8 @@ impl Printed {
 
     /// Starts a program that uses Weir's library for Python. It connects to node `first` before the others.
     fn with_library(&self, cluster: &Cluster, first: usize, name: &str, block: &str) -> Program {
-        let nodes = [0, 1, 2].map(|at| cluster.nodes[(first + at) % 3].grpc());
         let mut python = installed::python();
-        python.env("WEIR_NODE", nodes.join(","));
+        python.env("WEIR_NODE", nodes_from(cluster, first));
         self.start(python, name, block)
     }
 
@@ -168,6 +167,13 @@ impl Printed {
 /// The top of the project.
 fn top() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// The value of `WEIR_NODE` with which a program connects to node `first` before the others.
+fn nodes_from(cluster: &Cluster, first: usize) -> String {
+    let mut nodes = Vec::from_iter(cluster.nodes.iter().map(Node::grpc));
+    nodes.rotate_left(first);
+    nodes.join(",")
 }
 
 /// Waits for the end of a program.
@@ -296,10 +302,10 @@ fn the_printed_programs_lose_and_double_nothing_though_their_leader_is_killed() 
     workers.push(("clerk", worker));
 
     // The producers stand still until the leader is dead, however long the kill takes.
-    let with_library = printed.with_library(&cluster, leader, "producer.py", producer);
-    stop_halfway(&with_library);
     let with_redis_py = printed.with_redis_py("redis_producer.py", redis_producer);
     stop_halfway(&with_redis_py);
+    let with_library = printed.with_library(&cluster, leader, "producer.py", producer);
+    stop_halfway(&with_library);
     let mut producers = [with_library, with_redis_py];
     cluster.nodes[leader].kill();
     let killed = wait::now();

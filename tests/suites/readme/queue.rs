@@ -11,7 +11,7 @@ use tests::patience::HANG_LIMIT;
 use tests::wait;
 
 use crate::installed::{self, has_libraries};
-use crate::{Printed, Program, is_done, value};
+use crate::{Printed, Program, is_done, nodes_from, value};
 
 /// Starts the programs of docs/guides/workers.md, which is the last page of `printed`.
 pub(crate) fn start_grpc_workers(
@@ -43,7 +43,7 @@ fn start_workers(
     leader: usize,
     printed: &Printed,
 ) -> BTreeMap<&'static str, Program> {
-    let nodes = [0, 1, 2].map(|at| cluster.nodes[(leader + at) % 3].grpc()).join(",");
+    let nodes = nodes_from(cluster, leader);
     let mut workers = start_grpc_workers(printed, &[("WEIR_NODE", nodes)]);
     let [redis_py, _] = printed.blocks("python")[..] else { panic!("two programs") };
     workers.insert("ann", printed.with_redis_py("ann.py", redis_py));

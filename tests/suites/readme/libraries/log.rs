@@ -12,7 +12,7 @@ use tests::shell::{clients_dir, printed};
 use tests::wait;
 
 use super::{Scene, assert_success, said};
-use crate::{installed, top, value};
+use crate::{installed, nodes_from, top, value};
 
 /// The first deposit, which two writers try to withdraw in steps of one.
 const DEPOSIT: usize = 60;
@@ -20,11 +20,9 @@ const USERS: usize = 40;
 
 impl Scene {
     fn start_example(&self, name: &str, arguments: &[&str], copy: usize) -> Program {
-        let mut nodes = Vec::from_iter(self.cluster.nodes.iter().map(|node| node.grpc()));
-        nodes.rotate_left(self.leader);
         let mut python = installed::python();
         python.arg(top().join(format!("examples/log/{name}.py"))).args(arguments);
-        python.current_dir(&self.dir).env("WEIR_NODE", nodes.join(","));
+        python.current_dir(&self.dir).env("WEIR_NODE", nodes_from(&self.cluster, self.leader));
         Program::start(python, self.dir.path().join(format!("{name}-{copy}.out")))
     }
 
@@ -168,8 +166,7 @@ fn a_browser_shows_each_word_of_its_own_answer_once_through_a_reload_and_a_kille
         return;
     }
     let mut deployment = Deployment::start(3, "--tls --shards 1").unwrap();
-    // Each node has ten ports, and leaves the last ones unused.
-    let port = deployment.nodes[0].resp().parse::<std::net::SocketAddr>().unwrap().port() + 9;
+    let port = deployment.nodes[0].spare_port();
     let origin = format!("http://127.0.0.1:{port}");
     for index in 0..3 {
         let with_origin =

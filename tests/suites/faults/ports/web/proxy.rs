@@ -26,9 +26,7 @@ fn start_nginx(cluster: &Cluster) -> (Program, String) {
     for (number, node) in (1..).zip(&cluster.nodes) {
         lines = lines.replace(&format!("node-{number}:6383"), &node.http());
     }
-    // Each node has ten ports, and leaves the last ones unused.
-    let first: SocketAddr = cluster.nodes[0].resp().parse().unwrap();
-    let address = SocketAddr::new(first.ip(), first.port() + 9);
+    let address = SocketAddr::from(([127, 0, 0, 1], cluster.nodes[0].spare_port()));
     assert!(lines.contains("listen 80;"));
     let lines = lines.replace("listen 80;", &format!("listen {address};"));
     fs::write(cluster.dir().join("nginx.conf"), AROUND.replace("MANUAL", &lines)).unwrap();
