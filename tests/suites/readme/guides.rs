@@ -6,9 +6,10 @@ use std::process::Command;
 
 use anyhow::Context;
 use rustix::process::{Pid, Signal, kill_process};
-use tests::client::http_get;
+use tests::client::{Client, http_get};
 use tests::cluster::{Cluster, Options, edit, weir};
-use tests::patience::HANG_LIMIT;
+use tests::conformance::{Kind, Server};
+use tests::patience::{self, Elections, HANG_LIMIT};
 use tests::program::Program;
 use tests::shell::clients_dir;
 use tests::wait;
@@ -16,16 +17,16 @@ use tests::wait;
 use crate::installed::{self, has_libraries};
 use crate::{Printed, assert_success, pages_in, top};
 
-/// The guides whose programs need more than one node with default settings, or a test runner. Other tests run them.
+/// The guides whose programs need more than one node with default settings, a Redis, or a test runner. Other tests run them.
 const WITH_OWN_TESTS: [&str; 6] =
     ["browsers", "coming-from-redis", "import", "redis-workers", "testing", "workers"];
 
-/// The pages outside of the guides whose commands show their replies.
-const OTHER_PAGES: [&str; 4] = [
-    "docs/reference/appends.md",
-    "docs/reference/groups.md",
-    "docs/reference/retention.md",
-    "docs/reference/schedules.md",
+/// The pages of the reference whose commands show their replies, each with the number of those replies.
+const REFERENCE_PAGES: [(&str, usize); 4] = [
+    ("docs/reference/appends.md", 4),
+    ("docs/reference/groups.md", 3),
+    ("docs/reference/retention.md", 3),
+    ("docs/reference/schedules.md", 8),
 ];
 
 /// Begins the comment that has the words of a reply.
@@ -42,7 +43,7 @@ fn is_as_printed(output: &str, printed: &str) -> bool {
 }
 
 /// Runs a line for redis-cli or `weir` in a shell.
-fn run_command(line: &str, cluster: &Cluster) {
+pub(crate) fn run_command(line: &str, cluster: &Cluster) {
     let address = cluster.nodes[0].resp();
     let (_, port) = address.rsplit_once(':').unwrap();
     let functions =
@@ -50,9 +51,8 @@ fn run_command(line: &str, cluster: &Cluster) {
     let mut shell = Command::new("bash");
     shell.args(["-c", &format!("{functions}; {line}")]);
     shell.env("PORT", port).env("WEIR_NODE", cluster.nodes[0].grpc());
-    shell
-        .env("WEIR_PROGRAM", weir().unwrap())
-        .env("WEIR_TIMEOUT", HANG_LIMIT.as_secs().to_string());
+    shell.env("WEIR_PROGRAM", weir().unwrap());
+    shell.envs(patience::variables(Elections::of_this_run()));
     let output = shell.output().unwrap();
     assert!(output.status.success(), "{line}: {output:?}");
 
@@ -105,7 +105,7 @@ fn is_from_example(block: &str) -> bool {
 }
 
 /// Runs the blocks of a page in their order. The output of a program is the next block of text.
-fn follow(page: &Printed, cluster: &Cluster) {
+fn run_page(page: &Printed, cluster: &Cluster) {
     installed::link_modules(page.dir.path());
     let blocks = page.all_blocks();
     for (at, (language, block)) in blocks.iter().copied().enumerate() {
@@ -136,7 +136,7 @@ fn the_programs_and_commands_of_the_guides_print_what_their_pages_say() {
     assert!(!pages.is_empty());
     pages.extend(["clients/python/README.md", "clients/node/README.md"].map(String::from));
     for page in pages {
-        follow(&Printed::unchanged(&page), &cluster);
+        run_page(&Printed::unchanged(&page), &cluster);
     }
 }
 
@@ -144,12 +144,26 @@ fn the_programs_and_commands_of_the_guides_print_what_their_pages_say() {
 #[ignore = "needs redis-cli"]
 fn the_commands_of_the_reference_reply_what_their_pages_say() {
     let cluster = Cluster::start(&Options::one_node()).unwrap();
-    for page in OTHER_PAGES.map(Printed::unchanged) {
+    for (path, replies) in REFERENCE_PAGES {
+        let page = Printed::unchanged(path);
         let mut examples = page.blocks("sh");
         examples.retain(|block| block.contains(REPLY_MARK));
-        assert!(!examples.is_empty());
+        assert_eq!(examples.concat().matches(REPLY_MARK).count(), replies, "{path}");
         examples.into_iter().flat_map(str::lines).for_each(|line| run_command(line, &cluster));
     }
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn the_command_of_the_guide_to_importing_copies_a_stream() {
+    let redis = Server::start(Kind::Redis).unwrap();
+    Client::open(&redis.address()).unwrap().text("XADD orders 1-1 item mug");
+    let cluster = Cluster::start(&Options::one_node()).unwrap();
+
+    let page = Printed::unchanged("docs/guides/import.md");
+    let line = page.blocks("sh")[0].replace("redis.example:6379", &redis.address());
+    run_command(&line.replace("weir-1.example:6379", &cluster.nodes[0].resp()), &cluster);
+    assert_eq!(cluster.client(0).text("XLEN orders"), ":1");
 }
 
 #[test]
@@ -169,9 +183,7 @@ fn the_page_of_the_guide_to_browsers_shows_an_entry_that_is_appended_while_it_is
     let page = Printed::unchanged("docs/guides/browsers.md");
     let program = page.blocks("python")[0].replace("8080", &port.to_string());
     let program = program.replace("127.0.0.1:6383", &cluster.nodes[0].http());
-    let mut python = installed::python();
-    python.env("WEIR_NODE", cluster.nodes[0].grpc());
-    let server = page.start(python, "news.py", &program);
+    let server = page.with_library(&cluster, 0, "news.py", &program);
     wait::until("the page", HANG_LIMIT, || http_get(&address, "/").context(server.output()))
         .unwrap();
 

@@ -24,8 +24,10 @@ use tests::cluster::{Cluster, Node, Options, run};
 use tests::patience::HANG_LIMIT;
 use tests::program::Program;
 use tests::shell::clients_dir;
-use tests::{patience, shell, skips, wait};
+use tests::{patience, skips, wait};
 
+/// The orders that the tutorial appends before the producers begin: a mug and a lamp.
+const TUTORIAL_ORDERS: usize = 2;
 /// The orders that each producer appends.
 const ORDERS: usize = 200;
 /// The orders of each producer that are stored when the leader is killed.
@@ -229,9 +231,8 @@ fn has_worked(client: &mut Client, consumer: &str, ago: Duration) -> anyhow::Res
 fn run_section(printed: &Printed, cluster: &Cluster, heading: &str) {
     let (_, rest) = printed.text.split_once(&format!("\n## {heading}\n")).expect(heading);
     let section = rest.lines().take_while(|line| !line.starts_with("## "));
-    for words in section.filter_map(|line| line.strip_prefix("weir ")) {
-        let words: Vec<&str> = words.split(' ').map(|word| word.trim_matches('\'')).collect();
-        shell::printed(cluster, &words, "");
+    for line in section.filter(|line| line.starts_with("weir ")) {
+        guides::run_command(line, cluster);
     }
 }
 
@@ -258,8 +259,8 @@ fn fail_and_redrive(printed: &Printed, cluster: &Cluster, leader: usize) -> Prog
     worker
 }
 
-/// Stops a producer once it has appended some of its orders.
-fn stop_halfway(producer: &Program) {
+/// Pauses a producer once it has appended some of its orders.
+fn pause_at_work(producer: &Program) {
     let appended = || producer.output().lines().count();
     let has_begun = || (appended() >= BEFORE_KILL).then_some(()).context(producer.output());
     wait::until_with_pause(Duration::from_millis(1), "the producer", HANG_LIMIT, has_begun)
@@ -303,9 +304,9 @@ fn the_printed_programs_lose_and_double_nothing_though_their_leader_is_killed() 
 
     // The producers stand still until the leader is dead, however long the kill takes.
     let with_redis_py = printed.with_redis_py("redis_producer.py", redis_producer);
-    stop_halfway(&with_redis_py);
+    pause_at_work(&with_redis_py);
     let with_library = printed.with_library(&cluster, leader, "producer.py", producer);
-    stop_halfway(&with_library);
+    pause_at_work(&with_library);
     let mut producers = [with_library, with_redis_py];
     cluster.nodes[leader].kill();
     let killed = wait::now();
@@ -314,6 +315,8 @@ fn the_printed_programs_lose_and_double_nothing_though_their_leader_is_killed() 
     }
     producers.iter_mut().for_each(assert_success);
     assert_eq!(count_orders(&mut client), [producers.len(); ORDERS], "lost, or added twice");
+    let length = TUTORIAL_ORDERS + producers.len() * ORDERS;
+    assert_eq!(client.text("XLEN orders"), format!(":{length}"));
 
     for (consumer, program) in &workers {
         let worked = wait::until("a worker to go on", HANG_LIMIT, || {
