@@ -50,6 +50,7 @@ released_commits=(0deac5c f68b2b6 6af96ef 0277910 89930e3 3a98da2 e4b3211)
 build_releases() {
     export WEIR_TEST_RELEASED=$cache/released
     for commit in "${released_commits[@]}"; do tests/data/released/build "$WEIR_TEST_RELEASED" $commit || return; done
+    rm -rf "$WEIR_TEST_RELEASED/target"
 }
 # Only the mixed clusters of the long form.
 releases() { build_releases && run_tests --ignored upgrade::long::; }
