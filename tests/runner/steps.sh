@@ -58,9 +58,12 @@ releases() { build_releases && run_tests --ignored upgrade::long::; }
 full_memory() { run_tests --ignored memory::long::; }
 # The other forms run the same tests, but only this one shows that they pass without optimisation.
 short() { env -u WEIR_TEST_LONG scripts/test; }
-timed() {
-    WEIR_TEST_BINARY=$built/weir "${lint[@]}" cargo test "${selection[@]}" --profile $profile --test timed -- --test-threads 1
-}
+# The bounds are promised for the program that users run, so the nodes are of a release build.
+timed() (
+    unset WEIR_TRIALS WEIR_TEST_BINARY
+    source tests/runner/trials.sh
+    "${lint[@]}" cargo test "${selection[@]}" --profile $profile --test timed -- --test-threads 1
+)
 documentation() {
     "${lint[@]}" cargo test "${selection[@]}" --profile $profile --doc -q || return
     [ $form != long ] || RUSTDOCFLAGS=-Dwarnings cargo doc --locked -q --workspace --no-deps --document-private-items

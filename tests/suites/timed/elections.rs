@@ -107,7 +107,6 @@ fn a_node_behind_a_proxy_that_is_down_is_not_taken_for_gone() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "the budget of a script is sized for a release build")]
 fn a_script_that_uses_its_whole_budget_and_is_undone_causes_no_election() {
     let cluster = Cluster::start(&Options::one_shard().with_configured_elections()).unwrap();
     let mut client = cluster.client(0);

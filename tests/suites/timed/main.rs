@@ -1,5 +1,5 @@
 //! Bounds on real time, and the benchmarks in their shortest form. They need a quiet machine, so only
-//! `scripts/test --all` runs them, one at a time.
+//! `scripts/test --all` runs them, one at a time. The bounds are those of a release build of `weir`.
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 
 mod bench;
