@@ -1,5 +1,7 @@
 //! Reads the parts of a checkpoint from the store, page by page.
 
+use std::thread::Scope;
+
 use base::ShardId;
 use bytes::Bytes;
 use store::{Error, PartsPage, Store, Unwanted};
@@ -28,31 +30,32 @@ pub(crate) fn stored_parts<'a>(
     parts_of(pages(store, shard, prefix, unwanted))
 }
 
-/// Calls `load` with all wanted parts of a shard's checkpoint. Those of a large checkpoint are read
-/// on another thread while `load` runs.
+/// Calls `load` with all wanted parts of a shard's checkpoint. Nothing is read until `load` asks for a
+/// part: the new shard of a split asks for none, and its clients are waiting.
 pub fn with_all_parts<T>(
     store: &dyn Store,
     shard: ShardId,
     unwanted: Unwanted<'_>,
     load: impl FnOnce(&mut Parts<'_>) -> T,
 ) -> T {
-    let mut pages = pages(store, shard, b"", unwanted);
-    let first: Vec<_> = pages.by_ref().take(PAGES_WITHOUT_THREAD).collect();
-    if first.len() < PAGES_WITHOUT_THREAD {
-        return load(&mut parts_of(first.into_iter()));
-    }
     std::thread::scope(|scope| {
-        let (sender, later) = std::sync::mpsc::sync_channel(PAGES_AHEAD);
-        // Ends early if the loader gives up.
-        scope.spawn(move || {
-            for page in pages {
-                if sender.send(page).is_err() {
-                    break;
-                }
-            }
-        });
-        load(&mut parts_of(first.into_iter().chain(later)))
+        let begin = || read_ahead(scope, pages(store, shard, b"", unwanted));
+        load(&mut parts_of(std::iter::once_with(begin).flatten()))
     })
+}
+
+/// Yields `pages`. Those of a large checkpoint are read on another thread while the caller works.
+fn read_ahead<'scope, Page: Send + 'scope>(
+    scope: &'scope Scope<'scope, '_>,
+    mut pages: impl Iterator<Item = Page> + Send + 'scope,
+) -> impl Iterator<Item = Page> {
+    let first: Vec<_> = pages.by_ref().take(PAGES_WITHOUT_THREAD).collect();
+    let (sender, later) = std::sync::mpsc::sync_channel(PAGES_AHEAD);
+    if first.len() == PAGES_WITHOUT_THREAD {
+        // Ends early if the caller gives up.
+        scope.spawn(move || pages.try_for_each(|page| sender.send(page)).is_ok());
+    }
+    first.into_iter().chain(later)
 }
 
 /// Reads a shard's checkpoint parts with `prefix` from the store, page by page. The iterator ends after the
@@ -113,6 +116,11 @@ mod tests {
             });
             assert!(is_all, "{count} parts");
         }
+    }
+
+    #[test]
+    fn a_loader_that_asks_for_no_part_causes_no_read() {
+        with_all_parts(&store_of(5), SHARD, &|key| panic!("{key:?} is read"), |_| ());
     }
 
     #[test]
