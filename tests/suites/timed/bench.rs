@@ -109,7 +109,8 @@ fn every_system_takes_part_in_the_comparison() {
         sides: &sides,
         rounds: 1,
         turns: 10,
-        limit: LIMIT,
+        // Redis may take a second for each of the three `WAITAOF` of a cycle.
+        limit: LIMIT + Duration::from_secs(3),
         connections: 2,
         groups: 0,
         streams: 2,
