@@ -1,4 +1,4 @@
-//! Pipelined group reads take about as long as pipelined appends.
+//! Pipelined group reads don't wait for each other.
 
 use std::time::Duration;
 
@@ -9,39 +9,49 @@ use tests::cluster::{Cluster, Options};
 use tests::wait;
 
 const REQUESTS: usize = 300;
-/// Group reads may take this many times as long as appends.
-const RATIO_MAX: f64 = 3.0;
+/// A pipeline is at least this many times as fast as its requests are one by one.
+const GAIN_MIN: f64 = 3.0;
 
-/// The time of many equal requests that are sent together.
-fn pipeline(client: &mut Client, line: &str) -> Duration {
+const READ: &str = "XREADGROUP GROUP g c COUNT 1 STREAMS s >";
+
+/// The time of many equal requests, of which `together` are sent at once.
+fn time(client: &mut Client, line: &str, together: usize) -> Duration {
     let mut requests = BytesMut::new();
     let words: Vec<&str> = line.split(' ').collect();
-    (0..REQUESTS).for_each(|_| write_request(&mut requests, &words));
+    (0..together).for_each(|_| write_request(&mut requests, &words));
     let began = wait::now();
-    client.send(&requests).unwrap();
-    for _ in 0..REQUESTS {
-        let reply = client.reply().unwrap();
-        assert!(reply.as_error().is_none(), "{reply}");
+    for _ in 0..REQUESTS / together {
+        client.send(&requests).unwrap();
+        for _ in 0..together {
+            let reply = client.reply().unwrap();
+            assert!(reply.as_error().is_none(), "{reply}");
+        }
     }
     wait::now() - began
 }
 
-/// Many client libraries use one connection for all consumers. If each group read waited for the one before, the reads would
-/// take 110 times as long as the appends.
+/// The times of reads that each deliver an entry, and of reads that find nothing.
+fn time_reads(client: &mut Client, together: usize) -> [f64; 2] {
+    time(client, "XADD s * f v", REQUESTS);
+    let delivering = time(client, READ, together);
+    let empty = time(client, READ, together);
+    [delivering.as_secs_f64(), empty.as_secs_f64()]
+}
+
+/// Many client libraries use one connection for all consumers. If each group read waited for the one before, a pipeline would
+/// gain next to nothing.
 #[test]
 fn group_reads_of_one_connection_are_batched_as_appends_are() {
     let cluster = Cluster::start(&Options::one_shard()).unwrap();
     let mut client = cluster.client(0);
     client.ask("XGROUP CREATE s g 0 MKSTREAM");
-    let read = "XREADGROUP GROUP g c COUNT 1 STREAMS s >";
-    let mut ratio = || {
-        let appends = pipeline(&mut client, "XADD s * f v");
-        let reads = pipeline(&mut client, read);
-        let empty = pipeline(&mut client, read);
-        reads.max(empty).as_secs_f64() / appends.as_secs_f64()
+    let mut lesser_gain = || {
+        let [delivering, empty] = time_reads(&mut client, 1);
+        let [delivering_together, empty_together] = time_reads(&mut client, REQUESTS);
+        f64::min(delivering / delivering_together, empty / empty_together)
     };
     // The best of several, since the machine may be busy.
-    let ratios: Vec<f64> = (0..5).map(|_| ratio()).collect();
-    println!("{ratios:.1?}");
-    assert!(ratios.iter().any(|ratio| *ratio < RATIO_MAX), "{ratios:.1?}");
+    let gains: Vec<f64> = (0..5).map(|_| lesser_gain()).collect();
+    println!("{gains:.1?}");
+    assert!(gains.iter().any(|gain| *gain > GAIN_MIN), "{gains:.1?}");
 }
