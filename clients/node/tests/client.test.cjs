@@ -396,7 +396,14 @@ test("thousands of followers starve no other call", async (t) => {
 });
 
 test("all calls end if a node never answers", async (t) => {
-  const silent = createServer((socket) => t.after(() => socket.destroy())).listen(0, "127.0.0.1").unref();
+  /** @type {import("node:net").Socket[]} */
+  const sockets = [];
+  const silent = createServer((socket) => sockets.push(socket)).listen(0, "127.0.0.1");
+  t.after(() => {
+    // A connection that was accepted after the test would stay open, and keep the process running.
+    silent.close();
+    for (const socket of sockets) socket.destroy();
+  });
   await once(silent, "listening");
   const client = new Client({ nodes: `127.0.0.1:${silent.address().port}`, timeoutMs: 300 });
   const calls = Array.from({ length: 300 }, () => [client.last("s"), client.follow("s").next(), client.unschedule("s", "n")]);
