@@ -6,6 +6,7 @@ import { type ChannelOptions, credentials } from "@grpc/grpc-js";
 import type { ClusterClient } from "./generated/weir/v1/Cluster";
 import type { GroupsClient } from "./generated/weir/v1/Groups";
 import type { StreamsClient } from "./generated/weir/v1/Streams";
+import { closeUnansweredHandshakes } from "./handshake";
 import { v1 } from "./protos";
 
 /** Above the largest entry that a node can be configured for. */
@@ -59,6 +60,7 @@ export function connect(address: string, tls: Tls | undefined, proxy: boolean): 
       checkServerIdentity: (name, certificate) => checkServerIdentity(isIP(host) ? host : name, certificate),
     });
   }
+  closeUnansweredHandshakes(security);
   const streams = new v1.Streams(address, security, options);
   const shared = { channelOverride: streams.getChannel() };
   return { address, streams, groups: new v1.Groups(address, security, shared), cluster: new v1.Cluster(address, security, shared) };

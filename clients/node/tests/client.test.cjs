@@ -395,20 +395,18 @@ test("thousands of followers starve no other call", async (t) => {
   await client.close();
 });
 
-test("all calls end if a node never answers", async (t) => {
-  /** @type {import("node:net").Socket[]} */
-  const sockets = [];
-  const silent = createServer((socket) => sockets.push(socket)).listen(0, "127.0.0.1");
-  t.after(() => {
-    // A connection that was accepted after the test would stay open, and keep the process running.
-    silent.close();
-    for (const socket of sockets) socket.destroy();
-  });
-  await once(silent, "listening");
-  const client = new Client({ nodes: `127.0.0.1:${silent.address().port}`, timeoutMs: 300 });
-  const calls = Array.from({ length: 300 }, () => [client.last("s"), client.follow("s").next(), client.unschedule("s", "n")]);
-  assert.deepEqual(new Set((await Promise.allSettled(calls.flat())).map((it) => it.reason.name)), new Set(["Unavailable"]));
-  await client.close();
+test("all calls end, and all connections are closed, if a node never answers", async () => {
+  for (const tls of [undefined, {}]) {
+    const silent = createServer((socket) => socket.on("error", () => {}).resume()).listen(0, "127.0.0.1").unref();
+    await once(silent, "listening");
+    const client = new Client({ nodes: `127.0.0.1:${silent.address().port}`, timeoutMs: 300, tls });
+    const calls = Array.from({ length: 300 }, () => [client.last("s"), client.follow("s").next(), client.unschedule("s", "n")]);
+    const outcomes = await Promise.allSettled(calls.flat());
+    await client.close();
+    assert.deepEqual(new Set(outcomes.map((it) => it.reason.name)), new Set(["Unavailable"]));
+    // A server emits this when the last of its connections is closed.
+    await once(silent.close(), "close");
+  }
 });
 
 test("an outage is probed with single new jobs, and then batches are large again", async (t) => {
