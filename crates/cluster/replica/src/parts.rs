@@ -45,15 +45,21 @@ pub fn with_all_parts<T>(
 }
 
 /// Yields `pages`. Those of a large checkpoint are read on another thread while the caller works.
-fn read_ahead<'scope, Page: Send + 'scope>(
+fn read_ahead<'scope>(
     scope: &'scope Scope<'scope, '_>,
-    mut pages: impl Iterator<Item = Page> + Send + 'scope,
-) -> impl Iterator<Item = Page> {
+    mut pages: impl Iterator<Item = Result<PartsPage, Error>> + Send + 'scope,
+) -> impl Iterator<Item = Result<PartsPage, Error>> {
     let first: Vec<_> = pages.by_ref().take(PAGES_WITHOUT_THREAD).collect();
     let (sender, later) = std::sync::mpsc::sync_channel(PAGES_AHEAD);
     if first.len() == PAGES_WITHOUT_THREAD {
-        // Ends early if the caller gives up.
-        scope.spawn(move || pages.try_for_each(|page| sender.send(page)).is_ok());
+        scope.spawn(move || {
+            for page in pages {
+                if sender.send(page).is_err() {
+                    // The caller wants no more pages.
+                    break;
+                }
+            }
+        });
     }
     first.into_iter().chain(later)
 }
