@@ -7,13 +7,14 @@ use std::process::Command;
 use anyhow::Context;
 use rustix::process::{Pid, Signal, kill_process};
 use tests::client::{Client, http_get};
-use tests::cluster::{Cluster, Options, edit, weir};
+use tests::cluster::{Cluster, Options, edit};
 use tests::conformance::{Kind, Server};
-use tests::patience::{self, Elections, HANG_LIMIT};
+use tests::patience::HANG_LIMIT;
 use tests::program::Program;
 use tests::shell::clients_dir;
 use tests::wait;
 
+use crate::commands::{REPLY_MARK, is_as_printed, run_command};
 use crate::installed::{self, has_libraries};
 use crate::{Printed, assert_success, pages_in, top};
 
@@ -29,47 +30,8 @@ const REFERENCE_PAGES: [(&str, usize); 4] = [
     ("docs/reference/schedules.md", 8),
 ];
 
-/// Begins the comment that has the words of a reply.
-const REPLY_MARK: &str = "# → ";
-
 /// The comment in a program that doesn't end by itself.
 const ENDLESS_MARK: &str = "until Ctrl-C";
-
-/// Whether an output is the printed one, in which `…` stands for any text.
-fn is_as_printed(output: &str, printed: &str) -> bool {
-    let Some((before, after)) = printed.split_once('…') else { return output == printed };
-    let Some(rest) = output.strip_prefix(before) else { return false };
-    (0..=rest.len()).filter_map(|skipped| rest.get(skipped..)).any(|it| is_as_printed(it, after))
-}
-
-/// Runs a line for redis-cli or `weir` in a shell.
-pub(crate) fn run_command(line: &str, cluster: &Cluster) {
-    let address = cluster.nodes[0].resp();
-    let (_, port) = address.rsplit_once(':').unwrap();
-    let functions =
-        r#"weir() { "$WEIR_PROGRAM" "$@"; }; redis-cli() { command redis-cli -p "$PORT" "$@"; }"#;
-    let mut shell = Command::new("bash");
-    shell.args(["-c", &format!("{functions}; {line}")]);
-    shell.env("PORT", port).env("WEIR_NODE", cluster.nodes[0].grpc());
-    shell.env("WEIR_PROGRAM", weir().unwrap());
-    shell.envs(patience::variables(Elections::of_this_run()));
-    let output = shell.output().unwrap();
-    assert!(output.status.success(), "{line}: {output:?}");
-
-    let text = String::from_utf8(output.stdout).unwrap();
-    let words: Vec<&str> = text.split_whitespace().collect();
-    let reply = if words.is_empty() { "nothing".to_owned() } else { words.join(" ") };
-    match line.split_once(REPLY_MARK) {
-        Some((_, printed)) => assert!(is_as_printed(&reply, printed), "{line}: {reply}"),
-        // redis-cli exits with 0 after an error, which begins with its code in capitals.
-        None if line.starts_with("redis-cli") => {
-            let code = reply.split(' ').next().unwrap();
-            let is_error = code != "OK" && code.bytes().all(|it| it.is_ascii_uppercase());
-            assert!(!is_error, "{line}: {reply}");
-        }
-        None => {}
-    }
-}
 
 /// Runs a program until it has ended, or has printed all that it should.
 fn run_program(page: &Printed, language: &str, program: &str, printed: &str, cluster: &Cluster) {

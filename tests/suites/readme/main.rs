@@ -4,6 +4,7 @@
 //! its commands in documents.
 #![expect(clippy::unwrap_used, reason = "a test ends at what it did not expect")]
 
+mod commands;
 mod dependents;
 mod guides;
 mod installed;
@@ -232,7 +233,7 @@ fn run_section(printed: &Printed, cluster: &Cluster, heading: &str) {
     let (_, rest) = printed.text.split_once(&format!("\n## {heading}\n")).expect(heading);
     let section = rest.lines().take_while(|line| !line.starts_with("## "));
     for line in section.filter(|line| line.starts_with("weir ")) {
-        guides::run_command(line, cluster);
+        commands::run_command(line, cluster);
     }
 }
 

@@ -10,7 +10,7 @@ use tests::wait;
 
 const REQUESTS: usize = 300;
 /// A pipeline is at least this many times as fast as its requests are one by one.
-const GAIN_MIN: f64 = 3.0;
+const SPEEDUP_MIN: f64 = 3.0;
 
 const READ: &str = "XREADGROUP GROUP g c COUNT 1 STREAMS s >";
 
@@ -41,17 +41,17 @@ fn time_reads(client: &mut Client, together: usize) -> [f64; 2] {
 /// Many client libraries use one connection for all consumers. If each group read waited for the one before, a pipeline would
 /// gain next to nothing.
 #[test]
-fn group_reads_of_one_connection_are_batched_as_appends_are() {
+fn pipelined_group_reads_are_faster_than_the_same_reads_one_by_one() {
     let cluster = Cluster::start(&Options::one_shard()).unwrap();
     let mut client = cluster.client(0);
     client.ask("XGROUP CREATE s g 0 MKSTREAM");
-    let mut lesser_gain = || {
+    let mut smaller_speedup = || {
         let [delivering, empty] = time_reads(&mut client, 1);
         let [delivering_together, empty_together] = time_reads(&mut client, REQUESTS);
         f64::min(delivering / delivering_together, empty / empty_together)
     };
     // The best of several, since the machine may be busy.
-    let gains: Vec<f64> = (0..5).map(|_| lesser_gain()).collect();
-    println!("{gains:.1?}");
-    assert!(gains.iter().any(|gain| *gain > GAIN_MIN), "{gains:.1?}");
+    let speedups: Vec<f64> = (0..5).map(|_| smaller_speedup()).collect();
+    println!("{speedups:.1?}");
+    assert!(speedups.iter().any(|speedup| *speedup > SPEEDUP_MIN), "{speedups:.1?}");
 }
