@@ -95,7 +95,8 @@ impl Monitor {
         let checkpoints = status.shards.iter().map(|it| it.checkpoint_index);
         let of_shard = |ShardPlacement { shard, .. }| ShardSample {
             shard,
-            leader: shards.leader(shard),
+            // A replica that has no link to the new leader goes on naming the former one.
+            leader: shards.leader(shard).filter(|it| !router.denies_leading(*it, shard)),
             voters: shards.voters(shard),
         };
         Sample {

@@ -3,7 +3,7 @@
 //! slow instead, which must change nothing, and some give one node a fault that is too mild to count as sickness.
 
 mod clients;
-mod faults;
+pub(crate) mod faults;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,6 +21,9 @@ use clients::{Clients, OUTAGE_MAX};
 
 /// The most changes of one shard's leader: past each of two sick nodes, to a healthy one, and for balance.
 const CHANGES_MAX: usize = 4;
+
+/// Longer than a node rests after it has given up leaderships for the second time.
+const RESTED_AFTER: Duration = Duration::from_secs(300);
 
 /// By then, a new cluster has balanced its leaders.
 const BALANCED_AFTER: Duration = Duration::from_secs(25);
@@ -80,7 +83,14 @@ async fn break_minority(cluster: &mut Cluster, is_busy: bool) -> u64 {
     sleep(cluster.below(15_000)).await;
     let clients = Clients::start(cluster, &healthy, is_busy).await;
     let expected = faults::inject(cluster, &healthy);
-    let leaders = watch_leaders(cluster, healthy[0], CHANGES_MAX).await;
+    // A node may learn only by leading that its link loses large packets. The leadership then goes there and back.
+    let changes_max = CHANGES_MAX + 2 * expected.with_narrow_link.len();
+    let mut leaders = watch_leaders(cluster, healthy[0], changes_max).await;
+    // A slow leader hands nothing to a node that rests, so it is judged when one has rested.
+    if are_all_resting(cluster, &healthy) {
+        cluster.until("rested", RESTED_AFTER, |it| !are_all_resting(it, &healthy)).await;
+        leaders = watch_leaders(cluster, healthy[0], changes_max).await;
+    }
     for node in &healthy {
         assert!(
             cluster.node(*node).outline().is_in_service,
@@ -97,6 +107,10 @@ async fn break_minority(cluster: &mut Cluster, is_busy: bool) -> u64 {
         "a sick node leads: {leaders:?}"
     );
     clients.finish().await
+}
+
+fn are_all_resting(cluster: &Cluster, nodes: &[NodeId]) -> bool {
+    nodes.iter().all(|node| cluster.node(*node).outline().health.is_resting(*node))
 }
 
 /// The node leads nothing when it is back, so balancing gives it leaderships that it may be unable to keep.

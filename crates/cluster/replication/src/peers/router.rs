@@ -293,6 +293,12 @@ impl Router {
         leaders.filter(|(_, peer)| self.is_connected(*peer)).max()
     }
 
+    /// Whether a peer's last report says that it doesn't lead a shard.
+    pub fn denies_leading(&self, peer: NodeId, shard: ShardId) -> bool {
+        let reports = self.reports.borrow();
+        reports.get(&peer).is_some_and(|it| it.replicas.get(&shard).is_none_or(Option::is_none))
+    }
+
     /// Opens a session for append requests. Returns its number and the receiver of its replies.
     pub(crate) fn open_session(
         &self,

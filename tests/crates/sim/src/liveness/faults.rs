@@ -1,5 +1,6 @@
 //! The faults that never end.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use base::{Entropy, NodeId};
@@ -24,6 +25,17 @@ pub(super) struct Expected {
     pub(super) problems: Vec<(NodeId, ProblemKind, NodeId)>,
     /// The nodes that must lead nothing.
     pub(super) unfit: Vec<NodeId>,
+    /// The healthy nodes with a link that loses large packets.
+    pub(super) with_narrow_link: BTreeSet<NodeId>,
+}
+
+/// What has become of a link.
+enum Link {
+    Whole,
+    /// It loses large packets.
+    Narrow,
+    /// Its connections will close for good.
+    Cut,
 }
 
 /// Breaks some of the nodes that are not `healthy`, and some of their links.
@@ -37,8 +49,14 @@ pub(super) fn inject(cluster: &mut Cluster, healthy: &[NodeId]) -> Expected {
             continue;
         }
         for peer in cluster.all().into_iter().filter(|it| *it != node) {
-            if break_link(cluster, node, peer) && healthy.contains(&peer) {
-                expected.problems.push((peer, ProblemKind::Unreachable, node));
+            match break_link(cluster, node, peer) {
+                Link::Cut if healthy.contains(&peer) => {
+                    expected.problems.push((peer, ProblemKind::Unreachable, node));
+                }
+                Link::Narrow if healthy.contains(&peer) => {
+                    expected.with_narrow_link.insert(peer);
+                }
+                Link::Cut | Link::Narrow | Link::Whole => {}
             }
         }
     }
@@ -57,7 +75,7 @@ fn break_node(cluster: &mut Cluster, node: NodeId) -> Option<ProblemKind> {
             ProblemKind::DiskHung
         }
         2 => {
-            throttle(cluster, node, THROTTLED);
+            slow_down(cluster, node);
             ProblemKind::NodeSlow
         }
         _ => return None,
@@ -66,8 +84,7 @@ fn break_node(cluster: &mut Cluster, node: NodeId) -> Option<ProblemKind> {
     Some(kind)
 }
 
-/// Returns whether the link's connections will close for good.
-fn break_link(cluster: &Cluster, one: NodeId, other: NodeId) -> bool {
+fn break_link(cluster: &Cluster, one: NodeId, other: NodeId) -> Link {
     let ways = [(one, other), (other, one)];
     let chosen = cluster.one_of(&[&ways[..], &ways[..1], &ways[1..], &[], &[]]).unwrap_or_default();
     let is_cut = cluster.entropy.below(2) == 0;
@@ -80,7 +97,15 @@ fn break_link(cluster: &Cluster, one: NodeId, other: NodeId) -> bool {
             cluster.net.narrow(from, to);
         }
     }
-    is_cut && !chosen.is_empty()
+    match chosen {
+        [] => Link::Whole,
+        _ if is_cut => Link::Cut,
+        _ => Link::Narrow,
+    }
+}
+
+pub(crate) fn slow_down(cluster: &Cluster, node: NodeId) {
+    throttle(cluster, node, THROTTLED);
 }
 
 pub(super) fn slow_down_all(cluster: &Cluster) {
@@ -89,7 +114,7 @@ pub(super) fn slow_down_all(cluster: &Cluster) {
         cluster.all().into_iter().for_each(|node| cluster.set_pace(node, SLOW_SYNC));
     } else {
         cluster.trace.fault("all nodes are throttled");
-        cluster.all().into_iter().for_each(|node| throttle(cluster, node, THROTTLED));
+        cluster.all().into_iter().for_each(|node| slow_down(cluster, node));
     }
 }
 

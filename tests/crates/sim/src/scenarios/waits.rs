@@ -10,8 +10,10 @@ use streams::query::{After, Query};
 use tokio::time::{sleep, timeout};
 
 use super::load::key;
-use super::{append, scenario};
+use super::{append, scenario, scenario_with};
 use crate::cluster::Cluster;
+use crate::liveness::faults::slow_down;
+use crate::options::Options;
 
 /// Longest time from the reply to an append until the last reader is woken, even if a leader is
 /// lost.
@@ -118,5 +120,30 @@ fn readers_at_an_isolated_leader_are_woken_by_the_next_leader() {
             cluster.net.heal();
         };
         woken_after(cluster, &on, isolate).await;
+    });
+}
+
+/// The node hears nothing of the new leader, and doesn't campaign, so its replica goes on naming the former one.
+#[test]
+fn a_node_that_reaches_only_a_former_leader_ends_its_blocked_reads() {
+    let five_nodes = |options: &mut Options| {
+        options.nodes = 5;
+        options.replicas = 5;
+        options.shards = 1;
+    };
+    scenario_with(five_nodes, async |cluster| {
+        let former = first_leader(cluster);
+        let lonely = cluster.other(former);
+        let mut reader = cluster.connect(lonely).without_timeout();
+        for peer in cluster.all().into_iter().filter(|it| ![former, lonely].contains(it)) {
+            cluster.net.block(lonely, peer);
+            cluster.net.block(peer, lonely);
+        }
+        slow_down(cluster, former);
+
+        let request = [vec!["XREAD", "BLOCK", "0", "STREAMS", "s", "0"]];
+        let ended = timeout(Duration::from_secs(30), reader.send(&request)).await;
+        assert_ne!(first_leader(cluster), former);
+        assert!(ended.is_ok(), "seed {}: the reader is left waiting", cluster.seed());
     });
 }
