@@ -58,9 +58,10 @@ releases() { build_releases && run_tests --ignored upgrade::long::; }
 full_memory() { run_tests --ignored memory::long::; }
 # The other forms run the same tests, but only this one shows that they pass without optimisation.
 short() { env -u WEIR_TEST_LONG scripts/test; }
-# The bounds are promised for the program that users run, so the nodes are of a release build. It is that of the campaigns:
-# `weir` alone has other features of its dependencies, and would be compiled once more. Earlier steps have named another `weir`.
+# The bounds are promised for the program that users run, so the nodes are of a release build. The campaigns make the same
+# build. Building only `weir` would enable other features of its dependencies, and compile them once more.
 timed() (
+    # Earlier steps set these to the programs of their own build.
     unset WEIR_TRIALS WEIR_TEST_BINARY
     source tests/runner/trials.sh
     "${lint[@]}" cargo test "${selection[@]}" --profile $profile --test timed -- --test-threads 1

@@ -10,7 +10,7 @@ export function closeUnansweredHandshakes(security: ChannelCredentials): void {
   security._createSecureConnector = (...parameters) => new ClosingConnector(createConnector.apply(security, parameters));
 }
 
-/** grpc-js makes one connection at a time with a connector, and destroys the connector when it needs no more. */
+/** grpc-js makes one connection at a time with a connector, and destroys the connector when it will make no further one. */
 class ClosingConnector implements experimental.SecureConnector {
   readonly #inner: experimental.SecureConnector;
   #socket?: Socket;

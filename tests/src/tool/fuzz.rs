@@ -83,15 +83,15 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         anyhow::ensure!(targets.contains_key(name), "{name} is none of {:?}", targets.keys());
     }
     targets.retain(|name, _| arguments.targets.is_empty() || arguments.targets.contains(name));
-    // `scripts/ledger` has a row for each of these endings of a campaign's name.
-    let (ending, time_factor) = match (arguments.timed, &sanitizer) {
+    // `scripts/ledger` has a row for each of these suffixes of a campaign's name.
+    let (suffix, time_factor) = match (arguments.timed, &sanitizer) {
         (true, _) => (": 50 ms", 1),
         (false, None) => (": guided", SLOWER),
         (false, Some(_)) => ("", SLOWER),
     };
     let mut failed = Vec::new();
     for (name, mut command) in targets {
-        let campaign = format!("fuzz-{name}{ending}");
+        let campaign = format!("fuzz-{name}{suffix}");
         let first = ledger.next(&campaign)?;
         let cases = arguments.inputs;
         let corpus = std::env::current_exe()?.with_file_name("corpus").join(&name);
