@@ -286,17 +286,15 @@ impl Router {
     /// The highest term in which a connected peer says that it leads a shard, and that peer.
     pub fn reported_leader(&self, shard: ShardId) -> Option<(u64, NodeId)> {
         let reports = self.reports.borrow();
-        let leaders = reports.iter().filter_map(|(peer, report)| {
-            let term = report.replicas.get(&shard).copied().flatten()?;
-            Some((term, *peer))
-        });
+        let leaders =
+            reports.iter().filter_map(|(peer, report)| Some((report.leading_term(shard)?, *peer)));
         leaders.filter(|(_, peer)| self.is_connected(*peer)).max()
     }
 
-    /// Whether a peer's last report says that it doesn't lead a shard.
+    /// Whether a peer's last report says that it doesn't lead a shard. That also holds for a peer that has just
+    /// been elected, until its next report arrives, so no single request may fail because of it.
     pub fn denies_leading(&self, peer: NodeId, shard: ShardId) -> bool {
-        let reports = self.reports.borrow();
-        reports.get(&peer).is_some_and(|it| it.replicas.get(&shard).is_none_or(Option::is_none))
+        self.reports.borrow().get(&peer).is_some_and(|report| report.leading_term(shard).is_none())
     }
 
     /// Opens a session for append requests. Returns its number and the receiver of its replies.

@@ -102,7 +102,7 @@ impl Router {
     /// quorum. That holds for the whole term: a node that restarts never resumes a term.
     pub fn reads_by_quorum(&self, peer: NodeId, shard: ShardId, term: u64) -> bool {
         self.reports.borrow().get(&peer).is_some_and(|report| {
-            report.reads_by_quorum && report.replicas.get(&shard) == Some(&Some(term))
+            report.reads_by_quorum && report.leading_term(shard) == Some(term)
         })
     }
 

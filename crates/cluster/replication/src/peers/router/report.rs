@@ -72,6 +72,11 @@ impl MemoryReport {
 }
 
 impl Report {
+    /// The term in which the reporting node leads a shard, if it does.
+    pub(super) fn leading_term(&self, shard: ShardId) -> Option<u64> {
+        self.replicas.get(&shard).copied().flatten()
+    }
+
     pub(super) fn encode(&self) -> Bytes {
         let flag = |is_set, flag| if is_set { flag } else { 0 };
         let flags = flag(self.wants_events, WANTS_EVENTS)
