@@ -211,6 +211,24 @@ impl Cluster {
         }
     }
 
+    /// Lets a node's process stand still for most of the time, so that it counts as slow.
+    pub(crate) fn slow_down(&self, id: NodeId) {
+        self.stop_and_go(id, Duration::from_millis(200), Duration::from_millis(30));
+    }
+
+    /// Lets a node's process stand still, and run, for these times in turn until the simulation ends.
+    pub(crate) fn stop_and_go(&self, id: NodeId, stopped: Duration, running: Duration) {
+        let gate = self.process(id).gate;
+        tokio::spawn(async move {
+            loop {
+                gate.close();
+                sleep(stopped).await;
+                gate.open();
+                sleep(running).await;
+            }
+        });
+    }
+
     /// All nodes that have a machine.
     pub(crate) fn all(&self) -> Vec<NodeId> {
         self.machines.keys().copied().collect()

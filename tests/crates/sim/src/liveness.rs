@@ -3,7 +3,7 @@
 //! slow instead, which must change nothing, and some give one node a fault that is too mild to count as sickness.
 
 mod clients;
-pub(crate) mod faults;
+mod faults;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -86,8 +86,9 @@ async fn break_minority(cluster: &mut Cluster, is_busy: bool) -> u64 {
     // A node may learn only by leading that its link loses large packets. The leadership then goes there and back.
     let changes_max = CHANGES_MAX + 2 * expected.with_narrow_link.len();
     let mut leaders = watch_leaders(cluster, healthy[0], changes_max).await;
-    // A slow leader hands nothing to a node that rests, so it is judged when one has rested.
-    if are_all_resting(cluster, &healthy) {
+    // A slow leader hands nothing to a node that rests. It must give way once a healthy node has ended its rest.
+    let has_slow_leader = leaders.iter().any(|it| expected.is_slow(*it));
+    if has_slow_leader && are_all_resting(cluster, &healthy) {
         cluster.until("rested", RESTED_AFTER, |it| !are_all_resting(it, &healthy)).await;
         leaders = watch_leaders(cluster, healthy[0], changes_max).await;
     }

@@ -5,13 +5,8 @@ use std::time::Duration;
 
 use base::{Entropy, NodeId};
 use shard_api::problem::ProblemKind;
-use tokio::time::sleep;
 
 use crate::cluster::Cluster;
-
-/// A slow node stands still, and runs, for these times in turn.
-const THROTTLED: Duration = Duration::from_millis(200);
-const RUNNING: Duration = Duration::from_millis(30);
 
 const HUNG_SYNC: Duration = Duration::from_secs(1_000_000_000);
 
@@ -27,6 +22,12 @@ pub(super) struct Expected {
     pub(super) unfit: Vec<NodeId>,
     /// The healthy nodes with a link that loses large packets.
     pub(super) with_narrow_link: BTreeSet<NodeId>,
+}
+
+impl Expected {
+    pub(super) fn is_slow(&self, node: NodeId) -> bool {
+        self.problems.iter().any(|(_, kind, sick)| *kind == ProblemKind::NodeSlow && *sick == node)
+    }
 }
 
 /// What has become of a link.
@@ -49,14 +50,16 @@ pub(super) fn inject(cluster: &mut Cluster, healthy: &[NodeId]) -> Expected {
             continue;
         }
         for peer in cluster.all().into_iter().filter(|it| *it != node) {
-            match break_link(cluster, node, peer) {
-                Link::Cut if healthy.contains(&peer) => {
-                    expected.problems.push((peer, ProblemKind::Unreachable, node));
-                }
-                Link::Narrow if healthy.contains(&peer) => {
+            let link = break_link(cluster, node, peer);
+            if !healthy.contains(&peer) {
+                continue;
+            }
+            match link {
+                Link::Cut => expected.problems.push((peer, ProblemKind::Unreachable, node)),
+                Link::Narrow => {
                     expected.with_narrow_link.insert(peer);
                 }
-                Link::Cut | Link::Narrow | Link::Whole => {}
+                Link::Whole => {}
             }
         }
     }
@@ -75,7 +78,7 @@ fn break_node(cluster: &mut Cluster, node: NodeId) -> Option<ProblemKind> {
             ProblemKind::DiskHung
         }
         2 => {
-            slow_down(cluster, node);
+            cluster.slow_down(node);
             ProblemKind::NodeSlow
         }
         _ => return None,
@@ -104,17 +107,13 @@ fn break_link(cluster: &Cluster, one: NodeId, other: NodeId) -> Link {
     }
 }
 
-pub(crate) fn slow_down(cluster: &Cluster, node: NodeId) {
-    throttle(cluster, node, THROTTLED);
-}
-
 pub(super) fn slow_down_all(cluster: &Cluster) {
     if cluster.entropy.below(2) == 0 {
         cluster.trace.fault("all disks are slow");
         cluster.all().into_iter().for_each(|node| cluster.set_pace(node, SLOW_SYNC));
     } else {
         cluster.trace.fault("all nodes are throttled");
-        cluster.all().into_iter().for_each(|node| slow_down(cluster, node));
+        cluster.all().into_iter().for_each(|node| cluster.slow_down(node));
     }
 }
 
@@ -130,34 +129,14 @@ pub(super) fn inject_mild(cluster: &Cluster, node: NodeId) {
             "its syncs nearly count as hung"
         }
         2 => {
-            throttle(cluster, node, Duration::from_millis(25));
+            cluster.stop_and_go(node, Duration::from_millis(25), Duration::from_millis(30));
             "it nearly counts as slow"
         }
         _ => {
-            interrupt_links(cluster, node);
+            // To its peers, a node that stands still now and then has links that fall silent.
+            cluster.stop_and_go(node, Duration::from_millis(1900), Duration::from_secs(15));
             "its links nearly count as silent, again and again"
         }
     };
     cluster.trace.fault(format!("node {node}: {fault}"));
-}
-
-/// To its peers, a node that stands still now and then has links that fall silent.
-fn interrupt_links(cluster: &Cluster, node: NodeId) {
-    stop_and_go(cluster, node, Duration::from_millis(1900), Duration::from_secs(15));
-}
-
-fn throttle(cluster: &Cluster, node: NodeId, stopped: Duration) {
-    stop_and_go(cluster, node, stopped, RUNNING);
-}
-
-fn stop_and_go(cluster: &Cluster, node: NodeId, stopped: Duration, running: Duration) {
-    let gate = cluster.process(node).gate;
-    tokio::spawn(async move {
-        loop {
-            gate.close();
-            sleep(stopped).await;
-            gate.open();
-            sleep(running).await;
-        }
-    });
 }

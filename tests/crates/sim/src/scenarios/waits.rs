@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::time::Duration;
 
 use base::{EntryId, NodeId};
+use shard_api::problem::ProblemKind;
 use shard_api::{ClusterView, Shards, Subscription, Wait};
 use streams::command::ReadLimits;
 use streams::query::{After, Query};
@@ -12,7 +13,6 @@ use tokio::time::{sleep, timeout};
 use super::load::key;
 use super::{append, scenario, scenario_with};
 use crate::cluster::Cluster;
-use crate::liveness::faults::slow_down;
 use crate::options::Options;
 
 /// Longest time from the reply to an append until the last reader is woken, even if a leader is
@@ -139,11 +139,14 @@ fn a_node_that_reaches_only_a_former_leader_ends_its_blocked_reads() {
             cluster.net.block(lonely, peer);
             cluster.net.block(peer, lonely);
         }
-        slow_down(cluster, former);
+        cluster.slow_down(former);
 
         let request = [vec!["XREAD", "BLOCK", "0", "STREAMS", "s", "0"]];
         let ended = timeout(Duration::from_secs(30), reader.send(&request)).await;
         assert_ne!(first_leader(cluster), former);
         assert!(ended.is_ok(), "seed {}: the reader is left waiting", cluster.seed());
+        assert!(!cluster.node(lonely).outline().is_in_service);
+        let problems = cluster.node(lonely).diagnosis().problems;
+        assert!(problems.iter().any(|it| it.kind == ProblemKind::Unreachable), "{problems:?}");
     });
 }
