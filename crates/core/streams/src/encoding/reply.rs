@@ -60,6 +60,11 @@ impl Reply<Entry> {
         encode(self)
     }
 
+    /// Appends the bytes of [`Reply::encode`] to `buffer`.
+    pub fn encode_into(&self, buffer: &mut Vec<u8>) {
+        encode_into(self, buffer);
+    }
+
     /// Decodes the result of [`Reply::encode`]; any other bytes are a [`Fault`]. Byte strings are
     /// slices of the input.
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {
@@ -68,9 +73,14 @@ impl Reply<Entry> {
 }
 
 fn encode<E: Encoded>(reply: &Reply<E>) -> Bytes {
-    let mut buffer = vec![VERSION];
-    reply.put(&mut buffer);
+    let mut buffer = Vec::new();
+    encode_into(reply, &mut buffer);
     Bytes::from(buffer)
+}
+
+fn encode_into<E: Encoded>(reply: &Reply<E>, buffer: &mut Vec<u8>) {
+    buffer.push(VERSION);
+    reply.put(buffer);
 }
 
 fn decode<E: Encoded>(bytes: &Bytes) -> Result<Reply<E>, Fault> {

@@ -13,7 +13,7 @@
 //! ```
 
 use base::{Fields, NodeId};
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use shard_api::ReplyBounds;
 use streams::command::Stamp;
 use streams::query::Query;
@@ -35,11 +35,14 @@ const DELEGATED: u8 = 3;
 pub struct Malformed;
 
 pub fn encode_outcome(outcome: &RunOutcome) -> Bytes {
-    let mut out = BytesMut::new();
+    let mut out = Vec::new();
     match outcome {
         Ok(replies) => {
+            // Replies can have megabytes. A buffer that grew step by step would leave its smaller copies with the
+            // allocator, and no budget counts those.
+            out.reserve(replies.iter().map(Reply::approximate_bytes).sum());
             out.put_u8(REPLIES);
-            put_list(&mut out, replies.iter().map(Reply::<Entry>::encode));
+            put_list(&mut out, replies, Reply::encode_into);
         }
         Err(RequestError::NotLeader(None)) => out.put_slice(&[NOT_LEADER, 0]),
         Err(RequestError::NotLeader(Some(leader))) => {
@@ -48,7 +51,7 @@ pub fn encode_outcome(outcome: &RunOutcome) -> Bytes {
         }
         Err(RequestError::OutcomeUnknown) => out.put_u8(LOST),
     }
-    out.freeze()
+    out.into()
 }
 
 pub(crate) fn decode_outcome(bytes: Bytes) -> Result<RunOutcome, Malformed> {
@@ -74,13 +77,13 @@ pub(crate) fn decode_outcome(bytes: Bytes) -> Result<RunOutcome, Malformed> {
 }
 
 pub(crate) fn encode_queries(queries: &Queries) -> Bytes {
-    let mut out = BytesMut::new();
+    let mut out = Vec::new();
     put_queries(&mut out, queries);
-    out.freeze()
+    out.into()
 }
 
-fn put_queries(out: &mut BytesMut, queries: &Queries) {
-    put_list(out, queries.list.iter().map(Query::encode));
+fn put_queries(out: &mut Vec<u8>, queries: &Queries) {
+    put_list(out, &queries.list, |query, out| out.put_slice(&query.encode()));
     if queries.splits > 0 || !queries.bounds.is_empty() {
         out.put_u16_le(queries.splits);
     }
@@ -114,14 +117,14 @@ fn decode_bounds(bytes: &[u8]) -> Result<Vec<ReplyBounds>, Malformed> {
 }
 
 pub(crate) fn encode_follower_read(follower: &Follower, queries: &Queries) -> Bytes {
-    let mut out = BytesMut::new();
+    let mut out = Vec::new();
     out.put_u64_le(follower.term);
     out.put_u8(u8::from(follower.answers_up_to.is_some()));
     if let Some(index) = follower.answers_up_to {
         out.put_u64_le(index);
     }
     put_queries(&mut out, queries);
-    out.freeze()
+    out.into()
 }
 
 /// Decodes a read request from the follower `node`: the state of its replica, and the queries.
@@ -161,12 +164,17 @@ pub(crate) fn decode_read_reply(
     Ok(Ok(ReadReply::Delegated { index, stamp }))
 }
 
-fn put_list(out: &mut BytesMut, items: impl ExactSizeIterator<Item = Bytes>) {
+fn put_list<T>(out: &mut Vec<u8>, items: &[T], put: impl Fn(&T, &mut Vec<u8>)) {
     let length = |length: usize| u32::try_from(length).expect("a message is far below 4 GiB");
     out.put_u32_le(length(items.len()));
     for item in items {
-        out.put_u32_le(length(item.len()));
-        out.put_slice(&item);
+        // The length is known only once the item is written.
+        let length_at = out.len();
+        out.put_u32_le(0);
+        let item_at = out.len();
+        put(item, out);
+        let item_length = length(out.len() - item_at);
+        out[length_at..item_at].copy_from_slice(&item_length.to_le_bytes());
     }
 }
 
@@ -216,6 +224,14 @@ mod tests {
         for cut in 0..bytes.len() {
             assert_eq!(decode_queries(bytes.slice(..cut)), Err(Malformed), "cut at {cut}");
         }
+    }
+
+    #[test]
+    fn large_replies_take_about_the_memory_that_is_counted_for_them() {
+        let fields = Some(streams::Texts::of([vec![b'x'; 100_000]]));
+        let reply = Reply::Entries(vec![Entry { id: EntryId::new(7, 9), fields }; 3]);
+        let buffer = Vec::from(encode_outcome(&Ok(vec![reply; 3])));
+        assert!(buffer.capacity() < buffer.len() + 1000, "{} bytes", buffer.capacity());
     }
 
     #[test]
