@@ -1,5 +1,6 @@
 //! The program `weir`: parses the command line, runs one command and returns its exit code.
 
+mod allocator;
 mod bench;
 mod cli;
 mod command_error;
@@ -22,11 +23,6 @@ const _: () = assert!(
     !base::planted::POSSIBLE || cfg!(debug_assertions),
     "a release build has no planted defects"
 );
-
-/// After an overload, glibc's allocator requests every large buffer from the kernel and returns it
-/// at once. A node with it reached only a quarter of its throughput from before the overload.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]

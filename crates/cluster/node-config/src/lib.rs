@@ -120,6 +120,8 @@ pub struct Listen {
 /// A node's limits on memory, disk space, entry size, request time and connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
+    /// Bytes that the whole process may take: the configured limit, that of its control group, or the machine's memory.
+    pub process_memory: u64,
     /// Bytes of caches, buffers and queues together.
     pub memory: u64,
     /// Bytes for the states of the node's shards, which follow from `process_memory`.
@@ -473,17 +475,16 @@ fn listen(section: &Section<'_>) -> Result<Listen, ConfigError> {
 
 fn limits(section: &Section<'_>) -> Result<Limits, ConfigError> {
     let connections_max = section.get("connections_max")?.number()?;
-    let process_memory =
+    let process_limit =
         bytes_if_given(section, "process_memory")?.into_iter().chain(memory::limit()).min();
     let configured = bytes_if_given(section, "memory")?;
-    let memory = memory::effective_bytes(configured, process_memory);
+    let memory = memory::effective_bytes(configured, process_limit);
+    let process_memory = process_limit.unwrap_or_else(memory::machine_bytes);
     Ok(Limits {
+        process_memory,
         memory,
         memory_lowered_from: configured.filter(|bytes| *bytes > memory),
-        state_memory: memory::state_bytes(
-            process_memory.unwrap_or_else(memory::machine_bytes),
-            memory,
-        ),
+        state_memory: memory::state_bytes(process_memory, memory),
         move_bytes_per_second: section.get("move_bytes_per_second")?.bytes()?,
         entry_bytes_max: section.get("entry_bytes_max")?.bytes()?,
         disk_free_min: bytes_if_given(section, "disk_free_min")?,

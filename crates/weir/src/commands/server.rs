@@ -6,6 +6,7 @@ use std::sync::Arc;
 use node_config::Config;
 use server::node::{self, World};
 
+use crate::allocator;
 use crate::cli::Server;
 use crate::command_error::CommandError;
 use crate::runtime::end_with;
@@ -19,6 +20,8 @@ pub(crate) fn run(args: &Server) -> Result<(), CommandError> {
     // The kernel clears a huge page when it is first touched, and the node's thread waits for that
     // with every request under way. A kernel that refuses only makes the node slower.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
+    allocator::return_freed_memory_near(config.node.limits.process_memory)
+        .map_err(|error| CommandError::machine(format!("cannot start a thread: {error}")))?;
     let world = World {
         clock: Arc::new(base::SystemClock),
         entropy: Arc::new(base::OsEntropy),

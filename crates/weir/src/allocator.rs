@@ -1,0 +1,84 @@
+//! The program's allocator, and a thread that makes it return freed memory when a node comes close to its limit.
+//!
+//! mimalloc keeps freed memory for at least a second. That is fast, but a thousand clients that read megabytes make
+//! it keep about 100 MiB which no budget counts. The thread never refuses a request and never frees what is in use.
+
+#![expect(unsafe_code, reason = "the crate `mimalloc` has no wrapper for `mi_collect`")]
+
+use std::time::Duration;
+
+use port_common::metrics::resident_bytes;
+
+/// After an overload, glibc's allocator requests every large buffer from the kernel and returns it
+/// at once. A node with it reached only a quarter of its throughput from before the overload.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Freed memory is returned while less than a quarter of the limit is left, and less than this.
+const RESERVE_BYTES_MAX: u64 = 256 << 20;
+
+/// About the fastest that a node's resident memory grows.
+const GROWTH_BYTES_PER_MS: u64 = 2 << 20;
+
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+// SAFETY: this is the declaration in `mimalloc.h`, and any thread may call the function at any time.
+unsafe extern "C" {
+    /// With `force`, returns the free pages of all threads to the kernel at once.
+    safe fn mi_collect(force: bool);
+}
+
+/// Starts the thread, which runs until the process ends.
+pub(crate) fn return_freed_memory_near(limit_bytes: u64) -> std::io::Result<()> {
+    let watch = move || {
+        loop {
+            let room_bytes = threshold(limit_bytes).saturating_sub(resident_bytes());
+            if room_bytes == 0 {
+                mi_collect(true);
+            }
+            std::thread::sleep(time_to_fill(room_bytes));
+        }
+    };
+    std::thread::Builder::new().name("allocator".to_owned()).spawn(watch)?;
+    Ok(())
+}
+
+/// The resident memory from which freed memory is returned.
+fn threshold(limit_bytes: u64) -> u64 {
+    limit_bytes - (limit_bytes / 4).min(RESERVE_BYTES_MAX)
+}
+
+/// How long the thread can sleep without missing the threshold.
+fn time_to_fill(room_bytes: u64) -> Duration {
+    Duration::from_millis(room_bytes / GROWTH_BYTES_PER_MS).clamp(PAUSE_MIN, PAUSE_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn a_node_is_watched_more_closely_the_nearer_it_is_to_its_limit() {
+        assert_eq!(threshold(512 * MIB), 384 * MIB);
+        assert_eq!(threshold(8192 * MIB), 7936 * MIB);
+        assert_eq!(time_to_fill(0), PAUSE_MIN);
+        assert_eq!(time_to_fill(200 * MIB), Duration::from_millis(100));
+        assert_eq!(time_to_fill(7000 * MIB), PAUSE_MAX);
+    }
+
+    #[test]
+    fn memory_that_another_thread_has_freed_goes_back_to_the_kernel() {
+        let use_and_free = || {
+            let buffers = vec![vec![1_u8; 8 << 20]; 16];
+            let while_used = resident_bytes();
+            drop(std::hint::black_box(buffers));
+            while_used
+        };
+        let while_used = std::thread::scope(|scope| scope.spawn(use_and_free).join().unwrap());
+        mi_collect(true);
+        assert!(resident_bytes() < while_used - 64 * MIB);
+    }
+}
