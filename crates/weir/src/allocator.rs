@@ -14,10 +14,10 @@ use port_common::metrics::resident_bytes;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Freed memory is returned while less than a quarter of the limit is left, and less than this.
+/// The threshold lies below the limit by a quarter of the limit, but by this much at most.
 const RESERVE_BYTES_MAX: u64 = 256 << 20;
 
-/// About the fastest that a node's resident memory grows.
+/// The highest rate at which a node's resident memory is assumed to grow.
 const GROWTH_BYTES_PER_MS: u64 = 2 << 20;
 
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -29,7 +29,8 @@ unsafe extern "C" {
     safe fn mi_collect(force: bool);
 }
 
-/// Starts the thread, which runs until the process ends.
+/// Starts a thread that returns freed memory to the kernel whenever the resident memory is close to `limit_bytes`.
+/// The thread runs until the process ends.
 pub(crate) fn return_freed_memory_near(limit_bytes: u64) -> std::io::Result<()> {
     let watch = move || {
         loop {
@@ -44,7 +45,7 @@ pub(crate) fn return_freed_memory_near(limit_bytes: u64) -> std::io::Result<()> 
     Ok(())
 }
 
-/// The resident memory from which freed memory is returned.
+/// Once the resident memory reaches this size, freed memory is returned to the kernel.
 fn threshold(limit_bytes: u64) -> u64 {
     limit_bytes - (limit_bytes / 4).min(RESERVE_BYTES_MAX)
 }
