@@ -46,7 +46,7 @@ tests() {
     long) build_releases && run_tests --include-ignored ;;
     esac
 }
-released_commits=(0deac5c f68b2b6 6af96ef 0277910 89930e3 3a98da2 e4b3211)
+released_commits=(0deac5c f68b2b6 6af96ef 0277910 89930e3 3a98da2 e4b3211 c6baad6)
 build_releases() {
     export WEIR_TEST_RELEASED=$cache/released
     for commit in "${released_commits[@]}"; do tests/data/released/build "$WEIR_TEST_RELEASED" $commit || return; done

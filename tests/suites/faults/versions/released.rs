@@ -36,6 +36,8 @@ pub(crate) const FIFTH: Release = Release { commit: "89930e3", stored_at_seconds
 pub(crate) const SIXTH: Release = Release { commit: "3a98da2", stored_at_seconds: 1_798_792_000 };
 /// Format 15. Its time is right after the last write, since numbered request ids expire after ten minutes.
 pub(crate) const SEVENTH: Release = Release { commit: "e4b3211", stored_at_seconds: 1_798_894_300 };
+/// Format 16. Its time is right after the last write, too.
+pub(crate) const EIGHTH: Release = Release { commit: "c6baad6", stored_at_seconds: 1_799_040_725 };
 
 impl Release {
     /// The program, which `scripts/test --all` builds into the directory `WEIR_TEST_RELEASED`.

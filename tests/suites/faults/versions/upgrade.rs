@@ -14,7 +14,9 @@ use weir_client::{ConsumerOptions, Declaration, Verdict};
 use weir_proto::v1::FetchRequest;
 use weir_proto::v1::groups_client::GroupsClient;
 
-use crate::versions::released::{FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, Stored, THIRD};
+use crate::versions::released::{
+    EIGHTH, FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, Stored, THIRD,
+};
 
 #[test]
 #[ignore = "needs Python and libfaketime"]
@@ -106,6 +108,7 @@ fn a_node_of_any_release_is_promoted_whole_and_keeps_its_format() {
         (FIFTH, 13),
         (SIXTH, 14),
         (SEVENTH, 15),
+        (EIGHTH, 16),
     ] {
         let stored = Stored::unpack(release);
         let mut cluster = stored.cluster();
@@ -202,6 +205,19 @@ fn data_backup_and_repository_of_the_seventh_release_are_read_completely() {
     assert!(done, "{said}");
     let is_accepted = || client.text(computed) == ":0";
     tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
+    cluster.restart(0).unwrap();
+    stored.check(&cluster);
+    cluster.wait_equal(HANG_LIMIT).unwrap();
+}
+
+#[test]
+#[ignore = "needs Python and libfaketime"]
+fn data_backup_and_repository_of_the_eighth_release_are_read_completely() {
+    let stored = Stored::unpack(EIGHTH);
+    let mut cluster = stored.check_backups_and_start();
+    assert_eq!(cluster.status().unwrap()["format"], 16);
+    let (done, said) = finish(&cluster);
+    assert!(done, "{said}");
     cluster.restart(0).unwrap();
     stored.check(&cluster);
     cluster.wait_equal(HANG_LIMIT).unwrap();

@@ -16,13 +16,14 @@ use crate::script::{self, Request, Words};
 use crate::stored::Stored;
 
 /// The digests of the short and of the long form. They are never updated.
-const DIGESTS: [(Rules, u64, u64); 6] = [
+const DIGESTS: [(Rules, u64, u64); 7] = [
     (Rules::V1, 0xbfbf_a47c_9562_9b51, 0x9a33_935f_3d02_5e7f),
     (Rules::V11, 0x4e7f_2409_6273_d173, 0x4fec_0f58_7b1c_5471),
     (Rules::V12, 0x3382_577e_9dcc_9f90, 0x2e54_57f2_e829_2940),
     (Rules::V13, 0xd1a9_d6be_4060_1aa1, 0x252d_743c_9c2a_0618),
     (Rules::V14, 0xe973_78e3_a212_e334, 0xb3fd_af94_8e50_e55b),
     (Rules::V15, 0x0ff2_591e_f818_30e8, 0x2388_bb65_a8bf_955e),
+    (Rules::V16, 0x6ece_80b5_0607_31f8, 0xa22f_f214_aeb6_8f98),
 ];
 
 /// Requests with their weights. `G` stands for a group, `ID` and `TOKEN` for a recent delivery of it, and

@@ -15,7 +15,7 @@ use super::{
     has_strict_rules, restart_as, use_newer_requests, wait_for_strict_rules,
 };
 use crate::versions::released::{
-    FIFTH, FIRST, FOURTH, Release, SECOND, SEVENTH, SIXTH, Stored, THIRD,
+    EIGHTH, FIFTH, FIRST, FOURTH, Release, SECOND, SEVENTH, SIXTH, Stored, THIRD,
 };
 
 /// Sends random requests whose effect differs between the rules, and waits until all replicas agree.
@@ -89,7 +89,7 @@ fn switch(cluster: &mut Cluster, index: usize, program: &Path, writers: &Writers
 #[test]
 #[ignore = "only in the long form"]
 fn nodes_are_upgraded_and_downgraded_one_by_one_under_load() {
-    [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH]
+    [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH]
         .into_iter()
         .for_each(upgrade_and_downgrade);
 }
@@ -195,7 +195,7 @@ fn start_by_mistake_on_all_nodes(release: Release) {
 #[test]
 #[ignore = "only in the long form"]
 fn released_data_is_upgraded_and_downgraded_under_clients_of_every_port() {
-    [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH]
+    [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH]
         .into_iter()
         .for_each(upgrade_and_downgrade_stored);
 }

@@ -22,20 +22,11 @@ const REPLIES: &str = include_str!("../../../tests/golden/replies_named.txt");
 
 /// The newest released format, and the tags that its programs can decode. They change only when a further
 /// format is released.
-const RELEASED_FORMAT: u32 = 15;
+const RELEASED_FORMAT: u32 = 16;
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, u8, Feature); 8] = [
-    ("refusal", RefusalTag::ReplyNeedsMemory as u8, Feature::ReplyBounds),
-    ("refusal of a script", 7, Feature::SixthEdition),
-    ("refusal of a script", 8, Feature::SixthEdition),
-    ("refusal of a script", 9, Feature::SixthEdition),
-    ("refusal", RefusalTag::TooManyIds as u8, Feature::RulesV16),
-    ("refusal", RefusalTag::OutOfTurn as u8, Feature::FollowingAppends),
-    ("refusal", RefusalTag::LastIdDiffersIn as u8, Feature::MultiAppends),
-    ("refusal", RefusalTag::PartlyRepeated as u8, Feature::MultiAppends),
-];
+const NEW_IN_REPLIES: [(&str, u8, Feature); 0] = [];
 
 /// The position of the tag in a sample: behind the version.
 const TAG_AT: usize = 1;
