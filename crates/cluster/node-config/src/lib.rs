@@ -120,7 +120,8 @@ pub struct Listen {
 /// A node's limits on memory, disk space, entry size, request time and connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Bytes that the whole process may take: the configured limit, that of its control group, or the machine's memory.
+    /// Bytes that the whole process may take: the lower of the configured limit and that of its control group. Without
+    /// either, the machine's memory.
     pub process_memory: u64,
     /// Bytes of caches, buffers and queues together.
     pub memory: u64,
@@ -475,11 +476,11 @@ fn listen(section: &Section<'_>) -> Result<Listen, ConfigError> {
 
 fn limits(section: &Section<'_>) -> Result<Limits, ConfigError> {
     let connections_max = section.get("connections_max")?.number()?;
-    let process_limit =
+    let imposed_limit =
         bytes_if_given(section, "process_memory")?.into_iter().chain(memory::limit()).min();
     let configured = bytes_if_given(section, "memory")?;
-    let memory = memory::effective_bytes(configured, process_limit);
-    let process_memory = process_limit.unwrap_or_else(memory::machine_bytes);
+    let memory = memory::effective_bytes(configured, imposed_limit);
+    let process_memory = imposed_limit.unwrap_or_else(memory::machine_bytes);
     Ok(Limits {
         process_memory,
         memory,
