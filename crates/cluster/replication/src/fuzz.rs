@@ -11,7 +11,7 @@ use openraft::EntryPayload;
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use replica::root_meta::RootMeta;
 use replica::runtime::types::{
-    self, Entry, LeaderId, Proposal, SnapshotMeta, Vote, encode_vote, log_id,
+    self, Entry, LeaderId, Proposal, RunReply, SnapshotMeta, Vote, encode_vote, log_id,
 };
 use replica::snapshot::ranges::BlockRanges;
 use replica::term_history::TermHistory;
@@ -46,7 +46,7 @@ const DECODERS: [Decode; 29] = [
     |bytes| wire::decode_snapshot(bytes).is_ok(),
     |bytes| types::decode_vote(bytes).is_ok(),
     |bytes| types::FieldReader::new("membership", bytes).stored_membership().is_ok(),
-    |bytes| codec::decode_outcome(bytes.clone()).is_ok(),
+    |bytes| codec::decode_outcome::<RunReply>(bytes.clone()).is_ok(),
     |bytes| codec::decode_queries(bytes.clone()).is_ok(),
     |bytes| waits::decode_message(bytes).is_ok(),
     |bytes| waits::decode_reply(bytes).is_ok(),

@@ -15,8 +15,9 @@ use replication::peers::router::Router;
 use replication::peers::router::call::{IncomingCall, Method, Responder};
 use replication::peers::router::host::{AppendSession, Host, IncomingAppend};
 use replication::requests::gateway::codec::{
-    decode_follower_read, decode_queries, encode_outcome, encode_read_reply,
+    decode_follower_read, decode_queries, encode_error, encode_outcome, encode_read_reply,
 };
+use replication::requests::gateway::legacy;
 use replication::requests::queued::{Asker, QueuedRun, ReadRequest, RequestError};
 use replication::requests::shard::Shard;
 use replication::requests::waits::message::decode_message;
@@ -224,8 +225,9 @@ impl PeerRequests {
         let bytes = run.commands.iter().map(|command| command.approximate_bytes()).sum();
         let (answer, outcome) = oneshot::channel();
         drop(shard.proposer.send(QueuedRun { run, bytes, answer }));
-        send_reply(&shard, self.client_memory.clone(), call.responder, outcome, |outcome| {
-            encode_outcome(&outcome)
+        let format = self.router.format.get();
+        send_reply(&shard, self.client_memory.clone(), call.responder, outcome, move |outcome| {
+            encode_outcome(&outcome.map(|replies| legacy::fit_replies(replies, format)))
         });
     }
 
@@ -271,7 +273,7 @@ impl PeerRequests {
     /// known.
     fn refuse_as_follower(&self, call: IncomingCall) {
         let leader = self.groups.get(call.shard).and_then(|group| group.leader());
-        call.responder.send(encode_outcome(&Err(RequestError::NotLeader(leader))));
+        call.responder.send(encode_error(RequestError::NotLeader(leader)));
     }
 }
 
@@ -280,7 +282,7 @@ fn send_reply<T: Send + 'static>(
     memory: ClientMemory,
     responder: Responder,
     outcome: oneshot::Receiver<Result<T, RequestError>>,
-    encode: fn(Result<T, RequestError>) -> Bytes,
+    encode: impl FnOnce(Result<T, RequestError>) -> Bytes + Send + 'static,
 ) {
     shard.group.thread.spawn(async move {
         let outcome = outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown));

@@ -166,11 +166,17 @@ pub enum Feature {
     MultiAppends,
     /// The users include the key that signs access tokens.
     AccessTokens,
+    /// A run of commands states the memory that its gateway has for the replies. A leader withholds a larger reply, and
+    /// tells a gateway when a kept reply is lost.
+    WithheldReplies,
+    /// A group read can continue the reply of another shard, within what is left of MAXSIZE.
+    ContinuedReads,
 }
 
 impl Feature {
     /// The first format that has the feature. No release had a format between these numbers.
     #[deny(clippy::wildcard_enum_match_arm)]
+    #[expect(clippy::too_many_lines, reason = "a single match")]
     pub const fn since(self) -> Format {
         match self {
             Self::Streams => const { Format::supported(1) },
@@ -241,6 +247,7 @@ impl Feature {
             | Self::AccessTokens
             | Self::FollowingAppends
             | Self::TypedFigures => const { Format::supported(16) },
+            Self::WithheldReplies | Self::ContinuedReads => const { Format::supported(17) },
         }
     }
 }
@@ -250,7 +257,7 @@ impl Format {
     pub const FIRST: Self = Self(1);
 
     /// The newest format that this program supports.
-    pub const NEWEST: Self = Self(16);
+    pub const NEWEST: Self = Self(17);
 
     /// A format up to [`Format::NEWEST`]. In a `const` block, a higher number fails the build: no
     /// cluster would ever reach its features.

@@ -82,6 +82,8 @@ bugs! {
     ReaderStranded "reader-stranded" "a blocked reader stays at a node that cannot serve it"
     WriteOvertakesRead "write-overtakes-read" "a write starts while an earlier read of its connection is pending"
     MessageOvertakesWrite "message-overtakes-write" "a message is published while an earlier write of its connection is pending"
+    RepeatReadsPresent "repeat-reads-present" "a repeated reply has its entries as they are now, not as they were"
+    AppendOvertakesWrite "append-overtakes-write" "an append starts while an earlier write of its connection to another shard is pending"
 }
 
 #[cfg(feature = "planted")]

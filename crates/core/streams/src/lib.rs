@@ -65,6 +65,7 @@ pub use machine::blocked_reads::{Deliverable, Undelivered};
 pub use machine::command_reads::{CommandOutlook, Unapplied};
 pub use machine::defaults::DefaultsDue;
 pub use machine::fetch_forecast::{FetchForecast, Need, Stretch};
+pub use machine::places::{BlockOfReply, Places};
 pub use machine::promotion::{PromotedSlots, Standing};
 pub use machine::read_size::ReadSize;
 pub use machine::upkeep::{PartlySearched, UpkeepPosition};

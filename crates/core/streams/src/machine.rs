@@ -16,6 +16,7 @@ mod growth;
 mod long_commands;
 mod obstacles;
 mod outage;
+pub(crate) mod places;
 pub(crate) mod promotion;
 pub(crate) mod read_size;
 mod reply_bytes;

@@ -107,7 +107,7 @@ impl SplittingShard {
             self.replica.apply(Entry { log_id: log_id(1, index), payload }, true).unwrap()
         };
         let applied: Vec<_> = (1..).zip(&self.log).skip(from).map(apply).collect();
-        Some(applied.last()?.0.runs[0][0].clone())
+        applied.last()?.0.runs[0][0].clone().given()
     }
 
     /// Applies a command to the old shard and, unless that refuses it, to the whole one.

@@ -12,14 +12,12 @@ use bytes::Bytes;
 use shard_api::{Bus, Publication};
 use store::{Store, Unwanted};
 use streams::command::{Command, ReadGroup, ShardCommand, Stamp, StreamCommand};
-use streams::error::Refusal;
 use streams::event::Event;
-use streams::limits::RUN_REPLY_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::{
-    Admit, Applied, Batch, CommandRun, DefaultsDue, Dialect, Loader, NotAdmitted, Origin,
-    PageCheck, PromotedSlots, Rules, State, UpkeepPosition, last_fetched_key,
+    Batch, DefaultsDue, Dialect, Loader, Origin, PageCheck, PromotedSlots, Rules, State,
+    UpkeepPosition, last_fetched_key,
 };
 use tokio::sync::{Notify, mpsc};
 
@@ -32,7 +30,10 @@ mod fetching;
 mod held;
 mod lost;
 mod memory;
+mod originals;
 mod reader;
+mod repeats;
+mod runs;
 mod source;
 
 use budget::LogEntryBudget;
@@ -41,8 +42,9 @@ use cursors::Cursors;
 pub(crate) use fetching::{FORECAST_BYTES, Missing};
 pub(crate) use held::Held;
 pub use lost::Proposing;
-use memory::MachineMemory;
 pub use memory::StateMemory;
+use memory::{MachineMemory, OriginalsMemory};
+use originals::Originals;
 use reader::BlockReader;
 pub use source::{BlockCache, Source};
 
@@ -51,6 +53,7 @@ pub struct Data {
     state: State,
     blocks: BlockReader,
     cursors: Cursors,
+    originals: Originals,
     /// The limit of the query that is being answered: see [`Data::reading_at_most`].
     read_bytes_max: Option<u64>,
     memory: MachineMemory,
@@ -103,6 +106,7 @@ impl Data {
             state: State::new(),
             blocks,
             cursors: Cursors::default(),
+            originals: Originals::new(OriginalsMemory::new(memory.clone())),
             read_bytes_max: None,
             memory: MachineMemory::new(memory),
             event_senders: Vec::new(),
@@ -164,6 +168,7 @@ impl Data {
     /// old state.
     pub(crate) fn replace_state(&mut self, state: State) -> State {
         self.blocks.forget();
+        self.originals.forget_all();
         let old = std::mem::replace(&mut self.state, state);
         self.memory.set_held(self.state.held_bytes());
         self.cursors.loaded(&self.state, &self.blocks);
@@ -315,90 +320,6 @@ impl Data {
         self.state.last_applied(origin)
     }
 
-    /// Applies the commands of a run in order. Stops early when their replies reach
-    /// [`RUN_REPLY_BYTES_MAX`], or once the log entry has used up its
-    /// budget. `events` is `None` if nobody wants them.
-    fn apply_run(
-        &mut self,
-        run: &CommandRun,
-        stamp: Stamp,
-        events: &mut Option<Vec<Event>>,
-        budget: &mut LogEntryBudget,
-        answer: bool,
-    ) -> Result<Vec<Reply<Entry>>, Broken> {
-        let mut replies = Vec::with_capacity(if answer { run.commands.len() } else { 0 });
-        let mut cost_bytes = 0;
-        if run.skips {
-            self.state.skip(&run.origin, run.first, run.lowest_unanswered);
-        }
-        for (sequence, command) in (run.first..).zip(&run.commands) {
-            let must_wait = budget.defers(self.state.rules(), &run.origin, command);
-            if must_wait || cost_bytes >= RUN_REPLY_BYTES_MAX {
-                break;
-            }
-            let reply = match self.state.admit(&run.origin, sequence, run.lowest_unanswered) {
-                Admit::Apply => {
-                    let applied = self.apply_new(run, sequence, stamp, command)?;
-                    cost_bytes += applied.cost_bytes;
-                    budget.charge(&run.origin, applied.cost_bytes + applied.work_bytes);
-                    if let Some(events) = events {
-                        events.extend(applied.events);
-                    }
-                    applied.reply
-                }
-                // No caller waits for the reply any more. A seat asks for its reply in this way.
-                Admit::Duplicate(_)
-                    if matches!(command, Command::Void) && run.origin.seat.is_none() =>
-                {
-                    Reply::Nil
-                }
-                Admit::Duplicate(mut reply) => {
-                    self.collect_messages(&run.origin, &mut reply);
-                    self.blocks.open(|blocks| self.state.load_for_reply(blocks, &reply))?;
-                    reply
-                }
-                Admit::Refused(refused) => Reply::Refused(refusal(refused)),
-            };
-            let reply_bytes = self.blocks.open(|blocks| self.state.reply_bytes(blocks, &reply))?;
-            cost_bytes += reply_bytes;
-            self.cursors.note_command(command, reply_bytes);
-            if answer {
-                replies.push(self.resolve(reply)?);
-            }
-        }
-        Ok(replies)
-    }
-
-    fn apply_new(
-        &mut self,
-        run: &CommandRun,
-        sequence: u64,
-        stamp: Stamp,
-        command: &Command,
-    ) -> Result<Applied, Broken> {
-        let Self { state, blocks, dialect, .. } = self;
-        let mut applied = if run.splits < state.splits() {
-            state.refuse_outdated()
-        } else {
-            let restriction = run.restriction_of(sequence).cloned();
-            blocks.open(|blocks| {
-                state.apply_in_log_entry(*dialect, restriction, blocks, stamp, command)
-            })?
-        };
-        self.collect_messages(&run.origin, &mut applied.reply);
-        self.state.keep(&run.origin, sequence, &applied.reply);
-        let has_expired = |event: &&Event| matches!(event, Event::Expired { .. });
-        self.expired += applied.events.iter().filter(has_expired).count() as u64;
-        Ok(applied)
-    }
-
-    fn collect_messages(&mut self, origin: &Origin, reply: &mut Reply<EntryRef>) {
-        if let Some(messages) = self.state.take_messages(reply) {
-            self.publication.messages.extend(messages);
-            self.publication.client_nodes.insert(origin.node);
-        }
-    }
-
     fn warn_of_expired_scheduled(&self, count_before: u64) {
         let expired = &self.state.counters().expired_scheduled;
         if expired.count > count_before {
@@ -423,13 +344,6 @@ impl Data {
 
     fn resolve(&self, reply: Reply<EntryRef>) -> Result<Reply<Entry>, Broken> {
         self.blocks.open(|blocks| self.state.resolve(blocks, reply))
-    }
-}
-
-fn refusal(refused: NotAdmitted) -> Refusal {
-    match refused {
-        NotAdmitted::Stale | NotAdmitted::Gap => Refusal::Stale,
-        NotAdmitted::TooMany => Refusal::TooManyKept,
     }
 }
 
@@ -520,6 +434,7 @@ impl Machine for Data {
 
     fn checkpoint(&mut self) -> Contents {
         let parts = self.state.checkpoint();
+        self.originals.hold_removed(&parts, |key| self.blocks.block_if_readable(key));
         Contents {
             header: parts.header,
             put: parts.put,
@@ -530,6 +445,7 @@ impl Machine for Data {
 
     fn switched(&mut self) {
         let released = self.state.release();
+        self.originals.release(&released);
         self.cursors.switched(&self.state, &released);
         self.blocks.switched(released);
         self.memory.set_held(self.state.held_bytes());

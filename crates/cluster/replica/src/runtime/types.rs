@@ -82,9 +82,26 @@ pub struct Applied(pub Arc<Outcomes>);
 #[derive(Clone, Debug, Default)]
 pub struct Outcomes {
     /// Data shards: a list for each run of the batch, with a reply for each of its commands.
-    pub runs: Vec<Vec<Reply<StreamEntry>>>,
+    pub runs: Vec<Vec<RunReply>>,
     /// The meta group's reply, encoded.
     pub meta: Bytes,
+}
+
+/// What a gateway gets for one command of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RunReply {
+    Given(Reply<StreamEntry>),
+    /// The command was applied, but this replica can no longer build its reply.
+    Lost,
+}
+
+impl RunReply {
+    pub fn given(self) -> Option<Reply<StreamEntry>> {
+        match self {
+            Self::Given(reply) => Some(reply),
+            Self::Lost => None,
+        }
+    }
 }
 
 /// Bytes of a peer or of the journal that don't decode.

@@ -10,6 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use base::{Feature, NodeId};
+use replica::runtime::types::RunReply;
 use shard_api::format::InUse;
 use streams::command::{Command, DeliveryCommand, ReadGroup};
 use streams::error::Refusal;
@@ -133,7 +134,7 @@ impl EmptyReads {
                 continue;
             };
             self.answered_below.insert(one.run.origin.node, (one.run.origin, end(&one.run)));
-            drop(one.answer.send(Ok(replies)));
+            drop(one.answer.send(Ok(replies.into_iter().map(RunReply::Given).collect())));
         }
         // The later runs of these gateways must enter the log behind them.
         let later = Vec::from_iter(found.iter().flat_map(|one| self.remove(&one.run.origin)));

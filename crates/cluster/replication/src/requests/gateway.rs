@@ -22,7 +22,8 @@ use std::time::Duration;
 
 use base::planted::{Bug, is_planted};
 use base::{NodeId, ShardId};
-use shard_api::{ClientMemory, ProposeError, ReplySender, SendState, Turn};
+use replica::runtime::types::RunReply;
+use shard_api::{ClientMemory, Outcome, ProposeError, ReplySender, SendState, Turn};
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
@@ -44,6 +45,7 @@ pub(crate) mod calls;
 pub mod codec;
 mod cold;
 pub mod handle;
+pub mod legacy;
 mod own_replica;
 mod reads;
 mod reply_memory;
@@ -470,7 +472,7 @@ impl Gateway {
     }
 
     /// Answers a write. Returns `false` if the command must be sent again.
-    fn answer_write(&mut self, attempt: u64, number: u64, reply: Reply<Entry>) -> bool {
+    fn answer_write(&mut self, attempt: u64, number: u64, reply: RunReply) -> bool {
         let Some(at) = number.checked_sub(self.lowest) else { return true };
         let Some(write) = self.writes.get_mut(to_index(at)) else { return true };
         if write.answered || write.awaits_next_map {
@@ -479,6 +481,13 @@ impl Gateway {
         if out_of_order(&reply) {
             return false;
         }
+        let reply = match reply {
+            RunReply::Given(reply) => reply,
+            RunReply::Lost => {
+                write.settle(Err(ProposeError::Unknown));
+                return true;
+            }
+        };
         // A leader may answer a group read that finds nothing without a log entry. If the command
         // was sent again since, the next leader may have delivered stream entries, so only its
         // reply counts.
@@ -492,13 +501,7 @@ impl Gateway {
             write.send_state.refused();
             return true;
         }
-        write.answered = true;
-        // This number is sent again if a lower one is still unanswered. It must do nothing then:
-        // the command may have been answered without a log entry.
-        write.command = Command::Void;
-        if let Some(waiter) = write.waiter.take() {
-            waiter.send(Ok(reply));
-        }
+        write.settle(Ok(reply));
         true
     }
 
@@ -529,6 +532,17 @@ impl Gateway {
 }
 
 impl PendingWrite {
+    /// Passes on what the shard has answered.
+    fn settle(&mut self, outcome: Outcome) {
+        self.answered = true;
+        // This number is sent again if a lower one is still unanswered. It must do nothing then:
+        // the command may have been answered without a log entry.
+        self.command = Command::Void;
+        if let Some(waiter) = self.waiter.take() {
+            waiter.send(outcome);
+        }
+    }
+
     fn expire(&mut self) {
         self.fail(if self.uncertain_sends > 0 {
             ProposeError::Unknown
@@ -583,8 +597,8 @@ fn expire_writes(writes: &mut VecDeque<PendingWrite>, numbered: usize, now: Inst
 
 /// Whether the shard refused a command because an earlier one is missing, or because it keeps too
 /// many replies. Everything from the lowest unanswered number must then be sent again.
-fn out_of_order(reply: &Reply<Entry>) -> bool {
-    matches!(reply, Reply::Refused(Refusal::Stale | Refusal::TooManyKept))
+fn out_of_order(reply: &RunReply) -> bool {
+    matches!(reply, RunReply::Given(Reply::Refused(Refusal::Stale | Refusal::TooManyKept)))
 }
 
 fn to_index(number: u64) -> usize {

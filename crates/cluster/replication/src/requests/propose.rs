@@ -16,9 +16,8 @@ use futures::stream::FuturesOrdered;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader};
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
-use replica::runtime::types::{Proposal, TypeConfig};
+use replica::runtime::types::{Proposal, RunReply, TypeConfig};
 use shard_api::format::InUse;
-use streams::reply::{Entry, Reply};
 use streams::{Batch, Rules, SessionId};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -323,7 +322,7 @@ fn fail(runs: Vec<QueuedRun>, failed: RequestError) {
 }
 
 /// Sends each run the replies to its commands.
-fn answer(runs: Vec<QueuedRun>, replies: Vec<Vec<Reply<Entry>>>) {
+fn answer(runs: Vec<QueuedRun>, replies: Vec<Vec<RunReply>>) {
     let mut replies = replies.into_iter();
     for one in runs {
         drop(one.answer.send(replies.next().ok_or(RequestError::OutcomeUnknown)));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use base::NodeId;
+use replica::runtime::types::RunReply;
 use shard_api::ReplyBounds;
 use streams::CommandRun;
 use streams::command::Stamp;
@@ -130,7 +131,7 @@ pub enum RequestError {
 }
 
 /// The replies to the commands of a run, or why there are none.
-pub(crate) type RunOutcome = Result<Vec<Reply<Entry>>, RequestError>;
+pub(crate) type RunOutcome = Result<Vec<RunReply>, RequestError>;
 
 /// The replies to queries sent in one request, or why there are none.
 pub(crate) type ReadOutcome = Result<Vec<Reply<Entry>>, RequestError>;

@@ -176,7 +176,7 @@ impl Reply<Entry> {
 
 impl Reply<EntryRef> {
     /// The size of the reply while it is kept for a repeated request.
-    pub(crate) fn kept_bytes(&self) -> usize {
+    pub fn kept_bytes(&self) -> usize {
         let mut bytes = self.listed_bytes();
         self.each_entry(&mut |_| bytes += ITEM_BYTES);
         bytes

@@ -14,6 +14,7 @@ use crate::shard::running::RunningCommand;
 use crate::shard::state::State;
 
 use super::compound::Compound;
+use super::finder::Finder;
 use super::resolve::resolve;
 use super::step::{Done, answer};
 use super::work::base_items;
@@ -188,7 +189,7 @@ impl State {
         blocks: &dyn Blocks,
         reply: Reply<EntryRef>,
     ) -> Result<Reply<Entry>, Fault> {
-        let reply = resolve(self, blocks, reply)?;
+        let reply = resolve(&mut Finder::new(self, blocks), reply)?;
         self.check_loaded()?;
         Ok(reply)
     }

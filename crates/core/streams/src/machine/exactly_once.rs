@@ -30,9 +30,7 @@ impl State {
             return Admit::Apply;
         }
         if sequence <= session.last_applied {
-            let kept = sequence.checked_sub(session.kept_from());
-            let kept = kept.and_then(|at| session.kept.get(usize::try_from(at).ok()?));
-            return match kept {
+            return match session.kept_at(sequence) {
                 Some(reply) => Admit::Duplicate(reply.clone()),
                 None => Admit::Refused(NotAdmitted::Stale),
             };
@@ -79,10 +77,23 @@ impl State {
         self.note_dirty_bytes(dirty::KEPT_REPLY_BYTES);
     }
 
+    /// The reply that is kept for a gateway's command.
+    pub fn kept_reply(&self, origin: &Origin, sequence: u64) -> Option<&Reply<EntryRef>> {
+        self.sessions.current(origin)?.kept_at(sequence)
+    }
+
+    /// All kept replies, each with the origin and the sequence number of its command.
+    pub fn kept_replies(&self) -> impl Iterator<Item = (Origin, u64, &Reply<EntryRef>)> {
+        self.sessions.by_id.iter().flat_map(|(id, session)| {
+            let origin = Origin { node: id.node, seat: id.seat, incarnation: session.incarnation };
+            let numbered = (session.kept_from()..).zip(&session.kept);
+            numbered.map(move |(sequence, reply)| (origin, sequence, reply))
+        })
+    }
+
     /// The last sequence number applied for an incarnation of a gateway; `None` if the incarnation
     /// is unknown or not the newest one.
     pub fn last_applied(&self, origin: &Origin) -> Option<u64> {
-        let session = self.sessions.by_id.get(&origin.session())?;
-        (session.incarnation == origin.incarnation).then_some(session.last_applied)
+        Some(self.sessions.current(origin)?.last_applied)
     }
 }

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use base::EntryId;
 
+use super::places::{Place, Places};
 use crate::api::error::Fault;
-use crate::api::id::StreamNumber;
+use crate::api::id::{BlockKey, StreamNumber};
 use crate::api::reply::{Entry, EntryRef};
 use crate::data::blocks::block::{Block, Blocks, OpenBlock, Search};
 use crate::data::blocks::section::Span;
@@ -14,10 +15,16 @@ use crate::shard::state::State;
 
 /// Finds entries in all streams of a shard.
 pub(crate) struct Finder<'a> {
-    state: &'a State,
-    blocks: &'a dyn Blocks,
+    index: Index<'a>,
     /// The block that contained the last entry.
     current: Option<CurrentBlock<'a>>,
+}
+
+/// What tells the block of an entry, and supplies it.
+#[derive(Clone, Copy)]
+enum Index<'a> {
+    Present(&'a State, &'a dyn Blocks),
+    Past(&'a Places, &'a dyn Fn(BlockKey) -> Option<Arc<Block>>),
 }
 
 /// A block that is being searched.
@@ -35,7 +42,15 @@ enum Source<'a> {
 
 impl<'a> Finder<'a> {
     pub(crate) fn new(state: &'a State, blocks: &'a dyn Blocks) -> Self {
-        Self { state, blocks, current: None }
+        Self { index: Index::Present(state, blocks), current: None }
+    }
+
+    /// Finds entries as they were when `places` were noted.
+    pub(super) fn at_places(
+        places: &'a Places,
+        block: &'a dyn Fn(BlockKey) -> Option<Arc<Block>>,
+    ) -> Self {
+        Self { index: Index::Past(places, block), current: None }
     }
 
     /// The entry with its fields; without fields if it doesn't exist.
@@ -61,12 +76,20 @@ impl<'a> Finder<'a> {
         number: StreamNumber,
         id: EntryId,
     ) -> Result<Option<CurrentBlock<'a>>, Fault> {
-        let Some(stream) = self.state.numbered(number) else { return Ok(None) };
-        let Some(span) = stream.locate(self.blocks, id)? else { return Ok(None) };
-        let source = match (span.sealed, &*stream.tail) {
-            (Some(sealed), _) => Source::Sealed(stream.block(self.blocks, sealed)?),
-            (None, Some(tail)) => Source::Open(&tail.open),
-            (None, None) => return Ok(None),
+        let (span, source) = match self.index {
+            Index::Present(state, blocks) => {
+                let Some(stream) = state.numbered(number) else { return Ok(None) };
+                let Some(span) = stream.locate(blocks, id)? else { return Ok(None) };
+                match (span.sealed, &*stream.tail) {
+                    (Some(sealed), _) => (span, Source::Sealed(stream.block(blocks, sealed)?)),
+                    (None, Some(tail)) => (span, Source::Open(&tail.open)),
+                    (None, None) => return Ok(None),
+                }
+            }
+            Index::Past(places, block) => {
+                let Some(Place { key, span }) = places.locate(number, id) else { return Ok(None) };
+                (span, Source::Sealed(block(key).ok_or(Fault::BlockMissing(key))?))
+            }
         };
         Ok(Some(CurrentBlock { stream: number, span, source, search: Search::default() }))
     }

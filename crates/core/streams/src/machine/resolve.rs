@@ -6,18 +6,14 @@ use bytes::Bytes;
 use crate::api::delivery::Fetched;
 use crate::api::error::Fault;
 use crate::api::reply::{Claimed, Delivery, Entry, EntryRef, Reply, StreamFullInfo, StreamInfo};
-use crate::data::blocks::block::Blocks;
-use crate::shard::state::State;
 
 use super::finder::Finder;
 
-pub(crate) fn resolve(
-    state: &State,
-    blocks: &dyn Blocks,
+pub(super) fn resolve(
+    finder: &mut Finder<'_>,
     reply: Reply<EntryRef>,
 ) -> Result<Reply<Entry>, Fault> {
-    let mut finder = Finder::new(state, blocks);
-    let mut existing = |entries| existing(&mut finder, entries);
+    let mut existing = |entries| existing(finder, entries);
     Ok(match reply {
         Reply::Entries(entries) => Reply::Entries(existing(entries)?),
         Reply::LongRange { entries, rest } => {
@@ -28,16 +24,16 @@ pub(crate) fn resolve(
             Ok(Delivery { entry: finder.entry(delivery.entry)?, previous: delivery.previous })
         })?),
         Reply::AutoClaimed { next, claimed, deleted } => {
-            Reply::AutoClaimed { next, claimed: of_claim(&mut finder, claimed)?, deleted }
+            Reply::AutoClaimed { next, claimed: of_claim(finder, claimed)?, deleted }
         }
-        Reply::Stream(info) => Reply::Stream(Box::new(stream_info(&mut finder, *info)?)),
+        Reply::Stream(info) => Reply::Stream(Box::new(stream_info(finder, *info)?)),
         Reply::StreamFull(info) => {
             let StreamFullInfo { summary, entries, groups } = *info;
             let entries = existing(entries)?;
             Reply::StreamFull(Box::new(StreamFullInfo { summary, entries, groups }))
         }
         Reply::Fetched { entries, ack_wait_ms, is_last } => {
-            Reply::Fetched { entries: fetched(&mut finder, entries)?, ack_wait_ms, is_last }
+            Reply::Fetched { entries: fetched(finder, entries)?, ack_wait_ms, is_last }
         }
         Reply::Settled(results) => Reply::Settled(results),
         Reply::Redriven(redriven) => Reply::Redriven(redriven),
@@ -66,7 +62,7 @@ pub(crate) fn resolve(
         Reply::Type(found) => Reply::Type(found),
         Reply::Strings(values) => Reply::Strings(values),
         Reply::Transaction(replies) => {
-            let all = replies.into_iter().map(|reply| resolve(state, blocks, reply));
+            let all = replies.into_iter().map(|reply| resolve(finder, reply));
             Reply::Transaction(all.collect::<Result<_, Fault>>()?)
         }
         Reply::Resolved(reply) => *reply,

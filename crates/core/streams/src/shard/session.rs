@@ -40,6 +40,10 @@ impl Session {
         self.last_applied + 1 - self.kept.len() as u64
     }
 
+    pub(crate) fn kept_at(&self, sequence: u64) -> Option<&Reply<EntryRef>> {
+        self.kept.get(usize::try_from(sequence.checked_sub(self.kept_from())?).ok()?)
+    }
+
     /// Forgets the replies below this sequence number.
     pub(crate) fn forget_below(&mut self, lowest_unanswered: u64) {
         while self.kept_from() < lowest_unanswered
@@ -57,6 +61,11 @@ impl Session {
 }
 
 impl Sessions {
+    /// The session of a gateway, if `origin` is its newest incarnation.
+    pub(crate) fn current(&self, origin: &Origin) -> Option<&Session> {
+        self.by_id.get(&origin.session()).filter(|it| it.incarnation == origin.incarnation)
+    }
+
     /// Replaces one of the replies that are kept for a gateway.
     pub(crate) fn replace_kept(&mut self, id: SessionId, at: usize, reply: Reply<EntryRef>) {
         let Some(incarnation) = self.by_id.get(&id).map(|it| it.incarnation) else { return };

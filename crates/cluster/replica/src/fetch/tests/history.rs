@@ -198,7 +198,7 @@ pub(super) fn apply_all(
     let index = replica.applied().map_or(0, |applied| applied.index) + 1;
     let payload = EntryPayload::Normal(Proposal(batch.encode()));
     let applied = replica.apply(Entry { log_id: log_id(1, index), payload }, true).unwrap();
-    applied.0.runs[0].clone()
+    applied.0.runs[0].iter().map(|reply| reply.clone().given().unwrap()).collect()
 }
 
 pub(super) async fn answer(

@@ -11,6 +11,10 @@ use tokio::sync::Notify;
 /// this. Beyond that, they cause a checkpoint.
 const PINNED_PART: u64 = 16;
 
+/// The originals of kept replies may use the memory limit divided by this. They are no part of the state, and use
+/// the memory that is left for overload.
+const ORIGINALS_PART: u64 = 3;
+
 /// A node's memory for the states of its shards.
 #[derive(Debug, Default)]
 pub struct StateMemory {
@@ -19,6 +23,7 @@ pub struct StateMemory {
     /// The memory limit for state that can't be evicted.
     pub limit_bytes: u64,
     held_bytes: AtomicU64,
+    originals_bytes: AtomicUsize,
     machines_count: AtomicUsize,
     /// Notified when the held bytes change after [rounding](StateMemory::rounded).
     pub changed: Notify,
@@ -37,6 +42,11 @@ impl StateMemory {
     /// The sum of [`State::held_bytes`](streams::State::held_bytes).
     pub fn held_bytes(&self) -> u64 {
         self.held_bytes.load(Relaxed)
+    }
+
+    /// The memory that the shards hold beside their states, to repeat replies.
+    pub fn originals_bytes(&self) -> usize {
+        self.originals_bytes.load(Relaxed)
     }
 
     /// The number of shards, and at least 1.
@@ -92,5 +102,39 @@ impl Drop for MachineMemory {
     fn drop(&mut self) {
         self.set_held(0);
         self.node.machines_count.fetch_sub(1, Relaxed);
+    }
+}
+
+/// What the originals of one machine take of the budget that all shards of a node share. Dropping it subtracts that.
+pub(super) struct OriginalsMemory {
+    node: Arc<StateMemory>,
+    bytes: usize,
+}
+
+impl OriginalsMemory {
+    pub(super) fn new(node: Arc<StateMemory>) -> Self {
+        Self { node, bytes: 0 }
+    }
+
+    pub(super) fn add(&mut self, bytes: usize) {
+        self.bytes += bytes;
+        self.node.originals_bytes.fetch_add(bytes, Relaxed);
+    }
+
+    pub(super) fn subtract(&mut self, bytes: usize) {
+        self.bytes -= bytes;
+        self.node.originals_bytes.fetch_sub(bytes, Relaxed);
+    }
+
+    /// Whether the node's budget is exceeded, and this machine has more than an equal share of it.
+    pub(super) fn is_exceeded(&self) -> bool {
+        let budget = usize::try_from(self.node.limit_bytes / ORIGINALS_PART).unwrap_or(usize::MAX);
+        self.node.originals_bytes() > budget && self.bytes > budget / self.node.machines_count()
+    }
+}
+
+impl Drop for OriginalsMemory {
+    fn drop(&mut self) {
+        self.subtract(self.bytes);
     }
 }

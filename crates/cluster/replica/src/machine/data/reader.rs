@@ -97,6 +97,12 @@ impl BlockReader {
         self.cache.forget(self.source.shard);
     }
 
+    /// A block that the state may no longer have, so a failure to read it is no proof of damage.
+    pub(super) fn block_if_readable(&self, key: BlockKey) -> Option<Arc<Block>> {
+        let Ok(Some(Fetched::Block(block))) = self.get(Need::Block(key)) else { return None };
+        Some(block)
+    }
+
     /// Returns a value from the cache, from an earlier fetch or from the store. `None` if only the store
     /// has the value and the current operation may not block.
     pub(super) fn get(&self, need: Need) -> Result<Option<Fetched>, Broken> {

@@ -7,12 +7,16 @@ use streams::command::{
     Add, AddAll, AddId, AutoClaim, Claim, DeliveryCommand, GroupCommand, GroupStart, Keep,
     KeyCommand, ReadFrom, References, SettlementCommand, ShardCommand, StreamCommand, Trim,
 };
+use streams::error::Refusal;
 use streams::id::{PageNumber, StreamNumber};
 use streams::limits::{LOG_ENTRY_COST_BYTES_MAX, PAGE_BLOCKS};
-use streams::{ShardSettings, Texts};
+use streams::{CommandRun, ShardSettings, Texts};
 
 use super::*;
 use crate::parts::stored_parts;
+use crate::runtime::types::RunReply;
+
+mod repeats;
 
 const SHARD: ShardId = ShardId(1);
 
@@ -274,7 +278,7 @@ fn a_repeated_read_gets_its_entries_after_their_stream_was_evicted() {
     let [create, read] = read_by_new_group();
     let proposal = propose(1, 1, vec![add("a"), create, read]);
     let first = kept.apply(&proposal).runs;
-    assert!(first[0][2].has_entries());
+    assert!(first[0][2].clone().given().unwrap().has_entries());
     kept.checkpoint();
     assert_eq!(kept.data.state().evicted_count(), 1);
     assert_eq!(kept.apply(&proposal).runs, first);
@@ -285,7 +289,7 @@ fn a_repeated_read_gets_its_entries_after_their_stream_was_evicted() {
 fn gaps_and_forgotten_sequence_numbers_are_refused_without_effect() {
     let mut kept = StoredData::new();
     kept.apply(&propose(1, 1, vec![add("a"), add("b")]));
-    let stale = Reply::Refused(Refusal::Stale);
+    let stale = RunReply::Given(Reply::Refused(Refusal::Stale));
     let length = Query::Length { key: Bytes::from_static(b"k") };
     assert_eq!(kept.apply(&propose(4, 1, vec![add("d")])).runs, [[stale.clone()]]);
     kept.apply(&propose(3, 3, vec![add("c")]));

@@ -4,7 +4,7 @@
 //! ```text
 //! queries   count u32, each: length u32, query; then, unless it is 0 and no bounds follow, splits u16;
 //!           then, from format 16, the bounds of each reply: reserved bytes u32, most bytes to read u32 (0: none)
-//! outcome   0, count u32, each: length u32, reply
+//! outcome   0, count u32, each: length u32, reply; for a command, from format 17, also: 255 its reply is lost
 //!           | 1 not the leader, then 0 | 1, leader u64
 //!           | 2 lost
 //!
@@ -14,17 +14,21 @@
 
 use base::{Fields, NodeId};
 use bytes::{BufMut, Bytes};
+use replica::runtime::types::RunReply;
 use shard_api::ReplyBounds;
 use streams::command::Stamp;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 
-use crate::requests::queued::{Follower, Queries, ReadReply, RequestError, RunOutcome};
+use crate::requests::queued::{Follower, Queries, ReadReply, RequestError};
 
 /// The tags of an outcome.
 const REPLIES: u8 = 0;
 const NOT_LEADER: u8 = 1;
 const LOST: u8 = 2;
+
+/// Stands in place of the reply to a command. An encoded reply begins with its version, which is far lower.
+const REPLY_LOST: u8 = 255;
 
 /// The tag of a reply that leaves the queries to the follower.
 const DELEGATED: u8 = 3;
@@ -34,15 +38,59 @@ const DELEGATED: u8 = 3;
 #[error("cannot decode a gateway's message")]
 pub struct Malformed;
 
-pub fn encode_outcome(outcome: &RunOutcome) -> Bytes {
+/// A reply to a query or to a command, as an item of an outcome.
+pub trait OutcomeItem: Sized {
+    fn approximate_bytes(&self) -> usize;
+    fn put(&self, out: &mut Vec<u8>);
+    fn read(bytes: &Bytes) -> Result<Self, Malformed>;
+}
+
+impl OutcomeItem for Reply<Entry> {
+    fn approximate_bytes(&self) -> usize {
+        self.approximate_bytes()
+    }
+
+    fn put(&self, out: &mut Vec<u8>) {
+        self.encode_into(out);
+    }
+
+    fn read(bytes: &Bytes) -> Result<Self, Malformed> {
+        Self::decode(bytes).map_err(|_| Malformed)
+    }
+}
+
+impl OutcomeItem for RunReply {
+    fn approximate_bytes(&self) -> usize {
+        match self {
+            Self::Given(reply) => reply.approximate_bytes(),
+            Self::Lost => 1,
+        }
+    }
+
+    fn put(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Given(reply) => reply.put(out),
+            Self::Lost => out.put_u8(REPLY_LOST),
+        }
+    }
+
+    fn read(bytes: &Bytes) -> Result<Self, Malformed> {
+        match &bytes[..] {
+            [REPLY_LOST] => Ok(Self::Lost),
+            _ => Reply::read(bytes).map(Self::Given),
+        }
+    }
+}
+
+pub fn encode_outcome<T: OutcomeItem>(outcome: &Result<Vec<T>, RequestError>) -> Bytes {
     let mut out = Vec::new();
     match outcome {
         Ok(replies) => {
-            // Replies can have megabytes. A buffer that grew step by step would leave its smaller copies with the
+            // Replies can be megabytes long. A buffer that grew step by step would leave its smaller copies with the
             // allocator, and no budget counts those.
-            out.reserve(replies.iter().map(Reply::approximate_bytes).sum());
+            out.reserve(replies.iter().map(T::approximate_bytes).sum());
             out.put_u8(REPLIES);
-            put_list(&mut out, replies, Reply::encode_into);
+            put_list(&mut out, replies, T::put);
         }
         Err(RequestError::NotLeader(None)) => out.put_slice(&[NOT_LEADER, 0]),
         Err(RequestError::NotLeader(Some(leader))) => {
@@ -54,15 +102,19 @@ pub fn encode_outcome(outcome: &RunOutcome) -> Bytes {
     out.into()
 }
 
-pub(crate) fn decode_outcome(bytes: Bytes) -> Result<RunOutcome, Malformed> {
+/// An outcome without replies, which is the same for commands and queries.
+pub fn encode_error(error: RequestError) -> Bytes {
+    encode_outcome::<RunReply>(&Err(error))
+}
+
+pub(crate) fn decode_outcome<T: OutcomeItem>(
+    bytes: Bytes,
+) -> Result<Result<Vec<T>, RequestError>, Malformed> {
     match bytes.first().copied() {
-        Some(REPLIES) => {
-            let reply = |bytes: &Bytes| Reply::<Entry>::decode(bytes).map_err(|_| Malformed);
-            match list(&bytes.slice(1..), reply)? {
-                (replies, []) => Ok(Ok(replies)),
-                _ => Err(Malformed),
-            }
-        }
+        Some(REPLIES) => match list(&bytes.slice(1..), T::read)? {
+            (replies, []) => Ok(Ok(replies)),
+            _ => Err(Malformed),
+        },
         Some(NOT_LEADER) => match &bytes[1..] {
             [0] => Ok(Err(RequestError::NotLeader(None))),
             [1, leader @ ..] => {
@@ -145,7 +197,7 @@ pub fn encode_read_reply(reply: Result<ReadReply, RequestError>) -> Bytes {
             [&[DELEGATED][..], &index.to_le_bytes(), &stamp.now_ms.to_le_bytes()].concat().into()
         }
         Ok(ReadReply::Replies(replies)) => encode_outcome(&Ok(replies)),
-        Err(error) => encode_outcome(&Err(error)),
+        Err(error) => encode_error(error),
     }
 }
 
@@ -202,6 +254,7 @@ mod tests {
     fn messages_round_trip_and_truncated_ones_are_refused() {
         let entry = Entry { id: EntryId::new(7, 9), fields: Some(streams::Texts::of(["f"])) };
         let replies = vec![Reply::Ok, Reply::Entries(vec![entry]), Reply::Refused(Refusal::Stale)];
+        let replies = replies.into_iter().map(RunReply::Given).chain([RunReply::Lost]).collect();
         for outcome in [
             Ok(replies),
             Ok(Vec::new()),
@@ -212,7 +265,11 @@ mod tests {
             let bytes = encode_outcome(&outcome);
             assert_eq!(decode_outcome(bytes.clone()), Ok(outcome));
             for cut in 0..bytes.len() {
-                assert_eq!(decode_outcome(bytes.slice(..cut)), Err(Malformed), "cut at {cut}");
+                assert_eq!(
+                    decode_outcome::<RunReply>(bytes.slice(..cut)),
+                    Err(Malformed),
+                    "cut at {cut}"
+                );
             }
         }
         let queries = vec![Query::KeysCount, Query::Length { key: Bytes::from_static(b"k") }];
@@ -227,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn large_replies_take_about_the_memory_that_is_counted_for_them() {
+    fn large_replies_are_encoded_into_a_buffer_of_their_size() {
         let fields = Some(streams::Texts::of([vec![b'x'; 100_000]]));
         let reply = Reply::Entries(vec![Entry { id: EntryId::new(7, 9), fields }; 3]);
         let buffer = Vec::from(encode_outcome(&Ok(vec![reply; 3])));

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::FutureExt;
-use shard_api::{Outcome, Pending, Pipeline, ReplyRoom};
+use shard_api::{Pending, Pipeline, ReplyRoom};
 use streams::Texts;
 use streams::command::{Add, AddId, Receiver};
 use streams::query::Query;
@@ -178,7 +178,7 @@ async fn a_command_can_be_withdrawn_unless_a_leader_may_have_proposed_it() {
 async fn an_empty_reply_is_ignored_once_the_command_was_sent_to_another_leader() {
     let found = Reply::Added(base::EntryId { ms: 7, seq: 0 });
     let result = |attempt, reply: &Reply<Entry>| {
-        let outcome = Ok(vec![reply.clone()]);
+        let outcome = Ok(vec![RunReply::Given(reply.clone())]);
         CallResult::Run { attempt, first: 1, count: 1, outcome }
     };
     for is_sent_again in [true, false] {

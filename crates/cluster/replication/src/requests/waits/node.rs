@@ -317,7 +317,8 @@ impl NodeWaits {
                 self.epoch.is_polling = false;
             }
             CallResult::Void(ticket, Ok(mut replies)) => {
-                self.applied(ticket, replies.pop().ok_or(Setback::Forgotten)?);
+                let reply = replies.pop().ok_or(Setback::Forgotten)?.given();
+                self.applied(ticket, reply.unwrap_or(Reply::Refused(Refusal::Stale)));
             }
             CallResult::Void(_, Err(RequestError::NotLeader(leader))) => {
                 return Err(Setback::NotLeader(leader));
@@ -358,7 +359,7 @@ impl NodeWaits {
         let wake = match reply {
             // The gateway finds the shard that has the key now.
             Reply::Refused(Refusal::ShardSplit | Refusal::Misplaced) => Wake::Hint,
-            // A split has made the shard forget the reply.
+            // The leader can no longer build the reply.
             Reply::Refused(Refusal::Stale) => Wake::Read(Err(ProposeError::Unknown)),
             reply => Wake::Read(Ok(reply)),
         };

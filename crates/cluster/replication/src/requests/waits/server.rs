@@ -205,7 +205,7 @@ impl WaitServer {
         let (answer, outcome) = oneshot::channel();
         let bytes = run.commands.iter().map(Command::approximate_bytes).sum();
         let queued = QueuedRun { run, bytes, answer };
-        let reply = async move { outcome.await.ok()?.ok()?.pop() };
+        let reply = async move { outcome.await.ok()?.ok()?.pop()?.given() };
         self.proposed.push(reply.map(|reply| (read, reply)).boxed());
         queued
     }
