@@ -35,7 +35,7 @@ use crate::requests::waits::message::{Message, Update};
 type Decode = fn(&Bytes) -> bool;
 
 /// The decoders. The first byte of an input selects one.
-const DECODERS: [Decode; 29] = [
+const DECODERS: [Decode; 30] = [
     |bytes| wire::decode_append(bytes, Vec::new()).is_ok(),
     |bytes| wire::decode_append(bytes, vec![Bytes::new(), bytes.clone()]).is_ok(),
     |bytes| wire::decode_appended(bytes).is_ok(),
@@ -65,6 +65,7 @@ const DECODERS: [Decode; 29] = [
     |bytes| Account::decode(bytes).is_ok(),
     |bytes| History::decode(bytes).is_ok(),
     |bytes| Lineage::decode(bytes).is_ok(),
+    |bytes| codec::decode_collection(NodeId(2), bytes).is_ok(),
 ];
 
 /// Checks that a command can be decoded from its own encoding.

@@ -11,6 +11,7 @@ pub mod meta;
 pub mod newcomer;
 pub mod outages;
 pub(crate) mod pace;
+pub mod peer_replies;
 pub mod propose;
 pub mod queued;
 pub mod read;

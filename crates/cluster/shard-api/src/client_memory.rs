@@ -10,15 +10,15 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use bytes::Bytes;
-use streams::limits::READ_BYTES_MAX;
+use streams::limits::{READ_BYTES_MAX, UNRESERVED_BYTES_MAX};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::Instant;
 
 /// The budget is `limits.memory` divided by this.
 const MEMORY_PART: u64 = 4;
 
-/// A request or a reply of at most this size always gets its memory. The limits on connections bound their sum.
-pub const SMALL_BYTES: usize = 16 << 10;
+/// A request or a reply of at most this size always gets its memory.
+pub const SMALL_BYTES: usize = UNRESERVED_BYTES_MAX as usize;
 
 /// A reply of at most this size, such as a worker's batch of jobs, may pass the larger ones that wait.
 const MEDIUM_BYTES: usize = 256 << 10;
@@ -29,9 +29,9 @@ pub enum Purpose {
     /// Replies that may turn out not to need it.
     Precaution,
     Reply,
-    /// A request that begins to arrive, or a reply to a peer.
+    /// A request that begins to arrive, or the reply to a peer's query.
     Request,
-    /// The rest of a request or a reply that holds memory already.
+    /// The rest of a request or a reply that holds memory already, here or at the peer that has sent the command.
     Completion,
 }
 
@@ -43,11 +43,28 @@ struct Budget {
     bytes_max: usize,
     used_bytes: AtomicUsize,
     waiters_count: AtomicUsize,
+    /// The replies that are not built yet.
+    unbuilt: Queue,
+    /// The replies that leaders have withheld. Their commands are applied, so they don't wait behind the others.
+    withheld: Queue,
+    /// The size of the withheld replies that their gateways have set aside.
+    set_aside_bytes: AtomicUsize,
+}
+
+/// Replies that wait for memory.
+#[derive(Debug, Default)]
+struct Queue {
     /// Held by the first waiter. Tokio's mutex is fair, so waiters are served in order.
     turn: Mutex<()>,
     freed: Notify,
     /// When the first waiter began to wait.
     waiting_since: parking_lot::Mutex<Option<Instant>>,
+}
+
+impl Budget {
+    fn queues(&self) -> [&Queue; 2] {
+        [&self.withheld, &self.unbuilt]
+    }
 }
 
 impl ClientMemory {
@@ -67,7 +84,9 @@ impl ClientMemory {
 
     /// For how long the first of the waiting replies has waited.
     pub fn longest_wait(&self) -> Duration {
-        let since = self.0.waiting_since.lock().filter(|_| self.waiters_count() > 0);
+        let has_waiter = |queue: &&Queue| queue.turn.try_lock().is_err();
+        let queues = self.0.queues().into_iter().filter(has_waiter);
+        let since = queues.filter_map(|queue| *queue.waiting_since.lock()).min();
         since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
@@ -80,7 +99,7 @@ impl ClientMemory {
         self.waiters_count() > 0 || self.used_bytes() > self.large_ceiling()
     }
 
-    /// Whether replies of an unforeseen size, such as those of scripts, have exceeded the whole budget.
+    /// Whether a single large reply, or replies that no leader has withheld, have exceeded the whole budget.
     pub fn is_overdrawn(&self) -> bool {
         self.used_bytes() > self.bytes_max()
     }
@@ -88,6 +107,28 @@ impl ClientMemory {
     /// The most bytes of entries in one reply of a shard; `None` if the shard's own limit is low enough.
     pub fn read_bytes_max(&self) -> Option<u64> {
         Some(self.eighths(2) as u64).filter(|bytes| *bytes < READ_BYTES_MAX)
+    }
+
+    /// The largest reply to a command. Like a large entry, it may exceed the budget, and is then the only large one.
+    pub fn reply_bytes_max(&self) -> usize {
+        self.bytes_max().saturating_add(self.eighths(4))
+    }
+
+    /// The size of a reply without a reservation above which the shard should refuse its command; `None` if the
+    /// shard's own limits are low enough. Replicas hold the replies that are set aside, so while there are many, only
+    /// small ones are made.
+    pub fn unreserved_bytes_max(&self) -> Option<u64> {
+        if self.0.set_aside_bytes.load(SeqCst) >= self.eighths(2) {
+            return Some(UNRESERVED_BYTES_MAX);
+        }
+        // A transaction ends after the step that crosses its limit.
+        Some(self.reply_bytes_max() as u64).filter(|bytes| *bytes < 2 * READ_BYTES_MAX)
+    }
+
+    /// Counts a withheld reply that its gateway has set aside, until the result is dropped.
+    pub fn set_aside(&self, bytes: usize) -> SetAside {
+        self.0.set_aside_bytes.fetch_add(bytes, SeqCst);
+        SetAside { memory: self.clone(), bytes }
     }
 
     /// Counts memory that is in use already, whether it fits or not.
@@ -112,12 +153,23 @@ impl ClientMemory {
         if reservation.try_grow_to(bytes, Purpose::Reply) {
             return reservation;
         }
+        self.wait_in(&self.0.unbuilt, bytes, self.large_ceiling()).await
+    }
+
+    /// Waits for the memory of a withheld reply, behind the earlier ones. The later replies of its connection may hold
+    /// memory meanwhile, so its ceiling is above theirs. It leaves enough for the leader on this node to send one reply.
+    pub async fn reserve_withheld(&self, bytes: usize) -> Reservation {
+        self.wait_in(&self.0.withheld, bytes, self.eighths(6)).await
+    }
+
+    async fn wait_in(&self, queue: &Queue, bytes: usize, ceiling: usize) -> Reservation {
+        let mut reservation = self.charge(0);
         let _waiting = Waiting::begin(&self.0.waiters_count);
         let began = Instant::now();
-        let _turn = self.0.turn.lock().await;
-        *self.0.waiting_since.lock() = Some(began);
-        while !reservation.grow_below(bytes, self.large_ceiling()) {
-            self.0.freed.notified().await;
+        let _turn = queue.turn.lock().await;
+        *queue.waiting_since.lock() = Some(began);
+        while !reservation.grow_below(bytes, ceiling) {
+            queue.freed.notified().await;
         }
         reservation
     }
@@ -147,6 +199,19 @@ impl Drop for Waiting<'_> {
     }
 }
 
+/// See [`ClientMemory::set_aside`].
+#[derive(Debug)]
+pub struct SetAside {
+    memory: ClientMemory,
+    bytes: usize,
+}
+
+impl Drop for SetAside {
+    fn drop(&mut self) {
+        self.memory.0.set_aside_bytes.fetch_sub(self.bytes, SeqCst);
+    }
+}
+
 /// A part of the [`ClientMemory`]. Dropping it frees the part.
 #[derive(Debug)]
 pub struct Reservation {
@@ -163,6 +228,11 @@ impl Reservation {
         &self.memory
     }
 
+    /// Whether the reservation is larger than the room that it needed, and so may exceed its ceiling.
+    pub(crate) fn is_oversized(&self) -> bool {
+        self.bytes > self.memory.eighths(2)
+    }
+
     /// Sets the size to what is really in use, whether that fits or not.
     pub fn set(&mut self, bytes: usize) {
         let budget = &self.memory.0;
@@ -172,7 +242,7 @@ impl Reservation {
             budget.used_bytes.fetch_add(bytes.wrapping_sub(before), SeqCst);
         }
         if bytes < before && self.memory.waiters_count() > 0 {
-            budget.freed.notify_one();
+            budget.queues().into_iter().for_each(|queue| queue.freed.notify_one());
         }
     }
 

@@ -83,11 +83,21 @@ impl ReplyRoom {
         self.with(|it| bytes > it.memory().bytes_max()).unwrap_or(false)
     }
 
+    /// Whether this reservation may keep the leaders on this node from sending replies to their peers.
+    pub fn leaves_no_room_for_peers(&self) -> bool {
+        self.with(|it| it.is_oversized()).unwrap_or(false)
+    }
+
+    /// The size that a leader may send for this reservation. A reservation follows an estimate, and may grow when the
+    /// reply has arrived.
+    pub fn tolerated_bytes(&self) -> usize {
+        self.reserved_bytes() + self.reserved_bytes() / 2
+    }
+
     /// The bounds for the leader, if the caller has reserved `spare_bytes` more for this reply.
     pub fn bounds(&self, spare_bytes: usize) -> ReplyBounds {
-        // A reservation follows an estimate, and may grow when the reply has arrived.
         let reserved_bytes =
-            self.with(|it| SMALL_BYTES.max(it.bytes() + it.bytes() / 2 + spare_bytes));
+            self.kind().map(|_| SMALL_BYTES.max(self.tolerated_bytes() + spare_bytes));
         ReplyBounds {
             reserved_bytes: reserved_bytes.and_then(|bytes| bytes.try_into().ok()),
             read_bytes_max: self.read_bytes_max().and_then(|bytes| bytes.try_into().ok()),
@@ -121,12 +131,14 @@ impl ReplyRoom {
 pub struct ReplySender {
     sender: oneshot::Sender<Outcome>,
     pub room: ReplyRoom,
+    /// Whether the reply to a command may be large, although nothing could be reserved for it beforehand.
+    pub has_unknown_size: bool,
 }
 
 impl ReplySender {
     pub fn new(room: ReplyRoom) -> (Self, Pending) {
         let (sender, pending) = Pending::new();
-        (Self { sender, room: room.clone() }, pending.holding(room))
+        (Self { sender, room: room.clone(), has_unknown_size: false }, pending.holding(room))
     }
 
     /// Whether nobody waits for the reply.
@@ -137,12 +149,24 @@ impl ReplySender {
     /// Gives up what is reserved, and waits for the memory of a reply of this size. Returns early once nobody waits
     /// for the reply.
     pub async fn reserve(&mut self, bytes: usize) {
+        self.await_reservation(|memory| async move { memory.reserve(bytes).await }).await;
+    }
+
+    /// As [`ReplySender::reserve`], for a reply that a leader has withheld.
+    pub async fn reserve_withheld(&mut self, bytes: usize) {
+        self.await_reservation(|memory| async move { memory.reserve_withheld(bytes).await }).await;
+    }
+
+    async fn await_reservation<F: Future<Output = Reservation>>(
+        &mut self,
+        reserve: impl FnOnce(ClientMemory) -> F,
+    ) {
         self.room.release();
         let Some(memory) = self.room.with(|it| it.memory().clone()) else { return };
         tokio::select! {
             biased;
             () = self.sender.closed() => {}
-            granted = memory.reserve(bytes) => {
+            granted = reserve(memory) => {
                 self.room.with(|it| *it = granted);
             }
         }
@@ -157,6 +181,6 @@ impl ReplySender {
 /// For a reply that is not counted.
 impl From<oneshot::Sender<Outcome>> for ReplySender {
     fn from(sender: oneshot::Sender<Outcome>) -> Self {
-        Self { sender, room: ReplyRoom::default() }
+        Self { sender, room: ReplyRoom::default(), has_unknown_size: false }
     }
 }

@@ -15,9 +15,9 @@ use replication::peers::router::Router;
 use replication::peers::router::call::{IncomingCall, Method, Responder};
 use replication::peers::router::host::{AppendSession, Host, IncomingAppend};
 use replication::requests::gateway::codec::{
-    decode_follower_read, decode_queries, encode_error, encode_outcome, encode_read_reply,
+    decode_collection, decode_follower_read, decode_queries, encode_error, encode_read_reply,
 };
-use replication::requests::gateway::legacy;
+use replication::requests::peer_replies::{self, RunReplies};
 use replication::requests::queued::{Asker, QueuedRun, ReadRequest, RequestError};
 use replication::requests::shard::Shard;
 use replication::requests::waits::message::decode_message;
@@ -63,6 +63,7 @@ impl Host for PeerRequests {
     fn call(self: Arc<Self>, call: IncomingCall) {
         match call.method {
             Method::Run => self.run(call),
+            Method::Collect => self.collect(call),
             Method::Read | Method::FollowerRead => self.read(call),
             Method::Term => barrier::tell_term(self.groups.get(call.shard), call.responder),
             Method::Waits => self.wait(call),
@@ -223,11 +224,23 @@ impl PeerRequests {
             return call.responder.refuse("the run belongs to another node");
         }
         let bytes = run.commands.iter().map(|command| command.approximate_bytes()).sum();
+        let replies = RunReplies::new(&run, self.client_memory.clone(), self.router.format.get());
         let (answer, outcome) = oneshot::channel();
         drop(shard.proposer.send(QueuedRun { run, bytes, answer }));
-        let format = self.router.format.get();
-        send_reply(&shard, self.client_memory.clone(), call.responder, outcome, move |outcome| {
-            encode_outcome(&outcome.map(|replies| legacy::fit_replies(replies, format)))
+        send_reply(&shard, call.responder, outcome, |outcome| replies.encode(outcome));
+    }
+
+    /// Gives another node's gateway a reply that was withheld.
+    fn collect(&self, call: IncomingCall) {
+        let Some(group) = self.groups.data(call.shard) else {
+            return call.responder.refuse(NOT_HERE);
+        };
+        let Ok(request) = decode_collection(call.from, &call.content.head) else {
+            return call.responder.refuse("a malformed request for a reply");
+        };
+        let memory = self.client_memory.clone();
+        group.thread.clone().spawn(async move {
+            call.responder.send(peer_replies::collect(&group, &memory, request));
         });
     }
 
@@ -244,7 +257,10 @@ impl PeerRequests {
         };
         let (answer, outcome) = oneshot::channel();
         drop(shard.reader.send(ReadRequest { queries: Arc::new(queries), asker, answer }));
-        send_reply(&shard, self.client_memory.clone(), call.responder, outcome, encode_read_reply);
+        let memory = self.client_memory.clone();
+        send_reply(&shard, call.responder, outcome, move |reply| {
+            memory.charged(encode_read_reply(reply))
+        });
     }
 
     /// Handles a message about blocked reads of another node's clients.
@@ -279,13 +295,12 @@ impl PeerRequests {
 
 fn send_reply<T: Send + 'static>(
     shard: &Shard,
-    memory: ClientMemory,
     responder: Responder,
     outcome: oneshot::Receiver<Result<T, RequestError>>,
     encode: impl FnOnce(Result<T, RequestError>) -> Bytes + Send + 'static,
 ) {
     shard.group.thread.spawn(async move {
         let outcome = outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown));
-        responder.send(memory.charged(encode(outcome)));
+        responder.send(encode(outcome));
     });
 }

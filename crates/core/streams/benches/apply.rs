@@ -105,10 +105,8 @@ fn whole_path() {
             origin,
             first,
             lowest_unanswered: first,
-            skips: false,
-            splits: 0,
-            restrictions: Vec::new(),
             commands,
+            ..CommandRun::default()
         };
         let batch = Batch { stamp: Stamp { now_ms: number }, runs: vec![run], ..Batch::default() };
         let mut bytes = Bytes::new();

@@ -34,6 +34,7 @@ pub(crate) mod key;
 mod named_keys;
 pub(crate) mod number;
 pub(crate) mod read;
+pub(crate) mod reply_memory;
 pub(crate) mod reply_size;
 pub(crate) mod request_size;
 pub mod restore;

@@ -392,10 +392,13 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
         Refusal::Stale => {
             CallFailure::unknown("STALE", "the write may have happened; its reply is lost")
         }
-        Refusal::TooManyKept | Refusal::ReplyNeedsMemory(_) => {
-            exhausted("OVERLOADED", "too many unanswered writes; retry later")
-                .retry_after(RETRY_AFTER)
-        }
+        Refusal::ReplyNeedsMemory(_) => exhausted(
+            "OVERLOADED",
+            "memory for large replies is exhausted on this node; retry later",
+        )
+        .retry_after(RETRY_AFTER),
+        Refusal::TooManyKept => exhausted("OVERLOADED", "too many unanswered writes; retry later")
+            .retry_after(RETRY_AFTER),
         Refusal::Misplaced | Refusal::ShardSplit => {
             let message = "the shard does not own the stream's slot; retry";
             CallFailure::refused(Unavailable, "MISPLACED", message)

@@ -91,6 +91,10 @@ pub struct Outcomes {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RunReply {
     Given(Reply<StreamEntry>),
+    /// The command was applied, and its reply has more bytes than are reserved for it. The gateway must collect it.
+    Withheld {
+        bytes: u64,
+    },
     /// The command was applied, but this replica can no longer build its reply.
     Lost,
 }
@@ -99,7 +103,7 @@ impl RunReply {
     pub fn given(self) -> Option<Reply<StreamEntry>> {
         match self {
             Self::Given(reply) => Some(reply),
-            Self::Lost => None,
+            Self::Withheld { .. } | Self::Lost => None,
         }
     }
 }

@@ -79,10 +79,8 @@ fn run(first: u64, commands: Vec<Command>) -> CommandRun {
         origin: origin(),
         first,
         lowest_unanswered: first,
-        skips: false,
-        splits: 0,
-        restrictions: Vec::new(),
         commands,
+        ..CommandRun::default()
     }
 }
 

@@ -138,8 +138,8 @@ impl<'a> Answerer<'a> {
 
     /// Names the size of a large reply instead of building it. The gateway sends such a query again, in its turn.
     fn postpone_if_large(self, query: &Query, room: &ReplyRoom) -> Option<Reply<Entry>> {
-        let bytes = self.group.replica.with(|data| expected_bytes(data, query, room));
-        (bytes > SMALL_BYTES as u64).then_some(Reply::Refused(Refusal::ReplyNeedsMemory(bytes)))
+        let bytes = self.group.replica.with(|data| bytes_to_reserve(data, query, room))?;
+        Some(Reply::Refused(Refusal::ReplyNeedsMemory(bytes)))
     }
 
     /// Answers the first queries, and yields to other tasks in between. After [`ANSWER_BYTES`] of replies, it
@@ -265,11 +265,13 @@ impl<'a> Answerer<'a> {
 
 /// Reserves the memory that the reply to a query is expected to take. Returns the refusal if there is none.
 fn reserve(data: &Data, query: &Query, room: &ReplyRoom) -> Option<Reply<Entry>> {
-    refusal_for_memory(room, expected_bytes(data, query, room))
+    refusal_for_memory(room, bytes_to_reserve(data, query, room)?)
 }
 
-fn expected_bytes(data: &Data, query: &Query, room: &ReplyRoom) -> u64 {
-    data.state().expected_query_bytes(query, room.read_bytes_max())
+/// `None` if the reply is small, or its size is unknown. Such a reply shares its texts with the state, so building it
+/// tells its size cheaply.
+fn bytes_to_reserve(data: &Data, query: &Query, room: &ReplyRoom) -> Option<u64> {
+    data.state().query_reply_size(query, room.read_bytes_max()).above(SMALL_BYTES as u64)
 }
 
 fn refusal_for_memory(room: &ReplyRoom, bytes: u64) -> Option<Reply<Entry>> {

@@ -23,7 +23,7 @@ use std::time::Duration;
 use base::planted::{Bug, is_planted};
 use base::{NodeId, ShardId};
 use replica::runtime::types::RunReply;
-use shard_api::{ClientMemory, Outcome, ProposeError, ReplySender, SendState, Turn};
+use shard_api::{ClientMemory, ProposeError, Turn};
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
@@ -45,15 +45,19 @@ pub(crate) mod calls;
 pub mod codec;
 mod cold;
 pub mod handle;
-pub mod legacy;
+pub(crate) mod legacy;
 mod own_replica;
 mod reads;
 mod reply_memory;
 mod split;
+mod withheld;
+mod writes;
 
 use backlog::{Backlog, PIPELINED_MIN};
 use own_replica::Confirmed;
 use reads::{PendingRead, ReadQueue};
+use withheld::{Collected, WithheldReplies};
+use writes::{PendingWrite, expire_writes};
 
 /// The most sequence numbers in use at once, from the lowest unanswered one. Must stay below
 /// [`KEPT_REPLIES_MAX`](streams::limits::KEPT_REPLIES_MAX), the number of replies that the shard
@@ -66,29 +70,6 @@ const CALLS_IN_FLIGHT_MAX: InFlightMax = InFlightMax { saturated: 4, unsaturated
 
 /// How long the loop sleeps without a deadline or a retry. Any long time will do.
 const IDLE_WAKE: Duration = Duration::from_secs(3600);
-
-/// A command whose sequence number is in use. The number follows from the position in
-/// [`Gateway::writes`].
-struct PendingWrite {
-    command: Command,
-    bytes: usize,
-    /// Bytes charged to the budget.
-    charged_bytes: usize,
-    /// The original command's [`Command::requests_count`]. It does not change when the command is replaced.
-    requests_count: usize,
-    waiter: Option<ReplySender>,
-    send_state: SendState,
-    turn: Turn,
-    deadline: Instant,
-    /// Sends whose outcome is unknown. At zero the command was certainly never applied, so it
-    /// expires with [`ProposeError::Expired`] instead of [`ProposeError::Unknown`].
-    uncertain_sends: u32,
-    answered: bool,
-    /// The shard has refused the command because of a split. It waits for the next map.
-    awaits_next_map: bool,
-    /// The attempt in which the command was last sent.
-    attempt: u64,
-}
 
 /// The result of a run or of queries that were sent to the leader.
 enum CallResult {
@@ -110,6 +91,7 @@ enum CallResult {
         confirmed: Confirmed,
     },
     Fetched(cold::Fetched),
+    Collected(Collected),
 }
 
 /// The arguments of [`Gateway::new`].
@@ -144,6 +126,7 @@ pub struct Gateway {
     pace: Pace,
     backlog: Backlog,
     reads: ReadQueue,
+    withheld: WithheldReplies,
     /// How many times the shard has been split, cached by [`Gateway::splits`]. `None` before the first request,
     /// when the node may have no shard map.
     splits: Option<u16>,
@@ -171,6 +154,7 @@ impl Gateway {
             attempt: 0,
             pace: Pace::new(CALLS_IN_FLIGHT_MAX),
             reads: ReadQueue::default(),
+            withheld: WithheldReplies::default(),
             splits: None,
             is_map_outdated: false,
             next_map: None,
@@ -185,6 +169,7 @@ impl Gateway {
         loop {
             if self.setup.route.update_target() {
                 self.backlog.forget();
+                self.withheld.note_leader_changed();
                 self.pace = Pace::new(CALLS_IN_FLIGHT_MAX);
                 self.restart();
             }
@@ -192,6 +177,7 @@ impl Gateway {
             if self.setup.route.is_served_elsewhere() {
                 self.expire(Instant::now() + self.setup.timeout);
             }
+            self.set_aside_due();
             self.send_pending();
             let wake = self.wake_at();
             tokio::select! {
@@ -323,7 +309,7 @@ impl Gateway {
         let retry = self.setup.route.retry_at().filter(|_| waits);
         let could_send = self.unsent < self.sending_end() && self.setup.route.target().is_some();
         let next_call = self.pace.interval_end().filter(|_| could_send);
-        [oldest, self.reads.deadline(), retry, next_call]
+        [oldest, self.reads.deadline(), retry, next_call, self.withheld.next_due()]
             .into_iter()
             .flatten()
             .fold(far, Instant::min)
@@ -354,7 +340,7 @@ impl Gateway {
         let most = to_index(self.sending_end() - first);
         let mut commands = Vec::with_capacity(most);
         let mut bytes = 0;
-        let is_overdrawn = self.setup.memory.is_overdrawn();
+        let format = self.setup.router.format.get();
         for write in self.writes.iter_mut().skip(from).take(most) {
             if bytes >= MESSAGE_BYTES {
                 break;
@@ -367,9 +353,8 @@ impl Gateway {
             // It must not overtake an earlier write of its pipeline that was withdrawn.
             if write.turn.refusal().is_some() {
                 write.expire();
-            } else if is_overdrawn {
-                write.refuse_if_unreserved();
             }
+            write.fit_reply(&self.setup.memory, format);
             write.uncertain_sends += 1;
             write.attempt = self.attempt;
             let is_withdrawn = !write.send_state.begin_send();
@@ -387,12 +372,14 @@ impl Gateway {
         let origin = self.setup.origin;
         let lowest_unanswered = self.lowest;
         let splits = self.splits();
+        let (reply_memory, spare) = self.reply_memory(first..self.unsent).unzip();
         let run = CommandRun {
             origin,
             first,
             lowest_unanswered,
             splits,
             commands,
+            reply_memory,
             ..CommandRun::default()
         };
         let results = self.result_sender.clone();
@@ -402,6 +389,7 @@ impl Gateway {
         shard_api::tasks::spawn(async move {
             let outcome = outcome.await;
             drop(results.send(CallResult::Run { attempt, first, count, outcome }));
+            drop(spare);
         });
     }
 
@@ -416,6 +404,7 @@ impl Gateway {
                 self.handle_own_reads(call, replies, &confirmed);
             }
             CallResult::Fetched(fetched) => self.handle_fetched(fetched),
+            CallResult::Collected(collected) => self.continue_collection(collected),
         }
     }
 
@@ -483,8 +472,16 @@ impl Gateway {
         }
         let reply = match reply {
             RunReply::Given(reply) => reply,
+            RunReply::Withheld { bytes } => {
+                if let Some(waiter) = write.settle() {
+                    self.begin_collection(number, bytes, waiter);
+                }
+                return true;
+            }
             RunReply::Lost => {
-                write.settle(Err(ProposeError::Unknown));
+                if let Some(waiter) = write.settle() {
+                    waiter.send(Err(ProposeError::Unknown));
+                }
                 return true;
             }
         };
@@ -501,13 +498,17 @@ impl Gateway {
             write.send_state.refused();
             return true;
         }
-        write.settle(Ok(reply));
+        if let Some(waiter) = write.settle() {
+            waiter.send(Ok(self.accept_reply(reply)));
+        }
         true
     }
 
     fn drop_answered(&mut self) {
         let pending_before = self.requests_count;
-        while let Some(write) = self.writes.pop_front_if(|write| write.answered) {
+        while !self.withheld.is_open(self.lowest)
+            && let Some(write) = self.writes.pop_front_if(|write| write.answered)
+        {
             self.setup.budget.give_back(write.charged_bytes);
             self.lowest += 1;
             self.requests_count -= write.requests_count;
@@ -529,70 +530,6 @@ impl Gateway {
     fn count_requests(&mut self) {
         self.requests_count = self.writes.iter().map(|write| write.requests_count).sum();
     }
-}
-
-impl PendingWrite {
-    /// Passes on what the shard has answered.
-    fn settle(&mut self, outcome: Outcome) {
-        self.answered = true;
-        // This number is sent again if a lower one is still unanswered. It must do nothing then:
-        // the command may have been answered without a log entry.
-        self.command = Command::Void;
-        if let Some(waiter) = self.waiter.take() {
-            waiter.send(outcome);
-        }
-    }
-
-    fn expire(&mut self) {
-        self.fail(if self.uncertain_sends > 0 {
-            ProposeError::Unknown
-        } else {
-            ProposeError::Expired
-        });
-    }
-
-    /// Fails a write that has no answer yet. Replaces its command with `Command::Void`, because its sequence
-    /// number must still be sent.
-    fn fail(&mut self, error: ProposeError) {
-        let Some(waiter) = self.waiter.take() else { return };
-        self.turn.note_failed(&error);
-        waiter.send(Err(error));
-        self.command = Command::Void;
-    }
-}
-
-/// Answers writes whose deadline has passed and returns the bytes freed, so that a shard without a
-/// leader doesn't use up the memory of other shards. A leader may know the first `numbered` writes:
-/// they keep their numbers, with [`Command::Void`] in place of the command, so that a command
-/// already sent has been applied by now or never will be. Later writes are removed, and their
-/// numbers become free. The appends that follow an expired write in its pipeline expire with it.
-fn expire_writes(writes: &mut VecDeque<PendingWrite>, numbered: usize, now: Instant) -> usize {
-    let void_bytes = Command::Void.approximate_bytes();
-    let mut freed = 0;
-    let mut is_pipeline_hit = false;
-    // Writes are in the order of their deadlines.
-    for (at, write) in writes.iter_mut().enumerate() {
-        if write.deadline > now && !is_pipeline_hit {
-            break;
-        }
-        if write.deadline > now && write.turn.refusal().is_none() {
-            continue;
-        }
-        if write.waiter.is_none() {
-            continue;
-        }
-        write.expire();
-        is_pipeline_hit |= write.turn.is_in_pipeline();
-        let kept = if at < numbered { void_bytes } else { 0 };
-        freed += write.charged_bytes - kept;
-        write.bytes = kept;
-        write.charged_bytes = kept;
-    }
-    if freed > 0 {
-        let mut positions = 0..;
-        writes.retain(|write| positions.next() < Some(numbered) || write.waiter.is_some());
-    }
-    freed
 }
 
 /// Whether the shard refused a command because an earlier one is missing, or because it keeps too

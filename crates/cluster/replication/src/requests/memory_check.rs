@@ -1,6 +1,7 @@
 //! Keeps a log entry within the memory of its shard's voters. A replica must apply a committed entry. If it
 //! lacks the memory for that, the kernel kills its node, and does so again when the node replays its log.
 
+use streams::command::{Command, DeliveryCommand};
 use streams::{CommandRun, Headroom};
 
 use crate::group::typed::DataGroup;
@@ -23,6 +24,18 @@ impl<'a> MemoryCheck<'a> {
     /// wait for the next log entry.
     pub(crate) fn is_spent(&self) -> bool {
         self.headroom.is_some_and(|it| self.bytes > it.log_entry_bytes)
+    }
+
+    /// Shortens the claims of a run to what its gateway can take. A node without a replica can't do that itself.
+    pub(crate) fn limit_claims(&self, run: &mut CommandRun) {
+        let Some(memory) = &run.reply_memory else { return };
+        for (sequence, command) in (run.first..).zip(&mut run.commands) {
+            if let Command::Delivery(DeliveryCommand::AutoClaim(claim)) = command
+                && let Some(bytes_max) = memory.limit_of(sequence)
+            {
+                self.group.replica.with(|data| data.state().limit_claim(claim, bytes_max));
+            }
+        }
     }
 
     /// Sets the memory restrictions of a run's commands, and truncates the run once the log entry's memory

@@ -244,6 +244,7 @@ impl Proposer {
         let mut memory = MemoryCheck::new(&self.group, &self.memory);
         while bytes < ENTRY_BYTES && !memory.is_spent() {
             let Some(mut waiting) = self.waiting.pop_front() else { break };
+            memory.limit_claims(&mut waiting.run);
             memory.restrict(&mut waiting.run);
             bytes += waiting.bytes;
             runs.push(waiting);

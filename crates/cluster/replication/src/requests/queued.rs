@@ -5,10 +5,10 @@ use std::sync::Arc;
 use base::NodeId;
 use replica::runtime::types::RunReply;
 use shard_api::ReplyBounds;
-use streams::CommandRun;
 use streams::command::Stamp;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
+use streams::{CommandRun, Origin};
 use tokio::sync::oneshot;
 
 /// A run of commands from one gateway that waits to be proposed.
@@ -17,6 +17,15 @@ pub struct QueuedRun {
     pub bytes: usize,
     /// If dropped without a reply, the outcome of the run is unknown.
     pub answer: oneshot::Sender<RunOutcome>,
+}
+
+/// Asks a replica for a reply that was withheld.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CollectRequest {
+    pub origin: Origin,
+    pub sequence: u64,
+    /// The size of the reply, which the gateway has reserved.
+    pub bytes: u64,
 }
 
 /// Queries sent in one request.
@@ -131,7 +140,7 @@ pub enum RequestError {
 }
 
 /// The replies to the commands of a run, or why there are none.
-pub(crate) type RunOutcome = Result<Vec<RunReply>, RequestError>;
+pub type RunOutcome = Result<Vec<RunReply>, RequestError>;
 
 /// The replies to queries sent in one request, or why there are none.
 pub(crate) type ReadOutcome = Result<Vec<Reply<Entry>>, RequestError>;

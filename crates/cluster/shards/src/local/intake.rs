@@ -17,7 +17,8 @@ use shard_api::{
     ClientMemory, NO_REPLY_MEMORY, Outcome, Pending, ProposeError, ReplyKind, ReplyRoom,
     ReplySender, SendState, Turn,
 };
-use streams::command::Command;
+use streams::ReplySize;
+use streams::command::{Command, DeliveryCommand};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -101,8 +102,8 @@ impl Intake {
         pending.withdrawable(send_state)
     }
 
-    /// Reserves the memory for a command's reply, and then proposes it. Once it is applied, its reply can neither
-    /// wait nor be refused.
+    /// Reserves the memory for a command's reply, and then proposes it. A command whose reply has an unknown size is
+    /// proposed at once: if that reply is large, it waits at the shard.
     fn write_reserving(
         self: &Arc<Self>,
         shard: ShardId,
@@ -116,46 +117,71 @@ impl Intake {
         if let Some(bytes_max) = self.memory.read_bytes_max() {
             command.limit_delivery(bytes_max);
         }
-        // Without an estimate nothing is reserved, and the gateway refuses the command while memory is overdrawn.
-        let estimator = self.groups.data(shard).filter(|_| !matches!(command, Command::Script(_)));
-        let unreserved =
-            estimator.filter(|group| !self.try_reserve(group, &mut command, &answer.room));
-        let Some(group) = unreserved else {
+        // No replica can tell the size of a script's reply, so a script doesn't wait for the replica's lock.
+        let group = self.groups.data(shard).filter(|_| !matches!(command, Command::Script(_)));
+        let size = match &group {
+            Some(group) => group.replica.unless_busy(|data| self.reply_size(data, &mut command)),
+            None => Some(ReplySize::Unknown),
+        };
+        let is_reserved = size.is_some_and(|size| self.try_reserve(size, &mut answer));
+        let Some(group) = group.filter(|_| !is_reserved) else {
             self.send(shard, Request::Write { command, answer, send_state, turn });
             return pending;
         };
         let intake = self.clone();
         // On its own thread the replica is never busy.
         group.thread.clone().spawn(async move {
-            let bytes = group.replica.with(|data| intake.bound_reply(data, &mut command));
+            let size = group.replica.with(|data| intake.reply_size(data, &mut command));
             drop(group);
-            if answer.room.exceeds_budget(bytes) && command.has_indivisible_reply() {
-                return answer.send(Ok(Reply::Refused(Refusal::ReadTooLarge)));
-            }
-            let waited = timeout(intake.request_timeout / 2, answer.reserve(bytes)).await;
-            let is_wanted = waited.is_ok() && !answer.is_closed();
+            let reserved = intake.reserve(size, &command, &mut answer).await;
             let request = Request::Write { command, answer, send_state, turn };
-            if is_wanted {
-                intake.send(shard, request)
-            } else {
-                request.answer(Err(NO_REPLY_MEMORY))
+            match reserved {
+                Ok(()) => intake.send(shard, request),
+                Err(refused) => request.answer(refused),
             }
         });
         pending.deferred()
     }
 
-    /// Reserves the memory for a command's reply, unless that means waiting for the replica or for memory.
-    fn try_reserve(&self, group: &DataGroup, command: &mut Command, room: &ReplyRoom) -> bool {
-        let bytes = group.replica.unless_busy(|data| self.bound_reply(data, command));
-        bytes.is_some_and(|it| !room.exceeds_budget(it) && room.admit(it))
+    /// Reserves the memory for a command's reply, unless that means waiting. Returns whether the command can be sent.
+    fn try_reserve(&self, size: ReplySize, answer: &mut ReplySender) -> bool {
+        match size {
+            ReplySize::About(bytes) => self.can_hold(bytes) && answer.room.admit(bytes as usize),
+            ReplySize::Unknown => {
+                answer.has_unknown_size = true;
+                true
+            }
+        }
     }
 
-    /// Shortens a claim to what this node can hold. Returns the expected size of the reply.
-    fn bound_reply(&self, data: &Data, command: &mut Command) -> usize {
-        if let Some(bytes_max) = self.memory.read_bytes_max() {
-            data.state().limit_claims(command, bytes_max);
+    /// Waits for the memory of a command's reply. The error is what its client gets instead.
+    async fn reserve(
+        &self,
+        size: ReplySize,
+        command: &Command,
+        answer: &mut ReplySender,
+    ) -> Result<(), Outcome> {
+        let is_reserved = self.try_reserve(size, answer);
+        let (ReplySize::About(bytes), false) = (size, is_reserved) else { return Ok(()) };
+        if !self.can_hold(bytes) && command.has_indivisible_reply() {
+            return Err(Ok(Reply::Refused(Refusal::ReadTooLarge)));
         }
-        data.state().expected_command_bytes(command) as usize
+        let waited = timeout(self.request_timeout / 2, answer.reserve(bytes as usize)).await;
+        if waited.is_ok() && !answer.is_closed() { Ok(()) } else { Err(Err(NO_REPLY_MEMORY)) }
+    }
+
+    fn can_hold(&self, reply_bytes: u64) -> bool {
+        reply_bytes <= self.memory.reply_bytes_max() as u64
+    }
+
+    /// Shortens a claim to what this node can hold. Returns the size of the reply.
+    fn reply_size(&self, data: &Data, command: &mut Command) -> ReplySize {
+        if let Command::Delivery(DeliveryCommand::AutoClaim(claim)) = command
+            && let Some(bytes_max) = self.memory.read_bytes_max()
+        {
+            data.state().limit_claim(claim, bytes_max);
+        }
+        data.state().command_reply_size(command)
     }
 
     pub(crate) fn read(&self, shard: ShardId, query: Query, room: ReplyRoom) -> Pending {

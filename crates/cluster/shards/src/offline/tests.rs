@@ -69,10 +69,8 @@ fn directory(node: u64, commands: Vec<(u64, Command)>, committed: u64) -> TempDi
             origin,
             first,
             lowest_unanswered: first,
-            skips: false,
-            splits: 0,
-            restrictions: Vec::new(),
             commands,
+            ..CommandRun::default()
         };
         let is_cut = matches!(
             run.commands[0],

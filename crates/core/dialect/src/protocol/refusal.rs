@@ -127,8 +127,10 @@ pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::Collection(refusal) => collection_refusal_text(*refusal),
         Refusal::Script(refusal) => return script_refusal_text(refusal),
         Refusal::Stale => "UNKNOWN the write may have happened: its reply is no longer stored",
-        Refusal::TooManyKept | Refusal::ReplyNeedsMemory(_) => {
-            "BUSY too many replies to this node are unconfirmed; retry later"
+        Refusal::TooManyKept => "BUSY too many replies to this node are unconfirmed; retry later",
+        // `BUSY` would promise that the later appends of a pipeline fail, too.
+        Refusal::ReplyNeedsMemory(_) => {
+            "OOM memory for large replies is exhausted on this node; retry later, or request less"
         }
         Refusal::Misplaced | Refusal::ShardSplit => {
             "TRYAGAIN the shard does not own the slot of this key"

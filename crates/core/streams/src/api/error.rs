@@ -59,8 +59,8 @@ pub enum Refusal {
     OutOfMemory(NodeId),
     /// Request ids fill the memory of this node, and the append would add one to a stream that has many.
     TooManyIds(NodeId),
-    /// The reply to a query would take about this many bytes, for which no memory is reserved. The client's node
-    /// reserves them and asks again, so no client gets this refusal.
+    /// The reply would take about this many bytes, for which the client's node has no memory. For a query, that node
+    /// reserves them and asks again, so only a command gets this refusal.
     ReplyNeedsMemory(u64),
     /// The producer of a numbered append has already added an entry with a higher number.
     Overtaken,

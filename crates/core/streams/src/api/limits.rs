@@ -39,6 +39,9 @@ pub const KEPT_REPLIES_MAX: usize = 4096;
 /// The most bytes of replies kept for one gateway.
 pub const KEPT_REPLY_BYTES_MAX: usize = 4 << 20;
 
+/// A request or a reply of at most this size needs no reservation of memory. The limits on connections bound their sum.
+pub const UNRESERVED_BYTES_MAX: u64 = 16 << 10;
+
 /// The longest name of a key, a group or a consumer. Names stay in memory, and a checkpoint writes
 /// many of them into one part.
 pub const NAME_BYTES_MAX: usize = 1 << 20;

@@ -9,6 +9,7 @@ use super::long_range::RangeRest;
 use super::read::{ReadGroup, ReadLimits};
 use super::string::StringAttribute;
 
+pub(crate) mod reads;
 mod table;
 
 /// A read that changes nothing. Linearizable if it runs behind a read barrier.

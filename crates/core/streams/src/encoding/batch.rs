@@ -1,11 +1,13 @@
 //! One Raft entry of a data shard.
 //!
 //! ```text
-//! version u8 | stamp | from 7 on: rules u8 | in 8: outage | in 9: outage, optional | runs count | run ...
+//! version u8 | stamp | from 7 on: rules u8 | in 8: outage | from 9 on: outage, optional | runs count | run ...
 //! outage: from and until ms
 //! run: node | incarnation count, random | first sequence | lowest unanswered | from 2 on: skips u8
 //!      | from 3 on: splits | from 7 on: seat, optional | commands count | command ...
-//!      | in 9: count | (sequence number | restriction) ...
+//!      | from 9 on: count | (sequence number | restriction) ... | in 10: reply memory, optional
+//! reply memory: count | (sequence number | reserved bytes) ... | spare bytes | most bytes of a reply, optional
+//!      | count | awaited sequence number ...
 //! ```
 //! Version 2 is written only if a run skips sequence numbers, which needs format 7 of the cluster.
 //! Version 3 is written only for a shard that has been split, which needs format 7.
@@ -14,6 +16,7 @@
 //! Version 7 is written only if a run has a seat, which needs format 12, or to switch to later rules.
 //! Version 8 is written only after an outage, which needs format 14.
 //! Version 9 is written only if a command is restricted, which needs format 15.
+//! Version 10 is written only if a run states the memory for its replies, which needs format 17.
 
 mod legacy;
 
@@ -23,11 +26,12 @@ use bytes::Bytes;
 use crate::api::clock::Outage;
 use crate::api::command::{Command, Stamp};
 use crate::api::error::Fault;
+use crate::api::reply_memory::ReplyMemory;
 use crate::api::restriction::Restriction;
 use crate::api::rules::Rules;
 use crate::api::session::{Origin, Seat};
 
-use super::encoded::Encoded;
+use super::encoded::{Encoded, records};
 use super::primitives::{Decoder, Put};
 
 const VERSION: u8 = 1;
@@ -42,6 +46,12 @@ const VERSION_SEATS: u8 = 7;
 const VERSION_OUTAGE: u8 = 8;
 /// The version of a batch in which a command is restricted.
 const VERSION_RESTRICTIONS: u8 = 9;
+/// The version of a batch in which a run states the memory for its replies.
+const VERSION_REPLY_MEMORY: u8 = 10;
+
+records! {
+    ReplyMemory { reserved, spare_bytes, reply_bytes_max, awaited }
+}
 
 /// The commands of one Raft entry. After decoding, their byte strings are slices of the entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -73,6 +83,8 @@ pub struct CommandRun {
     pub commands: Vec<Command>,
     /// The leader's restrictions of these commands, by ascending sequence number. A gateway sends none.
     pub restrictions: Vec<(u64, Restriction)>,
+    /// `None` if the gateway takes replies of any size, or expects no large one.
+    pub reply_memory: Option<ReplyMemory>,
 }
 
 impl CommandRun {
@@ -107,6 +119,9 @@ impl Batch {
     }
 
     fn version(&self) -> u8 {
+        if self.runs.iter().any(|run| run.reply_memory.is_some()) {
+            return VERSION_REPLY_MEMORY;
+        }
         if self.runs.iter().any(|run| !run.restrictions.is_empty()) {
             return VERSION_RESTRICTIONS;
         }
@@ -130,7 +145,7 @@ impl Batch {
     /// Decodes the result of [`Batch::encode`]; any other bytes are a [`Fault`].
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {
         let version =
-            bytes.first().copied().filter(|it| (VERSION..=VERSION_RESTRICTIONS).contains(it));
+            bytes.first().copied().filter(|it| (VERSION..=VERSION_REPLY_MEMORY).contains(it));
         let version = version.unwrap_or(VERSION);
         Decoder::decode(bytes, "batch", version, |from| {
             let stamp = Stamp { now_ms: from.number()? };
@@ -185,6 +200,9 @@ fn put_run(buffer: &mut Vec<u8>, run: &CommandRun, version: u8) {
     if version >= VERSION_RESTRICTIONS {
         run.restrictions.put(buffer);
     }
+    if version >= VERSION_REPLY_MEMORY {
+        run.reply_memory.put(buffer);
+    }
 }
 
 fn read_run(reader: &mut Decoder, version: u8) -> Result<CommandRun, Fault> {
@@ -199,8 +217,17 @@ fn read_run(reader: &mut Decoder, version: u8) -> Result<CommandRun, Fault> {
     let commands = reader.list(Command::read)?;
     let restrictions =
         if version >= VERSION_RESTRICTIONS { Encoded::read(reader)? } else { Vec::new() };
-    let run =
-        CommandRun { origin, first, lowest_unanswered, skips, splits, commands, restrictions };
+    let reply_memory = if version >= VERSION_REPLY_MEMORY { Encoded::read(reader)? } else { None };
+    let run = CommandRun {
+        origin,
+        first,
+        lowest_unanswered,
+        skips,
+        splits,
+        commands,
+        restrictions,
+        reply_memory,
+    };
     if run.first.checked_add(run.commands.len() as u64).is_none() {
         return Err(reader.damaged("sequence"));
     }

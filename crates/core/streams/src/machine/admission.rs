@@ -5,7 +5,7 @@
 //! drain it, is refused last or never.
 
 use std::cell::LazyCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use base::NodeId;
 use bytes::Bytes;
@@ -98,13 +98,12 @@ impl<'a> Judge<'a> {
     fn command(&mut self, command: &Command) {
         let state = self.state;
         // A transaction may append an entry for each one that it acknowledges.
-        let acknowledged_count = match command {
+        let mut replaceable_count: u64 = match command {
             Command::Transaction(_) => {
-                state.acknowledged_by(command).values().map(BTreeSet::len).sum()
+                state.acknowledged_by(command).values().map(|ids| ids.len() as u64).sum()
             }
             _ => 0,
         };
-        let mut replaced_count = 0;
         for step in command.with_steps() {
             match step {
                 Command::Script(script) => self.script(script),
@@ -113,12 +112,13 @@ impl<'a> Judge<'a> {
                         step.approximate_bytes() + appends.options().len() * REQUEST_ID_BYTES;
                     self.spread(appends.keys(), bytes as u64);
                 }
-                Command::Add(add)
-                    if replaced_count < acknowledged_count && state.listed(&add.key).is_some() =>
+                _ if let Some((key, count)) = step.appends()
+                    && count <= replaceable_count
+                    && state.listed(key).is_some() =>
                 {
-                    replaced_count += 1;
-                    if add.producer.is_some() {
-                        self.data(&add.key, REQUEST_ID_BYTES as u64, Some(Overdrawn));
+                    replaceable_count -= count;
+                    if step.producer().is_some() {
+                        self.data(key, REQUEST_ID_BYTES as u64, Some(Overdrawn));
                     }
                 }
                 _ => self.step(step),

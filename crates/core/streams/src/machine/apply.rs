@@ -31,6 +31,14 @@ pub struct Applied {
     pub work_bytes: u64,
 }
 
+/// What the log says about one command, beside the command itself.
+#[derive(Clone, Debug, Default)]
+pub struct CommandLimits {
+    pub restriction: Option<Restriction>,
+    /// See [`ReplyMemory::limit_of`](crate::ReplyMemory::limit_of).
+    pub reply_bytes_max: Option<u64>,
+}
+
 impl State {
     /// Applies a command; the steps of a transaction one after the other.
     ///
@@ -59,7 +67,8 @@ impl State {
         stamp: Stamp,
         command: &Command,
     ) -> Result<Applied, Fault> {
-        let applied = self.apply_in_log_entry(dialect, restriction, blocks, stamp, command)?;
+        let limits = CommandLimits { restriction, reply_bytes_max: None };
+        let applied = self.apply_in_log_entry(dialect, limits, blocks, stamp, command)?;
         self.recount();
         Ok(applied)
     }
@@ -69,7 +78,7 @@ impl State {
     pub fn apply_in_log_entry(
         &mut self,
         dialect: Option<&dyn Dialect>,
-        restriction: Option<Restriction>,
+        CommandLimits { restriction, reply_bytes_max }: CommandLimits,
         blocks: &dyn Blocks,
         stamp: Stamp,
         command: &Command,
@@ -77,6 +86,7 @@ impl State {
         let unwatched = std::mem::take(&mut self.running.unwatched);
         self.running = RunningCommand {
             restriction,
+            reply_bytes_max,
             handled_items: base_items(command),
             unwatched,
             ..RunningCommand::default()
@@ -132,7 +142,8 @@ impl State {
         let refusal = self
             .check_restriction(blocks, stamp, command)?
             .or_else(|| self.check_intake(stamp, command))
-            .or_else(|| self.check_backlog(stamp, command).err());
+            .or_else(|| self.check_backlog(stamp, command).err())
+            .or_else(|| self.check_removed_values(command));
         if let Some(full) = refusal {
             // Joined appends move the clock even if all are refused, and a single one must do the same.
             if self.rules.has(Behaviour::FullBacklogMovesClock) {

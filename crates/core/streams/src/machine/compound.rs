@@ -35,6 +35,8 @@ pub(super) struct Compound<'a> {
     stamp: Stamp,
     /// The replies to the completed steps of a transaction.
     pub(super) replies: Vec<Reply<EntryRef>>,
+    /// The size of the replies so far, as it counts against the limit of the gateway.
+    pub(super) replied_bytes: u64,
     /// The blocks that scripts have read, by their base ids.
     pub(super) blocks_read: BTreeSet<(StreamNumber, EntryId)>,
     /// The changes so far, in order.
@@ -93,6 +95,7 @@ impl<'a> Compound<'a> {
             blocks,
             stamp,
             replies: Vec::new(),
+            replied_bytes: 0,
             blocks_read: BTreeSet::new(),
             events,
             has_changed: false,
@@ -275,7 +278,7 @@ impl<'a> Compound<'a> {
         self.mark.filter(|_| self.state.running.savepoint.is_some())
     }
 
-    fn has_lasting_change(&self) -> bool {
+    pub(super) fn has_lasting_change(&self) -> bool {
         self.valid_mark().map_or(self.has_changed, |mark| mark.has_changed)
     }
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use crate::api::id::{BlockKey, PageKey, StreamNumber};
 use crate::api::limits::READ_BYTES_MAX;
+use crate::api::query::reads::QueryReads;
 use crate::api::query::{After, Query};
 use crate::api::read::ReadLimits;
 use crate::api::schedule::TimetableKey;
@@ -80,6 +81,7 @@ impl<'a> FetchForecast<'a> {
 
     /// Adds the stored parts that a query needs. For an evicted stream it adds only the stream itself,
     /// not its blocks.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn add_query(&mut self, state: &State, query: &Query) {
         if state.answers_from_stubs(query) {
             return;
@@ -87,42 +89,50 @@ impl<'a> FetchForecast<'a> {
         for stub in query.keys().filter_map(|key| state.stub(key)) {
             self.add(Need::Stream(stub.number()), STREAM_BYTES);
         }
-        if let Query::Read { count, limits, streams } = query {
-            return self.add_read(state, *count, *limits, streams);
+        let reads = query.reads();
+        if let QueryReads::Streams { count, limits, streams } = reads {
+            return self.add_read(state, count, limits, streams);
         }
         let Some(stream) = query.keys().next().and_then(|key| state.loaded(key)) else { return };
-        let whole = |reverse, count| RangeRead::range(EntryId::MIN, EntryId::MAX, reverse, count);
-        match query {
-            Query::Range { count: Some(0), .. } => {}
-            Query::Range { start, end, count, reverse, .. } => {
-                let range = RangeRead::range(*start, *end, *reverse, count.unwrap_or(0));
-                self.add_range(stream, range);
+        match reads {
+            QueryReads::Range { start, end, count, reverse, .. } => {
+                self.add_range(stream, RangeRead::range(start, end, reverse, count));
             }
-            Query::RangeRest(rest) => {
+            QueryReads::RestOfRange(rest) => {
                 self.add_range(stream, RangeRead::of_rest(rest));
             }
-            Query::Stream { .. } => {
+            QueryReads::Ends(_) => {
                 self.add_first_pages(stream, NODES_BLOCKS_PAGED_MAX);
-                self.add_range(stream, whole(false, 1));
-                self.add_range(stream, whole(true, 1));
+                self.add_range(stream, RangeRead::oldest(1));
+                self.add_range(stream, RangeRead::newest());
             }
-            Query::StreamFull { count, .. } => {
+            QueryReads::EntriesAndGroups { count, .. } => {
                 self.add_first_pages(stream, NODES_BLOCKS_PAGED_MAX);
-                self.add_range(stream, whole(false, *count));
+                self.add_range(stream, RangeRead::oldest(count));
                 self.add_unknown_lags(stream, stream.groups.values());
             }
-            Query::Groups { .. } => self.add_unknown_lags(stream, stream.groups.values()),
-            Query::GroupPage { from, count, .. } => {
-                self.add_unknown_lags(stream, stream.groups_from(from, *count))
+            QueryReads::Groups { page: None, .. } => {
+                self.add_unknown_lags(stream, stream.groups.values());
             }
-            Query::Scheduled { after, count, .. } => self.add_scheduled(stream, *after, *count),
-            Query::Holds { group, keys_max, .. } => {
+            QueryReads::Groups { page: Some((from, count)), .. } => {
+                self.add_unknown_lags(stream, stream.groups_from(from, count));
+            }
+            QueryReads::Scheduled { after, count } => self.add_scheduled(stream, after, count),
+            QueryReads::Holds { group, keys_max } => {
                 let group = stream.groups.get(group).into_iter();
-                for id in group.flat_map(|group| holds::read_ids(group, *keys_max)) {
+                for id in group.flat_map(|group| holds::read_ids(group, keys_max)) {
                     self.add_range(stream, RangeRead::range(id, id, false, 1));
                 }
             }
-            _ => {}
+            QueryReads::Nothing
+            | QueryReads::Little
+            | QueryReads::Descriptions
+            | QueryReads::Streams { .. }
+            | QueryReads::Pending { .. }
+            | QueryReads::Strings(_)
+            | QueryReads::Elements(..)
+            | QueryReads::Sets(_)
+            | QueryReads::KeyNames => {}
         }
     }
 
@@ -181,11 +191,7 @@ impl<'a> FetchForecast<'a> {
         let mut bytes_left =
             limits.bytes.unwrap_or(u64::MAX).min(self.read_bytes_max).clamp(1, READ_BYTES_MAX);
         for (key, after) in of {
-            let range = match after {
-                After::Id(id) => RangeRead::after(*id, count, of.len()),
-                After::Newest => Some(RangeRead::range(EntryId::MIN, EntryId::MAX, true, 1)),
-                After::Last => None,
-            };
+            let range = RangeRead::at(*after, count, of.len());
             let Some((stream, mut range)) = state.loaded(key).zip(range) else { continue };
             range.entries_max = range.entries_max.min(entries_left);
             range.bytes_max = range.bytes_max.min(bytes_left);

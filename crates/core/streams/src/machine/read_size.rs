@@ -41,8 +41,8 @@ impl State {
     pub fn read_size(&self, query: &Query) -> ReadSize {
         match query {
             Query::Range { .. } | Query::Read { .. } => {
-                if self.expected_query_bytes(query, Some(2 * SMALL_REPLY_BYTES)) > SMALL_REPLY_BYTES
-                {
+                let size = self.query_reply_size(query, Some(2 * SMALL_REPLY_BYTES));
+                if size.above(SMALL_REPLY_BYTES).is_some() {
                     ReadSize::Large
                 } else if self.reads_newest_entries(query) {
                     ReadSize::Loggable

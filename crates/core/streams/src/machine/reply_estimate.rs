@@ -1,20 +1,60 @@
 //! Estimates the size of a reply from the index, so that a node can reserve its memory before it is built. It reads
 //! nothing from the store. `apply` never uses these figures, so they may change without a new format.
+#![deny(clippy::wildcard_enum_match_arm)]
 
 use base::EntryId;
 use bytes::Bytes;
 
+use crate::api::collection::{Reading, Shown};
 use crate::api::command::costs::Returns;
-use crate::api::command::{
-    AutoClaim, CollectionCommand, Command, DeliveryCommand, ReadFrom, ReadGroup, Step,
-};
-use crate::api::limits::READ_BYTES_MAX;
-use crate::api::query::{After, Query};
+use crate::api::command::{AutoClaim, Command, DeliveryCommand, ReadFrom, ReadGroup, Step};
+use crate::api::limits::{READ_BYTES_MAX, UNRESERVED_BYTES_MAX};
+use crate::api::query::Query;
+use crate::api::query::reads::QueryReads;
 use crate::api::reply_size::{FIELD_BYTES, ITEM_BYTES};
-use crate::data::blocks::block::NoBlocks;
+use crate::api::string::StringAttribute;
 use crate::data::reading::range::{RangeRead, entries_max};
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
+
+/// What a node knows about the size of a reply before it is built. No memory depends on this being right: a reply is
+/// measured once it is built, and is sent only within its reservation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplySize {
+    About(u64),
+    /// Only the reply itself will tell.
+    Unknown,
+}
+
+impl ReplySize {
+    /// The size of a few numbers.
+    const LITTLE: Self = Self::About(ITEM_BYTES as u64);
+
+    /// The size of replies that are sent together. If the known ones need a reservation, they get it.
+    fn of_all(sizes: impl Iterator<Item = Self>) -> Self {
+        let mut known_bytes = 0u64;
+        let mut has_unknown = false;
+        for size in sizes {
+            match size {
+                Self::About(bytes) => known_bytes = known_bytes.saturating_add(bytes),
+                Self::Unknown => has_unknown = true,
+            }
+        }
+        if has_unknown && known_bytes <= UNRESERVED_BYTES_MAX {
+            return Self::Unknown;
+        }
+        // A transaction ends after the step that crosses its limit.
+        Self::About(known_bytes.min(2 * READ_BYTES_MAX))
+    }
+
+    /// The expected size, if it is known and above `bytes_max`.
+    pub fn above(self, bytes_max: u64) -> Option<u64> {
+        match self {
+            Self::About(bytes) => Some(bytes).filter(|bytes| *bytes > bytes_max),
+            Self::Unknown => None,
+        }
+    }
+}
 
 /// What an entry with one field takes in a reply, beyond its bytes in a block.
 const ENTRY_BYTES: u64 = (ITEM_BYTES + 2 * FIELD_BYTES) as u64;
@@ -22,68 +62,98 @@ const ENTRY_BYTES: u64 = (ITEM_BYTES + 2 * FIELD_BYTES) as u64;
 impl Command {
     /// Whether the reply may be much larger than the command.
     pub fn may_return_much(&self) -> bool {
-        match self {
-            Self::Transaction(transaction) => transaction.steps.iter().any(|step| match step {
-                Step::Command(command) => command.returns_data(),
-                Step::Query(query) => query.returns_data(),
-            }),
-            _ => self.returns_data(),
-        }
+        let Self::Transaction(transaction) = self else { return self.returns_data() };
+        transaction.steps.iter().any(|step| match step {
+            Step::Command(command) => command.returns_data(),
+            Step::Query(query) => query.returns_data(),
+        })
     }
 
-    /// Makes a group read end at about `bytes_max`. Its client asks for the rest with the next read.
+    /// Makes a group read or a fetch end at about `bytes_max`. Its client asks for the rest with the next one.
     pub fn limit_delivery(&mut self, bytes_max: u64) {
         if let Self::Delivery(DeliveryCommand::Read(read)) = self {
             read.limits.bytes = Some(read.limits.bytes.map_or(bytes_max, |it| it.min(bytes_max)));
+        } else if let Self::Delivery(DeliveryCommand::Fetch(fetch)) = self {
+            fetch.bytes_max = fetch.bytes_max.min(bytes_max);
         }
     }
 
     /// Whether the reply may have several entries, and can't leave any of them for the next request.
     pub fn has_indivisible_reply(&self) -> bool {
-        match self {
-            Self::Transaction(_) => true,
-            Self::Delivery(DeliveryCommand::Claim(claim)) => claim.ids.len() > 1,
-            _ => false,
-        }
+        matches!(self, Self::Transaction(_))
+            || matches!(self, Self::Delivery(DeliveryCommand::Claim(claim)) if claim.ids.len() > 1)
     }
 }
 
 impl State {
-    /// About the size of the entries in the reply to a query that [`State::answer_within`] answers. Other replies
-    /// share their texts with the state, so building them tells their size cheaply.
-    pub fn expected_query_bytes(&self, query: &Query, read_bytes_max: Option<u64>) -> u64 {
+    /// The size of the reply to a query that [`State::answer_within`] answers.
+    pub fn query_reply_size(&self, query: &Query, read_bytes_max: Option<u64>) -> ReplySize {
         let bytes_max = read_bytes_max.unwrap_or(READ_BYTES_MAX);
-        let newest = RangeRead::range(EntryId::MIN, EntryId::MAX, true, 1);
-        match query {
-            Query::Range { count: Some(0), .. } => 0,
-            Query::Range { key, start, end, count, reverse, .. } => self.entries_bytes(
-                key,
-                RangeRead::range(*start, *end, *reverse, count.unwrap_or(0)),
-                bytes_max,
-            ),
-            Query::StreamFull { key, count } => self.entries_bytes(
-                key,
-                RangeRead::range(EntryId::MIN, EntryId::MAX, false, *count),
-                bytes_max,
-            ),
-            Query::Read { count, limits, streams } => {
-                let bytes_max = limits.bytes.map_or(bytes_max, |it| it.clamp(1, bytes_max));
-                let ranges = streams.iter().filter_map(|(key, after)| match after {
-                    After::Id(id) => Some((key, RangeRead::after(*id, *count, streams.len())?)),
-                    After::Newest => Some((key, newest)),
-                    After::Last => None,
-                });
-                ranges.fold(0, |sum, (key, range)| {
-                    sum + self.entries_bytes(key, range, bytes_max.saturating_sub(sum))
-                })
+        let entries = |key, range: RangeRead| {
+            ReplySize::About(self.entries_bytes(key, range, bytes_max.min(range.bytes_max)))
+        };
+        match query.reads() {
+            QueryReads::Nothing
+            | QueryReads::Little
+            | QueryReads::Strings(StringAttribute::Length | StringAttribute::Digest) => {
+                ReplySize::LITTLE
             }
-            _ => 0,
+            QueryReads::Range { key, start, end, count, reverse } => {
+                entries(key, RangeRead::range(start, end, reverse, count))
+            }
+            QueryReads::RestOfRange(rest) => entries(&rest.key, RangeRead::of_rest(rest)),
+            QueryReads::Streams { count, limits, streams } => {
+                let bytes_max = limits.bytes.map_or(bytes_max, |it| it.clamp(1, bytes_max));
+                ReplySize::About(streams.iter().fold(0, |sum, (key, after)| {
+                    let range = RangeRead::at(*after, count, streams.len());
+                    sum + range
+                        .map_or(0, |it| self.entries_bytes(key, it, bytes_max.saturating_sub(sum)))
+                }))
+            }
+            QueryReads::Ends(key) => ReplySize::of_all(
+                [RangeRead::oldest(1), RangeRead::newest()]
+                    .map(|range| entries(key, range))
+                    .into_iter(),
+            ),
+            QueryReads::EntriesAndGroups { key, count } => ReplySize::of_all(
+                [entries(key, RangeRead::oldest(count)), ReplySize::Unknown].into_iter(),
+            ),
+            QueryReads::Strings(StringAttribute::Value) => {
+                ReplySize::About(query.keys().map(|key| self.string_bytes(key)).sum())
+            }
+            QueryReads::Elements(key, reading) => self.elements_size(key, reading),
+            QueryReads::Descriptions
+            | QueryReads::Groups { .. }
+            | QueryReads::Pending { .. }
+            | QueryReads::Holds { .. }
+            | QueryReads::Scheduled { .. }
+            | QueryReads::Sets(_)
+            | QueryReads::KeyNames => ReplySize::Unknown,
         }
     }
 
-    /// About the size of the reply to a command; 0 for a script, whose calls are unknown.
-    pub fn expected_command_bytes(&self, command: &Command) -> u64 {
-        match command.costs().returns {
+    /// The mean size of an element says little about those that a client names, or about their names alone.
+    fn elements_size(&self, key: &[u8], reading: &Reading) -> ReplySize {
+        match reading {
+            Reading::Length | Reading::Count(_) | Reading::Rank { .. } => ReplySize::LITTLE,
+            Reading::All { shown: Shown::Both } | Reading::Range { .. } | Reading::Items { .. } => {
+                ReplySize::About(self.reading_bytes(key, reading))
+            }
+            Reading::All { shown: Shown::Names | Shown::Contents }
+            | Reading::One { .. }
+            | Reading::Many { .. }
+            | Reading::Item { .. }
+            | Reading::Scan { .. }
+            | Reading::Sample { .. } => ReplySize::Unknown,
+        }
+    }
+
+    /// The size of the reply to a command.
+    pub fn command_reply_size(&self, command: &Command) -> ReplySize {
+        if !command.returns_data() {
+            return ReplySize::LITTLE;
+        }
+        ReplySize::About(match command.costs().returns {
             Returns::Delivered(DeliveryCommand::Read(read)) => self.delivered_bytes(read),
             Returns::Delivered(DeliveryCommand::Fetch(fetch)) => {
                 self.delivered_bytes(&fetch.as_read())
@@ -95,20 +165,21 @@ impl State {
                 if claim.just_id { 0 } else { claim.ids.iter().map(of_id).sum() }
             }
             Returns::Delivered(DeliveryCommand::AutoClaim(claim)) => self.claimed_bytes(claim),
+            Returns::Strings | Returns::Elements(_) => self.command_bytes(command),
             Returns::Steps(steps) => {
-                let each = steps.iter().map(|step| self.expected_step_bytes(step));
-                each.sum::<u64>().min(2 * READ_BYTES_MAX)
+                return ReplySize::of_all(steps.iter().map(|step| match step {
+                    Step::Command(command) => self.command_reply_size(command),
+                    Step::Query(query) => self.query_reply_size(query, None),
+                }));
             }
-            Returns::Strings | Returns::Elements(CollectionCommand::MoveItem(_)) => {
-                self.command_bytes(command)
+            Returns::Script(_) | Returns::Little | Returns::WholeKey(_) => {
+                return ReplySize::Unknown;
             }
-            Returns::Little | Returns::Elements(_) | Returns::WholeKey(_) | Returns::Script(_) => 0,
-        }
+        })
     }
 
     /// Lowers the COUNT of an XAUTOCLAIM whose reply would exceed `bytes_max`. Its cursor leads the client to the rest.
-    pub fn limit_claims(&self, command: &mut Command, bytes_max: u64) {
-        let Command::Delivery(DeliveryCommand::AutoClaim(claim)) = command else { return };
+    pub fn limit_claim(&self, claim: &mut AutoClaim, bytes_max: u64) {
         while claim.count > 1 && self.claimed_bytes(claim) > bytes_max {
             claim.count /= 2;
         }
@@ -119,16 +190,6 @@ impl State {
             .unfinished(&claim.key, &claim.group, claim.start, claim.count)
             .filter(|_| !claim.just_id);
         range.map_or(0, |range| self.entries_bytes(&claim.key, range, READ_BYTES_MAX))
-    }
-
-    fn expected_step_bytes(&self, step: &Step) -> u64 {
-        match step {
-            Step::Command(command) => self.expected_command_bytes(command),
-            Step::Query(query @ (Query::String { .. } | Query::Strings { .. })) => {
-                self.query_bytes(&NoBlocks, query).unwrap_or(0)
-            }
-            Step::Query(query) => self.expected_query_bytes(query, None),
-        }
     }
 
     fn delivered_bytes(&self, read: &ReadGroup) -> u64 {

@@ -51,7 +51,11 @@ impl State {
 impl Compound<'_> {
     /// Runs a script that is not in a transaction.
     pub(super) fn run_alone(mut self, script: &Script) -> Result<Done, Fault> {
-        let reply = self.run_script(script).or_else(|halt| self.undo(halt).map(Reply::Refused))?;
+        let ran = self.run_script(script).and_then(|reply| {
+            self.count_reply(&reply, reply.kept_bytes() as u64)?;
+            Ok(reply)
+        });
+        let reply = ran.or_else(|halt| self.undo(halt).map(Reply::Refused))?;
         Ok(self.finish(reply))
     }
 

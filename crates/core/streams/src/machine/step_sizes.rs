@@ -2,7 +2,6 @@
 //! decides whether a savepoint is set, so it uses only data that all replicas agree on, and reads no
 //! block.
 
-use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::collection::Reading;
@@ -12,6 +11,7 @@ use crate::api::error::Fault;
 use crate::api::limits::{
     ELEMENT_BYTES_MAX, ELEMENT_OVERHEAD_BYTES, ELEMENT_SCAN_BYTES, NAME_BYTES_MAX, STRING_BYTES_MAX,
 };
+use crate::api::query::reads::QueryReads;
 use crate::api::query::{After, Query};
 use crate::api::reply_size::ITEM_BYTES;
 use crate::api::scripting::Script;
@@ -137,43 +137,41 @@ impl State {
         })
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub(super) fn query_bytes(&self, blocks: &dyn Blocks, query: &Query) -> Result<u64, Fault> {
-        Ok(match query {
-            Query::Range { count: Some(0), .. } => 0,
-            Query::Range { key, start, end, count, reverse, .. } => self.range_bytes(
-                blocks,
-                key,
-                RangeRead::range(*start, *end, *reverse, count.unwrap_or(0)),
-            )?,
-            Query::Read { count, streams, .. } => {
+        Ok(match query.reads() {
+            QueryReads::Nothing => 0,
+            QueryReads::Range { key, start, end, count, reverse } => {
+                self.range_bytes(blocks, key, RangeRead::range(start, end, reverse, count))?
+            }
+            QueryReads::Streams { count, streams, .. } => {
                 let ranges = streams.iter().filter_map(|(key, after)| match after {
-                    After::Id(id) => Some((key, RangeRead::after(*id, *count, streams.len())?)),
+                    After::Id(id) => Some((key, RangeRead::after(*id, count, streams.len())?)),
                     After::Last | After::Newest => None,
                 });
                 ranges
                     .map(|(key, range)| self.range_bytes(blocks, key, range))
                     .sum::<Result<_, _>>()?
             }
-            Query::StreamFull { key, count } => self.range_bytes(
-                blocks,
-                key,
-                RangeRead::range(EntryId::MIN, EntryId::MAX, false, *count),
-            )?,
-            Query::Stream { key } => {
+            QueryReads::EntriesAndGroups { key, count } => {
+                self.range_bytes(blocks, key, RangeRead::oldest(count))?
+            }
+            QueryReads::Ends(key) => {
                 self.of_key(key, |it| times_mean(2, it.blocks_bytes(), it.blocks_count()))
             }
-            Query::PendingRange { key, group, count, .. } => {
-                self.of_key(key, |it| ITEM * pending_count(it, group).min(*count))
+            QueryReads::Pending { key, group, count } => {
+                self.of_key(key, |it| ITEM * pending_count(it, group).min(count))
             }
-            Query::String { .. } | Query::Strings { .. } => {
-                query.keys().map(|key| self.string_bytes(key)).sum()
-            }
-            Query::Collection { key, reading, .. } => self.reading_bytes(key, reading),
-            Query::CombinedSets { keys, .. } => {
-                keys.iter().map(|key| self.searched_bytes(key)).sum()
-            }
-            Query::Keys { .. } => ITEM * self.keys_count(),
-            _ => ITEM,
+            QueryReads::Strings(_) => query.keys().map(|key| self.string_bytes(key)).sum(),
+            QueryReads::Elements(key, reading) => self.reading_bytes(key, reading),
+            QueryReads::Sets(keys) => keys.iter().map(|key| self.searched_bytes(key)).sum(),
+            QueryReads::KeyNames => ITEM * self.keys_count(),
+            QueryReads::Little
+            | QueryReads::Descriptions
+            | QueryReads::RestOfRange(_)
+            | QueryReads::Groups { .. }
+            | QueryReads::Holds { .. }
+            | QueryReads::Scheduled { .. } => ITEM,
         })
     }
 
@@ -195,7 +193,7 @@ impl State {
         Ok(bytes)
     }
 
-    fn reading_bytes(&self, key: &[u8], reading: &Reading) -> u64 {
+    pub(super) fn reading_bytes(&self, key: &[u8], reading: &Reading) -> u64 {
         match reading {
             Reading::Length | Reading::Count(_) | Reading::Rank { .. } => ITEM,
             Reading::One { .. } | Reading::Item { .. } => self.elements_bytes(key, |_| 1),

@@ -80,8 +80,9 @@ impl Compound<'_> {
                 Step::Command(Command::Script(script)) => self.run_script(script)?,
                 step => self.step(step)?,
             };
-            replies_bytes += self.state.reply_bytes(self.blocks, &reply)?
-                + self.state.discarded_bytes(step, &reply);
+            let reply_bytes = self.state.reply_bytes(self.blocks, &reply)?;
+            self.count_reply(&reply, reply_bytes)?;
+            replies_bytes += reply_bytes + self.state.discarded_bytes(step, &reply);
             let removed_later = is_lone_read || last_removal.is_some_and(|removal| removal > at);
             self.replies.push(if names_entries(&reply) && removed_later {
                 Reply::Resolved(Box::new(self.state.resolve(self.blocks, reply)?))

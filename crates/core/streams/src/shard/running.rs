@@ -11,6 +11,8 @@ use crate::data::values::charges::Charges;
 pub(crate) struct RunningCommand {
     /// The leader's restriction of the command, less the intake that its reads have used.
     pub(crate) restriction: Option<Restriction>,
+    /// The size of a reply above which the command is refused, if it can be.
+    pub(crate) reply_bytes_max: Option<u64>,
     /// The WATCH numbers that the command has cleared on streams that it may change. They are restored
     /// if it changes nothing.
     pub(crate) unwatched: Vec<(StreamNumber, u64)>,

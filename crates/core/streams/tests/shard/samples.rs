@@ -17,6 +17,7 @@ mod rules_13;
 pub(crate) mod rules_14;
 pub(crate) mod rules_15;
 mod rules_16;
+mod rules_17;
 pub(crate) mod scheduled;
 mod scripting;
 pub(crate) mod strings;
@@ -519,19 +520,15 @@ pub(crate) fn batches() -> Vec<Batch> {
         origin: origin(),
         first: 7,
         lowest_unanswered: 5,
-        skips: false,
-        splits: 0,
-        restrictions: Vec::new(),
         commands: commands_of_batches(),
+        ..CommandRun::default()
     };
     let empty = CommandRun {
         origin: origin(),
         first: 1,
         lowest_unanswered: 1,
-        skips: false,
-        splits: 0,
-        restrictions: Vec::new(),
         commands: Vec::new(),
+        ..CommandRun::default()
     };
     let skipping = CommandRun { skips: true, ..run.clone() };
     let seat = Some(streams::Seat(200));
@@ -554,6 +551,7 @@ pub(crate) fn batches() -> Vec<Batch> {
         },
         rules_15::batch(),
         rules_16::batch(),
+        rules_17::batch(),
     ]
 }
 

@@ -118,14 +118,16 @@ impl Originals {
         self.by_command.get(&command)?.places.resolve(&block, reply).ok()
     }
 
-    /// Forgets the originals that a gateway no longer needs: those below `lowest_unanswered`, and those of its
-    /// earlier incarnations.
-    pub(super) fn forget_below(&mut self, origin: Origin, lowest_unanswered: u64) {
+    /// Forgets the originals that a gateway no longer needs: those below `lowest_unanswered` that are not `awaited`,
+    /// and those of its earlier incarnations.
+    pub(super) fn forget_below(&mut self, origin: Origin, lowest_unanswered: u64, awaited: &[u64]) {
         let first = (Origin { incarnation: Incarnation::default(), ..origin }, 0);
-        let below = self.by_command.range(first..(origin, lowest_unanswered));
-        Vec::from_iter(below.map(|(command, _)| *command))
-            .into_iter()
-            .for_each(|it| self.forget(it));
+        let below = self.by_command.range(first..(origin, lowest_unanswered)).map(|(it, _)| *it);
+        let is_awaited =
+            |(of, sequence): &CommandId| *of == origin && awaited.binary_search(sequence).is_ok();
+        for command in Vec::from_iter(below.filter(|it| !is_awaited(it))) {
+            self.forget(command);
+        }
     }
 
     pub(super) fn forget_all(&mut self) {

@@ -1,6 +1,7 @@
 //! Gives a gateway the reply to a command that was applied before. It is the [original](super::originals), or none.
 
 use base::planted::{Bug, is_planted};
+use streams::Origin;
 use streams::reply::{EntryRef, Reply};
 
 use super::Data;
@@ -9,6 +10,23 @@ use crate::machine::Broken;
 use crate::runtime::types::RunReply;
 
 impl Data {
+    /// The reply that was withheld from a gateway. `None` if this replica has yet to apply its command.
+    pub fn withheld_reply(
+        &mut self,
+        origin: Origin,
+        sequence: u64,
+    ) -> Result<Option<RunReply>, Broken> {
+        if self.state.last_applied(&origin) < Some(sequence) {
+            return Ok(None);
+        }
+        let command = (origin, sequence);
+        let kept =
+            self.originals.copy_of(command).or_else(|| self.state.kept_reply(&origin, sequence));
+        kept.cloned()
+            .map_or(Ok(RunReply::Lost), |kept| self.build_original(command, kept))
+            .map(Some)
+    }
+
     /// Notes where the entries of a reply are. The state must still have them as the reply saw them.
     pub(super) fn note_original(
         &mut self,
@@ -20,21 +38,31 @@ impl Data {
         Ok(())
     }
 
-    /// Builds the original of a kept reply.
+    /// The reply to a command that the log has once more.
     pub(super) fn repeat(
         &mut self,
         command: CommandId,
         kept: Reply<EntryRef>,
     ) -> Result<RunReply, Broken> {
-        if self.originals.contains(command) && !is_planted(Bug::RepeatReadsPresent) {
-            let reply = self.originals.copy_of(command).cloned().unwrap_or(kept);
-            let fetch = |key| self.blocks.block_if_readable(key);
-            Ok(self.originals.build(command, reply, fetch).map_or(RunReply::Lost, RunReply::Given))
-        } else if self.is_unchanged(&kept)? || is_planted(Bug::RepeatReadsPresent) {
-            Ok(RunReply::Given(self.resolve(kept)?))
-        } else {
-            Ok(RunReply::Lost)
+        if is_planted(Bug::RepeatReadsPresent) {
+            return Ok(RunReply::Given(self.resolve(kept)?));
         }
+        self.build_original(command, self.originals.copy_of(command).cloned().unwrap_or(kept))
+    }
+
+    fn build_original(
+        &mut self,
+        command: CommandId,
+        kept: Reply<EntryRef>,
+    ) -> Result<RunReply, Broken> {
+        let original = if self.originals.contains(command) {
+            self.originals.build(command, kept, |key| self.blocks.block_if_readable(key))
+        } else if self.is_unchanged(&kept)? {
+            Some(self.resolve(kept)?)
+        } else {
+            None
+        };
+        Ok(original.map_or(RunReply::Lost, RunReply::Given))
     }
 
     /// Copies the kept replies that have entries, before a split changes them.

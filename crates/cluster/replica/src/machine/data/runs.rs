@@ -6,7 +6,7 @@ use streams::event::Event;
 use streams::limits::RUN_REPLY_BYTES_MAX;
 use streams::reply::{EntryRef, Reply};
 use streams::split::SplitStep;
-use streams::{Admit, Applied, CommandRun, NotAdmitted, Origin};
+use streams::{Admit, Applied, CommandLimits, CommandRun, NotAdmitted, Origin};
 
 use super::Data;
 use super::budget::LogEntryBudget;
@@ -27,7 +27,8 @@ impl Data {
     ) -> Result<Vec<RunReply>, Broken> {
         let mut replies = Vec::with_capacity(if answer { run.commands.len() } else { 0 });
         let mut cost_bytes = 0;
-        self.originals.forget_below(run.origin, run.lowest_unanswered);
+        let mut spare_bytes = run.reply_memory.as_ref().map_or(0, |it| it.spare_bytes);
+        self.follow_confirmations(run)?;
         if run.skips {
             self.state.skip(&run.origin, run.first, run.lowest_unanswered);
         }
@@ -66,14 +67,27 @@ impl Data {
             cost_bytes += reply_bytes;
             self.cursors.note_command(command, reply_bytes);
             if answer {
-                replies.push(if is_repeated {
+                let reply = if is_repeated {
                     self.repeat((run.origin, sequence), reply)?
                 } else {
                     RunReply::Given(self.resolve(reply)?)
+                };
+                let memory = run.reply_memory.as_ref().filter(|_| command.may_return_much());
+                replies.push(match memory {
+                    Some(memory) => within_room(reply, memory.room_of(sequence), &mut spare_bytes),
+                    None => reply,
                 });
             }
         }
         Ok(replies)
+    }
+
+    /// Forgets the originals whose replies the gateway has. The state is about to forget the replies below
+    /// `lowest_unanswered`, so those that the gateway still awaits are copied.
+    fn follow_confirmations(&mut self, run: &CommandRun) -> Result<(), Broken> {
+        let awaited = run.reply_memory.as_ref().map_or(&[][..], |it| &it.awaited);
+        self.originals.forget_below(run.origin, run.lowest_unanswered, awaited);
+        awaited.iter().try_for_each(|sequence| self.copy_reply((run.origin, *sequence)))
     }
 
     fn apply_new(
@@ -90,10 +104,12 @@ impl Data {
         let mut applied = if run.splits < state.splits() {
             state.refuse_outdated()
         } else {
-            let restriction = run.restriction_of(sequence).cloned();
-            blocks.open(|blocks| {
-                state.apply_in_log_entry(*dialect, restriction, blocks, stamp, command)
-            })?
+            let limits = CommandLimits {
+                restriction: run.restriction_of(sequence).cloned(),
+                reply_bytes_max: run.reply_memory.as_ref().and_then(|it| it.limit_of(sequence)),
+            };
+            blocks
+                .open(|blocks| state.apply_in_log_entry(*dialect, limits, blocks, stamp, command))?
         };
         self.collect_messages(&run.origin, &mut applied.reply);
         self.state.keep(&run.origin, sequence, &applied.reply);
@@ -110,6 +126,19 @@ impl Data {
             self.publication.messages.extend(messages);
             self.publication.client_nodes.insert(origin.node);
         }
+    }
+}
+
+/// Withholds a reply that exceeds its own room, unless the spare bytes of its run suffice.
+fn within_room(reply: RunReply, room_bytes: u64, spare_bytes: &mut u64) -> RunReply {
+    let RunReply::Given(given) = &reply else { return reply };
+    let bytes = given.approximate_bytes() as u64;
+    match spare_bytes.checked_sub(if bytes > room_bytes { bytes } else { 0 }) {
+        Some(left_bytes) => {
+            *spare_bytes = left_bytes;
+            reply
+        }
+        None => RunReply::Withheld { bytes },
     }
 }
 

@@ -71,9 +71,11 @@ pub enum Method {
     Lineage,
     /// Asks for the subscribers of channels at a node.
     Subscribers,
+    /// Asks a replica for a reply that was withheld.
+    Collect,
 }
 
-const METHODS: [Method; 27] = [
+const METHODS: [Method; 28] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -101,6 +103,7 @@ const METHODS: [Method; 27] = [
     Method::History,
     Method::Lineage,
     Method::Subscribers,
+    Method::Collect,
 ];
 
 impl Method {
@@ -137,6 +140,7 @@ impl Method {
             | Method::Loss
             | Method::Position
             | Method::Subscribers
+            | Method::Collect
             | Method::History
             | Method::Lineage
             | Method::Probe => Lane::Urgent,

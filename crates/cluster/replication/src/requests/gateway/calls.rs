@@ -6,6 +6,7 @@ use std::time::Duration;
 use base::{NodeId, ShardId};
 use bytes::Bytes;
 use futures::future::Either;
+use replica::runtime::types::RunReply;
 use streams::command::Command;
 use streams::query::Query;
 use streams::{Batch, CommandRun};
@@ -17,7 +18,8 @@ use crate::limits::time_on_slowest_line;
 use crate::peers::router::Router;
 use crate::peers::router::call::{CallError, Content, Method};
 use crate::requests::queued::{
-    Asker, Follower, Queries, QueuedRun, ReadReply, ReadRequest, RequestError, RunOutcome,
+    Asker, CollectRequest, Follower, Queries, QueuedRun, ReadReply, ReadRequest, RequestError,
+    RunOutcome,
 };
 use crate::requests::shard::Shard;
 
@@ -63,6 +65,19 @@ async fn call_run(
     let content = Batch { runs: vec![run], ..Batch::default() }.encode();
     let called = router.call(leader, shard, Method::Run, content, timeout).await;
     outcome_of(called, codec::decode_outcome)
+}
+
+/// Asks a node for a reply that was withheld. `None` if it doesn't answer, or can't tell.
+pub(super) async fn collect(
+    router: &Router,
+    from: NodeId,
+    shard: ShardId,
+    request: CollectRequest,
+) -> Option<RunReply> {
+    let content = codec::encode_collection(request);
+    let timeout = CALL_TIMEOUT + ENTRIES_TIMEOUT;
+    let called = router.call(from, shard, Method::Collect, content, timeout).await;
+    outcome_of(called, codec::decode_outcome).ok()?.pop()
 }
 
 /// Sends queries to the leader and returns the replies. If `replica` is given, the leader may delegate the

@@ -4,30 +4,34 @@
 //! ```text
 //! queries   count u32, each: length u32, query; then, unless it is 0 and no bounds follow, splits u16;
 //!           then, from format 16, the bounds of each reply: reserved bytes u32, most bytes to read u32 (0: none)
-//! outcome   0, count u32, each: length u32, reply; for a command, from format 17, also: 255 its reply is lost
+//! outcome   0, count u32, each: length u32, reply
 //!           | 1 not the leader, then 0 | 1, leader u64
 //!           | 2 lost
+//! in place of the reply to a command, from format 17:   254 withheld, bytes u64 | 255 lost
+//! collection   incarnation's count u64, its random number u64, sequence number u64, reserved bytes u64
 //!
 //! follower's read   term u64, 0 | 1 + answers up to u64, queries
 //! reply to a read   outcome | 3 delegated, index u64, stamp u64
 //! ```
 
-use base::{Fields, NodeId};
+use base::{Fields, Incarnation, NodeId};
 use bytes::{BufMut, Bytes};
 use replica::runtime::types::RunReply;
 use shard_api::ReplyBounds;
+use streams::Origin;
 use streams::command::Stamp;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 
-use crate::requests::queued::{Follower, Queries, ReadReply, RequestError};
+use crate::requests::queued::{CollectRequest, Follower, Queries, ReadReply, RequestError};
 
 /// The tags of an outcome.
 const REPLIES: u8 = 0;
 const NOT_LEADER: u8 = 1;
 const LOST: u8 = 2;
 
-/// Stands in place of the reply to a command. An encoded reply begins with its version, which is far lower.
+/// These stand in place of the reply to a command. An encoded reply begins with its version, which is far lower.
+const REPLY_WITHHELD: u8 = 254;
 const REPLY_LOST: u8 = 255;
 
 /// The tag of a reply that leaves the queries to the follower.
@@ -63,19 +67,26 @@ impl OutcomeItem for RunReply {
     fn approximate_bytes(&self) -> usize {
         match self {
             Self::Given(reply) => reply.approximate_bytes(),
-            Self::Lost => 1,
+            Self::Withheld { .. } | Self::Lost => size_of::<u64>(),
         }
     }
 
     fn put(&self, out: &mut Vec<u8>) {
         match self {
             Self::Given(reply) => reply.put(out),
+            Self::Withheld { bytes } => {
+                out.put_u8(REPLY_WITHHELD);
+                out.put_u64_le(*bytes);
+            }
             Self::Lost => out.put_u8(REPLY_LOST),
         }
     }
 
     fn read(bytes: &Bytes) -> Result<Self, Malformed> {
         match &bytes[..] {
+            [REPLY_WITHHELD, size @ ..] => Ok(Self::Withheld {
+                bytes: u64::from_le_bytes(size.try_into().map_err(|_| Malformed)?),
+            }),
             [REPLY_LOST] => Ok(Self::Lost),
             _ => Reply::read(bytes).map(Self::Given),
         }
@@ -126,6 +137,20 @@ pub(crate) fn decode_outcome<T: OutcomeItem>(
         Some(LOST) if bytes.len() == 1 => Ok(Err(RequestError::OutcomeUnknown)),
         _ => Err(Malformed),
     }
+}
+
+pub(crate) fn encode_collection(request: CollectRequest) -> Bytes {
+    let CollectRequest { origin: Origin { incarnation, .. }, sequence, bytes } = request;
+    [incarnation.count, incarnation.random, sequence, bytes].map(u64::to_le_bytes).concat().into()
+}
+
+/// Decodes the request of the gateway on `node`.
+pub fn decode_collection(node: NodeId, bytes: &[u8]) -> Result<CollectRequest, Malformed> {
+    let mut fields = Fields::new(bytes, Malformed);
+    let incarnation = Incarnation { count: fields.u64()?, random: fields.u64()? };
+    let origin = Origin { node, seat: None, incarnation };
+    let request = CollectRequest { origin, sequence: fields.u64()?, bytes: fields.u64()? };
+    if fields.rest().is_empty() { Ok(request) } else { Err(Malformed) }
 }
 
 pub(crate) fn encode_queries(queries: &Queries) -> Bytes {
@@ -254,7 +279,11 @@ mod tests {
     fn messages_round_trip_and_truncated_ones_are_refused() {
         let entry = Entry { id: EntryId::new(7, 9), fields: Some(streams::Texts::of(["f"])) };
         let replies = vec![Reply::Ok, Reply::Entries(vec![entry]), Reply::Refused(Refusal::Stale)];
-        let replies = replies.into_iter().map(RunReply::Given).chain([RunReply::Lost]).collect();
+        let replies = replies
+            .into_iter()
+            .map(RunReply::Given)
+            .chain([RunReply::Withheld { bytes: 1 << 40 }, RunReply::Lost])
+            .collect();
         for outcome in [
             Ok(replies),
             Ok(Vec::new()),
@@ -305,6 +334,17 @@ mod tests {
         assert_eq!(&reply[..], b"\x03\x05\0\0\0\0\0\0\0\x06\0\0\0\0\0\0\0");
         assert_eq!(decode_read_reply(reply.clone()), Ok(delegated));
         assert!((0..reply.len()).all(|length| decode_read_reply(reply.slice(..length)).is_err()));
+    }
+
+    #[test]
+    fn a_collection_has_the_documented_bytes() {
+        let incarnation = Incarnation { count: 1, random: 2 };
+        let origin = Origin { node: NodeId(9), seat: None, incarnation };
+        let request = CollectRequest { origin, sequence: 3, bytes: 4 };
+        let bytes = encode_collection(request);
+        assert_eq!(bytes, [1, 2, 3, 4].map(u64::to_le_bytes).concat());
+        assert_eq!(decode_collection(NodeId(9), &bytes), Ok(request));
+        assert_eq!(decode_collection(NodeId(9), &bytes[1..]), Err(Malformed));
     }
 
     #[test]

@@ -1,19 +1,86 @@
-//! What a gateway does about replies for which the node has no memory. A read waits in a task of its own, so that
-//! the reads of other callers go on. A command has its sequence number by now, and can only be refused.
+//! The memory for the replies of a gateway. A read for which there is none waits in a task of its own, so that the reads
+//! of other callers go on. A run of commands tells the leader what is reserved, and a larger reply is
+//! [withheld](super::withheld).
 
+use std::ops::Range;
 use std::time::Duration;
 
-use shard_api::{NO_REPLY_MEMORY, ReplyKind};
+use base::{Feature, Format};
+use shard_api::client_memory::{Purpose, Reservation, SMALL_BYTES};
+use shard_api::{ClientMemory, NO_REPLY_MEMORY, ReplyKind};
+use streams::ReplyMemory;
+use streams::command::Command;
+use streams::error::Refusal;
+use streams::reply::{Entry, Reply};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::cold::Fetched;
+use super::handle::Request;
 use super::reads::PendingRead;
-use super::{CallResult, Gateway, PendingWrite};
+use super::{CallResult, Gateway, GatewaySetup, PendingWrite, legacy, to_index};
+
+/// The memory that the replies to one run share while plenty is free. A larger reply costs a second call.
+const SPARE_BYTES: usize = 256 << 10;
+
+/// The gateway confirms a reply at once if replicas keep this many bytes for it.
+pub(super) const CONFIRMED_BYTES_MIN: usize = 1 << 20;
 
 /// The pause before a read is sent again, if it was the leader that had no memory for the reply.
 const LEADER_PAUSE: Duration = Duration::from_millis(20);
 
 impl Gateway {
+    /// What the run with these numbers says about the memory for its replies, and the reservation of its spare bytes.
+    pub(super) fn reply_memory(&self, numbers: Range<u64>) -> Option<(ReplyMemory, Reservation)> {
+        let GatewaySetup { router, memory, .. } = &self.setup;
+        let writes = self.writes.range(to_index(numbers.start - self.lowest)..);
+        let mut rooms = numbers
+            .zip(writes)
+            .filter_map(|(number, write)| Some((number, &write.waiter.as_ref()?.room)))
+            .filter(|(_, room)| room.kind().is_some())
+            .peekable();
+        let expects_data = rooms.peek().is_some();
+        let awaited = self.withheld.awaited_below(self.lowest);
+        if !expects_data && awaited.is_empty() || !router.format.has(Feature::WithheldReplies) {
+            return None;
+        }
+        let mut spare = memory.charge(0);
+        if expects_data {
+            spare.try_grow_to(SPARE_BYTES, Purpose::Precaution);
+        }
+        let reserved = rooms.map(|(number, room)| (number, room.tolerated_bytes() as u64));
+        let stated = ReplyMemory {
+            reserved: reserved.filter(|(_, bytes)| *bytes > SMALL_BYTES as u64).collect(),
+            spare_bytes: spare.bytes() as u64,
+            reply_bytes_max: memory.unreserved_bytes_max(),
+            awaited,
+        };
+        Some((stated, spare))
+    }
+
+    /// Prepares the reply to a command for its client.
+    pub(super) fn accept_reply(&self, reply: Reply<Entry>) -> Reply<Entry> {
+        match reply {
+            // No retry would help.
+            Reply::Refused(Refusal::ReplyNeedsMemory(bytes))
+                if bytes > self.setup.memory.reply_bytes_max() as u64 =>
+            {
+                Reply::Refused(Refusal::ReadTooLarge)
+            }
+            reply => {
+                if reply.bytes_beside_entries() >= CONFIRMED_BYTES_MIN {
+                    self.confirm_replies();
+                }
+                reply
+            }
+        }
+    }
+
+    /// Sends a command that does nothing, so that replicas forget the replies that the gateway has. They would otherwise
+    /// hold a large one, and write it into their checkpoints, until the next command.
+    pub(super) fn confirm_replies(&self) {
+        self.setup.routing.table().send(self.setup.shard, Request::own(Command::Void).0);
+    }
+
     /// Starts a task for each read that has begun to wait for memory.
     pub(super) fn wait_for_memory(&mut self) {
         for mut read in std::mem::take(&mut self.reads.short_of_memory) {
@@ -60,12 +127,16 @@ impl PendingRead {
 }
 
 impl PendingWrite {
-    /// Refuses a command whose reply may be large and has no reservation, unless it may have been applied.
-    pub(super) fn refuse_if_unreserved(&mut self) {
-        let room = self.waiter.as_ref().map(|waiter| &waiter.room);
-        if self.uncertain_sends == 0
-            && room.is_some_and(|it| it.kind().is_some() && it.reserved_bytes() == 0)
-        {
+    /// Keeps the reply of a command that is about to be sent from being large, if its size is unknown and the node has
+    /// no room.
+    pub(super) fn fit_reply(&mut self, memory: &ClientMemory, format: Format) {
+        if !self.waiter.as_ref().is_some_and(|waiter| waiter.has_unknown_size) {
+            return;
+        }
+        if memory.is_full() {
+            self.command.limit_delivery(SMALL_BYTES as u64);
+        }
+        if self.uncertain_sends == 0 && legacy::refuses_unknown_sizes(memory, format) {
             self.fail(NO_REPLY_MEMORY);
         }
     }

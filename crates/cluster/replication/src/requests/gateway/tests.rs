@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::FutureExt;
-use shard_api::{Pending, Pipeline, ReplyRoom};
+use shard_api::{Outcome, Pending, Pipeline, ReplyRoom, ReplySender, SendState};
 use streams::Texts;
 use streams::command::{Add, AddId, Receiver};
 use streams::query::Query;

@@ -246,7 +246,11 @@ impl<R> LeaderWaits<R> {
         // An older node would hand the same read over again at once.
         let is_large = |read: &Command| {
             view.format.has(Feature::ReplyBounds)
-                && view.state.expected_command_bytes(read) > STANDING_REPLY_BYTES_MAX as u64
+                && view
+                    .state
+                    .command_reply_size(read)
+                    .above(STANDING_REPLY_BYTES_MAX as u64)
+                    .is_some()
         };
         for (of, id) in self.registry.take_woken() {
             let Some(node) = self.nodes.get_mut(&of) else { continue };
@@ -259,7 +263,11 @@ impl<R> LeaderWaits<R> {
                 {
                     self.report(of, ticket, ReadResult::NotProposed);
                 }
-                Some((ticket, run)) => {
+                Some((ticket, mut run)) => {
+                    // Appends that are not applied yet may come before the read, and be larger.
+                    run.commands
+                        .iter_mut()
+                        .for_each(|it| it.limit_delivery(STANDING_REPLY_BYTES_MAX as u64));
                     let read = ProposedRead { id: (of, id), epoch: node.epoch, ticket };
                     self.actions.push(Action::Propose(read, run));
                 }

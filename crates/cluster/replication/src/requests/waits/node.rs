@@ -97,10 +97,9 @@ impl Sender {
             origin: Origin { seat: Some(ticket.seat), ..self.origin },
             first: ticket.number,
             lowest_unanswered: ticket.number,
-            skips: false,
             splits: self.splits,
-            restrictions: Vec::new(),
             commands: vec![command],
+            ..CommandRun::default()
         }
     }
 }

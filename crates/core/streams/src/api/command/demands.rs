@@ -6,7 +6,7 @@ use bytes::Bytes;
 use super::costs::Adds;
 use super::{Command, Step};
 use crate::api::command::costs::Member;
-use crate::api::command::{AutoClaim, Claim, DeliveryCommand};
+use crate::api::command::{AutoClaim, Claim, DeliveryCommand, Producer};
 use crate::api::delivery::Fetch;
 use crate::api::read::ReadFrom;
 use crate::api::scripting::{Effect, Script};
@@ -46,12 +46,16 @@ impl Command {
 
     /// Whether the command appends under a request id that outlasts its answer. A numbered id does not.
     pub(crate) fn has_lasting_id(&self) -> bool {
-        let producer = match self {
-            Self::Add(add) => &add.producer,
-            Self::AddAll(all) => &all.producer,
-            _ => return false,
-        };
-        producer.as_ref().is_some_and(|it| it.answered.is_none())
+        self.producer().is_some_and(|it| it.answered.is_none())
+    }
+
+    /// The producer of a single append that has a request id.
+    pub(crate) fn producer(&self) -> Option<&Producer> {
+        match self {
+            Self::Add(add) => add.producer.as_ref(),
+            Self::AddAll(all) => all.producer.as_ref(),
+            _ => None,
+        }
     }
 
     /// Lets scripts with computed names run while disk space is low, up to a call that needs space.

@@ -10,74 +10,118 @@ use bytes::Bytes;
 use crate::api::key::KeyType;
 use crate::api::named_keys::Keys::{self, Many, One};
 use crate::api::request_size::{List, OVERHEAD};
+use crate::api::string::StringAttribute;
 
 use super::Query;
+use super::reads::QueryReads::{self, Little};
 
 impl Query {
+    #[expect(clippy::too_many_lines, reason = "a table with one row for each query")]
     fn properties(&self) -> Properties<'_> {
         match self {
             // Entries
             Self::Length { key } => reads(Streams, One(key)).on_followers().in_stub().short(),
-            Self::Range { key, trimmed_up_to, .. } => {
+            &Self::Range { ref key, start, end, count, reverse, trimmed_up_to } => {
                 reads(trimmed_up_to.map_or(Streams, |_| Feature::TrimmedIds), One(key))
                     .on_followers()
+                    .of(match count {
+                        Some(0) => QueryReads::Nothing,
+                        _ => QueryReads::Range {
+                            key,
+                            start,
+                            end,
+                            count: count.unwrap_or(0),
+                            reverse,
+                        },
+                    })
             }
-            Self::RangeRest(rest) => reads(RulesV13, One(&rest.key)).on_followers(),
-            Self::Read { streams, .. } => reads(Streams, Keys::OfRead(streams)).on_followers(),
+            Self::RangeRest(rest) => {
+                reads(RulesV13, One(&rest.key)).on_followers().of(QueryReads::RestOfRange(rest))
+            }
+            &Self::Read { count, limits, ref streams } => reads(Streams, Keys::OfRead(streams))
+                .on_followers()
+                .of(QueryReads::Streams { count, limits, streams }),
             Self::LastIds { keys } => {
-                reads(Streams, Many(keys)).on_any_type().on_followers().in_stub()
+                reads(Streams, Many(keys)).on_any_type().on_followers().in_stub().of(Little)
             }
-            Self::Scheduled { key, .. } => reads(Schedules, One(key)),
-            Self::Stream { key } => reads(Streams, One(key)).on_followers(),
-            Self::StreamFull { key, .. } => reads(Streams, One(key)),
+            &Self::Scheduled { ref key, after, count } => {
+                reads(Schedules, One(key)).of(QueryReads::Scheduled { after, count })
+            }
+            Self::Stream { key } => {
+                reads(Streams, One(key)).on_followers().of(QueryReads::Ends(key))
+            }
+            Self::StreamFull { key, count } => {
+                reads(Streams, One(key)).of(QueryReads::EntriesAndGroups { key, count: *count })
+            }
 
             // Groups
-            Self::Groups { key } => reads(Streams, One(key)).on_followers(),
-            Self::GroupPage { key, from, .. } => reads(Tokens, One(key)).with(from),
+            Self::Groups { key } => {
+                reads(Streams, One(key)).on_followers().of(QueryReads::Groups { page: None })
+            }
+            Self::GroupPage { key, from, count } => reads(Tokens, One(key))
+                .with(from)
+                .of(QueryReads::Groups { page: Some((from, *count)) }),
             Self::Consumers { key, group } => reads(Streams, One(key)).with(group),
             Self::Policy { key, group } => reads(Policies, One(key)).with(group),
-            Self::Holds { key, group, lists_largest, .. } => {
-                let feature = if *lists_largest { Feature::RulesV14 } else { Controls };
-                reads(feature, One(key)).with(group)
+            &Self::Holds { ref key, ref group, keys_max, lists_largest } => {
+                let feature = if lists_largest { Feature::RulesV14 } else { Controls };
+                reads(feature, One(key)).with(group).of(QueryReads::Holds { group, keys_max })
             }
-            Self::Blocker { key, group, .. } => reads(Feature::Quotas, One(key)).with(group),
+            Self::Blocker { key, group, .. } => {
+                reads(Feature::Quotas, One(key)).with(group).of(Little)
+            }
             Self::Reasons { key, group, .. } => reads(Feature::Reasons, One(key)).with(group),
-            Self::OldestUnacknowledged { key, group } => reads(OldestEntries, One(key)).with(group),
+            Self::OldestUnacknowledged { key, group } => {
+                reads(OldestEntries, One(key)).with(group).of(Little)
+            }
             Self::PendingSummary { key, group } => {
                 reads(Streams, One(key)).on_followers().with(group)
             }
-            Self::PendingRange { key, group, consumer, .. } => {
-                reads(Streams, One(key)).on_followers().with(group).with(consumer.as_ref())
-            }
+            Self::PendingRange { key, group, consumer, count, .. } => reads(Streams, One(key))
+                .on_followers()
+                .with(group)
+                .with(consumer.as_ref())
+                .of(QueryReads::Pending { key, group, count: *count }),
             Self::PendingPage { key, group, .. } => reads(Console, One(key)).with(group),
             Self::WouldDeliver(read) => reads(read.feature(), Keys::OfGroupRead(&read.streams))
                 .with(&read.group)
-                .with(&read.consumer),
+                .with(&read.consumer)
+                .of(Little),
 
             // Keys of any type
-            Self::String { key, .. } => reads(Strings, One(key)).on_any_type().on_followers(),
-            Self::Strings { keys } => reads(Strings, Many(keys)).on_any_type().on_followers(),
+            Self::String { key, attribute } => reads(Strings, One(key))
+                .on_any_type()
+                .on_followers()
+                .of(QueryReads::Strings(*attribute)),
+            Self::Strings { keys } => reads(Strings, Many(keys))
+                .on_any_type()
+                .on_followers()
+                .of(QueryReads::Strings(StringAttribute::Value)),
             Self::Collection { key, of_type, reading } => {
                 reads(reading.feature(*of_type), One(key))
                     .on_any_type()
                     .on_followers()
                     .with_list(reading)
+                    .of(QueryReads::Elements(key, reading))
             }
-            Self::CombinedSets { keys, .. } => {
-                reads(Feature::FifthEdition, Many(keys)).on_any_type().on_followers()
-            }
+            Self::CombinedSets { keys, .. } => reads(Feature::FifthEdition, Many(keys))
+                .on_any_type()
+                .on_followers()
+                .of(QueryReads::Sets(keys)),
             Self::Exists { keys } => {
                 reads(Streams, Many(keys)).on_any_type().on_followers().in_stub().short()
             }
             Self::Type { key } => reads(Streams, One(key)).on_any_type().in_stub().short(),
             Self::Lifetime { key, .. } => reads(Streams, One(key)).on_any_type().in_stub().short(),
-            Self::Object { key, .. } => reads(Streams, One(key)).on_any_type(),
+            Self::Object { key, .. } => reads(Streams, One(key)).on_any_type().of(Little),
 
             // All keys of a shard
-            Self::KeysCount => reads(Streams, Keys::None),
+            Self::KeysCount => reads(Streams, Keys::None).of(Little),
             Self::KeysAhead { .. } => reads(RulesV13, Keys::None),
             Self::KeyAt { .. } => reads(Streams, Keys::None),
-            Self::Keys { pattern } => reads(Streams, Keys::None).with(pattern),
+            Self::Keys { pattern } => {
+                reads(Streams, Keys::None).with(pattern).of(QueryReads::KeyNames)
+            }
             Self::Scan { pattern, only, .. } => {
                 reads(only.map_or(Streams, KeyType::feature), Keys::None).with(pattern.as_ref())
             }
@@ -85,6 +129,10 @@ impl Query {
                 reads(Tokens, Keys::None).with(prefix).with(from)
             }
         }
+    }
+
+    pub(crate) fn reads(&self) -> QueryReads<'_> {
+        self.properties().reads
     }
 
     /// Every key that the query names, in its order.
@@ -137,13 +185,14 @@ struct Properties<'a> {
     is_for_followers: bool,
     is_in_stub: bool,
     returns_data: bool,
+    reads: QueryReads<'a>,
     /// The size of the arguments other than `keys` and `list`.
     names_bytes: usize,
     list: Option<&'a dyn List>,
 }
 
 /// The default properties of a query: its keys must be streams, the streams must be loaded, only the leader
-/// answers it, and its reply may be long.
+/// answers it, and its reply has an unknown size.
 fn reads(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
     Properties {
         feature,
@@ -152,6 +201,7 @@ fn reads(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
         is_for_followers: false,
         is_in_stub: false,
         returns_data: true,
+        reads: QueryReads::Descriptions,
         names_bytes: 0,
         list: None,
     }
@@ -171,7 +221,11 @@ impl<'a> Properties<'a> {
     }
 
     fn short(self) -> Self {
-        Self { returns_data: false, ..self }
+        Self { returns_data: false, ..self.of(Little) }
+    }
+
+    fn of(self, reads: QueryReads<'a>) -> Self {
+        Self { reads, ..self }
     }
 
     fn with_list(self, list: &'a dyn List) -> Self {

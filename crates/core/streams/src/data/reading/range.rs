@@ -6,6 +6,7 @@ use crate::api::budgets::Budgets;
 use crate::api::error::Fault;
 use crate::api::limits::{RANGE_REST_BYTES, READ_BYTES_MAX, READ_ENTRIES_MAX};
 use crate::api::long_range::RangeRest;
+use crate::api::query::After;
 
 use super::budget::{ReadBudget, blocks_bytes_max};
 use super::walk::Walk;
@@ -52,6 +53,25 @@ impl RangeRead {
     pub(crate) fn range(start: EntryId, end: EntryId, reverse: bool, count: u64) -> Self {
         let entries_max = if count == 0 { READ_ENTRIES_MAX } else { count.min(READ_ENTRIES_MAX) };
         Self { start, end, reverse, entries_max, bytes_max: READ_BYTES_MAX }
+    }
+
+    /// The first `count` entries of a stream. A `count` of 0 is no limit.
+    pub(crate) fn oldest(count: u64) -> Self {
+        Self::range(EntryId::MIN, EntryId::MAX, false, count)
+    }
+
+    /// The last entry of a stream.
+    pub(crate) fn newest() -> Self {
+        Self::range(EntryId::MIN, EntryId::MAX, true, 1)
+    }
+
+    /// What XREAD reads of one of its `streams` streams.
+    pub(crate) fn at(position: After, count: u64, streams: usize) -> Option<Self> {
+        match position {
+            After::Id(id) => Self::after(id, count, streams),
+            After::Newest => Some(Self::newest()),
+            After::Last => None,
+        }
     }
 
     /// The read of the next entries of a range that did not fit in one reply.
