@@ -33,6 +33,10 @@ pub trait ClusterView: Send + Sync + 'static {
     /// The shard that owns a key's slot.
     fn shard_of(&self, key: &[u8]) -> ShardId;
 
+    /// As [`ClusterView::shard_of`], once the split that is under way has ended. Pending requests keep their order
+    /// through that split only if this is the same for their keys.
+    fn future_shard_of(&self, key: &[u8]) -> ShardId;
+
     /// Every data shard, in order.
     fn shards(&self) -> Vec<ShardId>;
 

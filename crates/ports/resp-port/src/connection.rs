@@ -11,7 +11,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use futures::future::join_all;
+use futures::future::{OptionFuture, join_all};
 use port_common::limits::STALLED_WHILE_FULL_MAX;
 use port_common::linger::Linger;
 use resp::RequestParser;
@@ -38,6 +38,7 @@ mod pending_request;
 mod publishing;
 mod reply_queue;
 mod requests;
+mod roles;
 mod route;
 mod share;
 pub(crate) mod socket;
@@ -54,6 +55,7 @@ use reply_queue::ReplyQueue;
 use share::Share;
 use socket::Socket;
 use states::{NextRequest, Phase, Users};
+use subscribers::AskingPeers;
 
 /// Why a connection ended before its client closed it.
 #[derive(Debug, thiserror::Error)]
@@ -83,6 +85,8 @@ struct Connection<S> {
 
     phase: Phase,
     next: NextRequest,
+    /// The question to the peers, if the next request waits for their answers.
+    asking_peers: Option<AskingPeers>,
     users: Users,
     /// Since when the client has had no login. It must authenticate within a limit.
     unauthenticated_since: Option<Instant>,
@@ -122,6 +126,7 @@ impl<S: Socket> Connection<S> {
             output: BytesMut::new(),
             args: Vec::new(),
             next: NextRequest::Unparsed,
+            asking_peers: None,
             joined: None,
             phase: Phase::Serving,
             users: Users::Current,
@@ -197,7 +202,8 @@ impl<S: Socket> Connection<S> {
         if let Some(how) = self.session.client.inbox.take_unblock() {
             self.replies.unblock(how);
         }
-        if self.is_input_full() && self.stream.has_ended() {
+        // Any other request is answered soon, and the requests that the socket still has must run then.
+        if self.is_input_full() && self.replies.is_blocked() && self.stream.has_ended() {
             self.phase.close();
         }
         if self.phase.is_closing() && self.replies.is_blocked() {
@@ -232,7 +238,6 @@ impl<S: Socket> Connection<S> {
                     .write_ready(&mut self.output, &self.port, &self.session.client)
                     .await?;
             let has_finished_exec = self.finish_exec();
-            let has_asked = self.ask_peers().await;
             let has_killed = self.wait_for_killed().await;
             if self.session.client.are_replies_withheld() {
                 self.output.clear();
@@ -243,10 +248,11 @@ impl<S: Socket> Connection<S> {
             let client = &self.session.client;
             self.port.clients.set_blocked_on(client, self.replies.blocked_read());
             self.count_output();
-            if !(has_written || has_finished_exec || has_asked || has_killed) {
+            if !(has_written || has_finished_exec || has_killed) {
                 break;
             }
         }
+        self.ask_peers();
         self.write_push_messages();
         Ok(())
     }
@@ -276,6 +282,10 @@ impl<S: Socket> Connection<S> {
             ready = self.stream.readable(), if reads_input => {
                 ready?;
                 self.receive()?;
+            }
+            Some(counts) = OptionFuture::from(self.asking_peers.as_mut()) => {
+                self.asking_peers = None;
+                self.session.subscribers_at_peers = Some(counts);
             }
             () = self.session.client.inbox.woken() => {}
             () = self.port.options.access.current(), if !self.users.are_current() => {}

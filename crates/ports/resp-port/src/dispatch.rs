@@ -13,7 +13,7 @@ use base::{Feature, ShardId};
 use bytes::Bytes;
 use shard_api::{Barrier, Outcome, Pending, Pipeline, ReplyKind, Shards};
 use streams::Routing;
-use streams::command::{Command, DeliveryCommand, KeyCommand, ReadGroup, Step, Transaction};
+use streams::command::{Command, KeyCommand, ReadGroup, Step, Transaction};
 use streams::limits::READ_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -26,16 +26,18 @@ mod group_read_probe;
 mod merge;
 mod replica_wait;
 mod scan;
+mod sequential_read;
 pub(crate) mod slot_keys;
 pub(crate) mod watched;
 mod whole_read;
 
 use blocking_read::{BlockingRead, StreamRead, Unblock};
-use fan_out::{FanOut, ShardAnswer, split, split_in_order, split_streams};
+use fan_out::{FanOut, ShardAnswer, propose_read, split, split_in_order, split_streams};
 use group_read_probe::GroupReadProbe;
 use merge::Merge;
 use replica_wait::ReplicaWait;
 use scan::Scan;
+use sequential_read::SequentialRead;
 use slot_keys::{SlotKeys, SlotQuery};
 use watched::WatchedKeys;
 use whole_read::WholeRead;
@@ -50,6 +52,7 @@ pub(crate) enum PendingAnswer {
     Many(FanOut),
     Whole(Box<WholeRead>),
     Probe(GroupReadProbe),
+    Sequential(Box<SequentialRead>),
     Blocking(Box<BlockingRead>),
     Scan(Scan),
     Replicas(ReplicaWait),
@@ -201,13 +204,12 @@ impl PendingAnswer {
     ///
     /// If all streams are in one shard, the read is proposed at once. Otherwise each shard is first
     /// asked whether it has anything to deliver, for two reasons: an error of one shard must be
-    /// seen before another one delivers, and the shards that have something share MAXCOUNT and
-    /// MAXSIZE.
+    /// seen before another one delivers, and an entry's last delivery must come alone.
     pub(crate) fn read_group(shards: &Arc<dyn Shards>, read: ReadGroup) -> Self {
         let keys = || read.streams.iter().map(|(key, _)| key);
         if proposes_at_once(&**shards, keys()) {
             let shard = shard_of(&**shards, keys());
-            return Self::One(shards.write(shard, Command::Delivery(DeliveryCommand::Read(read))));
+            return Self::One(propose_read(&**shards, shard, read));
         }
         Self::Probe(GroupReadProbe::start(shards, read, |_| true))
     }
@@ -261,7 +263,7 @@ impl PendingAnswer {
             Self::Blocking(blocking) => blocking.unblock(how),
             Self::Replicas(wait) => wait.unblock(),
             Self::One(_) | Self::Many(_) | Self::Whole(_) | Self::Probe(_) => {}
-            Self::Logged(_) | Self::InTurn(_) => {}
+            Self::Sequential(_) | Self::Logged(_) | Self::InTurn(_) => {}
             Self::Scan(_) | Self::SlotKeys(_) | Self::Watch(..) | Self::Settings(_) => {}
         }
     }
@@ -271,10 +273,10 @@ impl PendingAnswer {
         matches!(self, Self::Blocking(blocking) if blocking.was_unblocked_with_error())
     }
 
-    /// Whether the request is a group read that is still asking its shards which of them have entries to
-    /// deliver, or waits for memory, before it proposes the read to those shards.
+    /// Whether the request is a group read that may yet be proposed to a shard: it is still asking its shards which of
+    /// them have entries to deliver, reads them one after the other, or waits for memory.
     pub(crate) fn is_probing(&self) -> bool {
-        matches!(self, Self::Probe(_))
+        matches!(self, Self::Probe(_) | Self::Sequential(_))
             || matches!(self, Self::Many(fan_out) if fan_out.has_deferred())
     }
 
@@ -314,11 +316,12 @@ impl Future for PendingAnswer {
                     let outcome = ready!(Pin::new(pending).poll(context));
                     return Poll::Ready(outcome.map(|reply| add_watched(reply, keys, watched)));
                 }
+                Self::Sequential(read) => return read.poll(context),
                 Self::Scan(scan) => return scan.poll(context),
                 Self::Replicas(wait) => return wait.poll(context),
                 Self::SlotKeys(keys) => return keys.poll(context),
                 Self::Probe(probe) => match ready!(probe.poll(context)) {
-                    Ok(fan_out) => *self = Self::Many(fan_out),
+                    Ok(reading) => *self = reading,
                     Err(outcome) => return Poll::Ready(outcome),
                 },
             }

@@ -308,6 +308,10 @@ impl ClusterView for FakeShards {
         self.placement.map_or_else(|| self.map.shard_of(key), |placement| placement(key))
     }
 
+    fn future_shard_of(&self, key: &[u8]) -> ShardId {
+        self.shard_of(key)
+    }
+
     fn shards(&self) -> Vec<ShardId> {
         self.map.shards().collect()
     }

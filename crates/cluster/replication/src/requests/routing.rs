@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base::ShardId;
+use base::{ShardId, SlotId, slot_of};
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::{RwLock, RwLockReadGuard};
@@ -20,6 +20,8 @@ use crate::requests::gateway::handle::{Handle, Request};
 /// Holds this node's shard map and gateways under one lock.
 pub struct Routing {
     table: RwLock<Table>,
+    /// The first slot of the new shard, while a split is under way.
+    planned_cut: RwLock<Option<SlotId>>,
     /// The number of shards that have a gateway.
     count: watch::Sender<usize>,
 }
@@ -37,7 +39,7 @@ impl Routing {
     /// Creates a routing without gateways. `guess` is its map until the meta group's map is known.
     pub fn new(guess: ShardMap) -> Self {
         let table = RwLock::new(Table { map: guess, gateways: Vec::new() });
-        Self { table, count: watch::Sender::new(0) }
+        Self { table, planned_cut: RwLock::default(), count: watch::Sender::new(0) }
     }
 
     /// Locks the table for reading. Locking it again while the guard is held can deadlock.
@@ -51,6 +53,21 @@ impl Routing {
 
     pub fn shard_of(&self, key: &[u8]) -> ShardId {
         self.table().map.shard_of(key)
+    }
+
+    /// The shard of a key once the planned split has ended.
+    pub fn future_shard_of(&self, key: &[u8]) -> ShardId {
+        let planned_cut = *self.planned_cut.read();
+        let slot = slot_of(key);
+        let map = &self.table().map;
+        let shard = map.shard_of_slot(slot);
+        let departs =
+            |cut| map.slots_of(shard).is_some_and(|(first, _)| first < cut && cut <= slot);
+        if planned_cut.is_some_and(departs) { ShardId(map.len()) } else { shard }
+    }
+
+    pub fn plan_split(&self, cut: Option<SlotId>) {
+        *self.planned_cut.write() = cut;
     }
 
     /// Changes the table while no request is routed.

@@ -29,6 +29,10 @@ impl ClusterView for ShardService {
         self.parts().common.routing.shard_of(key)
     }
 
+    fn future_shard_of(&self, key: &[u8]) -> ShardId {
+        self.parts().common.routing.future_shard_of(key)
+    }
+
     fn shards(&self) -> Vec<ShardId> {
         self.map().shards().collect()
     }

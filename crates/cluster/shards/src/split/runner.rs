@@ -101,7 +101,9 @@ impl Splitter {
                 && self.intake.is_open()
             {
                 self.route_by_splits(shards).await;
-                if shards.meta().is_some_and(|meta| meta.split().is_some()) {
+                let cut = shards.meta().and_then(|meta| Some(meta.split()?.cut));
+                self.routing.plan_split(cut);
+                if cut.is_some() {
                     pause = BUSY;
                 }
             }

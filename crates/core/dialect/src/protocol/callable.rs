@@ -89,6 +89,11 @@ pub fn publishes(path: &str) -> bool {
     matches!(path, "publish" | "spublish")
 }
 
+/// Whether the command `path` has the role `Append` or `MayAppend`.
+pub fn may_append(path: &str) -> bool {
+    matches!(path, "xadd" | "xaddall" | "xschedule" | "xnack" | "copy" | "rename" | "renamenx")
+}
+
 /// The commands that a compiled script names, and the edition (version) of scripts that it needs.
 pub struct Named {
     pub commands: Commands,

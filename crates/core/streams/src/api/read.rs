@@ -37,6 +37,8 @@ pub enum Receiver {
     /// The entries arrive together with entries of other reads. The read therefore skips any entry that is due
     /// for its last allowed delivery, which must arrive alone.
     SharedReply,
+    /// As `SharedReply`, behind entries that the reply already has. MAXSIZE therefore also holds for the first entry.
+    ContinuedReply,
     /// The entries arrive in a `Consume` call, which lasts over many reads. The group tracks the call's
     /// open deliveries. A call has no id before its first delivery.
     Call(Option<CallId>),
@@ -50,7 +52,13 @@ impl Receiver {
             Self::OwnReply => at_least,
             Self::SharedReply => Feature::RulesV10,
             Self::Call(_) => Feature::RulesV14,
+            Self::ContinuedReply => Feature::ContinuedReads,
         }
+    }
+
+    /// Whether the reply may have entries of other reads.
+    pub(crate) fn shares_reply(self) -> bool {
+        matches!(self, Self::SharedReply | Self::ContinuedReply)
     }
 }
 
@@ -110,13 +118,4 @@ pub struct ReadLimits {
     /// MAXSIZE: the size of the entries in a RESP2 reply. The first entry is delivered whatever its
     /// size.
     pub bytes: Option<u64>,
-}
-
-impl ReadLimits {
-    /// Divides the limits evenly into `parts` shares, and returns the share with index `part`. For
-    /// shards that answer one read independently.
-    pub fn share(self, part: u64, parts: u64) -> Self {
-        let share = |whole: u64| whole / parts + u64::from(part < whole % parts);
-        Self { entries: self.entries.map(share), bytes: self.bytes.map(share) }
-    }
 }

@@ -36,7 +36,10 @@ impl ApplyContext<'_> {
         let group = self.group_of_key(key, name)?;
         let call = match fetch.receiver {
             Receiver::Call(id) if group.keeps_marks(rules) => id.or(CallId::of(first_number)),
-            Receiver::Call(_) | Receiver::OwnReply | Receiver::SharedReply => None,
+            Receiver::Call(_)
+            | Receiver::OwnReply
+            | Receiver::SharedReply
+            | Receiver::ContinuedReply => None,
         };
         let with_token = |((id, _), number)| {
             // Never 0: the stream took an earlier number from the same counter.

@@ -6,7 +6,7 @@ use std::ops::Bound;
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::command::{GroupReadEffect, ReadFrom, ReadGroup, Receiver};
+use crate::api::command::{GroupReadEffect, ReadFrom, ReadGroup};
 use crate::api::error::Refusal;
 use crate::api::limits::CLAIM_DELETED_MAX;
 use crate::api::policy::Fate;
@@ -57,7 +57,7 @@ pub(super) fn stream_with_last(view: View<'_>, read: &ReadGroup) -> Option<usize
     let begins_with_last = |(key, from): &(Bytes, ReadFrom)| {
         first_fate(view, key, read, *from) == Some(Fate::DeliverLast)
     };
-    if read.receiver == Receiver::SharedReply || !view.rules().has(Behaviour::LastDeliveryAlone) {
+    if read.receiver.shares_reply() || !view.rules().has(Behaviour::LastDeliveryAlone) {
         return None;
     }
     read.streams.iter().position(begins_with_last)

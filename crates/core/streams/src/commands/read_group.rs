@@ -51,7 +51,7 @@ impl ApplyContext<'_> {
         // A last delivery needs an empty reply. Behind a busy stream it would never get one.
         let first = if read.streams.len() > 1 { stream_with_last(view, read) } else { None };
         let others = (0..read.streams.len()).filter(|at| Some(*at) != first);
-        let mut budget = ReadBudget::new(read.limits);
+        let mut budget = ReadBudget::of_group_read(read);
         let mut has_last = false;
         let mut found = Vec::new();
         for at in first.into_iter().chain(others) {

@@ -18,8 +18,8 @@ use super::encoded::{Encoded, records, tagged};
 use super::policy_values::{put_patch, read_patch};
 use super::primitives::{Decoder, Put};
 use super::reads::{
-    ReadTags, put_fetch, put_tagged_read, read_call, read_deferring_group_read, read_fetch,
-    read_group_read, read_group_read_in_call, read_limited_group_read,
+    ReadTags, put_fetch, put_tagged_read, read_call, read_fetch, read_group_read,
+    read_group_read_for, read_group_read_in_call, read_limited_group_read,
 };
 use super::scripting::{put_script, read_script};
 use super::tags::CommandTag as Tag;
@@ -30,6 +30,7 @@ const READ_TAGS: ReadTags<Tag> = ReadTags {
     plain: Tag::ReadGroup,
     limited: Tag::ReadGroupLimited,
     deferring: Tag::ReadGroupDeferring,
+    continued: Tag::ReadGroupContinued,
     in_call: Tag::ReadGroupInCall,
 };
 
@@ -206,7 +207,10 @@ tagged! {
             Self::Delivery(DeliveryCommand::Read(read_limited_group_read(from)?))
         },
         Tag::ReadGroupDeferring => {
-            Self::Delivery(DeliveryCommand::Read(read_deferring_group_read(from)?))
+            Self::Delivery(DeliveryCommand::Read(read_group_read_for(Receiver::SharedReply, from)?))
+        },
+        Tag::ReadGroupContinued => {
+            Self::Delivery(DeliveryCommand::Read(read_group_read_for(Receiver::ContinuedReply, from)?))
         },
         Tag::ReadGroupInCall => {
             Self::Delivery(DeliveryCommand::Read(read_group_read_in_call(from)?))

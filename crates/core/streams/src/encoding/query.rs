@@ -8,11 +8,12 @@ use crate::api::key::KeyType;
 use crate::api::long_range::RangeRest;
 use crate::api::query::{After, KeyAttribute, Query};
 use crate::api::read::ReadLimits;
+use crate::api::read::Receiver;
 
 use super::encoded::{Encoded, numbered, records, tagged};
 use super::primitives::{Decoder, Put};
 use super::reads::{
-    ReadTags, put_tagged_read, read_deferring_group_read, read_group_read, read_group_read_in_call,
+    ReadTags, put_tagged_read, read_group_read, read_group_read_for, read_group_read_in_call,
     read_limited_group_read,
 };
 use super::tags::QueryTag as Tag;
@@ -23,6 +24,7 @@ const READ_TAGS: ReadTags<Tag> = ReadTags {
     plain: Tag::WouldDeliver,
     limited: Tag::WouldDeliverLimited,
     deferring: Tag::WouldDeliverDeferring,
+    continued: Tag::WouldDeliverContinued,
     in_call: Tag::WouldDeliverInCall,
 };
 
@@ -123,7 +125,12 @@ tagged! {
         },
         Tag::WouldDeliver => Self::WouldDeliver(read_group_read(from)?),
         Tag::WouldDeliverLimited => Self::WouldDeliver(read_limited_group_read(from)?),
-        Tag::WouldDeliverDeferring => Self::WouldDeliver(read_deferring_group_read(from)?),
+        Tag::WouldDeliverDeferring => {
+            Self::WouldDeliver(read_group_read_for(Receiver::SharedReply, from)?)
+        },
+        Tag::WouldDeliverContinued => {
+            Self::WouldDeliver(read_group_read_for(Receiver::ContinuedReply, from)?)
+        },
         Tag::WouldDeliverInCall => Self::WouldDeliver(read_group_read_in_call(from)?),
     }
 }

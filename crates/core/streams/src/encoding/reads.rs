@@ -26,6 +26,8 @@ pub(super) struct ReadTags<T> {
     pub(super) limited: T,
     /// The tag of a read with [`Receiver::SharedReply`]. It has the same fields as the `limited` form.
     pub(super) deferring: T,
+    /// The tag of a read with [`Receiver::ContinuedReply`]. It has the same fields as the `limited` form.
+    pub(super) continued: T,
     /// The tag of a read with `Receiver::Call`. It has the fields of the `limited` form, followed by the id of
     /// the call or 0.
     pub(super) in_call: T,
@@ -40,6 +42,7 @@ pub(super) fn put_tagged_read<T: Into<u8>>(to: &mut impl Put, read: &ReadGroup, 
     to.put_tag(match read.receiver {
         Receiver::OwnReply => tags.limited,
         Receiver::SharedReply => tags.deferring,
+        Receiver::ContinuedReply => tags.continued,
         Receiver::Call(_) => tags.in_call,
     });
     put_group_read(to, read);
@@ -51,7 +54,8 @@ pub(super) fn put_tagged_read<T: Into<u8>>(to: &mut impl Put, read: &ReadGroup, 
 pub(super) fn put_fetch(to: &mut impl Put, fetch: &Fetch) {
     let tag = match fetch.receiver {
         Receiver::OwnReply => CommandTag::Fetch,
-        Receiver::SharedReply => CommandTag::FetchDeferring,
+        // A fetch has one stream, so it continues no reply.
+        Receiver::SharedReply | Receiver::ContinuedReply => CommandTag::FetchDeferring,
         Receiver::Call(_) => CommandTag::FetchInCall,
     };
     to.put_tagged(tag, &[&fetch.key, &fetch.group, &fetch.consumer]);
@@ -99,8 +103,11 @@ pub(super) fn read_limited_group_read(from: &mut Decoder) -> Result<ReadGroup, F
     if has_limits(&read) { Ok(read) } else { Err(from.damaged("a limited read without limits")) }
 }
 
-pub(super) fn read_deferring_group_read(from: &mut Decoder) -> Result<ReadGroup, Fault> {
-    Ok(ReadGroup { receiver: Receiver::SharedReply, ..read_with_limits(from)? })
+pub(super) fn read_group_read_for(
+    receiver: Receiver,
+    from: &mut Decoder,
+) -> Result<ReadGroup, Fault> {
+    Ok(ReadGroup { receiver, ..read_with_limits(from)? })
 }
 
 fn read_with_limits(from: &mut Decoder) -> Result<ReadGroup, Fault> {

@@ -117,6 +117,7 @@ tags! {
         StoreRange = 223,
         ScriptSixthEdition = 230,
         AddMulti = 231,
+        ReadGroupContinued = 240,
     }
 }
 
@@ -165,6 +166,7 @@ tags! {
         HoldsWithLargest = 211,
         CombinedSets = 220,
         RangeUnlessTrimmed = 221,
+        WouldDeliverContinued = 240,
     }
 }
 

@@ -1,12 +1,12 @@
 //! What a shard refuses while a node is short of memory, and that workers can still drain it.
 
 use base::NodeId;
-use streams::Headroom;
-use streams::command::{Command, GroupCommand, Stamp};
+use streams::command::{AddAll, AddMulti, Command, GroupCommand, Stamp, Step, Transaction};
 use streams::error::Refusal;
 use streams::memory::MemoryLevel::{self, Full, HalfReserve, Low, Overdrawn, Short};
 use streams::memory::NodeMemory;
 use streams::reply::{Entry, Reply};
+use streams::{Headroom, Texts};
 
 use crate::joined_appends::joined;
 use crate::script::command;
@@ -104,6 +104,8 @@ const FIRST_REFUSED: &[(&str, Option<MemoryLevel>)] = &[
     ("xreadgroup group g hoarder count 1 streams s 0", None),
     ("xreadgroup group g hoarder count 1 noack streams s >", None),
     ("multi ; xadd s * f v ; xack s g 1", None),
+    ("multi ; xack s g 1 2 ; xaddall s f=v f=w", None),
+    ("multi ; xack s g 1 ; xaddall s f=v f=w", Some(Short)),
     ("xack s g 1", None),
     ("xnack s g fail 1", None),
     ("xtrim s maxlen 5", None),
@@ -136,6 +138,25 @@ fn each_command_is_refused_from_its_level_on_and_then_changes_nothing() {
                 assert!(!is_refused || shard.state.hash() == loaded.state.hash(), "{command:?}");
             }
         }
+    }
+}
+
+#[test]
+fn an_append_to_several_streams_replaces_what_its_transaction_acknowledges() {
+    for (acknowledgement, is_refused) in [("xack s g 1 2", false), ("xack s g 1", true)] {
+        let mut shard = shard("ackwait 60000");
+        shard.apply(NOW, &command("xadd {s}first * f v"));
+        let to = |key: &'static str| AddAll {
+            key: key.into(),
+            last_id: None,
+            producer: None,
+            entries: vec![Texts::of(["f", "v"])],
+        };
+        let appends = Command::AddMulti(AddMulti::new(vec![to("{s}first"), to("s")]).unwrap());
+        let steps = [command(acknowledgement), appends].map(Step::Command).into();
+        let transaction = Command::Transaction(Transaction { watched: Vec::new(), steps });
+        let headroom = headroom(&shard, Overdrawn);
+        assert_eq!(propose(&mut shard, headroom, &transaction) == REFUSED, is_refused);
     }
 }
 

@@ -86,6 +86,7 @@ pub(crate) fn commands() -> Vec<Command> {
         vec![crate::joined_appends::sample_with_options()],
         rules_15::commands(),
         rules_16::commands(),
+        rules_17::commands(),
     ]
     .concat()
 }
@@ -313,6 +314,7 @@ pub(crate) fn queries() -> Vec<Query> {
         rules_14::queries(),
         lists::queries(),
         rules_15::queries(),
+        rules_17::queries(),
     ]
     .concat()
 }

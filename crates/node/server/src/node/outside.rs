@@ -58,6 +58,10 @@ impl ClusterView for OutsideAddresses {
         self.shards.shard_of(key)
     }
 
+    fn future_shard_of(&self, key: &[u8]) -> ShardId {
+        self.shards.future_shard_of(key)
+    }
+
     fn shards(&self) -> Vec<ShardId> {
         self.shards.shards()
     }

@@ -55,6 +55,10 @@ impl ClusterView for MeteredShards {
         self.shards.shard_of(key)
     }
 
+    fn future_shard_of(&self, key: &[u8]) -> ShardId {
+        self.shards.future_shard_of(key)
+    }
+
     fn shards(&self) -> Vec<ShardId> {
         self.shards.shards()
     }

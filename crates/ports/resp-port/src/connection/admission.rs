@@ -5,15 +5,17 @@ use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 use shard_api::BusListener;
 use streams::ReadSize;
+use streams::command::Command;
 use streams::query::Query;
 use tokio::sync::OwnedSemaphorePermit;
 use topology::slot_of;
 
-use super::Connection;
 use super::order::{OrderClass, Target};
 use super::socket::Socket;
 use super::transactions::TransactionRole;
+use super::{Connection, roles};
 use crate::dispatch::proposes_at_once;
+use crate::shared::options::PortMode;
 use crate::table::{Control, Handler, Row};
 
 /// How a request starts.
@@ -33,6 +35,7 @@ impl<S: Socket> Connection<S> {
             return Some(Admission::Usual);
         }
         let keys = || row.spec.keys.of(&self.args);
+        let appends = |parsed: Result<Command, _>| parsed.is_ok_and(|it| roles::may_append(&it));
         let holds_no_message = order.count(OrderClass::HeldMessage) == 0;
         let may_start = match &row.handler {
             Handler::Read(_) | Handler::ReadStreams(_) | Handler::ReadSlot(_) => {
@@ -41,16 +44,28 @@ impl<S: Socket> Connection<S> {
             Handler::Local(_) if row.spec.publishes() => return self.admit_message(),
             // A SUBSCRIBE, for example, must not get a message that was sent before it.
             Handler::Local(_) | Handler::Container(_) => holds_no_message,
-            Handler::Write(_) | Handler::Transaction(Control::Watch) => self.may_write(keys()),
+            Handler::Write(parse) => {
+                self.may_write(keys())
+                    && (self.follows_preparations(keys()) || !appends(parse(&self.args)))
+            }
+            Handler::Transaction(Control::Watch) => self.may_write(keys()),
             // The replicas publish a script's messages as soon as they apply it.
-            Handler::Script(_) => holds_no_message && self.may_write(keys()),
+            Handler::Script(parse) => {
+                holds_no_message
+                    && self.may_write(keys())
+                    && (self.follows_preparations(keys())
+                        || !appends(parse(&self.port, &self.args)))
+            }
             // With a probe, a group read is both a read and a write.
             Handler::ReadGroup(_) => {
                 proposes_at_once(&*self.port.shards, keys()) && self.may_write(keys())
             }
             Handler::Transaction(Control::Exec) => {
                 let transaction = &self.session.transaction;
-                transaction.is_plain_write() && self.may_write(transaction.keys())
+                transaction.is_plain_write()
+                    && self.may_write(transaction.keys())
+                    && (self.follows_preparations(transaction.keys())
+                        || !transaction.commands().any(roles::may_append))
             }
             Handler::Transaction(_) => true,
             Handler::WaitReplicas(_)
@@ -67,6 +82,17 @@ impl<S: Socket> Connection<S> {
 
     pub(super) fn target_of<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) -> Target {
         Target::of(keys.map(|key| self.port.shards.shard_of(key)))
+    }
+
+    /// Whether an append to these keys need not wait for earlier writes. Clients of the cluster port expect no order
+    /// between shards.
+    pub(super) fn follows_preparations<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) -> bool {
+        self.port.options.mode != PortMode::Standalone
+            || self.replies.order.follows_preparations(|| self.future_target_of(keys))
+    }
+
+    pub(super) fn future_target_of<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) -> Target {
+        Target::of(keys.map(|key| self.port.shards.future_shard_of(key)))
     }
 
     fn admit_message(&self) -> Option<Admission> {

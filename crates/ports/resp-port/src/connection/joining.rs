@@ -60,7 +60,8 @@ impl<S: Socket> Connection<S> {
         let request = self.joinable(row)?;
         let is_routed = joined.has_shard(request.shard)
             || route(&self.port, &self.session, row, &self.args).is_ok();
-        let is_in_order = self.replies.order.may_write(|| Target::Only(request.shard));
+        let is_in_order = self.replies.order.may_write(|| Target::Only(request.shard))
+            && self.follows_preparations(self.args[1..2].iter());
         (is_routed
             && is_in_order
             && joined.has_room_for(request.shard)

@@ -1,9 +1,10 @@
 //! Which requests of a connection may be pending together. A read sees the connection's earlier writes and no later
-//! one, and whoever gets a message finds what was written before it.
+//! one. Whoever gets a message or a new entry finds what was written before it.
 //!
 //! | request | waits for |
 //! |---|---|
 //! | a write | reads outside the log; logged reads of other shards |
+//! | a write that may append, on the plain port | also *preparations* in other shards: writes other than plain appends and acknowledgements |
 //! | a read | writes and logged reads |
 //! | a *logged read*, which is small, and follows pending writes of its shard into the log | nothing |
 //! | a *held message*, which is published once all earlier requests are answered | nothing |
@@ -47,6 +48,9 @@ pub(super) struct Order {
     /// Where the pending writes and logged reads have gone.
     target: Option<Target>,
     logged_reads_left: usize,
+    preparations_count: usize,
+    /// Where the pending preparations have gone.
+    prepared: Option<Target>,
 }
 
 impl Order {
@@ -73,6 +77,22 @@ impl Order {
     /// Notes where a write goes.
     pub(super) fn note_target(&mut self, target: Target) {
         self.target = Some(self.target.map_or(target, |earlier| earlier.and(target)));
+    }
+
+    pub(super) fn add_preparation(&mut self, target: Target) {
+        self.preparations_count += 1;
+        self.prepared = Some(self.prepared.map_or(target, |earlier| earlier.and(target)));
+    }
+
+    pub(super) fn remove_preparation(&mut self) {
+        self.preparations_count -= 1;
+        self.prepared.take_if(|_| self.preparations_count == 0);
+    }
+
+    /// Whether an append would come after all pending preparations, because it follows them into the same log.
+    pub(super) fn follows_preparations(&self, target: impl FnOnce() -> Target) -> bool {
+        let follows = |prepared| prepared != Target::Several && prepared == target();
+        self.prepared.is_none_or(follows) || is_planted(Bug::AppendOvertakesWrite)
     }
 
     /// Notes a write that needs a log entry in any case, so that reads can join it without a further sync.

@@ -31,6 +31,7 @@ pub(super) struct PendingRequest {
     pub(super) spec: &'static Spec,
     pub(super) answer: PendingAnswer,
     pub(super) class: OrderClass,
+    pub(super) is_preparation: bool,
     /// Held by a small read beyond the connection's own limit.
     pub(super) _permit: Option<OwnedSemaphorePermit>,
     pub(super) form: ReplyForm,

@@ -352,6 +352,9 @@ impl ReplyQueue {
         self.request_memory.set(self.request_bytes);
         self.exclusive -= usize::from(request.is_exclusive());
         self.continue_with(request.long_range(port));
+        if request.is_preparation {
+            self.order.remove_preparation();
+        }
         let class = request.class;
         let before = output.len();
         let is_ok = request.write(output, port, client);

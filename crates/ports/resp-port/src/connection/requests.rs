@@ -28,7 +28,7 @@ use super::pending_request::{PendingRequest, memory_of};
 use super::route::{Route, check_command, check_query, route};
 use super::socket::Socket;
 use super::states::NextRequest;
-use super::{Connection, publishing};
+use super::{Connection, publishing, roles};
 use crate::dispatch::PendingAnswer;
 use crate::dispatch::blocking_read::StreamRead;
 use crate::dispatch::defaults::DefaultsRequest;
@@ -47,6 +47,8 @@ pub(super) struct ShardRequest {
     /// The shards whose logs get the command. `None` for reads, and for writes that no read should join: a group
     /// read, for example, may need no log entry.
     pub(super) logged_at: Option<Target>,
+    /// The shards in which a write prepares later appends: see [`super::order`]. `None` for other requests.
+    pub(super) prepares: Option<Target>,
     pub(super) permit: Option<OwnedSemaphorePermit>,
     pub(super) form: ReplyForm,
     pub(super) counts_as_change: bool,
@@ -59,6 +61,7 @@ impl ShardRequest {
             answer,
             class: OrderClass::Read,
             logged_at: None,
+            prepares: None,
             permit: None,
             form,
             counts_as_change: false,
@@ -67,7 +70,12 @@ impl ShardRequest {
     }
 
     pub(super) fn write(answer: PendingAnswer, form: ReplyForm, counts_as_change: bool) -> Self {
-        Self { class: OrderClass::Write, counts_as_change, ..Self::read(answer, form) }
+        Self {
+            class: OrderClass::Write,
+            prepares: Some(Target::Several),
+            counts_as_change,
+            ..Self::read(answer, form)
+        }
     }
 
     fn of_defaults(request: DefaultsRequest, shards: &dyn Shards) -> Self {
@@ -215,6 +223,7 @@ impl<S: Socket> Connection<S> {
     /// skipped, such as unknown or oversized ones, get an error reply.
     fn next_request(&mut self) -> Option<&'static Row> {
         self.session.subscribers_at_peers = None;
+        self.asking_peers = None;
         loop {
             if self.session.is_quitting || !self.has_room() {
                 return None;
@@ -332,13 +341,17 @@ impl<S: Socket> Connection<S> {
             Handler::ReadGroup(parse) => {
                 let (read, block) = parse(args)?;
                 let reads_new = read.streams.iter().any(|(_, from)| *from == ReadFrom::New);
+                let prepares = Some(self.future_target_of(read.streams.iter().map(|(key, _)| key)));
                 let answer = match block {
                     None => PendingAnswer::read_group(shards, read),
                     Some(block) => {
                         PendingAnswer::block(shards, StreamRead::InGroup(read), deadline_of(block))
                     }
                 };
-                ShardRequest::write(answer, ReplyForm::NullArray, reads_new)
+                ShardRequest {
+                    prepares,
+                    ..ShardRequest::write(answer, ReplyForm::NullArray, reads_new)
+                }
             }
             Handler::WaitReplicas(parse) => {
                 let wanted = parse(args)?;
@@ -404,8 +417,10 @@ impl<S: Socket> Connection<S> {
     pub(super) fn write(&self, command: Command) -> ShardRequest {
         let form = ReplyForm::of(&command);
         let logged_at = Some(self.target_of(command.keys()));
+        let prepares =
+            roles::is_preparation(&command).then(|| self.future_target_of(command.keys()));
         let answer = PendingAnswer::write(&self.port.shards, &self.pipeline, command);
-        ShardRequest { logged_at, ..ShardRequest::write(answer, form, true) }
+        ShardRequest { logged_at, prepares, ..ShardRequest::write(answer, form, true) }
     }
 
     fn propose_script(&self, row: &Row, mut command: Command) -> Result<ShardRequest, SyntaxError> {
@@ -417,8 +432,16 @@ impl<S: Socket> Connection<S> {
     /// Queues a request that the shards have received until its answer arrives. Its arguments are
     /// in `args`.
     pub(super) fn send(&mut self, spec: &'static Spec, request: ShardRequest) {
-        let ShardRequest { answer, class, logged_at, permit, form, counts_as_change, exec } =
-            request;
+        let ShardRequest {
+            answer,
+            class,
+            logged_at,
+            prepares,
+            permit,
+            form,
+            counts_as_change,
+            exec,
+        } = request;
         self.session.client.audit(spec, &self.args, audit::STARTED);
         if logged_at.is_some() {
             self.replies.order.note_log_entry();
@@ -433,10 +456,12 @@ impl<S: Socket> Connection<S> {
                 _ => self.session.add_written(keys.map(|key| shards.shard_of(key))),
             }
         }
+        prepares.into_iter().for_each(|target| self.replies.order.add_preparation(target));
         self.replies.push(PendingRequest {
             spec,
             answer,
             class,
+            is_preparation: prepares.is_some(),
             _permit: permit,
             form,
             has_local: exec.as_ref().is_some_and(ExecReply::has_local),

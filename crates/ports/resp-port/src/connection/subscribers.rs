@@ -1,15 +1,22 @@
 //! Asks the other nodes for their subscribers before a PUBSUB starts, or an EXEC with one. Clients of the plain port
 //! take the cluster for one server. Clients of the cluster port ask each node themselves, as they do with Redis.
 
+use std::sync::Arc;
+
+use base::NodeId;
 use bytes::Bytes;
 use dialect::spec::Spec;
+use futures::future::BoxFuture;
 
 use super::Connection;
 use super::socket::Socket;
 use super::states::NextRequest;
-use crate::shared::census::{self, Question};
+use crate::shared::census::{self, Counts, Question};
 use crate::shared::options::PortMode;
 use crate::table::{Control, Handler, Row};
+
+/// The subscribers at the peers, or a peer that is silent.
+pub(super) type AskingPeers = BoxFuture<'static, Result<Counts, NodeId>>;
 
 impl<S: Socket> Connection<S> {
     /// What the peers have yet to answer before the request in `args` can start.
@@ -32,15 +39,17 @@ impl<S: Socket> Connection<S> {
         must_ask.then_some(Question(all))
     }
 
-    /// Returns whether a request has waited for the peers, and can start now.
-    pub(super) async fn ask_peers(&mut self) -> bool {
-        let NextRequest::Waiting(row) = self.next else { return false };
-        let Some(question) = self.question_for_peers(row) else { return false };
-        let answers = match self.port.shards.bus() {
-            Some(bus) => bus.ask_peers(question.encode()).await,
-            None => Ok(Vec::new()),
-        };
-        self.session.subscribers_at_peers = Some(answers.map(|it| census::sum_of(&it)));
-        true
+    /// Begins to ask the peers, if the next request needs their answers. Earlier replies leave meanwhile.
+    pub(super) fn ask_peers(&mut self) {
+        let (NextRequest::Waiting(row), None) = (self.next, &self.asking_peers) else { return };
+        let Some(question) = self.question_for_peers(row) else { return };
+        let shards = Arc::clone(&self.port.shards);
+        self.asking_peers = Some(Box::pin(async move {
+            let answers = match shards.bus() {
+                Some(bus) => bus.ask_peers(question.encode()).await?,
+                None => Vec::new(),
+            };
+            Ok(census::sum_of(&answers))
+        }));
     }
 }

@@ -311,7 +311,7 @@ fn read_woken(shards: &Arc<dyn Shards>, read: ReadGroup, woken: &[ShardId]) -> P
         if !woken.contains(&shard) {
             return ShardAnswer::Done(Ok(Reply::empty_group_read(&read)));
         }
-        propose_read(&**shards, shard, read)
+        ShardAnswer::Pending(propose_read(&**shards, shard, read))
     };
     let mut answers: Vec<ShardAnswer> = parts.into_iter().map(answer).collect();
     if answers.len() == 1

@@ -126,16 +126,9 @@ pub(super) fn may_have_happened(error: &ProposeError) -> bool {
     }
 }
 
-/// Proposes a group read to one shard, unless the shard's share of MAXCOUNT or MAXSIZE is zero.
-pub(super) fn propose_read(shards: &dyn Shards, shard: ShardId, read: ReadGroup) -> ShardAnswer {
-    match read.limits {
-        ReadLimits { entries: Some(0), .. } | ReadLimits { bytes: Some(0), .. } => {
-            ShardAnswer::Done(Ok(Reply::Nil))
-        }
-        _ => ShardAnswer::Pending(
-            shards.write(shard, Command::Delivery(DeliveryCommand::Read(read))),
-        ),
-    }
+/// Proposes a group read of streams that are all in one shard.
+pub(super) fn propose_read(shards: &dyn Shards, shard: ShardId, read: ReadGroup) -> Pending {
+    shards.write(shard, Command::Delivery(DeliveryCommand::Read(read)))
 }
 
 /// Groups items by the shard of their key. Shards stand in the order in which they are first named.
@@ -180,4 +173,22 @@ pub(super) fn split_streams<F>(
     let keys: Vec<Bytes> = streams.iter().map(|(key, _)| key.clone()).collect();
     let (parts, order) = split_in_order(shards, streams, |(key, _)| key);
     (parts, Merge::Streams(order.into_iter().zip(keys).collect(), limits))
+}
+
+/// As [`split_streams`], but a part has only consecutive streams, so a shard may have several parts.
+pub(super) fn split_consecutive<F>(
+    shards: &dyn Shards,
+    streams: Vec<(Bytes, F)>,
+) -> (StreamParts<F>, Merge) {
+    let mut parts = StreamParts::new();
+    let mut order = Vec::with_capacity(streams.len());
+    for (key, from) in streams {
+        let shard = shards.shard_of(&key);
+        match parts.last_mut().filter(|(last, _)| *last == shard) {
+            Some((_, part)) => part.push((key.clone(), from)),
+            None => parts.push((shard, vec![(key.clone(), from)])),
+        }
+        order.push((parts.len() - 1, key));
+    }
+    (parts, Merge::Streams(order, ReadLimits::default()))
 }

@@ -1,5 +1,6 @@
 //! A group read of several shards, first stage: each shard is asked whether it has anything to
-//! deliver. The second stage, a [`FanOut`], proposes the read to those that have.
+//! deliver. The second stage proposes the read to those that have: to all at once, or with MAXCOUNT or MAXSIZE
+//! [one after the other](super::sequential_read).
 //!
 //! An entry's last allowed delivery comes alone in its reply. If a shard has such a delivery, only that
 //! shard is read. If several shards are read, they hold back any last delivery that has become due since
@@ -14,10 +15,12 @@ use streams::command::{GroupReadEffect, ReadGroup, ReadLimits, Receiver};
 use streams::query::Query;
 use streams::reply::Reply;
 
+use super::PendingAnswer;
 use super::fan_out::{
-    FanOut, ShardAnswer, may_have_happened, poll_all, propose_read, split_streams,
+    FanOut, ShardAnswer, may_have_happened, poll_all, split_consecutive, split_streams,
 };
 use super::merge::Merge;
+use super::sequential_read::{Part, SequentialRead};
 
 pub(crate) struct GroupReadProbe {
     shards: Arc<dyn Shards>,
@@ -34,7 +37,11 @@ impl GroupReadProbe {
         read: ReadGroup,
         may_have_entries: impl Fn(ShardId) -> bool,
     ) -> Self {
-        let (parts, merge) = split_streams(&**shards, read.streams, ReadLimits::default());
+        let (parts, merge) = if read.limits == ReadLimits::default() {
+            split_streams(&**shards, read.streams, read.limits)
+        } else {
+            split_consecutive(&**shards, read.streams)
+        };
         let read = ReadGroup { streams: Vec::new(), ..read };
         let part = |(shard, streams)| (shard, ReadGroup { streams, ..read.clone() });
         let reads: Vec<(ShardId, ReadGroup)> = parts.into_iter().map(part).collect();
@@ -51,7 +58,10 @@ impl GroupReadProbe {
 
     /// Once all shards have said whether they have entries, proposes the group read to those that do.
     /// Returns the final outcome as `Err` instead if a shard has refused or failed.
-    pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<FanOut, Outcome>> {
+    pub(super) fn poll(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<Result<PendingAnswer, Outcome>> {
         let outcomes = ready!(poll_all(&mut self.answers, context));
         let mut effects = Vec::with_capacity(outcomes.len());
         for outcome in outcomes {
@@ -66,22 +76,29 @@ impl GroupReadProbe {
             }
         }
         let has_entries = shards_to_read(&effects);
-        let shares_count = has_entries.iter().filter(|has| **has).count() as u64;
-        let is_shared = shares_count > 1 && self.shards.format().has(Feature::RulesV10);
+        let read_count = has_entries.iter().filter(|has| **has).count();
+        let is_shared = read_count > 1 && self.shards.format().has(Feature::RulesV10);
         let receiver = if is_shared { Receiver::SharedReply } else { Receiver::OwnReply };
+        let limits = self.reads.first().map(|(_, read)| read.limits).unwrap_or_default();
         let reads = std::mem::take(&mut self.reads).into_iter().zip(has_entries);
-        let mut share = 0;
-        let answer = |((shard, read), has_entries): ((ShardId, ReadGroup), bool)| {
-            if !has_entries {
-                return ShardAnswer::Done(Ok(Reply::empty_group_read(&read)));
-            }
-            let limits = read.limits.share(share, shares_count);
-            share += 1;
-            propose_read(&*self.shards, shard, ReadGroup { limits, receiver, ..read })
-        };
-        let answers = reads.map(answer).collect();
+        let parts = reads.map(|((shard, read), has_entries)| Part {
+            shard,
+            read: ReadGroup { receiver, ..read },
+            has_entries,
+        });
         let merge = std::mem::replace(&mut self.merge, Merge::Sum);
-        Poll::Ready(Ok(FanOut::new(answers, merge, true)))
+        Poll::Ready(Ok(if limits == ReadLimits::default() {
+            let answers = parts.map(|part| part.propose(&*self.shards)).collect();
+            PendingAnswer::Many(FanOut::new(answers, merge, true))
+        } else {
+            let shards = Arc::clone(&self.shards);
+            PendingAnswer::Sequential(Box::new(SequentialRead::new(
+                shards,
+                parts.collect(),
+                limits,
+                merge,
+            )))
+        }))
     }
 }
 

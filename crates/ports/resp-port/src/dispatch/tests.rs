@@ -205,37 +205,48 @@ fn a_read_of_several_shards_respects_maxcount() {
     script.answer("b", Ok(Reply::Streams(vec![found("b1")])));
     let first = vec![found("a1"), found("b1")];
     assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Streams(first))));
+}
 
-    // A delivery can't be taken back, so each shard gets a share of MAXCOUNT; the third share is
-    // zero.
-    let history = ReadFrom::History(EntryId::MIN);
-    let read = [("a1", ReadFrom::New), ("b1", ReadFrom::New), ("c1", history)];
-    let mut answer = PendingAnswer::read_group(&shards, ReadGroup { limits, ..group_read(&read) });
-    for key in ["a", "b", "c"] {
-        script.answer(key, Ok(Reply::Count(1)));
+/// Starts a group read with limits, of streams that all have entries.
+fn limited_read(
+    script: &Script,
+    shards: &Arc<dyn Shards>,
+    keys: &[&'static str],
+    limits: ReadLimits,
+) -> PendingAnswer {
+    let streams = Vec::from_iter(keys.iter().map(|key| (*key, ReadFrom::New)));
+    let mut answer =
+        PendingAnswer::read_group(shards, ReadGroup { limits, ..group_read(&streams) });
+    for key in keys {
+        script.answer(key, Ok(Reply::Count(GroupReadEffect::Change as u64)));
     }
     assert!(poll(&mut answer).is_pending());
-    assert!(script.answer("a", Ok(Reply::Streams(vec![found("a1")]))).contains("Some(1)"));
+    answer
+}
+
+#[test]
+fn a_group_read_with_maxcount_gives_each_stream_what_the_earlier_ones_have_left() {
+    let (script, shards) = scripted_in(Format::NEWEST);
+    let limits = ReadLimits { entries: Some(2), bytes: None };
+    let mut answer = limited_read(&script, &shards, &["a1", "b1", "c1"], limits);
+    let first = script.answer("a", Ok(Reply::Streams(vec![found("a1")])));
+    assert!(first.contains("Some(2)") && first.contains("SharedReply"));
+    assert!(script.is_idle() && poll(&mut answer).is_pending() && answer.is_probing());
     assert!(script.answer("b", Ok(Reply::Streams(vec![found("b1")]))).contains("Some(1)"));
+    assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Streams(vec![found("a1"), found("b1")]))));
     assert!(script.is_idle());
-    let merged = vec![found("a1"), found("b1")];
-    assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Streams(merged))));
 }
 
 /// A read with a share of zero bytes still delivered an entry, from a block that `apply` had not
 /// been given: every replica stopped.
 #[test]
-fn a_shard_whose_share_of_maxsize_is_zero_gets_no_read() {
+fn a_shard_for_which_nothing_is_left_of_maxsize_gets_no_read() {
     let (script, shards) = scripted();
     let limits = ReadLimits { entries: None, bytes: Some(1) };
-    let read = [("a1", ReadFrom::New), ("b1", ReadFrom::New)];
-    let mut answer = PendingAnswer::read_group(&shards, ReadGroup { limits, ..group_read(&read) });
-    script.answer("a", Ok(Reply::Count(1)));
-    script.answer("b", Ok(Reply::Count(1)));
-    assert!(poll(&mut answer).is_pending());
+    let mut answer = limited_read(&script, &shards, &["a1", "b1"], limits);
     script.answer("a", Ok(Reply::Streams(vec![found("a1")])));
-    assert!(script.is_idle());
     assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Streams(vec![found("a1")]))));
+    assert!(script.is_idle());
 }
 
 #[test]

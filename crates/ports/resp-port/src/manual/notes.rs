@@ -208,7 +208,7 @@ static NOTES: &[(&str, &str, &str)] = &[
     ("XPENDING", "<key> <group> [[IDLE <ms>] <start> <end> <count> [<consumer>]]", "a reply with more than 1,000,000 entries is refused."),
     ("XRANGE", "<key> <start> <end> [COUNT <count>]", "a range above 64 MiB is [sent as it is read](guarantees.md#whole-or-not-at-all), and refused in a transaction or script."),
     ("XREAD", "[COUNT <count>] [MAXCOUNT <count>] [MAXSIZE <bytes>] [BLOCK <ms>] STREAMS <key> [<key> ...] <id|$|+> [<id|$|+> ...]", "streams of several shards can be read together. A blocked client sees a change of the leader as a delay."),
-    ("XREADGROUP", "GROUP <group> <consumer> [COUNT <count>] [MAXCOUNT <count>] [MAXSIZE <bytes>] [BLOCK <ms>] [CLAIM <min-idle-ms>] [NOACK] STREAMS <key> [<key> ...] <id|>> [<id|>> ...]", "deliveries, and the delivery counts of history reads, are on the disks of a majority before the reply."),
+    ("XREADGROUP", "GROUP <group> <consumer> [COUNT <count>] [MAXCOUNT <count>] [MAXSIZE <bytes>] [BLOCK <ms>] [CLAIM <min-idle-ms>] [NOACK] STREAMS <key> [<key> ...] <id|>> [<id|>> ...]", "deliveries, and the delivery counts of history reads, are on the disks of a majority before the reply. With MAXCOUNT or MAXSIZE, streams of several shards are read one after the other, in their order."),
     ("XREVRANGE", "<key> <end> <start> [COUNT <count>]", "a range above 64 MiB is [sent as it is read](guarantees.md#whole-or-not-at-all), and refused in a transaction or script."),
     ("XSCHEDULE", "<key> IN <ms>|AT <unix-ms>|EVERY <ms>|CRON <expression> [TZ <zone>] [NAME <name> [REPLACE] [NOOVERLAP]] <field> <value> [<field> <value> ...]", ""),
     ("XSCHEDULED", "<key> [AFTER <cursor>] [COUNT <count>]", ""),

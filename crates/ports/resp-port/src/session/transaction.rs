@@ -157,6 +157,11 @@ impl TransactionQueue {
         })
     }
 
+    /// The commands that the shard gets.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &Command> {
+        self.requests.iter().flatten().filter_map(QueuedRequest::command)
+    }
+
     /// The keys of all queued requests.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Bytes> {
         self.steps().flat_map(Step::keys)

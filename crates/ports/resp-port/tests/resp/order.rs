@@ -1,6 +1,7 @@
 //! The order of requests and replies on one connection while shards are slow.
 
 use shard_api::{ClusterView, ProposeError};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::client::{Client, request};
 use crate::test_server::TestServer;
@@ -20,7 +21,7 @@ async fn ten_thousand_requests_in_one_pipeline_are_answered_in_order() {
         (1..=REQUESTS).flat_map(|ms| request(&format!("XADD s {ms}-1 f {ms}"))).collect();
     let (mut read, mut write) = client.stream.into_split();
     let writer = tokio::spawn(async move {
-        tokio::io::AsyncWriteExt::write_all(&mut write, &bytes).await.unwrap();
+        write.write_all(&bytes).await.unwrap();
         write
     });
     let mut parser = resp::ReplyParser::new();
@@ -30,7 +31,7 @@ async fn ten_thousand_requests_in_one_pipeline_are_answered_in_order() {
             if let Some(reply) = parser.next(&mut input).unwrap() {
                 break reply;
             }
-            let reading = tokio::io::AsyncReadExt::read_buf(&mut read, &mut input);
+            let reading = read.read_buf(&mut input);
             let got = tokio::time::timeout(crate::client::TIMEOUT, reading).await.unwrap();
             assert!(got.unwrap() > 0, "closed after {ms} replies");
         };
@@ -284,4 +285,116 @@ async fn a_held_message_follows_earlier_writes_even_if_its_client_is_killed() {
     server.shards.release();
     expect_replies(&mut subscriber, &["*3['message', 'c', 'free']", "*3['message', 'c', 'held']"])
         .await;
+}
+
+fn key_apart_from_jobs(server: &TestServer) -> String {
+    let shard_of = |key: &str| server.shards.shard_of(key.as_bytes());
+    (0..)
+        .map(|number| format!("other{number:02}"))
+        .find(|key| shard_of(key) != shard_of("jobs"))
+        .unwrap()
+}
+
+/// Whether the last of some pipelined requests reaches its shard while the first is unanswered.
+async fn overlap(server: &TestServer, first: &str, later: &str) -> bool {
+    let other = key_apart_from_jobs(server);
+    let mut client = server.client().await;
+    server.shards.hold();
+    let lines = format!("{first}|{later}").replace("OTHER", &other);
+    client.send(lines.split('|').flat_map(request).collect::<Vec<u8>>()).await;
+    // The connection starts all requests that it may before it lets this task run.
+    server.wait_for_held(1).await;
+    let overlaps = server.shards.held_count() > 1;
+    server.shards.release();
+    for _ in lines.split('|') {
+        client.reply().await.unwrap();
+    }
+    overlaps
+}
+
+#[tokio::test]
+async fn an_append_waits_for_earlier_writes_to_other_shards_except_appends_and_acknowledgements() {
+    let server = TestServer::open();
+    let appends = [
+        "XADD jobs * f v",
+        "XADD jobs * f v|XADD jobs * f v",
+        "XADDALL jobs FIELDS 1 f v",
+        "XADDMULTI 1 jobs TO jobs FIELDS 1 f v",
+        "XSCHEDULE jobs IN 0 f v",
+        "MULTI|INCR {jobs}n|XADD jobs * f v|EXEC",
+        "EVAL redis.call('xadd',KEYS[1],'*','f','v') 1 jobs",
+        "EVAL redis.call(unpack(ARGV)) 1 jobs xadd jobs * f v",
+    ];
+    let preparations = ["HSET OTHER f v", "DEL OTHER", "EVAL redis.call('del',KEYS[1]) 1 OTHER"];
+    let passed = [
+        "HSET {jobs}h f v",
+        "XADD OTHER * f v",
+        "XACK OTHER g 1",
+        "MULTI|XACK OTHER g 1|XADD OTHER * f v|EXEC",
+    ];
+    for append in appends {
+        for first in preparations {
+            assert!(!overlap(&server, first, append).await, "{append} overtakes {first}");
+        }
+        for first in passed {
+            assert!(overlap(&server, first, append).await, "{append} waits for {first}");
+        }
+    }
+    for other in ["INCR {jobs}n", "XACK jobs g 1", "EVAL redis.call('incr',KEYS[1]) 1 {jobs}n"] {
+        assert!(overlap(&server, "HSET OTHER f v", other).await, "{other} waits");
+    }
+}
+
+#[tokio::test]
+async fn a_group_read_of_several_shards_keeps_to_its_limits_as_that_of_one_shard_does() {
+    let server = TestServer::open();
+    server.shards.update_status(|status| status.format = base::Format::NEWEST);
+    let mut client = server.client().await;
+    // The names are equally long, and the last stream is in the shard of the first.
+    let apart = ["{jobs}a".into(), key_apart_from_jobs(&server), "{jobs}c".into()];
+    let together = ["{jobs}x", "{jobs}y", "{jobs}z"].map(str::to_owned);
+    let sizes = (1..1200).step_by(37).map(|bytes| format!("MAXSIZE {bytes}"));
+    let limits = (1..=8).map(|count| format!("MAXCOUNT {count}")).chain(sizes);
+    for (limit, count) in limits.flat_map(|it| [(it.clone(), ""), (it, "COUNT 1 ")]) {
+        let mut replies = Vec::new();
+        for keys in [&apart, &together] {
+            for (key, value_bytes) in keys.iter().zip([200, 5, 90]) {
+                client.call(&format!("DEL {key}")).await;
+                client.call(&format!("XGROUP CREATE {key} g 0 MKSTREAM")).await;
+                for ms in 1..=2 {
+                    client.call(&format!("XADD {key} {ms} f {}", "v".repeat(value_bytes))).await;
+                }
+            }
+            let mut reply = String::new();
+            for from in ["> > >", "0 0 0", "> > >"] {
+                let read = format!(
+                    "XREADGROUP GROUP g c {count}{limit} STREAMS {} {from}",
+                    keys.join(" ")
+                );
+                reply += &client.call(&read).await;
+            }
+            replies.push(
+                keys.iter().zip(&together).fold(reply, |it, (key, name)| it.replace(key, name)),
+            );
+        }
+        assert_eq!(replies[0], replies[1], "{count}{limit}");
+    }
+}
+
+#[tokio::test]
+async fn all_requests_run_that_a_client_sent_before_it_closed_its_sending_side() {
+    const TRANSACTIONS_COUNT: usize = 1200;
+    let server = TestServer::open();
+    let mut client = server.client().await;
+    let message = format!("PUBLISH news {}", "x".repeat(1000));
+    let lines = ["MULTI", "XADD s * f v", &message, "EXEC"].repeat(TRANSACTIONS_COUNT);
+    let bytes: Vec<u8> = lines.iter().flat_map(|line| request(line)).collect();
+    let (mut read, mut write) = client.stream.split();
+    let send = async {
+        write.write_all(&bytes).await.unwrap();
+        write.shutdown().await.unwrap();
+    };
+    let mut replies = Vec::new();
+    tokio::join!(send, read.read_to_end(&mut replies)).1.unwrap();
+    assert_eq!(server.client().await.call("XLEN s").await, format!(":{TRANSACTIONS_COUNT}"));
 }

@@ -83,7 +83,7 @@ impl Command {
     }
 
     /// The command, and the commands among its steps if it is a transaction, each with its parts.
-    pub(crate) fn with_steps(&self) -> impl Iterator<Item = &Command> {
+    pub fn with_steps(&self) -> impl Iterator<Item = &Command> {
         let steps = match self {
             Self::Transaction(transaction) => &transaction.steps[..],
             _ => &[],

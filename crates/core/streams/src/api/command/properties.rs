@@ -45,6 +45,17 @@ pub enum Reach<'a> {
     Origin(Option<&'a Bytes>),
 }
 
+/// What a command is to the readers of streams. That decides which commands of a client may overlap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It appends the entries that it carries, and changes nothing else.
+    Append,
+    Acknowledgement,
+    /// It may make entries appear in a stream in another way.
+    MayAppend,
+    Other,
+}
+
 /// The properties of one command: its row in the command table. The row borrows from the command, and is built
 /// in constant time.
 pub(super) struct Properties<'a> {
@@ -53,6 +64,7 @@ pub(super) struct Properties<'a> {
     needs_disk_space: bool,
     needs_streams: bool,
     returns_data: bool,
+    role: Role,
     routing: Routing,
     reach: Reach<'a>,
     new_entries: &'a [Texts],
@@ -73,6 +85,7 @@ pub(super) fn changes(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
         needs_disk_space: false,
         needs_streams: true,
         returns_data: false,
+        role: Role::Other,
         routing: Routing::OneShard,
         reach: Reach::OwnKeys,
         new_entries: &[],
@@ -105,6 +118,10 @@ impl<'a> Properties<'a> {
 
     pub(super) fn returning_data_if(self, returns_data: bool) -> Self {
         Self { returns_data, ..self }
+    }
+
+    pub(super) fn in_role(self, role: Role) -> Self {
+        Self { role, ..self }
     }
 
     pub(super) fn routed(self, routing: Routing) -> Self {
@@ -256,6 +273,11 @@ impl Command {
 
     pub(crate) fn costs(&self) -> Costs<'_> {
         self.properties().costs
+    }
+
+    /// The role of a single command. Those of a transaction are the roles of its [steps](Command::with_steps).
+    pub fn role(&self) -> Role {
+        self.properties().role
     }
 
     pub fn routing(&self) -> Routing {

@@ -15,7 +15,7 @@ use base::Feature;
 
 use super::Command;
 use super::costs::{Adds, CallSteps, Reads, Returns, Visits};
-use super::properties::{Properties, Routing, changes};
+use super::properties::{Properties, Role, Routing, changes};
 use crate::api::named_keys::Keys::{self, Many};
 use crate::api::scripting::Effect;
 
@@ -57,6 +57,7 @@ impl Command {
             }
             Self::Script(script) => changes(script.edition.feature(), Many(&script.keys))
                 .growing_if(script.effect >= Effect::Grows)
+                .in_role(if script.effect == Effect::Reads { Role::Other } else { Role::MayAppend })
                 .reading(Reads::Unknown)
                 .returning(Returns::Script(script))
                 .returning_data()

@@ -58,7 +58,7 @@ impl Offer {
 
     /// The offer to a reader when the group tracks no `Consume` calls.
     pub(crate) fn without_calls(receiver: Receiver) -> Self {
-        if receiver == Receiver::SharedReply { Self::NO_LAST } else { Self::ALL }
+        if receiver.shares_reply() { Self::NO_LAST } else { Self::ALL }
     }
 
     /// This offer without the deliveries that must be alone.
@@ -200,9 +200,10 @@ impl Group {
                     None => Offer { shares_last: true, ..Offer::ALL },
                 }
             }
-            Receiver::Call(_) | Receiver::OwnReply | Receiver::SharedReply => {
-                Offer::without_calls(receiver)
-            }
+            Receiver::Call(_)
+            | Receiver::OwnReply
+            | Receiver::SharedReply
+            | Receiver::ContinuedReply => Offer::without_calls(receiver),
         }
     }
 

@@ -4,8 +4,8 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::limits::{READ_BYTES_ALL_MAX, READ_BYTES_MAX, READ_TEXTS_MAX};
-use crate::api::read::ReadLimits;
-use crate::api::reply::Entry;
+use crate::api::read::{ReadGroup, ReadLimits, Receiver};
+use crate::api::reply::{Delivery, Entry, Reply};
 use crate::api::reply_size::FIELD_BYTES;
 
 use super::resp_size;
@@ -45,6 +45,10 @@ impl ReadBudget {
             name_bytes: 0,
             has_delivered: false,
         }
+    }
+
+    pub(crate) fn of_group_read(read: &ReadGroup) -> Self {
+        Self { has_delivered: read.receiver == Receiver::ContinuedReply, ..Self::new(read.limits) }
     }
 
     pub(crate) fn unbounded() -> Self {
@@ -124,6 +128,37 @@ impl ReadBudget {
 }
 
 impl ReadLimits {
+    /// Whether the limits allow no further entry.
+    pub fn are_spent(self) -> bool {
+        self.entries == Some(0) || self.bytes == Some(0)
+    }
+
+    /// What is left of the limits after the reply to a group read.
+    #[must_use]
+    pub fn after(self, reply: &Reply<Entry>) -> Self {
+        let with_previous = |it: &Delivery<Entry>| {
+            it.entry.resp_bytes()
+                + it.previous.map_or(0, |it| resp_size::previous(it.idle_ms, it.deliveries))
+        };
+        match reply {
+            Reply::Streams(streams) => self.after_streams(streams, Entry::resp_bytes),
+            Reply::Deliveries(streams) => self.after_streams(streams, with_previous),
+            _ => self,
+        }
+    }
+
+    fn after_streams<T>(self, streams: &[(Bytes, Vec<T>)], bytes_of: impl Fn(&T) -> u64) -> Self {
+        let delivering = streams.iter().filter(|(_, entries)| !entries.is_empty());
+        let count: usize = delivering.clone().map(|(_, entries)| entries.len()).sum();
+        let of_stream = |(key, entries): &(Bytes, Vec<T>)| {
+            resp_size::stream(key) + entries.iter().map(&bytes_of).sum::<u64>()
+        };
+        Self {
+            entries: self.entries.map(|left| left.saturating_sub(count as u64)),
+            bytes: self.bytes.map(|left| left.saturating_sub(delivering.map(of_stream).sum())),
+        }
+    }
+
     /// Truncates the streams of one read to what the limits allow.
     pub fn truncate(self, streams: &mut Vec<(Bytes, Vec<Entry>)>) {
         let mut budget = ReadBudget::new(self);

@@ -3,7 +3,7 @@
 use base::Feature;
 
 use crate::api::command::costs::{Adds, Reads, Visits, Work};
-use crate::api::command::properties::{Properties, grows};
+use crate::api::command::properties::{Properties, Role, grows};
 use crate::api::command::{Add, AddAll, AddMulti, Appends, Producer};
 use crate::api::named_keys::Keys::{Many, One};
 use crate::api::request_size::{fields_bytes, producer_bytes};
@@ -15,6 +15,7 @@ impl Add {
             .creating(&self.key)
             .appending(std::slice::from_ref(&self.fields))
             .with_bytes(fields_bytes(&self.fields) + producer_bytes(self.producer.as_ref()))
+            .in_role(Role::Append)
             .working(Work::Append);
         match &self.trim {
             Some(trim) => row.trimming(&self.key, trim, Reads::TrimAfterAppend(trim)),
@@ -28,6 +29,7 @@ impl Appends {
         let has_trims = self.options().iter().any(|it| it.trim.is_some());
         // Memory is checked for each append separately.
         grows(self.feature(), Many(self.keys()))
+            .in_role(Role::Append)
             .with_bytes(joined_bytes(self))
             .adding(Adds::Nothing)
             .reading(if has_trims { Reads::Unknown } else { Reads::Nothing })
@@ -40,6 +42,7 @@ impl AddAll {
         grows(feature_with(Feature::AtomicAppends, self.producer.as_ref()), One(&self.key))
             .creating(&self.key)
             .appending(&self.entries)
+            .in_role(Role::Append)
             .with_list(self)
             .with_bytes(producer_bytes(self.producer.as_ref()))
     }
@@ -49,6 +52,7 @@ impl AddMulti {
     pub(super) fn properties(&self) -> Properties<'_> {
         // Memory is checked for each stream separately.
         grows(Feature::MultiAppends, Many(self.keys()))
+            .in_role(Role::Append)
             .with_list(self)
             .adding(Adds::Nothing)
             .keeping_entries()

@@ -3,7 +3,7 @@
 use base::Feature;
 
 use crate::api::command::costs::{Adds, Reads, Returns, Visits, Work};
-use crate::api::command::properties::{Properties, Reach, Routing, changes, grows};
+use crate::api::command::properties::{Properties, Reach, Role, Routing, changes, grows};
 use crate::api::command::{Command, KeyCommand};
 use crate::api::named_keys::Keys::{Many, One, Two};
 
@@ -19,11 +19,13 @@ impl KeyCommand {
             }
             Self::Persist { key } => changes(Feature::Streams, One(key)).keeping_entries(),
             Self::Rename { key, to, .. } => changes(Feature::Streams, Two(key, to))
+                .in_role(Role::MayAppend)
                 .creating(to)
                 .routed(Routing::KeysTogether)
                 .returning(Returns::WholeKey(key))
                 .visiting(Visits::Key(to)),
             Self::Copy { key, to, .. } => grows(Feature::Streams, Two(key, to))
+                .in_role(Role::MayAppend)
                 .creating(to)
                 .routed(Routing::KeysTogether)
                 .reading(Reads::AllBlocks)
@@ -32,6 +34,7 @@ impl KeyCommand {
                 .visiting(Visits::OwnKeys),
             // Its parts decide what else it needs.
             Self::Restore { piece, .. } => grows(Feature::Restore, One(&piece.key))
+                .in_role(Role::MayAppend)
                 .creating(&piece.key)
                 .reaching(Reach::Piece(piece))
                 .with_list(piece)

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::api::command::ScheduleCommand;
 use crate::api::command::costs::{Adds, CallSteps};
-use crate::api::command::properties::{Properties, changes, grows};
+use crate::api::command::properties::{Properties, Role, changes, grows};
 use crate::api::limits::CRON_BYTES_MAX;
 use crate::api::named_keys::Keys::One;
 
@@ -13,6 +13,7 @@ impl ScheduleCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
         match self {
             Self::Add(schedule) => grows(schedule.feature(), One(&schedule.key))
+                .in_role(Role::MayAppend)
                 .creating(&schedule.key)
                 .appending(std::slice::from_ref(&schedule.fields))
                 .with_bytes(schedule.naming.name().map_or(0, Bytes::len))
@@ -26,6 +27,7 @@ impl ScheduleCommand {
                 let feature = if times.is_empty() { Feature::Schedules } else { Feature::Repeats };
                 grows(feature, One(key))
                     .with_bytes(times.len() * CRON_BYTES_MAX)
+                    .in_role(Role::MayAppend)
                     .adding(Adds::DueEntries)
             }
         }

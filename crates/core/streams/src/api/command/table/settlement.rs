@@ -3,7 +3,7 @@
 use base::Feature;
 
 use crate::api::command::costs::{Adds, Reads, Work};
-use crate::api::command::properties::{Properties, Reach, changes, grows};
+use crate::api::command::properties::{Properties, Reach, Role, changes, grows};
 use crate::api::command::{Nack, SettlementCommand};
 use crate::api::delivery::{Action, Token};
 use crate::api::named_keys::Keys::One;
@@ -11,14 +11,18 @@ use crate::api::named_keys::Keys::One;
 impl SettlementCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
         match self {
-            Self::Ack { key, group, ids } => {
-                changes(Feature::Streams, One(key)).with(group).changing(ids).keeping_entries()
-            }
+            Self::Ack { key, group, ids } => changes(Feature::Streams, One(key))
+                .in_role(Role::Acknowledgement)
+                .with(group)
+                .changing(ids)
+                .keeping_entries(),
             Self::AckDelete { key, group, ids, .. } => changes(Feature::Streams, One(key))
+                .in_role(Role::Acknowledgement)
                 .with(group)
                 .changing(ids)
                 .reading(Reads::Entries(ids)),
             Self::Nack(nack) => changes(of_nack(nack), One(&nack.key))
+                .in_role(Role::MayAppend)
                 .with(&nack.group)
                 .with(&nack.reason)
                 .changing(&nack.ids)
@@ -29,6 +33,7 @@ impl SettlementCommand {
             }
             Self::Settle { key, group, settlements } => {
                 changes(of_settlements(settlements), One(key))
+                    .in_role(Role::MayAppend)
                     .reaching(Reach::Acknowledges(key))
                     .with(group)
                     .with_list(settlements)
@@ -39,6 +44,7 @@ impl SettlementCommand {
                 .reaching(Reach::Origin(None))
                 .with_ids(ids)
                 .reading(Reads::Redriven(key, ids))
+                .in_role(Role::MayAppend)
                 .adding(Adds::Redriven)
                 .working(Work::Named(ids.len())),
             Self::RedriveRange(range) => {
@@ -47,6 +53,7 @@ impl SettlementCommand {
                     .reaching(Reach::Origin(origin.map(|(stream, _)| stream)))
                     .with_bytes(origin.map_or(0, |(stream, group)| stream.len() + group.len()))
                     .reading(Reads::RedrivenRange(range))
+                    .in_role(Role::MayAppend)
                     .adding(Adds::Redriven)
             }
         }
