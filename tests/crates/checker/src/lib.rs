@@ -9,11 +9,13 @@
 //! ```
 //!
 //! An operation with an unknown outcome may or may not have happened. Some features have histories of
-//! their own: see [`queue`], [`justice`], [`counter`], [`collection`], [`schedule`], [`ordered`], [`pipelines`] and [`atomic`].
+//! their own: see [`queue`], [`justice`], [`counter`], [`collection`], [`schedule`], [`ordered`], [`pipelines`],
+//! [`contents`] and [`atomic`].
 
 pub mod atomic;
 mod clock_order;
 pub mod collection;
+pub mod contents;
 pub mod counter;
 mod follow;
 mod groups;

@@ -1,5 +1,5 @@
 //! Checks the order of the requests of one client, which pipelines them and alone writes to its keys. A read sees the
-//! client's earlier writes and no later one, and whoever gets a message finds what was written before it.
+//! client's earlier writes and no later one, and whoever gets a message or an entry finds what was written before it.
 //!
 //! A request's *position* is its index in the history. Each write stores its position.
 
@@ -13,10 +13,10 @@ pub enum Op {
     Other,
 }
 
-/// What a subscriber has read after it got a message.
+/// What another client has read after it got a message or an entry.
 #[derive(Clone, Copy, Debug)]
 pub struct Receipt {
-    /// The position of the PUBLISH.
+    /// The position of the PUBLISH or the XADD.
     pub position: usize,
     pub key: usize,
     pub found: Option<usize>,
@@ -36,8 +36,16 @@ pub fn check(ops: &[Op], receipts: &[Receipt]) -> Option<String> {
     if let Some(pair) = receipts.windows(2).find(|pair| pair[0].position >= pair[1].position) {
         return Some(format!("a message overtakes an earlier one: {pair:?}"));
     }
-    let early = receipts.iter().find(|it| is_stale(&ops[..it.position], it.key, it.found))?;
-    Some(format!("a message overtakes an earlier write: {early:?}"))
+    first_early(ops, receipts).map(|it| format!("a message overtakes an earlier write: {it:?}"))
+}
+
+/// Returns the first violation among the reads of strings that followed an entry, in any shard.
+pub fn check_appends(ops: &[Op], receipts: &[Receipt]) -> Option<String> {
+    first_early(ops, receipts).map(|it| format!("an append overtakes an earlier write: {it:?}"))
+}
+
+fn first_early<'a>(ops: &[Op], receipts: &'a [Receipt]) -> Option<&'a Receipt> {
+    receipts.iter().find(|it| is_stale(&ops[..it.position], it.key, it.found))
 }
 
 /// Whether the `earlier` requests have certainly replaced a value. A write without a reply may happen at any time.

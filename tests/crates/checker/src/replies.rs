@@ -45,9 +45,20 @@ pub fn first_of(value: &Value, read: impl Fn(&[Value]) -> Option<u64>) -> Option
 /// As [`first_of`], for a consumer's history. Entries removed from the stream come without fields
 /// and are skipped.
 pub fn history_of(value: &Value, read: impl Fn(&[Value]) -> Option<u64>) -> Option<Vec<ReadEntry>> {
-    let is_there =
-        |entry: &&Value| !matches!(entry.as_items(), Some([_, fields, ..]) if fields.is_null());
-    items_of_first(value)?.iter().filter(is_there).map(|entry| entry_of(entry, &read)).collect()
+    let deliveries = deliveries_of(value, read)?.into_iter();
+    Some(deliveries.filter_map(|(id, value)| Some((id, value?))).collect())
+}
+
+/// As [`first_of`], with `None` as the value of an entry that comes without fields.
+pub fn deliveries_of(
+    value: &Value,
+    read: impl Fn(&[Value]) -> Option<u64>,
+) -> Option<Vec<(Id, Option<u64>)>> {
+    let delivery = |entry: &Value| match entry.as_items()? {
+        [id, fields, ..] if fields.is_null() => Some((id_of(id)?, None)),
+        _ => entry_of(entry, &read).map(|(id, value)| (id, Some(value))),
+    };
+    items_of_first(value)?.iter().map(delivery).collect()
 }
 
 fn items_of_first(value: &Value) -> Option<&[Value]> {

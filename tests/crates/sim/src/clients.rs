@@ -25,6 +25,7 @@ macro_rules! request {
 
 mod atomic;
 mod collections;
+mod contents;
 mod counter;
 mod groups;
 mod jobs;
@@ -79,6 +80,7 @@ pub(crate) struct Shared {
     atomic: Mutex<Vec<checker::atomic::Op>>,
     tenants: Mutex<Vec<checker::quotas::Read>>,
     repeats: Mutex<Vec<checker::repeats::Sighting>>,
+    contents: Mutex<Vec<checker::contents::Op>>,
     steps: Mutex<Vec<Step>>,
 }
 
@@ -104,6 +106,7 @@ impl Shared {
             atomic: Mutex::default(),
             tenants: Mutex::default(),
             repeats: Mutex::default(),
+            contents: Mutex::default(),
             steps: Mutex::default(),
         })
     }

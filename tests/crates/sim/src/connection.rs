@@ -43,12 +43,10 @@ impl Connection {
 
     /// Sends several requests together and returns their replies; fewer if the connection is lost.
     pub(crate) async fn send<A: AsRef<[u8]>>(&mut self, requests: &[Vec<A>]) -> Vec<Value> {
-        let mut output = BytesMut::new();
-        requests.iter().for_each(|args| write_request(&mut output, args));
         let mut replies = Vec::new();
         let limit = self.timeout;
         let asking = async {
-            if !self.end.send(&output).await {
+            if !self.write(requests).await {
                 return;
             }
             while replies.len() < requests.len()
@@ -60,6 +58,13 @@ impl Connection {
         // After the timeout, replies received so far count.
         drop(timeout(limit, asking).await);
         replies
+    }
+
+    /// Sends requests without waiting for replies; false if the connection is lost.
+    pub(crate) async fn write<A: AsRef<[u8]>>(&mut self, requests: &[Vec<A>]) -> bool {
+        let mut output = BytesMut::new();
+        requests.iter().for_each(|args| write_request(&mut output, args));
+        self.end.send(&output).await
     }
 
     /// The next reply or published message; `None` if the connection is lost.
@@ -233,4 +238,9 @@ pub(crate) fn history_of(value: &Value) -> Option<Vec<ReadEntry>> {
 /// The entries of the first stream in a reply; `None` for an empty reply.
 pub(crate) fn first_of(value: &Value) -> Option<Vec<ReadEntry>> {
     replies::first_of(value, value_in)
+}
+
+/// The entries of the first stream in a reply, including those without fields.
+pub(crate) fn deliveries_of(value: &Value) -> Option<Vec<(Id, Option<u64>)>> {
+    replies::deliveries_of(value, value_in)
 }

@@ -25,12 +25,15 @@ mod memory;
 mod moves;
 mod own_process;
 mod own_replica;
+mod pipelines;
 mod polls;
 mod pressure;
 mod problems;
 mod publishing;
 mod reads;
+mod repeated_replies;
 mod replacement;
+mod reservations;
 mod scale;
 mod scripts;
 mod settings;
@@ -40,6 +43,7 @@ mod standing_reads;
 mod transfers;
 mod users;
 mod waits;
+mod withheld_replies;
 mod zones;
 
 use std::panic::resume_unwind;
@@ -91,7 +95,7 @@ fn options(seed: u64) -> Options {
 
 /// The last released format that lacks a feature.
 fn format_before(feature: Feature) -> Format {
-    let released = [13u32, 12, 11, 7, 1].map(Format::of);
+    let released = [16u32, 15, 14, 13, 12, 11, 7, 1].map(Format::of);
     released.into_iter().find(|format| !format.has(feature)).expect("the first release lacks it")
 }
 

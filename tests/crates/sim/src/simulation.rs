@@ -40,6 +40,9 @@ const WORKERS: usize = 3;
 /// Clients that use schedules, order by key and atomic appends.
 const EVENT_WORKERS: usize = 2;
 
+/// Clients that read and remove the entries of one stream.
+const REMOVERS: usize = 2;
+
 /// The stream that readers block on at the end, and the time after which all of them do.
 const BLOCKED_STREAM: usize = 0;
 const BLOCKED_AFTER: Duration = Duration::from_secs(1);
@@ -173,6 +176,10 @@ impl Simulation {
         }
         let pipelines = client(options.clients + 500).send_pipelines();
         tasks.push(tokio::spawn(pipelines.map(|()| Vec::new())));
+        for index in 0..REMOVERS {
+            let remover = client(options.clients + 600 + index).read_and_remove();
+            tasks.push(tokio::spawn(remover.map(|()| Vec::new())));
+        }
         if options.has_standby() {
             let steps = client(options.clients + 400).take_steps();
             tasks.push(tokio::spawn(steps.map(|()| Vec::new())));

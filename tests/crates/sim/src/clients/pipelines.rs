@@ -42,7 +42,7 @@ impl Kind {
 
     /// The reply to the last of these requests counts.
     fn requests(self, key: usize, position: usize, channel: &str) -> Vec<Vec<String>> {
-        let name = format!("pipelined:{key}");
+        let name = name_of(key);
         let value = position.to_string();
         let is_string = key.is_multiple_of(2);
         let request = match self {
@@ -75,6 +75,10 @@ impl Kind {
     }
 }
 
+fn name_of(key: usize) -> String {
+    format!("pipelined:{key}")
+}
+
 /// The last item of nested lists.
 fn last_item(reply: &Value) -> &Value {
     reply.as_items().and_then(<[_]>::last).map_or(reply, last_item)
@@ -84,7 +88,8 @@ impl Client {
     /// Sends pipelines until writing is stopped, and then checks their history. Only one client may.
     pub(crate) async fn send_pipelines(mut self) {
         let mut ops = Vec::new();
-        let mut receipts = Vec::new();
+        let mut messages = Vec::new();
+        let mut entries = Vec::new();
         while self.shared.writes() {
             sleep(Duration::from_millis(1 + self.entropy.below(THINK_MS_MAX))).await;
             self.connect();
@@ -93,16 +98,23 @@ impl Client {
             let reader = Connection::open(process, &self.shared.delay);
             let mut subscriber = Connection::open(process, &self.shared.delay);
             subscriber.send(&[vec!["SUBSCRIBE", &channel]]).await;
-            tokio::join!(biased; self.send_pipeline(&channel, &mut ops), listen(subscriber, reader, &mut receipts));
+            let worker = Connection::open(process, &self.shared.delay);
+            let first_key = self.entropy.below(KEYS);
+            tokio::join!(
+                biased;
+                work(worker, first_key as usize, &mut entries),
+                self.send_pipeline(first_key, &channel, &mut ops),
+                listen(subscriber, reader, &mut messages)
+            );
         }
-        assert_eq!(pipelines::check(&ops, &receipts), None);
+        assert_eq!(pipelines::check(&ops, &messages), None);
+        assert_eq!(pipelines::check_appends(&ops, &entries), None);
     }
 
-    async fn send_pipeline(&mut self, channel: &str, ops: &mut Vec<Op>) {
+    async fn send_pipeline(&mut self, first_key: u64, channel: &str, ops: &mut Vec<Op>) {
         let mut requests = Vec::new();
         let mut sent = Vec::new();
         // With few keys, long stretches stay within a shard.
-        let first_key = self.entropy.below(KEYS);
         let keys_count = 1 + self.entropy.below(3);
         for _ in 0..=self.entropy.below(REQUESTS_MAX) {
             let kind = Kind::ALL[self.entropy.below(Kind::ALL.len() as u64) as usize];
@@ -120,8 +132,28 @@ async fn listen(mut subscriber: Connection, mut reader: Connection, receipts: &m
     while let Ok(Some(message)) = timeout(LISTEN_FOR, subscriber.receive()).await {
         let words = last_item(&message).as_text().unwrap_or_default().split(' ');
         let [position, key] = Vec::from_iter(words.flat_map(str::parse))[..] else { return };
-        let replies = reader.send(&Kind::Read.requests(key, position, "")).await;
-        let Op::Read { found, .. } = Kind::Read.op(key, replies.first()) else { return };
-        receipts.push(Receipt { position, key, found });
+        let Some(receipt) = read_after(&mut reader, position, key).await else { return };
+        receipts.push(receipt);
     }
+}
+
+/// Of `first_key` and the next key, follows the stream, and reads the string after each entry.
+async fn work(mut worker: Connection, first_key: usize, receipts: &mut Vec<Receipt>) {
+    let stream = first_key | 1;
+    let string = first_key.next_multiple_of(2) % KEYS as usize;
+    let block_ms = LISTEN_FOR.as_millis().to_string();
+    let wait = [request!["XREAD", "BLOCK", block_ms, "STREAMS", name_of(stream), "$"]];
+    while let Op::Read { found: Some(position), .. } =
+        Kind::Read.op(stream, worker.send(&wait).await.first())
+        && let Some(receipt) = read_after(&mut worker, position, string).await
+    {
+        receipts.push(receipt);
+    }
+}
+
+/// Reads a key, now that the request at `position` has shown its effect.
+async fn read_after(reader: &mut Connection, position: usize, key: usize) -> Option<Receipt> {
+    let replies = reader.send(&Kind::Read.requests(key, position, "")).await;
+    let Op::Read { found, .. } = Kind::Read.op(key, replies.first()) else { return None };
+    Some(Receipt { position, key, found })
 }

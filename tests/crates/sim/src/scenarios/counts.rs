@@ -15,7 +15,7 @@ use super::own_process::ran_in_child;
 use super::{options, run_here};
 use crate::cluster::Cluster;
 use crate::options::Options;
-use operations::{OPERATIONS, Operation};
+use operations::{Operation, TABLES};
 
 const GOLDEN_FILE: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/round-trips.md");
@@ -34,10 +34,15 @@ struct Measured {
 }
 
 /// Measures each operation at the leader and at a follower.
-fn measure_all(round_trip: Duration, sync: Duration) -> Vec<[Measured; 2]> {
+fn measure_all(
+    shards: u16,
+    operations: &[(&str, Operation)],
+    round_trip: Duration,
+    sync: Duration,
+) -> Vec<[Measured; 2]> {
     let delay = (round_trip / 2, round_trip / 2);
     run_here(
-        Options { shards: 1, delay, checkpoint_bytes: 64 << 20, ..options(1) },
+        Options { shards, delay, checkpoint_bytes: 64 << 20, ..options(1) },
         async |mut cluster| {
             cluster.form().await;
             cluster.machines.values().for_each(|machine| *machine.sync_time.lock() = (sync, sync));
@@ -55,7 +60,7 @@ fn measure_all(round_trip: Duration, sync: Duration) -> Vec<[Measured; 2]> {
                 }
             };
             let mut all = Vec::new();
-            for (_, operation) in OPERATIONS {
+            for (_, operation) in operations {
                 all.push([
                     measure(operation, leader).await,
                     measure(operation, cluster.other(leader)).await,
@@ -74,26 +79,32 @@ async fn count_bytes<T>(cluster: &Cluster, operation: impl Future<Output = T>) -
     (cluster.net.bytes_sent() - before, result)
 }
 
+fn rows_of(shards: u16, operations: &[(&str, Operation)]) -> String {
+    let distant = measure_all(shards, operations, ROUND_TRIP, Duration::ZERO);
+    let syncing = measure_all(shards, operations, Duration::ZERO, SYNC);
+    let mut rows = String::new();
+    for (row, (name, _)) in operations.iter().enumerate() {
+        rows += &format!("| {name} |");
+        for (distant, syncing) in distant[row].iter().zip(&syncing[row]) {
+            let round_trips = distant.took.div_duration_f64(ROUND_TRIP);
+            let syncs = syncing.took.div_duration_f64(SYNC);
+            rows +=
+                &format!(" {round_trips:.1} | {syncs:.1} | {:.1} |", distant.bytes as f64 / 1000.0);
+        }
+        rows += "\n";
+    }
+    rows
+}
+
 #[test]
 fn each_operation_takes_the_round_trips_syncs_and_bytes_that_the_manual_says() {
     if ran_in_child() {
         return;
     }
-    let distant = measure_all(ROUND_TRIP, Duration::ZERO);
-    let syncing = measure_all(Duration::ZERO, SYNC);
     let golden = std::fs::read_to_string(GOLDEN_FILE).unwrap();
     let (introduction, _) = golden.split_once(TABLE_HEAD).unwrap();
-    let mut page = format!("{introduction}{TABLE_HEAD}");
-    for (row, (name, _)) in OPERATIONS.iter().enumerate() {
-        page += &format!("| {name} |");
-        for (distant, syncing) in distant[row].iter().zip(&syncing[row]) {
-            let round_trips = distant.took.div_duration_f64(ROUND_TRIP);
-            let syncs = syncing.took.div_duration_f64(SYNC);
-            page +=
-                &format!(" {round_trips:.1} | {syncs:.1} | {:.1} |", distant.bytes as f64 / 1000.0);
-        }
-        page += "\n";
-    }
+    let rows = TABLES.map(|(shards, operations)| rows_of(shards, operations)).concat();
+    let page = format!("{introduction}{TABLE_HEAD}{rows}");
     if std::env::var_os("WEIR_TEST_UPDATE").is_some() {
         std::fs::write(GOLDEN_FILE, page).unwrap();
     } else {

@@ -8,6 +8,7 @@ use futures::future::join_all;
 use resp::Value;
 use shard_api::{ClusterView, Management, SplitStage};
 use store::Store;
+use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::load::{KEYS, key};
@@ -22,8 +23,8 @@ const NEW: ShardId = ShardId(1);
 pub(super) const MIDDLE: SlotId = SlotId(8192);
 
 /// Keys on either side of [`MIDDLE`].
-const STAYS: &str = "b";
-const DEPARTS: &str = "a";
+pub(super) const STAYS: &str = "b";
+pub(super) const DEPARTS: &str = "a";
 
 pub(super) fn one_shard(options: &mut Options) {
     options.shards = 1;
@@ -55,10 +56,24 @@ impl Cluster {
     }
 
     /// Sends requests, each written as one line, together.
-    pub(super) async fn ask(&self, node: NodeId, lines: &[&str]) -> Vec<Value> {
-        let requests: Vec<Vec<&str>> = lines.iter().map(|it| it.split(' ').collect()).collect();
-        self.connect(node).send(&requests).await
+    pub(super) async fn ask(&self, node: NodeId, lines: &[impl AsRef<str>]) -> Vec<Value> {
+        self.connect(node).send(&requests_of(lines)).await
     }
+
+    /// Runs [`Cluster::ask`] in a task of its own.
+    pub(super) fn start_asking(
+        &self,
+        node: NodeId,
+        lines: &[impl AsRef<str>],
+    ) -> JoinHandle<Vec<Value>> {
+        let mut connection = self.connect(node);
+        let requests = requests_of(lines);
+        tokio::spawn(async move { connection.send(&requests).await })
+    }
+}
+
+pub(super) fn requests_of(lines: &[impl AsRef<str>]) -> Vec<Vec<String>> {
+    lines.iter().map(|line| line.as_ref().split(' ').map(str::to_owned).collect()).collect()
 }
 
 #[test]

@@ -36,7 +36,10 @@ pub(super) enum Operation {
     Worker,
 }
 
-pub(super) const OPERATIONS: &[(&str, Operation)] = &[
+/// The operations, by the number of shards that they need.
+pub(super) const TABLES: [(u16, &[(&str, Operation)]); 2] = [(1, IN_ONE_SHARD), (2, IN_TWO_SHARDS)];
+
+const IN_ONE_SHARD: &[(&str, Operation)] = &[
     ("an append", Operation::Pipeline(&[APPEND], 1)),
     ("an append among 200 a second, at random times", Operation::RandomAppends),
     ("a small read", Operation::Pipeline(&["XLEN stored"], 1)),
@@ -66,6 +69,39 @@ pub(super) const OPERATIONS: &[(&str, Operation)] = &[
     ("a library reads 1,000 entries", Operation::Range(1000)),
     ("a library's worker between two jobs", Operation::Worker),
 ];
+
+/// The key `a` is in the second shard, and `b` in the first.
+const IN_TWO_SHARDS: &[(&str, Operation)] = &[
+    (
+        "two shards: a pipeline of 20 `XADD` to each, in turn",
+        Operation::Pipeline(&["XADD a * data PAYLOAD", APPEND_TO_B], 20),
+    ),
+    (
+        "two shards: a pipeline of an `HSET` in one and an `XADD` in the other",
+        Operation::Pipeline(&[STORE_IN_A, APPEND_TO_B], 1),
+    ),
+    ("two shards: a pipeline of 5 such pairs", Operation::Pipeline(&[STORE_IN_A, APPEND_TO_B], 5)),
+    (
+        "two shards: a pipeline of the 5 `HSET` first, and then the 5 `XADD`",
+        Operation::Pipeline(
+            &[
+                STORE_IN_A,
+                STORE_IN_A,
+                STORE_IN_A,
+                STORE_IN_A,
+                STORE_IN_A,
+                APPEND_TO_B,
+                APPEND_TO_B,
+                APPEND_TO_B,
+                APPEND_TO_B,
+                APPEND_TO_B,
+            ],
+            1,
+        ),
+    ),
+];
+const STORE_IN_A: &str = "HSET a state 1";
+const APPEND_TO_B: &str = "XADD b * data PAYLOAD";
 
 /// Leaves the stream `live` empty and `stored` with 1,000 entries. Each has a group.
 pub(super) async fn prepare(cluster: &Cluster, node: NodeId) {

@@ -1,0 +1,240 @@
+//! No command's large reply is sent without its memory. The commands come from the node's own table, so a new one needs
+//! a case here.
+
+use std::collections::BTreeSet;
+
+use base::NodeId;
+use resp::Value;
+use shard_api::Shards;
+use shard_api::client_memory::SMALL_BYTES;
+use tokio::time::sleep;
+
+use super::scenario_with;
+use super::withheld_replies::{WHILE, with_spare_node};
+use crate::cluster::Cluster;
+
+/// Each case's reply is at least this large. Idle nodes send each other far less in a [`WHILE`].
+const LARGE_BYTES: usize = 60_000;
+
+/// So many names make a large reply.
+const NAMES: usize = 300;
+
+/// Requests that store data under the key `k`, and requests whose replies are then large. `LARGE` stands for a large
+/// value. If they have `NAME` or `NUMBER`, the storing requests are repeated for each of the [`NAMES`].
+const CASES: &[(&[&str], &[&str])] = &[
+    (
+        &["SET k LARGE"],
+        &["GET k", "MGET k k", "GETDEL k", "GETEX k PERSIST", "GETSET k v", "SET k v GET"],
+    ),
+    (&["SET LARGE v"], &["RANDOMKEY"]),
+    (&["SET NAME v"], &["KEYS *", "SCAN 0 COUNT 1000"]),
+    (
+        &["HSET k LARGE v f LARGE"],
+        &[
+            "HGET k f",
+            "HMGET k f",
+            "HGETALL k",
+            "HKEYS k",
+            "HVALS k",
+            "HSCAN k 0",
+            "HRANDFIELD k 2",
+        ],
+    ),
+    (
+        &["RPUSH k LARGE"],
+        &[
+            "LINDEX k 0",
+            "LRANGE k 0 -1",
+            "LPOP k",
+            "RPOP k 2",
+            "LMOVE k k LEFT RIGHT",
+            "RPOPLPUSH k k",
+        ],
+    ),
+    (
+        &["SADD k LARGE"],
+        &["SMEMBERS k", "SSCAN k 0", "SPOP k", "SRANDMEMBER k", "SUNION k", "SINTER k", "SDIFF k"],
+    ),
+    (
+        &["ZADD k 0 LARGE"],
+        &[
+            "ZRANGE k 0 -1",
+            "ZREVRANGE k 0 -1",
+            "ZRANGEBYSCORE k 0 0",
+            "ZREVRANGEBYSCORE k 0 0",
+            "ZRANGEBYLEX k - +",
+            "ZREVRANGEBYLEX k + -",
+            "ZSCAN k 0",
+            "ZRANDMEMBER k",
+            "ZPOPMIN k",
+            "ZPOPMAX k",
+        ],
+    ),
+    (
+        &["XADD k 1 f LARGE", "XGROUP CREATE k g 0"],
+        &[
+            "XRANGE k - +",
+            "XREVRANGE k + -",
+            "XREAD STREAMS k 0",
+            "XREADGROUP GROUP g c STREAMS k >",
+            "XINFO STREAM k",
+            "XINFO STREAM k FULL",
+        ],
+    ),
+    (
+        &["XADD k 1 f LARGE", "XGROUP CREATE k g 0", "XREADGROUP GROUP g c STREAMS k >"],
+        &["XREADGROUP GROUP g c STREAMS k 0", "XCLAIM k g d 0 1", "XAUTOCLAIM k g d 0 0"],
+    ),
+    (&["XSCHEDULE k IN 86400000 f LARGE"], &["XSCHEDULED k"]),
+    (&["XGROUP CREATE k NAME 0 MKSTREAM"], &["XINFO GROUPS k"]),
+    (
+        &[
+            "XGROUP CREATE k g 0 MKSTREAM",
+            "XGROUP SETPOLICY k g ORDERBY f",
+            "XADD k * f NAME",
+            "XADD k * f NAME",
+            "XREADGROUP GROUP g NAME STREAMS k >",
+        ],
+        &[
+            "XPENDING k g",
+            "XPENDING k g - + 1000",
+            "XINFO CONSUMERS k g",
+            "XGROUP HOLDS k g COUNT 1000",
+        ],
+    ),
+    (
+        &[
+            "XGROUP CREATE k g 0 MKSTREAM",
+            "XADD k NUMBER f v",
+            "XREADGROUP GROUP g c STREAMS k >",
+            "XNACK k g FAIL IDS 1 NUMBER REASON NAME",
+        ],
+        &["XGROUP REASONS k g"],
+    ),
+    (
+        &["SET k LARGE", "SCRIPT LOAD return(redis.call('GET','k'))"],
+        &[
+            "EVAL return(redis.call('GET','k')) 1 k",
+            "EVAL_RO return(redis.call('GET','k')) 1 k",
+            "EVALSHA 5cc57ccfa651283352677f9ede19d845393bfa7c 1 k",
+            "EVALSHA_RO 5cc57ccfa651283352677f9ede19d845393bfa7c 1 k",
+        ],
+    ),
+];
+
+/// The commands that return no stored data: a status, a few numbers, or a number or an id for each argument.
+const WITHOUT_DATA: &str = "append copy dbsize decr decrby del delex digest exists expire expireat expiretime flushall \
+    flushdb hdel hexists hincrby hincrbyfloat hlen hmset hset hsetnx hstrlen incr incrby llen lpush lpushx lrem lset \
+    ltrim memory|usage mset msetex msetnx object|encoding object|freq object|idletime object|refcount persist pexpire \
+    pexpireat pexpiretime psetex pttl rename renamenx rpush rpushx sadd scard setex setnx sismember smismember srem \
+    strlen touch ttl type unlink xack xackdel xadd xaddall xaddmulti xcfgset xdel xdelex xextend xgroup|create \
+    xgroup|createconsumer xgroup|delconsumer xgroup|destroy xgroup|getpolicy xgroup|pause xgroup|redrive xgroup|resume \
+    xgroup|setid xgroup|setpolicy xlen xnack xschedule xsetid xtrim xunschedule zadd zcard zcount zincrby zlexcount \
+    zmscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrank zscore";
+
+/// The commands among the cases that no script may call.
+const NOT_IN_SCRIPTS: &str =
+    "eval eval_ro evalsha evalsha_ro hrandfield keys randomkey scan srandmember zrandmember";
+
+/// The name of a request's command, as `COMMAND` writes it.
+fn name_of(request: &str) -> String {
+    let has_subcommands = request.starts_with("XGROUP") || request.starts_with("XINFO");
+    let words = request.split(' ').take(1 + usize::from(has_subcommands));
+    Vec::from_iter(words).join("|").to_lowercase()
+}
+
+/// The names of the commands and subcommands that read or write data, from rows of `COMMAND`.
+fn data_commands(rows: &Value) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for row in rows.as_items().unwrap() {
+        let [name, _, flags, .., subcommands] = row.as_items().unwrap() else { panic!("{row}") };
+        let is_about_data = |flag: &Value| matches!(flag.as_text(), Some("readonly" | "write"));
+        if flags.as_items().unwrap().iter().any(is_about_data) {
+            names.insert(name.as_text().unwrap().to_owned());
+        }
+        names.extend(data_commands(subcommands));
+    }
+    names
+}
+
+/// The request alone, in a transaction, and in a script.
+fn forms_of(request: &str) -> Vec<Vec<String>> {
+    let mut forms = vec![
+        vec![request.to_owned()],
+        ["MULTI", "DEL nothing", request, "EXEC"].map(str::to_owned).into(),
+    ];
+    if !NOT_IN_SCRIPTS.split(' ').any(|it| it == name_of(request)) {
+        forms.push(vec![format!("EVAL return(redis.call(unpack(ARGV))) 1 k {request}")]);
+    }
+    forms
+}
+
+async fn store(cluster: &Cluster, node: NodeId, requests: &[&str]) {
+    let is_repeated = requests.iter().any(|it| it.contains("NAME") || it.contains("NUMBER"));
+    let large = "x".repeat(LARGE_BYTES);
+    let mut lines = vec!["FLUSHALL".to_owned()];
+    for number in 1..=if is_repeated { NAMES } else { 1 } {
+        let fill = |request: &&str| {
+            let named = request.replace("NAME", &format!("{number:0250}"));
+            named.replace("NUMBER", &number.to_string()).replace("LARGE", &large)
+        };
+        lines.extend(requests.iter().map(fill));
+    }
+    cluster.ask(node, &lines).await;
+    cluster.agree().await;
+}
+
+/// The size of the last reply.
+fn bytes_of(replies: &[Value]) -> usize {
+    replies.last().expect("the connection stays open").to_string().len()
+}
+
+/// Sends `form` to `node` while the node `full` has no memory, and checks that no large reply is made meanwhile.
+async fn check(cluster: &Cluster, storing: &[&str], form: &[String], node: NodeId, full: NodeId) {
+    let case = format!("{form:?} at node {node}, while node {full} is full");
+    store(cluster, node, storing).await;
+    let held = cluster.overdraw(full);
+    let sent_before = cluster.net.bytes_sent();
+    let asking = cluster.start_asking(node, form);
+    sleep(WHILE).await;
+    let sent_bytes = cluster.net.bytes_sent() - sent_before;
+    assert!(sent_bytes < LARGE_BYTES as u64, "{case}: the nodes have sent {sent_bytes} bytes");
+    let counted_bytes = cluster.node(full).client_memory().used_bytes() - held.bytes();
+    assert!(counted_bytes < LARGE_BYTES, "{case}: the node holds {counted_bytes} more bytes");
+    let has_replied = asking.is_finished();
+    drop(held);
+    let mut replies = asking.await.unwrap();
+    if has_replied {
+        assert!(bytes_of(&replies) <= SMALL_BYTES, "{case}: the client has got a large reply");
+        // A refused request has changed nothing, so it can still have its large reply.
+        replies = cluster.ask(node, form).await;
+    }
+    assert!(bytes_of(&replies) >= LARGE_BYTES, "{case}: the last reply is {:?}", replies.last());
+}
+
+#[test]
+fn each_command_has_a_case_or_returns_no_data() {
+    scenario_with(with_spare_node, async |cluster| {
+        let requests = CASES.iter().flat_map(|(_, requests)| *requests);
+        let names = requests.map(|it| name_of(it)).chain(WITHOUT_DATA.split(' ').map(String::from));
+        let known = BTreeSet::from_iter(names);
+        let table = data_commands(&cluster.ask(NodeId(1), &["COMMAND"]).await[0]);
+        assert_eq!(Vec::from_iter(table.symmetric_difference(&known)), [""; 0]);
+    });
+}
+
+#[test]
+fn no_large_reply_is_sent_without_its_reservation() {
+    scenario_with(with_spare_node, async |cluster| {
+        let [leader, follower, spare] = cluster.roles().await;
+        for (storing, requests) in CASES {
+            for form in requests.iter().flat_map(|request| forms_of(request)) {
+                for (node, full) in
+                    [(leader, leader), (follower, follower), (spare, spare), (spare, leader)]
+                {
+                    check(cluster, storing, &form, node, full).await;
+                }
+            }
+        }
+    });
+}
