@@ -54,8 +54,7 @@ use output::OutputFlow;
 use reply_queue::ReplyQueue;
 use share::Share;
 use socket::Socket;
-use states::{NextRequest, Phase, Users};
-use subscribers::AskingPeers;
+use states::{AskingPeers, NextRequest, Phase, Users};
 
 /// Why a connection ended before its client closed it.
 #[derive(Debug, thiserror::Error)]
@@ -210,7 +209,8 @@ impl<S: Socket> Connection<S> {
             // Nobody waits for the requests behind the blocking one.
             self.quit();
         }
-        if self.phase != Phase::Serving {
+        let is_node_stopping = self.phase.drain_deadline().is_some();
+        if is_node_stopping || self.phase.is_closing() && !self.replies.is_counting_replicas() {
             self.replies.unblock(Unblock::Timeout);
         }
     }
@@ -307,7 +307,9 @@ impl<S: Socket> Connection<S> {
         let now = Instant::now();
         let stalled = |within| self.flow.stalled_since.map(|since| since + within);
         let is_too_large = self.is_output_too_large();
-        let checks_disconnect = self.is_input_full() || self.is_paused();
+        let checks_disconnect = self.is_input_full()
+            || self.is_paused()
+            || self.phase.is_closing() && self.replies.has_exclusive();
         let awaits_memory =
             self.input_memory.is_awaited() || self.session.client.inbox.first_bytes() > SMALL_BYTES;
         let received_at = self.input_memory.received_at();

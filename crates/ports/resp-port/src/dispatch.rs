@@ -33,7 +33,7 @@ mod whole_read;
 
 use blocking_read::{BlockingRead, StreamRead, Unblock};
 use fan_out::{FanOut, ShardAnswer, propose_read, split, split_in_order, split_streams};
-use group_read_probe::GroupReadProbe;
+use group_read_probe::{GroupReadProbe, Reading};
 use merge::Merge;
 use replica_wait::ReplicaWait;
 use scan::Scan;
@@ -243,10 +243,14 @@ impl PendingAnswer {
             || matches!(self, Self::One(pending) | Self::Logged(pending) if pending.is_deferred())
     }
 
-    /// Whether the request is blocked at this moment, in the sense of CLIENT UNBLOCK: a WAIT, or a read
-    /// that found nothing.
+    /// Whether the request is blocked at this moment: a read that found nothing, or a WAIT that lacks followers.
     pub(crate) fn is_blocked(&self) -> bool {
-        matches!(self, Self::Replicas(_)) || self.blocked_read().is_some()
+        matches!(self, Self::Replicas(wait) if wait.is_blocked()) || self.blocked_read().is_some()
+    }
+
+    /// Whether the request is a WAIT that may yet get its count at once.
+    pub(crate) fn is_counting_replicas(&self) -> bool {
+        matches!(self, Self::Replicas(wait) if !wait.is_blocked())
     }
 
     /// The read that found nothing and blocks at this moment.
@@ -321,7 +325,8 @@ impl Future for PendingAnswer {
                 Self::Replicas(wait) => return wait.poll(context),
                 Self::SlotKeys(keys) => return keys.poll(context),
                 Self::Probe(probe) => match ready!(probe.poll(context)) {
-                    Ok(reading) => *self = reading,
+                    Ok(Reading::AtOnce(reads)) => *self = Self::Many(reads),
+                    Ok(Reading::Sequential(read)) => *self = Self::Sequential(read),
                     Err(outcome) => return Poll::Ready(outcome),
                 },
             }

@@ -128,6 +128,10 @@ pub(crate) const KEEPALIVE_AFTER: Duration = Duration::from_secs(300);
 /// counts as dead. Redis's number.
 pub(crate) const KEEPALIVE_PROBES: u32 = 3;
 
+/// A WAIT counts as blocked after this time. Until then it may only be asking the leaders, so the requests behind it
+/// still run for a client that has closed its sending side.
+pub(crate) const WAIT_BLOCKS_AFTER: Duration = Duration::from_millis(500);
+
 /// How often a connection that isn't read from is checked for its client's disconnect.
 pub(crate) const DISCONNECT_CHECK_EVERY: Duration = Duration::from_secs(1);
 

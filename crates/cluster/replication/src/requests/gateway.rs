@@ -44,6 +44,7 @@ mod backlog;
 pub(crate) mod calls;
 pub mod codec;
 mod cold;
+mod collecting;
 pub mod handle;
 pub(crate) mod legacy;
 mod own_replica;
@@ -177,7 +178,9 @@ impl Gateway {
             if self.setup.route.is_served_elsewhere() {
                 self.expire(Instant::now() + self.setup.timeout);
             }
-            self.set_aside_due();
+            if self.withheld.set_aside_due(&self.setup.memory) {
+                self.drop_answered();
+            }
             self.send_pending();
             let wake = self.wake_at();
             tokio::select! {

@@ -1,6 +1,7 @@
 //! One request that the shards have received, and how its answer becomes a reply. The connection's queue
 //! of replies decides when the reply is written.
 
+use std::borrow::Cow;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use super::order::OrderClass;
 use super::publishing;
 use crate::dispatch::PendingAnswer;
 use crate::no_reply::{RequestKind, propose_error_text};
-use crate::session::transaction::ExecReply;
+use crate::session::transaction::{ExecReply, aborted_because};
 use crate::shared::clients::Client;
 use crate::shared::port::{AnsweredRequest, PortState, RequestResult};
 use crate::shared::statistics::lookups;
@@ -60,6 +61,10 @@ const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
 
 const ABOVE_NODE_LIMIT: &str = "ERR the reply would exceed the limit of one read on this node; request less at a time, or raise limits.memory";
 
+fn above_node_limit(is_exec: bool) -> Cow<'static, str> {
+    if is_exec { aborted_because(ABOVE_NODE_LIMIT).into() } else { ABOVE_NODE_LIMIT.into() }
+}
+
 impl PendingRequest {
     /// Whether no other request starts before this one is answered.
     pub(super) fn is_exclusive(&self) -> bool {
@@ -91,8 +96,9 @@ impl PendingRequest {
             Some(Ok(Reply::Refused(Refusal::ReadTooLarge)))
                 if port.shards.client_memory().read_bytes_max().is_some() =>
             {
-                out.error(ABOVE_NODE_LIMIT);
-                Some(ABOVE_NODE_LIMIT.into())
+                let text = above_node_limit(self.exec.is_some());
+                out.error(&text);
+                Some(text)
             }
             Some(Ok(reply)) => {
                 port.note_unsupported_calls(client, &reply);

@@ -147,6 +147,10 @@ impl ReplyQueue {
         self.requests_if_exclusive().any(|request| request.answer.is_blocked())
     }
 
+    pub(super) fn is_counting_replicas(&self) -> bool {
+        self.requests_if_exclusive().any(|request| request.answer.is_counting_replicas())
+    }
+
     /// The read that blocks at this moment.
     pub(super) fn blocked_read(&self) -> Option<&StreamRead> {
         self.requests_if_exclusive().find_map(|request| request.answer.blocked_read())

@@ -1,11 +1,17 @@
 //! The states of a connection. They are independent of each other: how near the connection is to its
 //! end, what its next request waits for, and whether the node knows the current users.
 
+use base::NodeId;
+use futures::future::BoxFuture;
 use port_common::access::CURRENT_WITHIN;
 use tokio::time::Instant;
 
 use crate::limits;
+use crate::shared::census::Counts;
 use crate::table::Row;
+
+/// Gives the subscribers at the peers, or a peer that is silent.
+pub(super) type AskingPeers = BoxFuture<'static, Result<Counts, NodeId>>;
 
 /// How near a connection is to its end. The phase only moves forward.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -3,20 +3,15 @@
 
 use std::sync::Arc;
 
-use base::NodeId;
 use bytes::Bytes;
 use dialect::spec::Spec;
-use futures::future::BoxFuture;
 
 use super::Connection;
 use super::socket::Socket;
 use super::states::NextRequest;
-use crate::shared::census::{self, Counts, Question};
+use crate::shared::census::{self, Question};
 use crate::shared::options::PortMode;
 use crate::table::{Control, Handler, Row};
-
-/// The subscribers at the peers, or a peer that is silent.
-pub(super) type AskingPeers = BoxFuture<'static, Result<Counts, NodeId>>;
 
 impl<S: Socket> Connection<S> {
     /// What the peers have yet to answer before the request in `args` can start.

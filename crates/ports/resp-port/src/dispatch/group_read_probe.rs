@@ -15,7 +15,6 @@ use streams::command::{GroupReadEffect, ReadGroup, ReadLimits, Receiver};
 use streams::query::Query;
 use streams::reply::Reply;
 
-use super::PendingAnswer;
 use super::fan_out::{
     FanOut, ShardAnswer, may_have_happened, poll_all, split_consecutive, split_streams,
 };
@@ -27,6 +26,12 @@ pub(crate) struct GroupReadProbe {
     reads: Vec<(ShardId, ReadGroup)>,
     answers: Vec<ShardAnswer>,
     merge: Merge,
+}
+
+/// The second stage.
+pub(super) enum Reading {
+    AtOnce(FanOut),
+    Sequential(Box<SequentialRead>),
 }
 
 impl GroupReadProbe {
@@ -58,10 +63,7 @@ impl GroupReadProbe {
 
     /// Once all shards have said whether they have entries, proposes the group read to those that do.
     /// Returns the final outcome as `Err` instead if a shard has refused or failed.
-    pub(super) fn poll(
-        &mut self,
-        context: &mut Context<'_>,
-    ) -> Poll<Result<PendingAnswer, Outcome>> {
+    pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<Reading, Outcome>> {
         let outcomes = ready!(poll_all(&mut self.answers, context));
         let mut effects = Vec::with_capacity(outcomes.len());
         for outcome in outcomes {
@@ -89,10 +91,10 @@ impl GroupReadProbe {
         let merge = std::mem::replace(&mut self.merge, Merge::Sum);
         Poll::Ready(Ok(if limits == ReadLimits::default() {
             let answers = parts.map(|part| part.propose(&*self.shards)).collect();
-            PendingAnswer::Many(FanOut::new(answers, merge, true))
+            Reading::AtOnce(FanOut::new(answers, merge, true))
         } else {
             let shards = Arc::clone(&self.shards);
-            PendingAnswer::Sequential(Box::new(SequentialRead::new(
+            Reading::Sequential(Box::new(SequentialRead::new(
                 shards,
                 parts.collect(),
                 limits,

@@ -10,11 +10,14 @@ use shard_api::{Outcome, ReplicaCount, Shards};
 use streams::reply::Reply;
 use tokio::time::Instant;
 
+use crate::limits;
+
 pub(crate) struct ReplicaWait {
     pending: Vec<ReplicaCount>,
     /// The smallest count among the shards that have answered.
     synced_min: usize,
     is_unblocked: bool,
+    began: Instant,
 }
 
 impl ReplicaWait {
@@ -32,7 +35,13 @@ impl ReplicaWait {
             _ => usize::MAX,
         };
         let ask = |shard: &ShardId| shards.replicas_synced(*shard, wanted, deadline);
-        Self { pending: written.iter().map(ask).collect(), synced_min, is_unblocked: false }
+        let pending = written.iter().map(ask).collect();
+        Self { pending, synced_min, is_unblocked: false, began: Instant::now() }
+    }
+
+    /// Whether the WAIT has taken longer than asking the leaders does.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.began.elapsed() >= limits::WAIT_BLOCKS_AFTER
     }
 
     /// Ends the WAIT early: it answers 0 at the next poll, unless every shard has answered by then.

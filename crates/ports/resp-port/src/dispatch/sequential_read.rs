@@ -149,7 +149,8 @@ fn rest_of(read: ReadGroup, reply: &Reply<Entry>) -> ReadGroup {
         };
         (read.count == 0 || (ids.len() as u64) < read.count).then(|| (key.clone(), from))
     });
-    ReadGroup { streams: rest.collect(), ..read }
+    // A short CLAIM would find the entries of this very reply again.
+    ReadGroup { streams: rest.collect(), claim_idle_ms: None, ..read }
 }
 
 fn delivered_ids(reply: &Reply<Entry>, key: &Bytes) -> Vec<EntryId> {

@@ -358,11 +358,13 @@ impl ExecReply {
             && refusal.is_limit()
             && !matches!(
                 refusal,
-                Refusal::BacklogFull { .. } | Refusal::OutOfMemory(_) | Refusal::TooManyIds(_)
+                Refusal::BacklogFull { .. }
+                    | Refusal::OutOfMemory(_)
+                    | Refusal::TooManyIds(_)
+                    | Refusal::ReplyNeedsMemory(_)
             )
         {
-            let text =
-                format!("EXECABORT Transaction discarded because of: {}", refusal_text(refusal));
+            let text = aborted_because(&refusal_text(refusal));
             out.error(&text);
             return Some(text.into());
         }
@@ -392,4 +394,9 @@ pub(crate) fn written_error(error: &SyntaxError, protocol: Protocol) -> BytesMut
     let mut written = BytesMut::new();
     Writer::new(&mut written, protocol).error(&error.to_string());
     written
+}
+
+/// The error of an EXEC whose transaction was refused with the error `cause`.
+pub(crate) fn aborted_because(cause: &str) -> String {
+    format!("EXECABORT Transaction discarded because of: {cause}")
 }

@@ -382,12 +382,26 @@ async fn a_group_read_of_several_shards_keeps_to_its_limits_as_that_of_one_shard
 }
 
 #[tokio::test]
+async fn a_read_with_a_short_claim_goes_on_to_the_next_shard() {
+    let server = TestServer::open();
+    let mut client = server.client().await;
+    let keys = ["{jobs}a".into(), key_apart_from_jobs(&server), "{jobs}c".into()];
+    for key in &keys {
+        client.call(&format!("XGROUP CREATE {key} g 0 MKSTREAM")).await;
+        client.call(&format!("XADD {key} 1 f v")).await;
+    }
+    let read =
+        format!("XREADGROUP GROUP g c MAXSIZE 100000 CLAIM 0 STREAMS {} > > >", keys.join(" "));
+    assert_eq!(client.call(&read).await.matches("1-0").count(), 3);
+}
+
+#[tokio::test]
 async fn all_requests_run_that_a_client_sent_before_it_closed_its_sending_side() {
     const TRANSACTIONS_COUNT: usize = 1200;
     let server = TestServer::open();
     let mut client = server.client().await;
     let message = format!("PUBLISH news {}", "x".repeat(1000));
-    let lines = ["MULTI", "XADD s * f v", &message, "EXEC"].repeat(TRANSACTIONS_COUNT);
+    let lines = ["MULTI", "XADD s * f v", &message, "EXEC", "WAIT 0 0"].repeat(TRANSACTIONS_COUNT);
     let bytes: Vec<u8> = lines.iter().flat_map(|line| request(line)).collect();
     let (mut read, mut write) = client.stream.split();
     let send = async {

@@ -138,9 +138,9 @@ const NOT_IN_SCRIPTS: &str =
 
 /// The name of a request's command, as `COMMAND` writes it.
 fn name_of(request: &str) -> String {
-    let has_subcommands = request.starts_with("XGROUP") || request.starts_with("XINFO");
-    let words = request.split(' ').take(1 + usize::from(has_subcommands));
-    Vec::from_iter(words).join("|").to_lowercase()
+    let request = request.to_lowercase();
+    let has_subcommands = request.starts_with("xgroup") || request.starts_with("xinfo");
+    Vec::from_iter(request.split(' ').take(1 + usize::from(has_subcommands))).join("|")
 }
 
 /// The names of the commands and subcommands that read or write data, from rows of `COMMAND`.
@@ -218,7 +218,7 @@ fn each_command_has_a_case_or_returns_no_data() {
         let requests = CASES.iter().flat_map(|(_, requests)| *requests);
         let names = requests.map(|it| name_of(it)).chain(WITHOUT_DATA.split(' ').map(String::from));
         let known = BTreeSet::from_iter(names);
-        let table = data_commands(&cluster.ask(NodeId(1), &["COMMAND"]).await[0]);
+        let table = data_commands(&cluster.ask(NodeId(1), &["COMMAND INFO"]).await[0]);
         assert_eq!(Vec::from_iter(table.symmetric_difference(&known)), [""; 0]);
     });
 }

@@ -138,7 +138,8 @@ fn a_transaction_whose_reply_no_node_could_hold_is_refused_and_changes_nothing()
             let replies = cluster.ask(node, &transaction).await;
             let [.., executed, counted] = &replies[..] else { panic!("no replies") };
             assert!(
-                executed.as_error().is_some() && counted.is_null(),
+                executed.as_error().is_some_and(|it| it.starts_with("EXECABORT"))
+                    && counted.is_null(),
                 "{:.200}",
                 executed.to_string()
             );
