@@ -2,9 +2,11 @@
 //! container with that limit would have killed it.
 
 mod readers;
+mod unknown_sizes;
 
 use std::ops::Range;
 
+use tests::client::Client;
 use tests::cluster::{Cluster, Options};
 use tests::patience::HANG_LIMIT;
 
@@ -31,6 +33,17 @@ fn check_peaks(cluster: &Cluster, when: &str) {
         info(&mut cluster.client(0), "state_memory") >> 20
     );
     assert!(peaks.iter().all(|mib| *mib < LIMIT_BYTES >> 20));
+}
+
+/// Adds pending entries until the state of the client's node takes this percentage of its limit.
+fn hoard_up_to(client: &mut Client, percent: u64) {
+    create_queue(client);
+    let wanted_bytes = info(client, "state_memory_limit") * percent / 100;
+    let mut round = 0;
+    while info(client, "state_memory") < wanted_bytes {
+        client.ask_all(hoard(round)).unwrap();
+        round += 1;
+    }
 }
 
 fn fill_restart_and_drain(setup: &[&str], kind: &str, round: impl Fn(u64) -> Vec<String>) {

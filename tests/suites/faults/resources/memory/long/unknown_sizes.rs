@@ -1,0 +1,118 @@
+//! Large replies whose size no node knows before their commands have run.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::thread;
+
+use resp::Value;
+use tests::client::Client;
+use tests::cluster::{Cluster, Options};
+
+use super::{LIMIT_BYTES, check_peaks, create_queue, hoard, hoard_up_to, info, limited_to};
+
+const ROUNDS: usize = 5;
+
+/// Starts three nodes with a hash of so many fields of 1 MB, and with their state at half of its limit or more.
+fn with_hash(fields_count: usize) -> Cluster {
+    let cluster = Cluster::start(&limited_to(LIMIT_BYTES)).unwrap();
+    let mut client = cluster.client(0);
+    client.ask("CONFIG SET shard-collections-max-bytes 1gb");
+    let value = "x".repeat(1_000_000);
+    for field in 0..fields_count {
+        client.ask(&format!("HSET hash {field} {value}"));
+    }
+    hoard_up_to(&mut client, 50);
+    cluster
+}
+
+/// Runs `count` clients at once, spread over the nodes. Each gets its number.
+fn run_clients(cluster: &Cluster, count: usize, run: impl Fn(&mut Client, usize) + Sync) {
+    thread::scope(|scope| {
+        for number in 0..count {
+            let mut client = cluster.client(number % cluster.nodes.len());
+            let run = &run;
+            scope.spawn(move || run(&mut client, number));
+        }
+    });
+}
+
+#[test]
+#[ignore = "only in the long form"]
+fn transactions_that_read_large_hashes_end_no_node() {
+    let cluster = with_hash(28);
+    let read = "HGETALL hash";
+    for first_step in ["PING", "INCR count"] {
+        let transaction = ["MULTI", first_step, read, read, read, "EXEC"].map(str::to_owned);
+        run_clients(&cluster, 6, |client, _| {
+            for _ in 0..ROUNDS {
+                let reply = client.pipeline(&transaction).unwrap().pop().unwrap();
+                match reply.as_items() {
+                    Some(steps) => assert_eq!(steps[3].as_items().map(<[_]>::len), Some(2 * 28)),
+                    None => assert!(is_refusal(&reply), "{reply}"),
+                }
+            }
+        });
+        check_peaks(&cluster, &format!("transactions with {first_step}"));
+    }
+}
+
+/// Whether a request was refused for lack of memory, and so has changed nothing.
+fn is_refusal(reply: &Value) -> bool {
+    reply.as_error().is_some_and(|text| text.starts_with("OOM") || text.starts_with("BUSY"))
+}
+
+#[test]
+#[ignore = "only in the long form"]
+fn groups_that_read_through_nodes_without_the_shard_end_no_node() {
+    const GROUPS: usize = 300;
+    const ENTRIES: usize = 100;
+    let options = Options { nodes: 5, forming: 5, shards: 5, ..limited_to(LIMIT_BYTES) };
+    let cluster = Cluster::start(&options).unwrap();
+    let mut client = cluster.client(0);
+    // Only the nodes with the queue's shard count its memory.
+    create_queue(&mut client);
+    client.ask_all(hoard(0)).unwrap();
+    let holder = (0..5).max_by_key(|index| info(&mut cluster.client(*index), "state_memory"));
+    hoard_up_to(&mut cluster.client(holder.unwrap()), 50);
+    let value = "x".repeat(100_000);
+    client.ask_all((0..ENTRIES).map(|_| format!("XADD s * f {value}"))).unwrap();
+    client.ask_all((0..GROUPS).map(|group| format!("XGROUP CREATE s {group} 0"))).unwrap();
+    run_clients(&cluster, GROUPS, |client, group| {
+        let request = [format!("XREADGROUP GROUP {group} c COUNT {ENTRIES} STREAMS s >")];
+        let mut received_count = 0;
+        while received_count < ENTRIES {
+            let reply = client.pipeline(&request).unwrap().pop().unwrap();
+            match reply.as_items() {
+                Some([stream]) => {
+                    received_count += stream.as_items().unwrap()[1].as_items().unwrap().len()
+                }
+                _ => assert!(is_refusal(&reply), "after {received_count} entries: {reply}"),
+            }
+        }
+    });
+    check_peaks(&cluster, "300 groups");
+}
+
+#[test]
+#[ignore = "only in the long form"]
+fn small_requests_go_on_while_a_client_takes_a_large_reply_slowly() {
+    const PIECE_BYTES: usize = 200_000;
+    let cluster = with_hash(40);
+    for (index, node) in cluster.nodes.iter().enumerate() {
+        let mut slow = TcpStream::connect(node.resp()).unwrap();
+        slow.write_all(b"MULTI\r\nINCR count\r\nHGETALL hash\r\nEXEC\r\n").unwrap();
+        let mut client = cluster.client(index);
+        for _ in 0..40_000_000 / PIECE_BYTES {
+            let small = [
+                "XADD jobs * f v",
+                "XREADGROUP GROUP g c COUNT 1 STREAMS jobs >",
+                "RPUSH list 1",
+                "LPOP list",
+                "EVAL return(redis.call('LLEN','list')) 1 list",
+            ];
+            slow.read_exact(&mut vec![0; PIECE_BYTES]).unwrap();
+            client.ask_all(small.map(str::to_owned)).unwrap();
+        }
+    }
+    check_peaks(&cluster, "a slow reader");
+}
