@@ -35,9 +35,8 @@ fn check_peaks(cluster: &Cluster, when: &str) {
     assert!(peaks.iter().all(|mib| *mib < LIMIT_BYTES >> 20));
 }
 
-/// Adds pending entries until the state of the client's node takes this percentage of its limit.
+/// Adds pending entries to the queue until the state of the client's node takes this percentage of its limit.
 fn hoard_up_to(client: &mut Client, percent: u64) {
-    create_queue(client);
     let wanted_bytes = info(client, "state_memory_limit") * percent / 100;
     let mut round = 0;
     while info(client, "state_memory") < wanted_bytes {

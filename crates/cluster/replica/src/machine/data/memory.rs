@@ -126,9 +126,10 @@ impl OriginalsMemory {
         self.node.originals_bytes.fetch_sub(bytes, Relaxed);
     }
 
-    /// Whether the node's budget is exceeded, and this machine has more than an equal share of it.
-    pub(super) fn is_exceeded(&self) -> bool {
-        let budget = usize::try_from(self.node.limit_bytes / ORIGINALS_PART).unwrap_or(usize::MAX);
+    /// Whether the node has used more than `times` its budget, and this machine more than an equal share of that.
+    pub(super) fn is_exceeded(&self, times: u64) -> bool {
+        let budget =
+            usize::try_from(self.node.limit_bytes / ORIGINALS_PART * times).unwrap_or(usize::MAX);
         self.node.originals_bytes() > budget && self.bytes > budget / self.node.machines_count()
     }
 }

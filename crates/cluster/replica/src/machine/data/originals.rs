@@ -131,7 +131,9 @@ impl Originals {
     }
 
     pub(super) fn forget_all(&mut self) {
-        while self.forget_oldest() {}
+        while let Some((_, command)) = self.by_age.first_key_value() {
+            self.forget(*command);
+        }
     }
 
     /// Fetches the named blocks that a checkpoint will remove from the store.
@@ -174,17 +176,22 @@ impl Originals {
         }
     }
 
-    /// Forgets the oldest originals while the node's budget is exceeded. The newest stays, however large it is.
+    /// Forgets the oldest originals while the node's budget is exceeded.
     fn shrink(&mut self) {
-        while self.memory.is_exceeded() && self.by_age.len() > 1 {
-            self.forget_oldest();
+        while self.memory.is_exceeded(1)
+            && let Some(command) = self.next_to_forget()
+        {
+            self.forget(command);
         }
     }
 
-    /// Returns `false` if there is none.
-    fn forget_oldest(&mut self) -> bool {
-        let oldest = self.by_age.first_key_value().map(|(_, command)| *command);
-        oldest.inspect(|command| self.forget(*command)).is_some()
+    /// The newest original stays, however large it is. A client waits for each copy of a reply, whereas most other
+    /// originals are never asked for, so copies stay up to twice the budget.
+    fn next_to_forget(&self) -> Option<CommandId> {
+        let spares_copies = !self.memory.is_exceeded(2);
+        let is_spared = |command| spares_copies && self.copy_of(command).is_some();
+        let mut older = self.by_age.values().copied().take(self.by_age.len().saturating_sub(1));
+        older.find(|command| !is_spared(*command))
     }
 
     fn forget(&mut self, command: CommandId) {

@@ -20,8 +20,9 @@ impl Gateway {
         self.withheld.begin(number, bytes as usize);
         self.continue_collection(Collected::NotYet(Box::new(Collection {
             request: CollectRequest { origin: self.setup.origin, sequence: number, bytes },
+            // The leader may have withheld the reply only because it had no memory itself.
+            has_memory: waiter.room.tolerated_bytes() >= bytes as usize,
             waiter,
-            has_memory: false,
             deadline: now + TIMEOUTS_MAX * self.setup.timeout,
             possible_at: now,
         })));

@@ -2,11 +2,14 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
 use std::thread;
 
 use resp::Value;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
+use tests::patience::HANG_LIMIT;
 
 use super::{LIMIT_BYTES, check_peaks, create_queue, hoard, hoard_up_to, info, limited_to};
 
@@ -21,6 +24,7 @@ fn with_hash(fields_count: usize) -> Cluster {
     for field in 0..fields_count {
         client.ask(&format!("HSET hash {field} {value}"));
     }
+    create_queue(&mut client);
     hoard_up_to(&mut client, 50);
     cluster
 }
@@ -40,25 +44,58 @@ fn run_clients(cluster: &Cluster, count: usize, run: impl Fn(&mut Client, usize)
 #[ignore = "only in the long form"]
 fn transactions_that_read_large_hashes_end_no_node() {
     let cluster = with_hash(28);
-    let read = "HGETALL hash";
-    for first_step in ["PING", "INCR count"] {
-        let transaction = ["MULTI", first_step, read, read, read, "EXEC"].map(str::to_owned);
+    for (first_step, reads_count) in
+        [("PING", 3), ("INCR count", 3), ("PING", 1), ("INCR count", 1)]
+    {
+        let lines =
+            [&["MULTI", first_step][..], &["HGETALL hash"].repeat(reads_count), &["EXEC"]].concat();
+        let transaction = Vec::from_iter(lines.into_iter().map(str::to_owned));
+        let served_count = AtomicUsize::new(0);
         run_clients(&cluster, 6, |client, _| {
             for _ in 0..ROUNDS {
                 let reply = client.pipeline(&transaction).unwrap().pop().unwrap();
                 match reply.as_items() {
-                    Some(steps) => assert_eq!(steps[3].as_items().map(<[_]>::len), Some(2 * 28)),
-                    None => assert!(is_refusal(&reply), "{reply}"),
+                    Some([.., hash]) => assert_eq!(hash.as_items().unwrap().len(), 2 * 28),
+                    _ => assert!(is_refusal(&reply), "{reply}"),
                 }
+                served_count.fetch_add(usize::from(reply.as_items().is_some()), SeqCst);
             }
         });
-        check_peaks(&cluster, &format!("transactions with {first_step}"));
+        let served_count = served_count.into_inner();
+        check_peaks(
+            &cluster,
+            &format!("{first_step} and {reads_count} reads, {served_count} served"),
+        );
+        // Three reads exceed what such a node may hold.
+        assert!(served_count > 0 || reads_count == 3);
     }
+}
+
+#[test]
+#[ignore = "only in the long form"]
+fn scripts_that_read_large_hashes_end_no_node_and_lose_no_reply() {
+    let cluster = with_hash(28);
+    let script =
+        ["EVAL redis.call('INCR','count')return(redis.call('HGETALL','hash')) 2 count hash"
+            .to_owned()];
+    let served_count = AtomicUsize::new(0);
+    run_clients(&cluster, 6, |client, _| {
+        for _ in 0..ROUNDS {
+            let reply = client.pipeline(&script).unwrap().pop().unwrap();
+            assert!(reply.as_items().is_some() || is_refusal(&reply), "{reply}");
+            served_count.fetch_add(usize::from(reply.as_items().is_some()), SeqCst);
+        }
+    });
+    let served_count = served_count.into_inner();
+    check_peaks(&cluster, &format!("scripts, {served_count} served"));
+    assert!(served_count > 0);
 }
 
 /// Whether a request was refused for lack of memory, and so has changed nothing.
 fn is_refusal(reply: &Value) -> bool {
-    reply.as_error().is_some_and(|text| text.starts_with("OOM") || text.starts_with("BUSY"))
+    reply
+        .as_error()
+        .is_some_and(|text| ["OOM", "BUSY", "EXECABORT"].iter().any(|it| text.starts_with(it)))
 }
 
 #[test]
@@ -97,10 +134,11 @@ fn groups_that_read_through_nodes_without_the_shard_end_no_node() {
 #[ignore = "only in the long form"]
 fn small_requests_go_on_while_a_client_takes_a_large_reply_slowly() {
     const PIECE_BYTES: usize = 200_000;
-    let cluster = with_hash(40);
+    let cluster = with_hash(20);
     for (index, node) in cluster.nodes.iter().enumerate() {
         let mut slow = TcpStream::connect(node.resp()).unwrap();
-        slow.write_all(b"MULTI\r\nINCR count\r\nHGETALL hash\r\nEXEC\r\n").unwrap();
+        slow.set_read_timeout(Some(HANG_LIMIT)).unwrap();
+        slow.write_all(b"MULTI\r\nINCR count\r\nHGETALL hash\r\nHGETALL hash\r\nEXEC\r\n").unwrap();
         let mut client = cluster.client(index);
         for _ in 0..40_000_000 / PIECE_BYTES {
             let small = [
