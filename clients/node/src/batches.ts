@@ -2,6 +2,9 @@
 //
 // A redelivered job gets a batch of its own, so that it cannot make other jobs fail. After a failure the handler gets single
 // jobs, ever more rarely, until one succeeds. So an outage of its database uses up the deliveries of few jobs.
+//
+// Bad jobs must not look like an outage. So these probes are spread over the waiting jobs, and after a success as many redelivered
+// jobs as a batch has may fail without a pause. An outage thus costs them no more deliveries than a failed batch does.
 
 import { Alarm, TIMER_MS_MAX } from "./alarm";
 import { refuseUnknown, whole } from "./entry";
@@ -14,13 +17,16 @@ import { type Names, Worker, type WorkOptions, warnOnConsole } from "./worker";
 const PAUSE_MS_FIRST = 100;
 const PAUSE_MS_MAX = 5000;
 
+/** The part of the waiting jobs that lies between two probes. With the golden ratio, each probe is far from all earlier ones. */
+const PROBE_STRIDE = 0.618;
+
 export type BatchHandler<J extends Job = Job> = (jobs: J[]) => unknown;
 
 export interface BatchOptions extends Omit<WorkOptions, "concurrency"> {
   /** The most jobs in a batch; 100 by default. */
-  size?: number;
+  size?: number | undefined;
   /** How long a job waits for its batch to fill; 1,000 by default. */
-  maxWaitMs?: number;
+  maxWaitMs?: number | undefined;
 }
 
 export async function workInBatches<J extends Job>(
@@ -61,6 +67,8 @@ class Batches<J extends Job> {
   /** Set while the handler keeps failing. */
   #probeAt?: number;
   #nextPauseMs = 0;
+  #probePlace = 0;
+  #toleratedFailures = 0;
   #isRunning = false;
   #isStopping = false;
 
@@ -99,12 +107,21 @@ class Batches<J extends Job> {
 
   #takeDue(): Waiting<J>[] {
     const [first] = this.#new;
-    if (this.#probeAt !== undefined) {
-      // A new job has the most deliveries left.
-      return this.#isDue(this.#probeAt) ? (first ? this.#new : this.#redelivered).splice(0, 1) : [];
-    }
+    if (this.#probeAt !== undefined) return this.#isDue(this.#probeAt) ? this.#takeProbe() : [];
     const isReady = first && (this.#new.length >= this.size || this.#isDue(first.arrivedAt + this.maxWaitMs));
     return isReady ? this.#new.splice(0, this.size) : this.#redelivered.splice(0, 1);
+  }
+
+  /** One of the jobs that have the most deliveries left. */
+  #takeProbe(): Waiting<J>[] {
+    if (this.#new.length > 0) return this.#new.splice(0, 1);
+    const fewest = this.#redelivered.reduce((least, it) => Math.min(least, it.job.deliveries), Infinity);
+    const candidates = this.#redelivered.filter((it) => it.job.deliveries === fewest);
+    const place = (this.#probePlace + PROBE_STRIDE) % 1;
+    const probe = candidates[Math.floor(place * candidates.length)];
+    if (!probe) return [];
+    this.#probePlace = place;
+    return this.#redelivered.splice(this.#redelivered.indexOf(probe), 1);
   }
 
   /** Sets the alarm if the time has yet to come. */
@@ -130,6 +147,15 @@ class Batches<J extends Job> {
       for (const { reject } of batch) reject(outcome);
       if (isFailure(error)) this.warn(`the handler has failed at a batch of ${batch.length} from entry ${batch[0]?.job.id} on`, error);
     }
+    this.#noteOutcome(batch, hasFailed);
+  }
+
+  #noteOutcome(batch: Waiting<J>[], hasFailed: boolean): void {
+    if (hasFailed && this.#toleratedFailures > 0 && batch.some((it) => it.job.deliveries > 1)) {
+      this.#toleratedFailures--;
+      return;
+    }
+    this.#toleratedFailures = hasFailed ? 0 : this.size;
     this.#probeAt = hasFailed ? performance.now() + this.#nextPauseMs : undefined;
     this.#nextPauseMs = hasFailed ? Math.min(2 * this.#nextPauseMs || PAUSE_MS_FIRST, PAUSE_MS_MAX) : 0;
   }

@@ -426,6 +426,23 @@ test("an outage is probed with single new jobs, and then batches are large again
   assert.deepEqual(sizes, [10, 1, 1, 1, 10]);
 });
 
+test("bad jobs don't hold up the good ones of their batch", async (t) => {
+  const { client } = await temporaryServer(t);
+  await client.appendAll("jobs", Array.from({ length: 100 }, (_, n) => ({ n })));
+  const stop = new AbortController();
+  let outcomes = "";
+  const store = (jobs) => {
+    const isBad = jobs.some((job) => job.json("n") < 40);
+    outcomes += isBad ? "-" : "+";
+    if (outcomes.replaceAll("-", "").length === 60) stop.abort();
+    if (isBad) throw new Error("a bad row");
+  };
+  const group = await client.group("jobs", "g").declare({ backoffMs: [0, 3_600_000] });
+  await group.workInBatches(store, { size: 100, maxWaitMs: 3_600_000, signal: stop.signal, warn() {} });
+  // Only failures before the first success are followed by pauses.
+  assert.ok(outcomes.indexOf("+") < 10, outcomes);
+});
+
 test("a password file is read as people save it", async (t) => {
   const { client, grpc: address } = await temporaryServer(t);
   await client.call((node, ...rest) => node.cluster.setUser({ name: "ann", rules: ["on", ">#sécret", "~*", "+xadd"] }, ...rest));

@@ -18,7 +18,9 @@ import grpc
 import pytest
 
 import weir
-from weir.testing import work_until_empty
+from weir._batches import Batches
+from weir._runs import Run
+from weir.testing import make_job, work_until_empty
 from weir.v1 import cluster_pb2, groups_pb2, streams_pb2
 
 APPENDED = streams_pb2.AppendManyResponse(results=[{"appended": {"id": {"ms": 7}}}]).SerializeToString()
@@ -528,6 +530,20 @@ def test_an_outage_is_probed_with_single_new_jobs_and_then_batches_are_large_aga
     worker = weir_client.group("jobs", "g").declare(backoff=[3600]).batch_worker(store, size=10, max_wait=3600, timeout=1)
     worker.run()
     assert sizes == [10, 1, 1, 1, 10]
+
+
+@pytest.mark.parametrize("bad", [range(40), range(30, 70), range(60, 100)])
+def test_bad_jobs_delay_the_good_ones_of_their_batch_by_less_than_a_second(bad: range) -> None:
+    batches = Batches(size=100, max_wait=0)
+    batches.end(0, has_failed=True)
+    for n in range(100):
+        batches.add(Run(make_job({"n": n}, deliveries=2), delivery=None, began_at=0))
+    now = 0
+    for _ in range(100):
+        now = max(now, batches.due_at)
+        [run] = batches.running = batches.take_due(now)
+        batches.end(now, has_failed=run.job.json("n") in bad)
+    assert now < 1
 
 
 def test_a_request_id_is_the_same_with_and_without_a_condition(weir_client: weir.Client) -> None:

@@ -2,6 +2,9 @@
 
 A redelivered job gets a batch of its own, so that it cannot make other jobs fail. After a failure the handler gets single
 jobs, ever more rarely, until one succeeds. So an outage of its database uses up the deliveries of few jobs.
+
+Bad jobs must not look like an outage. So these probes are spread over the waiting jobs, and after a success as many redelivered
+jobs as a batch has may fail without a pause. An outage thus costs them no more deliveries than a failed batch does.
 """
 
 import math
@@ -13,6 +16,9 @@ from ._runs import Run
 _PAUSE_FIRST = 0.1
 _PAUSE_MAX = 5.0
 
+# The part of the waiting jobs that lies between two probes. With the golden ratio, each probe is far from all earlier ones.
+_PROBE_STRIDE = 0.618
+
 
 class Batches:
     def __init__(self, size: int, max_wait: float) -> None:
@@ -22,6 +28,8 @@ class Batches:
         self._redelivered: deque[Run] = deque()
         self._next_pause = 0.0
         self._probe_at: float | None = None
+        self._probe_place = 0.0
+        self._tolerated_failures = 0
         self.running: list[Run] = []
 
     @property
@@ -49,11 +57,21 @@ class Batches:
         if now < self.due_at:
             return []
         if self.is_failing:
-            # A new job has the most deliveries left.
-            return [(self._new or self._redelivered).popleft()]
+            return [self._take_probe()]
         if self._new and now >= self._new_due_at():
             return [self._new.popleft() for _ in range(min(len(self._new), self._size))]
         return [self._redelivered.popleft()]
+
+    def _take_probe(self) -> Run:
+        """One of the jobs that have the most deliveries left."""
+        if self._new:
+            return self._new.popleft()
+        fewest = min(run.job.deliveries for run in self._redelivered)
+        candidates = [run for run in self._redelivered if run.job.deliveries == fewest]
+        self._probe_place = (self._probe_place + _PROBE_STRIDE) % 1
+        probe = candidates[int(self._probe_place * len(candidates))]
+        self._redelivered.remove(probe)
+        return probe
 
     def take_all(self) -> list[Run]:
         waiting = [*self._redelivered, *self._new]
@@ -62,6 +80,11 @@ class Batches:
         return waiting
 
     def end(self, now: float, *, has_failed: bool) -> None:
+        was_redelivered = any(run.job.deliveries > 1 for run in self.running)
         self.running = []
+        if has_failed and was_redelivered and self._tolerated_failures:
+            self._tolerated_failures -= 1
+            return
+        self._tolerated_failures = 0 if has_failed else self._size
         self._probe_at = now + self._next_pause if has_failed else None
         self._next_pause = min(2 * self._next_pause or _PAUSE_FIRST, _PAUSE_MAX) if has_failed else 0

@@ -3,6 +3,9 @@
 //!
 //! A redelivered entry gets a batch of its own, so that it cannot make other entries fail. After a failure the handler
 //! gets single entries, ever more rarely, until one succeeds. So an outage of its database uses up few deliveries.
+//!
+//! Bad entries must not look like an outage. So these probes are spread over the waiting entries, and after a success as many
+//! redelivered entries as a batch has may fail without a pause. An outage thus costs them no more deliveries than a failed batch does.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -20,10 +23,14 @@ use crate::{Error, Verdict};
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
+/// The thousandths of the waiting entries that lie between two probes. With the golden ratio, each probe is far from all
+/// earlier ones.
+const PROBE_STRIDE: usize = 618;
+
 /// Dropping it releases its entry.
 struct Waiting<J> {
     job: J,
-    is_new: bool,
+    deliveries: u64,
     arrived_at: Instant,
     verdict: oneshot::Sender<Verdict>,
 }
@@ -35,6 +42,9 @@ struct Batches<J> {
     redelivered: VecDeque<Waiting<J>>,
     /// While the handler keeps failing: when it last did, and the pause after that.
     failed: Option<(Instant, Duration)>,
+    /// Where the last probe was among the waiting entries, in thousandths.
+    probe_place: usize,
+    tolerated_failures: usize,
     is_stopping: bool,
 }
 
@@ -64,12 +74,7 @@ impl<J> Worker<J> {
         let (sender, mut arriving) = mpsc::unbounded_channel();
         let submit = |job, deliveries| {
             let (verdict, judged) = oneshot::channel();
-            drop(sender.send(Waiting {
-                job,
-                is_new: deliveries == 1,
-                arrived_at: Instant::now(),
-                verdict,
-            }));
+            drop(sender.send(Waiting { job, deliveries, arrived_at: Instant::now(), verdict }));
             judged.map(|it| it.unwrap_or(Verdict::Release))
         };
         let group = self.group.clone();
@@ -110,12 +115,14 @@ impl<J> Batches<J> {
             new: VecDeque::new(),
             redelivered: VecDeque::new(),
             failed: None,
+            probe_place: 0,
+            tolerated_failures: 0,
             is_stopping: false,
         }
     }
 
     fn add(&mut self, waiting: Waiting<J>) {
-        let queue = if waiting.is_new { &mut self.new } else { &mut self.redelivered };
+        let queue = if waiting.deliveries == 1 { &mut self.new } else { &mut self.redelivered };
         queue.push_back(waiting);
     }
 
@@ -138,9 +145,8 @@ impl<J> Batches<J> {
 
     fn take_next(&mut self) -> Vec<Waiting<J>> {
         if self.failed.is_some() {
-            // A new entry has the most deliveries left. A worker that stops releases it instead.
-            let probe = self.new.pop_front().or_else(|| self.redelivered.pop_front());
-            Vec::from_iter(probe.filter(|_| !self.is_stopping))
+            // A worker that stops releases the probe instead.
+            Vec::from_iter(self.take_probe().filter(|_| !self.is_stopping))
         } else if self.time_to_gather().is_zero() {
             self.new.drain(..self.size.min(self.new.len())).collect()
         } else {
@@ -148,11 +154,37 @@ impl<J> Batches<J> {
         }
     }
 
+    /// One of the entries that have the most deliveries left.
+    fn take_probe(&mut self) -> Option<Waiting<J>> {
+        if let Some(new) = self.new.pop_front() {
+            return Some(new);
+        }
+        let fewest = self.redelivered.iter().map(|it| it.deliveries).min()?;
+        let has_fewest = |at: &usize| self.redelivered[*at].deliveries == fewest;
+        let candidates = Vec::from_iter((0..self.redelivered.len()).filter(has_fewest));
+        self.probe_place = (self.probe_place + PROBE_STRIDE) % 1000;
+        self.redelivered.remove(candidates[self.probe_place * candidates.len() / 1000])
+    }
+
+    fn note_outcome(&mut self, has_failed: bool, was_redelivered: bool) {
+        if has_failed && was_redelivered && self.tolerated_failures > 0 {
+            self.tolerated_failures -= 1;
+            return;
+        }
+        self.tolerated_failures = if has_failed { 0 } else { self.size };
+        let pause = self
+            .failed
+            .map_or(Duration::ZERO, |(_, last)| (2 * last).clamp(PAUSE_FIRST, PAUSE_MAX));
+        self.failed = has_failed.then(|| (Instant::now(), pause));
+    }
+
     async fn handle_next<F>(&mut self, handler: impl FnOnce(Vec<J>) -> F)
     where
         F: Future<Output = Verdict> + Send + 'static,
     {
-        let awaited = self.take_next().into_iter().filter(|it| !it.verdict.is_closed());
+        let taken = self.take_next();
+        let was_redelivered = taken.iter().any(|it| it.deliveries > 1);
+        let awaited = taken.into_iter().filter(|it| !it.verdict.is_closed());
         let (jobs, waiters): (Vec<_>, Vec<_>) = awaited.map(|it| (it.job, it.verdict)).unzip();
         if jobs.is_empty() {
             return;
@@ -168,10 +200,7 @@ impl<J> Batches<J> {
             verdict,
             Verdict::Retry | Verdict::RetryAfter(_) | Verdict::RetryBecause { .. }
         );
-        let pause = self
-            .failed
-            .map_or(Duration::ZERO, |(_, last)| (2 * last).clamp(PAUSE_FIRST, PAUSE_MAX));
-        self.failed = has_failed.then(|| (Instant::now(), pause));
+        self.note_outcome(has_failed, was_redelivered);
         waiters.into_iter().for_each(|waiter| drop(waiter.send(verdict.clone())));
     }
 }
@@ -180,15 +209,39 @@ impl<J> Batches<J> {
 mod tests {
     use super::*;
 
+    /// Batches with entries of these delivery counts, and the receivers that keep the entries waiting.
+    fn waiting(
+        size: usize,
+        counts: impl Iterator<Item = u64>,
+    ) -> (Batches<u32>, Vec<oneshot::Receiver<Verdict>>) {
+        let mut batches = Batches::new(size, Duration::MAX);
+        let add = |(job, deliveries)| {
+            let (verdict, judged) = oneshot::channel();
+            batches.add(Waiting { job, deliveries, arrived_at: Instant::now(), verdict });
+            judged
+        };
+        let verdicts = (0..).zip(counts).map(add).collect();
+        (batches, verdicts)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn bad_entries_delay_the_good_ones_of_their_batch_by_less_than_a_second() {
+        for bad in [0..40, 30..70, 60..100] {
+            let (mut batches, _verdicts) = waiting(100, [2; 100].into_iter());
+            batches.note_outcome(true, false);
+            let mut paused = Duration::ZERO;
+            for _ in 0..100 {
+                paused += batches.time_until_due();
+                let verdict = |job| if bad.contains(&job) { Verdict::Retry } else { Verdict::Ack };
+                batches.handle_next(|jobs| std::future::ready(verdict(jobs[0]))).await;
+            }
+            assert!(paused < Duration::from_secs(1), "{bad:?}: {paused:?}");
+        }
+    }
+
     #[tokio::test(start_paused = true)]
     async fn an_outage_is_probed_with_single_new_entries_ever_more_rarely() {
-        let mut batches = Batches::new(10, Duration::MAX);
-        let mut verdicts = Vec::new();
-        for job in 0..25 {
-            let (verdict, judged) = oneshot::channel();
-            verdicts.push(judged);
-            batches.add(Waiting { job, is_new: job > 0, arrived_at: Instant::now(), verdict });
-        }
+        let (mut batches, _verdicts) = waiting(10, std::iter::once(2).chain([1; 24]));
         let mut calls = Vec::new();
         for call in 0..7 {
             let pause_ms = batches.time_until_due().as_millis();
