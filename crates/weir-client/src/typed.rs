@@ -20,6 +20,9 @@ use crate::{
 /// The only field of a payload whose members are all `None`, since an entry needs one.
 const EMPTY: &str = "weir-empty";
 
+const NOT_EQUAL: &str = "the data would not read back equal; give an untagged enum a tag, make `None` the default of an \
+                         optional member, and store only finite floats";
+
 /// The data of an entry: a struct or a map.
 pub trait Payload: Serialize + DeserializeOwned + PartialEq {}
 
@@ -105,7 +108,8 @@ impl<T: Payload> TypedStream<T> {
             .boxed()
     }
 
-    /// As [`Client::tail`].
+    /// As [`Client::tail`]. An entry that doesn't fit the type is an error with the reason `INVALID_PAYLOAD`, and the stream
+    /// goes on after it.
     pub fn tail(&self, after: Option<EntryId>) -> BoxStream<'static, Result<TypedEntry<T>, Error>> {
         self.client.tail(self.name.clone(), after).map(|entry| entry?.try_into()).boxed()
     }
@@ -150,7 +154,7 @@ fn checked_fields<T: Payload>(data: &T) -> Result<Fields, Error> {
         .map_err(|error| invalid(format!("the data cannot be stored: {error}")))?;
     match decode::data_of::<T>(&fields) {
         Ok(read_back) if read_back == *data => Ok(fields),
-        Ok(_) => Err(invalid("the data would not read back equal".to_owned())),
+        Ok(_) => Err(invalid(NOT_EQUAL.to_owned())),
         Err(error) => Err(invalid(format!("the data would not read back: {error}"))),
     }
 }

@@ -5,7 +5,7 @@ use std::ffi::CString;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tests::grpc::{self, block_on};
@@ -93,6 +93,9 @@ fn an_entry_of_another_type_fails_alone_with_its_reason() {
         orders.append(&order).await.unwrap();
         client.append(Append::to("typed").field("count", "seven")).await.unwrap();
         orders.append(&order).await.unwrap();
+
+        let fits = orders.tail(Some(EntryId::MIN)).take(3).map(|it| it.is_ok());
+        assert_eq!(fits.collect::<Vec<_>>().await, [true, false, true]);
 
         let stop = Notify::new();
         let store = |jobs: Vec<TypedEntry<Order>>| {

@@ -1,7 +1,10 @@
 //! Reads a payload from fields. The type of each member decides whether `7` is a text or a number.
+//!
+//! serde reads the members of an enum with a tag or without one, and flattened members, before it knows their types. A field
+//! that looks like JSON is then JSON at first. If the type refuses that, as few such fields as possible are read as text.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use serde::de::value::{MapAccessDeserializer, MapDeserializer};
@@ -25,18 +28,50 @@ const HIDDEN: [&str; 9] = [
     "weir-reason",
 ];
 
+/// Bound the work for an entry that fits no reading: its attempts, and the bytes that they read together.
+const ATTEMPTS_MAX: usize = 4096;
+const ATTEMPTED_BYTES_MAX: usize = 256 << 20;
+
 pub(super) fn data_of<T: DeserializeOwned>(fields: &[(Bytes, Bytes)]) -> Result<T> {
     // Of fields with the same name, the first counts.
     let mut skipped = BTreeSet::from(HIDDEN.map(str::as_bytes));
-    let mut visible = fields.iter().filter(|(name, _)| skipped.insert(name));
+    let visible = Vec::from_iter(fields.iter().filter(|(name, _)| skipped.insert(name)));
+    read(&visible, &[]).or_else(|error| read_with_texts(&visible).ok_or(error))
+}
+
+fn read_with_texts<T: DeserializeOwned>(fields: &[&(Bytes, Bytes)]) -> Option<T> {
+    let unclear =
+        Vec::from_iter((0..fields.len()).filter(|at| Field::of(&fields[*at].1).is_json()));
+    let bytes: usize = fields.iter().map(|(name, value)| name.len() + value.len()).sum();
+    let mut choices = VecDeque::from_iter(unclear.iter().map(|at| vec![*at]));
+    for _ in 0..ATTEMPTS_MAX.min(ATTEMPTED_BYTES_MAX / bytes.max(1)) {
+        let texts = choices.pop_front()?;
+        if let Ok(data) = read(fields, &texts) {
+            return Some(data);
+        }
+        let later = unclear.iter().filter(|at| Some(*at) > texts.last());
+        let room = ATTEMPTS_MAX.saturating_sub(choices.len());
+        choices.extend(later.take(room).map(|at| [&texts[..], &[*at]].concat()));
+    }
+    // A flattened map of texts may have any number of them.
+    read(fields, &unclear).ok()
+}
+
+/// `texts` has the positions of the fields that are no JSON, in ascending order.
+fn read<T: DeserializeOwned>(fields: &[&(Bytes, Bytes)], texts: &[usize]) -> Result<T> {
+    let mut unread = fields.iter().enumerate();
     let current = Cell::new(None);
     let members = std::iter::from_fn(|| {
-        current.set(visible.next());
-        current.get().map(|(name, value)| (Field(name), Field(value)))
+        current.set(unread.next());
+        current.get().map(|(at, (name, value))| {
+            (Field::of(name), Field { bytes: value, is_text: texts.binary_search(&at).is_ok() })
+        })
     });
     T::deserialize(MapAccessDeserializer::new(MapDeserializer::new(members))).map_err(|error| {
         match current.get() {
-            Some((name, _)) => Error::custom(format!("{}: {error}", String::from_utf8_lossy(name))),
+            Some((_, (name, _))) => {
+                Error::custom(format!("{}: {error}", String::from_utf8_lossy(name)))
+            }
             None => error,
         }
     })
@@ -44,24 +79,33 @@ pub(super) fn data_of<T: DeserializeOwned>(fields: &[(Bytes, Bytes)]) -> Result<
 
 /// A name or a value.
 #[derive(Clone, Copy)]
-struct Field<'de>(&'de [u8]);
+struct Field<'de> {
+    bytes: &'de [u8],
+    /// Whether it is text, even if it looks like JSON.
+    is_text: bool,
+}
 
 impl<'de> Field<'de> {
+    fn of(bytes: &'de [u8]) -> Self {
+        Self { bytes, is_text: false }
+    }
+
     fn text(self) -> Result<&'de str> {
-        str::from_utf8(self.0).map_err(Error::custom)
+        str::from_utf8(self.bytes).map_err(Error::custom)
     }
 
     /// Texts and nulls are never stored as JSON.
     fn is_json(self) -> bool {
-        !matches!(self.0.trim_ascii(), [b'"', ..] | b"null")
-            && serde_json::from_slice::<IgnoredAny>(self.0).is_ok()
+        !self.is_text
+            && !matches!(self.bytes.trim_ascii(), [b'"', ..] | b"null")
+            && serde_json::from_slice::<IgnoredAny>(self.bytes).is_ok()
     }
 
     fn as_json<T>(
         self,
         read: impl FnOnce(&mut serde_json::Deserializer<SliceRead<'de>>) -> Result<T>,
     ) -> Result<T> {
-        let mut json = serde_json::Deserializer::from_slice(self.0);
+        let mut json = serde_json::Deserializer::from_slice(self.bytes);
         let value = read(&mut json)?;
         json.end().map(|()| value)
     }
@@ -82,7 +126,7 @@ impl<'de> Deserializer<'de> for Field<'de> {
         match self.text() {
             Ok(_) if self.is_json() => self.as_json(|json| json.deserialize_any(visitor)),
             Ok(text) => visitor.visit_borrowed_str(text),
-            Err(_) => visitor.visit_borrowed_bytes(self.0),
+            Err(_) => visitor.visit_borrowed_bytes(self.bytes),
         }
     }
 
@@ -115,7 +159,7 @@ impl<'de> Deserializer<'de> for Field<'de> {
     }
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        visitor.visit_borrowed_bytes(self.0)
+        visitor.visit_borrowed_bytes(self.bytes)
     }
 
     fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -144,7 +188,7 @@ impl<'de> Deserializer<'de> for Field<'de> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value> {
-        if self.0.starts_with(b"{") {
+        if self.bytes.starts_with(b"{") {
             self.as_json(|json| json.deserialize_enum(name, variants, visitor))
         } else {
             visitor.visit_enum(self.text()?.into_deserializer())
